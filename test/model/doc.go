@@ -14,6 +14,7 @@
 //	repair        a second run with another payload, or from another tool
 //	mutants       broken rules that the search must catch
 //	workflow_*    a second search, described under Workflows
+//	lease         a third, described under Leases
 //
 // # Invariants
 //
@@ -72,6 +73,8 @@
 //     Whether they also wait for calls in flight is one of the rules.
 //   - A repair or a resubmit is explored separately, with two deliveries and at most two faults. Assertions are true here,
 //     so package claim tests that they are no proof.
+//   - A signal or cancel request restarts the lease, as in release 0.3.0. That only adds paths,
+//     because the lease can expire again at once. The search for leases checks claim/C23.
 //   - The deadline for waiting out an outage is omitted: it fails a task as exhausted attempts do.
 //
 // # Workflows
@@ -86,6 +89,14 @@
 //     one. A workflow that has compensated never completes (claim/C19).
 //   - A stored signal stays stored, reaches the function at most once, and beats the timeout if
 //     it was stored in time. A message is due as soon as the workflow can continue (claim/C17).
+//   - Orchestrator.Signal succeeds only if the claim has the signal. One that it acknowledged before
+//     its wait ended beats the timeout, even a timeout of zero (orchestrator/E10).
+//   - The task queue drops a message of an earlier run. An existing queue lets it continue the
+//     claim's run. A failed run has its dead letter, or a message that will become it (claim/C24).
+//   - A function that guards a change with Patched matches every journal that it and the earlier
+//     function have written, and can finish it alone (worker/W10).
+//   - A resolve or a corrected value neither repeats nor skips a step. A list, in either stored form,
+//     completes when its last step is resolved, and accepts a correction if no call is in doubt (claim/C15).
 //   - An unfinished workflow has a message, except in the one case that claim/C18 leaves to the
 //     reconciler. The claim outlasts its timer.
 //   - No call is authorised after a cancel, and the claim's effect agrees with the downstream.
@@ -97,9 +108,38 @@
 // workflow may be deleted. A signal may arrive at any point, even before the claim exists.
 // Deliveries and messages are not limited, and one replay or resolve costs no fault.
 //
+// Small cases add one feature each. They have one fault fewer, because the steps of their feature cost none:
+//
+//   - A request for a signal cannot write the claim, gets no response or cannot send its wake-up.
+//     It is one step, and is repeated with its key. Other cases accept and store a signal at once.
+//   - The reconciler fails a run that is past notAfter.
+//   - An existing queue has the task twice, and loses any message but the last.
+//   - A call is rejected or loses its response in each of three runs, and an operator corrects a value.
+//
 // The search omits the execution and its events, polls, background renewals, deadlines and the
-// delivery count. Every wait lasts an hour, and a worker's clock stands still during a delivery.
-// A signal is accepted and stored at the same moment.
+// delivery count. A wait lasts an hour or no time, and a worker's clock stands still during a
+// delivery. A function has one patch, and a listed step has no condition or compensation.
+//
+// The product has three exceptions to these invariants:
+//
+//   - A listed workflow corrects only its newest value while no step is pending and an operator has
+//     supplied every result (passesForGo).
+//   - A correction can change the branch of a Go workflow. If the next attempt dies before it names its
+//     step, the old branch's step is in doubt, and the run fails as HandlerChanged (checkWriter).
+//   - A worker can lose its lock, acquire the claim after another has dropped the redelivery, and fail
+//     the run. The other messages are then dropped, and the run has no dead letter. No case reaches
+//     this: it takes one fault, two signals and a function that fails after its second wait.
+//
+// # Leases
+//
+// This search measures seven seconds of a held claim. In each, the holder may write, a worker may
+// try claim.Acquire, and the orchestrator may run Manager.Signal or Manager.Cancel. Each process is of
+// this release, and reads through claim.NewStored, or of release 0.3.0, which preserves
+// Claim.HolderWrite but neither reads nor sets it. Reads are current, and no write is lost.
+// In every state (claim/C23):
+//
+//   - No process takes a claim over until lease and margin have passed since its holder last wrote.
+//   - A worker of this release then does. Only a write of release 0.3.0 can postpone that.
 //
 // `make model` explores more than `go test` does.
 package model

@@ -93,6 +93,15 @@ const (
 	signalRepeated
 	wakeUpLost
 	claimExpiresEarly
+	signalNotStored
+	earlierRunActs
+	deadLetterMissing
+	functionDiffers
+	resolveRefused
+
+	// Of leases.
+	takenOverEarly
+	leaseExtended
 )
 
 var violations = [...]string{
@@ -103,7 +112,10 @@ var violations = [...]string{
 	"a payload is replaced although it has or may get an effect", "a call has another payload than the claim",
 	"a call precedes the write that names it", "a recorded result is lost", "a compensation runs although an effect is not recorded",
 	"a step is applied after a compensation", "a signal is lost", "a signal is consumed twice", "a stored signal has no wake-up",
-	"the claim expires before its timer",
+	"the claim expires before its timer", "a signal is acknowledged before the claim has it",
+	"a message of an earlier run is not dropped", "a failed run gets no dead letter", "the newest function differs from the journal",
+	"a list's resolve is refused or needs another run",
+	"a claim is taken over during its lease", "a lease outlasts its holder's last write",
 }
 
 func newModel(r rules, first, second message.Declaration) *model {

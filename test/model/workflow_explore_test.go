@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
 )
 
 // flowModel is one exploration of a workflow.
@@ -73,7 +75,11 @@ func (m *flowModel) ended(s *flowState) bool {
 
 // recorded reports whether the journal has the result of a step or compensation.
 func recorded(c *claim.Claim, step string) bool {
-	return c != nil && c.Workflow != nil && slices.ContainsFunc(c.Workflow.Entries, func(e journal.Entry) bool { return e.Name == step && e.Rejection == nil })
+	if c != nil && c.Workflow == nil { // a fixed list, whose last result is the task's
+		planned := slices.ContainsFunc(c.Plan.Steps, func(s journal.PlannedStep) bool { return s.Name == step })
+		return planned && !slices.Contains(c.Unfinished(), step)
+	}
+	return c != nil && slices.ContainsFunc(c.Workflow.Entries, func(e journal.Entry) bool { return e.Name == step && e.Rejection == nil })
 }
 
 // accounted reports whether every effect has its result in the claim, apart from that of one step.
@@ -100,6 +106,12 @@ func (m *flowModel) checkState(s *flowState) {
 			m.require(s, !recorded(c, step) || e[i] > 0, stepSkipped)
 		}
 		m.require(s, c.Status != claim.StatusCompleted || e[refund]+e[release] == 0, stepSkipped)
+		m.require(s, c.Status != claim.StatusCompleted || m.complete == nil || m.complete(c, e), stepSkipped)
+		m.require(s, !s.timely || !c.TimedOut(signalName), signalLost)
+	}
+	// Every message is settled in the end, so the last one must become the dead letter.
+	if m.ended(s) && c.Status == claim.StatusFailed && !s.orphaned {
+		m.require(s, s.reported || slices.ContainsFunc(s.messages(), func(message flowMessage) bool { return m.serves(s, message) }), deadLetterMissing)
 	}
 	if s.cancelled || s.orphaned || m.ended(s) {
 		return
@@ -113,7 +125,34 @@ func (m *flowModel) checkState(s *flowState) {
 	} else if c != nil && c.Workflow != nil && c.Workflow.Wait != nil && c.Workflow.Wait.Until.After(due) {
 		due = c.Workflow.Wait.Until
 	}
-	m.require(s, slices.ContainsFunc(s.messages(), func(message flowMessage) bool { return !at(message.due).After(due) }), missing)
+	m.require(s, slices.ContainsFunc(s.messages(), func(message flowMessage) bool { return m.serves(s, message) && !at(message.due).After(due) }), missing)
+}
+
+// serves reports whether a message can continue or report the newest run.
+func (m *flowModel) serves(s *flowState, message flowMessage) bool {
+	return m.existing || message.run == s.run
+}
+
+// outranked reports whether worker w has a message of the task queue that is behind the claim's run.
+func (m *flowModel) outranked(s *flowState, w int) bool {
+	c := m.claims.get(s.cur.claim)
+	return !m.existing && c != nil && int(s.worker[w].message.run) < c.Run
+}
+
+// checkRead checks the settlement, if any, that worker w chooses after it has read the current claim.
+func (m *flowModel) checkRead(s *flowState, w int) {
+	r := m.requests[s.worker[w].node]
+	m.require(s, !m.outranked(s, w) || r.kind != settles || r.action == delivery.Complete, earlierRunActs)
+}
+
+// checkWriter checks a write of worker w whose condition holds.
+func (m *flowModel) checkWriter(s *flowState, w int, r request) {
+	m.require(s, !m.outranked(s, w), earlierRunActs)
+	next := m.claims.get(r.next.claim)
+	differs := next.Waiting != nil && next.Waiting.Reason == claim.WaitHandlerChanged || next.Failure != nil && next.Failure.Reason == message.HandlerChanged
+	// A correction leaves the old branch's step pending, and an attempt that dies puts that step in doubt.
+	excused := m.form == goWorkflow && next.InDoubt() && string(next.ResultOf(flowSteps[reserve]).Value) == correctedValue
+	m.require(s, !differs || excused || !m.compatible || int(r.function) < len(m.functions)-1, functionDiffers)
 }
 
 // checkCall checks a call that worker w is about to make.
@@ -151,13 +190,17 @@ func (m *flowModel) checkWrite(s *flowState, old, next *claim.Claim) {
 	}
 	consumed := 0
 	for i, e := range old.Workflow.Entries {
+		if len(next.Resolutions) > len(old.Resolutions) && old.Resolved(e.Name) {
+			e.Value = string(next.ResultOf(e.Name).Value) // a correction changes nothing else
+		}
 		m.require(s, e.Rejection != nil || i < len(entries) && entries[i] == e, resultLost) // a replay may retry a rejected step
 		if e.Kind == journal.KindSignal {
 			consumed++
 		}
 	}
 	n, wait := len(old.Workflow.Entries), old.Workflow.Wait
-	if wait != nil && len(entries) > n && entries[n].Kind == journal.KindTimeout && consumed < len(old.Signals) {
+	// A requested signal may be stored long after its At, so flowState.timely decides about it.
+	if wait != nil && !m.requested && len(entries) > n && entries[n].Kind == journal.KindTimeout && consumed < len(old.Signals) {
 		m.require(s, old.Signals[consumed].At.After(wait.Until), signalLost) // it was stored in time
 	}
 }
@@ -167,6 +210,9 @@ func (m *flowModel) explore(limit int) (f report) {
 	var known table[flowState]
 	initial := flowState{run: 1}
 	initial.enqueue(flowMessage{run: 1})
+	if m.existing {
+		initial.enqueue(flowMessage{run: 1})
+	}
 	known.add(initial, 0)
 	finishes := map[flowState]bool{}
 	for n, level := 0, 1; n < len(known.states) && f.violation == noViolation && !f.truncated; n++ {
@@ -192,11 +238,15 @@ func (m *flowModel) explore(limit int) (f report) {
 }
 
 // finishes reports whether one of the functions can end the run and empty the queue, if no further
-// fault occurs and no signal is sent. known holds the states from which that is proved.
+// fault occurs and no signal is sent. A compatible case leaves that to its last function.
+// known holds the states from which that is proved.
 func (m *flowModel) finishes(from flowState, known map[flowState]bool) bool {
 	defer func() { m.only = -1 }()
 	from.faults, from.prev = m.maxFaults, from.cur
-	for m.only = 0; m.only < len(m.functions); m.only++ {
+	if m.only = 0; m.compatible {
+		m.only = len(m.functions) - 1
+	}
+	for ; m.only < len(m.functions); m.only++ {
 		var visited []flowState
 		for s := from; len(visited) < maxLivenessSteps; {
 			if known[s] || s.idle() && len(s.messages()) == 0 && (s.cancelled || m.ended(&s)) {

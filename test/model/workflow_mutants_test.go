@@ -1,12 +1,15 @@
 package model
 
 import (
+	"errors"
 	"slices"
 	"time"
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/journal"
+	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/worker"
 )
 
 // flowRules are what a mutant of a workflow can replace. The worker is the product's, so a
@@ -18,11 +21,52 @@ type flowRules struct {
 	read    func(*claim.Claim)
 	write   func(old, next *claim.Claim) // old may be nil
 	settle  func(*delivery.Settlement)
+	decode  func(*worker.Task)
+	examine func(*claim.Claim, time.Duration, claim.Execution, string, claim.Policy) (claim.Claim, claim.Finding, bool)
+	patched func(reply, earlier bool) bool // earlier: it was true in an earlier run of the function in this delivery
+
+	acknowledges       func(error) bool // given the error of Orchestrator.Signal
+	savesBeforeTimeout bool             // the write that precedes a timeout reaches Cosmos DB
 }
 
 var productFlow = flowRules{
 	signal: claim.Signal, wakes: (*claim.Claim).NeedsWakeUp, resolve: claim.Resolve,
 	read: func(*claim.Claim) {}, write: func(_, _ *claim.Claim) {}, settle: func(*delivery.Settlement) {},
+	decode: func(*worker.Task) {}, examine: claim.Examine, patched: func(reply, _ bool) bool { return reply },
+	acknowledges: func(err error) bool { return err == nil }, savesBeforeTimeout: true,
+}
+
+// resolving makes Resolve decide on an altered claim or request.
+func resolving(alter func(*claim.Claim, *claim.ResolveRequest)) func(*flowRules) {
+	return func(r *flowRules) {
+		r.resolve = func(c claim.Claim, req claim.ResolveRequest, owner string, p claim.Policy) (claim.Claim, bool, error) {
+			c.Plan.Steps = slices.Clone(c.Plan.Steps)
+			alter(&c, &req)
+			return claim.Resolve(c, req, owner, p)
+		}
+	}
+}
+
+// resolvingPending makes Resolve decide on a workflow with an altered pending step.
+func resolvingPending(alter func(*journal.PlannedStep)) func(*flowRules) {
+	return resolving(func(c *claim.Claim, _ *claim.ResolveRequest) {
+		if len(c.Plan.Steps) > 0 {
+			alter(&c.Plan.Steps[0])
+		}
+	})
+}
+
+// acknowledgeOutbox acknowledges a signal that has reached only the outbox.
+func acknowledgeOutbox(r *flowRules) {
+	r.acknowledges = func(err error) bool {
+		rejection, _ := errors.AsType[orchestrator.Rejection](err)
+		return err == nil || rejection.Kind == orchestrator.Incomplete
+	}
+}
+
+// swapQueueRule gives a task the other queue's rule for a message of an earlier run.
+func swapQueueRule(r *flowRules) {
+	r.decode = func(t *worker.Task) { t.Source.HasReconciler = !t.Source.HasReconciler }
 }
 
 // reading makes the worker read an altered claim, once that has a workflow.
@@ -58,12 +102,9 @@ var flowMutants = []struct {
 			w.Entries, w.Undoing = w.Entries[:i], ""
 		}
 	}), compensations, 0, stepAfterCompensation},
-	{"a resolved compensation completes the workflow", func(r *flowRules) {
-		r.resolve = func(c claim.Claim, req claim.ResolveRequest, owner string, p claim.Policy) (claim.Claim, bool, error) {
-			req.All, c.Edit().Undoing = true, ""
-			return claim.Resolve(c, req, owner, p)
-		}
-	}, compensations, 1, stepSkipped},
+	{"a resolved compensation completes the workflow", resolving(func(c *claim.Claim, req *claim.ResolveRequest) {
+		req.All, c.Edit().Undoing = true, ""
+	}), compensations, 1, stepSkipped},
 	{"the holder ignores a cancel", reading(func(c *claim.Claim) { c.CancelRequested = false }), compensations, 1, calledAfterCancel},
 	{"a repeated signal is stored again", func(r *flowRules) {
 		r.signal = func(current *claim.Claim, e claim.Execution, s journal.Signal, p claim.Policy) (claim.Claim, bool) {
@@ -111,6 +152,48 @@ var flowMutants = []struct {
 		r.settle = func(s *delivery.Settlement) { s.NotAfter = time.Time{} }
 	}, signalOrTimeout, 1, secondEffect},
 	{"every attempt starts the wait again", reading(func(c *claim.Claim) { c.Edit().Wait = nil }), signalOrTimeout, 0, neverFinishes},
+
+	{"a signal in the outbox is acknowledged", acknowledgeOutbox, requestedSignal, 0, signalNotStored},
+	{"a wait times out after a signal in the outbox was acknowledged", acknowledgeOutbox, requestedSignal, 0, signalLost},
+	{"a wait times out without a write", func(r *flowRules) { r.savesBeforeTimeout = false }, zeroTimeout, 0, signalLost},
+
+	{"the task queue keeps a timer of an earlier run", swapQueueRule, leftoverTimer, 0, earlierRunActs},
+	{"the reconciler's failure leaves the carrier unchanged", func(r *flowRules) {
+		r.examine = func(c *claim.Claim, age time.Duration, e claim.Execution, owner string, p claim.Policy) (claim.Claim, claim.Finding, bool) {
+			next, found, write := claim.Examine(c, age, e, owner, p)
+			if next.Workflow != nil {
+				next.Edit().Carrier = c.Workflow.Carrier
+			}
+			return next, found, write
+		}
+	}, leftoverTimer, 0, deadLetterMissing},
+	{"an existing queue drops a message of an earlier run", swapQueueRule, existingQueue, 0, taskLost},
+	{"a dead letter keeps the run of its message", func(r *flowRules) { r.settle = func(s *delivery.Settlement) { s.Run = 0 } }, existingQueue, 0, deadLetterMissing},
+
+	{"a recorded patch is never declined", func(r *flowRules) { r.patched = func(reply, earlier bool) bool { return reply || earlier } }, replacedStep, 0, functionDiffers},
+	{"a patch applies to a task that has passed it", func(r *flowRules) { r.patched = func(_, _ bool) bool { return true } }, replacedStep, 0, neverFinishes},
+
+	{"every listed step counts as the last", resolvingPending(func(s *journal.PlannedStep) { s.Last = true }), resolvedListed, 0, stepSkipped},
+	{"the last listed step needs another run", resolvingPending(func(s *journal.PlannedStep) { s.Last = false }), resolvedListed, 0, resolveRefused},
+	{"a listed workflow is corrected like a Go workflow", resolving(func(c *claim.Claim, _ *claim.ResolveRequest) {
+		w := c.Edit()
+		w.Entries = slices.Clone(w.Entries)
+		for i := range c.Plan.Steps {
+			c.Plan.Steps[i].Listed = false
+		}
+		for i := range w.Entries {
+			w.Entries[i].Digest = ""
+		}
+	}), resolvedListed, 0, resolveRefused},
+	{"a Go workflow is corrected like a list", resolvingPending(func(s *journal.PlannedStep) { s.Listed = true }), resolvedFunction, 0, functionDiffers},
+	{"a value is corrected while a call is in doubt", resolving(func(c *claim.Claim, _ *claim.ResolveRequest) {
+		if c.Failure != nil {
+			c.Failure = &journal.Failure{Reason: c.Failure.Reason, Outcome: journal.EffectPartial}
+		}
+	}), resolvedListed, 0, effectDenied},
+	{"a correction resolves the pending step", resolving(func(c *claim.Claim, req *claim.ResolveRequest) {
+		c.Resolutions, req.Step = nil, ""
+	}), resolvedList, 0, stepSkipped},
 }
 
 // keepSignals stores the signals as they were, so that only the worker's decision is wrong.

@@ -30,7 +30,9 @@ type flowState struct {
 	queue  [6]flowMessage // sorted; the zero value is no message
 	signal [2]relay
 
-	effects  [len(flowSteps)]uint8
+	committedAt uint8 // the hour of a requested signal, while it is in the outbox
+
+	effects  flowEffects
 	keyKnown [len(flowSteps)]uint8 // bit i: the key of run i
 
 	hour      uint8
@@ -39,9 +41,14 @@ type flowState struct {
 	resent    bool // the reconciler has sent the task again
 	deleted   bool // the claim was deleted by hand
 	orphaned  bool // a worker lost its lock, and died before it scheduled its retry
+	reported  bool // the newest run has a dead letter
+	timely    bool // a signal was acknowledged before its wait ended
 	faults    uint8
 	violation violation
 }
+
+// flowEffects counts the effects of each step.
+type flowEffects [len(flowSteps)]uint8
 
 // version is a stored claim, with the process that can still recognise its owner and nonce.
 type version struct {
@@ -100,6 +107,7 @@ const (
 	relayed
 	relayedAgain
 	interrupted // it is stored, but still in the outbox
+	committed   // it is in the outbox, and its request has failed
 )
 
 // enqueue panics if the queue is full, so that no limit hides a message.
@@ -162,6 +170,7 @@ func (cs *claims) id(c claim.Claim) claimID {
 		c.Waiting = &claim.Waiting{Reason: c.Waiting.Reason, Fence: min(c.Fence, 1)}
 	}
 	c.Owner, c.Nonce, c.Fence, c.Starts, c.Attempts = "", "", min(c.Fence, 1), min(c.Starts, 1), nil
+	c.HolderWrite = claim.HolderWrite{}
 	c.Pending.Unrecorded, c.Pending.Retries = min(c.Pending.Unrecorded, 2), 0
 	times := []*time.Time{&c.NotBefore, &c.NotAfter, &c.Deadline, &c.Pending.FirstCallAt}
 	if c.Failure != nil {
@@ -181,7 +190,7 @@ func (cs *claims) id(c claim.Claim) claimID {
 	for _, t := range times {
 		*t = t.Truncate(time.Hour)
 	}
-	text, err := json.Marshal(c)
+	text, err := json.Marshal(c, json.Deterministic(true))
 	if err != nil {
 		panic(err)
 	}
@@ -218,7 +227,7 @@ func (cs *claims) seenBy(v version, w int) version {
 
 func (m *flowModel) describe(s flowState) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "hour %d | claim {", s.hour)
+	fmt.Fprintf(&b, "hour %d, run %d | claim {", s.hour, s.run)
 	if c := m.claims.get(s.cur.claim); c != nil {
 		fmt.Fprintf(&b, "%s run %d, effect %s, %d signals", c.Status, c.Run, c.Effect(), len(c.Signals))
 		if c.Workflow != nil {

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
@@ -27,8 +28,13 @@ func (m *flowModel) successors(s flowState) {
 	m.deliver(s)
 	m.elapse(s)
 	for i := range m.signals {
-		m.relay(s, i)
+		if m.requested {
+			m.request(s)
+		} else {
+			m.relay(s, i)
+		}
 	}
+	m.lose(s)
 	m.operate(s)
 }
 
@@ -73,7 +79,10 @@ func (m *flowModel) deliver(s flowState) {
 func (m *flowModel) serve(s flowState, w int) {
 	switch r := m.requests[s.worker[w].node]; r.kind {
 	case reads:
-		m.step(s, "reads:", w, func(t *flowState) { m.respond(t, w, response{version: m.claims.seenBy(t.cur, w)}) })
+		m.step(s, "reads:", w, func(t *flowState) {
+			m.respond(t, w, response{version: m.claims.seenBy(t.cur, w)})
+			m.checkRead(t, w)
+		})
 		m.fault(s, "cannot read:", w, func(t *flowState) { m.respond(t, w, response{result: givenUp}) })
 		if s.prev != s.cur {
 			m.fault(s, "reads from a lagging replica:", w, func(t *flowState) { m.respond(t, w, response{version: m.claims.seenBy(t.prev, w)}) })
@@ -112,6 +121,7 @@ func (m *flowModel) serveWrite(s flowState, w int, r request) {
 		m.step(s, "writes, and the condition fails:", w, func(t *flowState) { m.respond(t, w, response{result: conflicted}) })
 		return
 	}
+	m.checkWriter(&s, w, r)
 	r.next.holder, s.worker[w].authorised = uint8(w+1), false
 	m.step(s, "writes:", w, func(t *flowState) { m.store(t, r.next); m.respond(t, w, response{}) })
 	for _, lost := range []struct {
@@ -139,7 +149,10 @@ func (m *flowModel) serveCall(s flowState, w int, r request) {
 	}
 	what := "calls " + flowSteps[r.step]
 	m.step(s, what+":", w, call(true, succeeded))
-	if r.step == ship {
+	if m.resolves {
+		m.step(s, what+", and the response is lost:", w, call(true, givenUp))
+	}
+	if r.step == ship || m.resolves {
 		m.step(s, what+", and is rejected:", w, call(false, rejected))
 	} else {
 		m.fault(s, what+", and is rejected:", w, call(false, rejected))
@@ -156,6 +169,9 @@ func (m *flowModel) settle(t *flowState, w int, r request) {
 		retry.due, retry.resumes, retry.again = r.due, retry.resumes || r.resumes, retry.resent
 		retry.timer = retry.timer || r.due > t.hour
 		t.enqueue(retry)
+	}
+	if worker := t.worker[w]; r.action == delivery.DeadLetter && !worker.unlocked && cmp.Or(r.run, worker.message.run) == t.run {
+		t.reported = true
 	}
 	m.exit(t, w)
 }
@@ -243,6 +259,16 @@ func (m *flowModel) relay(s flowState, i int) {
 	}
 }
 
+// lose removes a message from an existing queue, if the claim is in the newest run and another message remains.
+func (m *flowModel) lose(s flowState) {
+	if c := m.claims.get(s.cur.claim); !m.existing || m.only >= 0 || c == nil || c.Run < int(s.run) || !s.idle() || len(s.messages()) < 2 {
+		return
+	}
+	for i := range s.messages() {
+		m.step(s, "a message is lost", noWorker, func(t *flowState) { t.queue[i] = flowMessage{} })
+	}
+}
+
 // operate emits the steps of the reconciler and of an operator.
 func (m *flowModel) operate(s flowState) {
 	c := m.claims.get(s.cur.claim)
@@ -252,68 +278,50 @@ func (m *flowModel) operate(s flowState) {
 	if s.cancelled || s.deleted || m.only >= 0 || c != nil && c.Status == claim.StatusCompleted {
 		return
 	}
-	m.fault(s, "an operator cancels", noWorker, func(t *flowState) {
-		if next, write := claim.Cancel(c, age(t.cur.expired), m.execution(t), "", flowPolicy); write {
-			m.update(t, next)
-		}
-		t.cancelled = true
-		for w := range t.worker {
-			t.worker[w].authorised = t.worker[w].node != 0
-		}
-	})
+	if !m.existing {
+		m.fault(s, "an operator cancels", noWorker, m.cancel)
+	}
+	m.correct(s, c)
 	if m.ended(&s) {
 		m.repair(s, c)
 		return
 	}
-	if !s.resent {
+	if !s.resent && !m.existing {
 		m.fault(s, "the reconciler examines the claim", noWorker, m.reconcile)
+	}
+	if m.outlived && c != nil && !c.NotBefore.After(at(s.hour)) {
+		m.outlive(s, c)
 	}
 	if s.idle() && s.late.claim == 0 && !slices.ContainsFunc(s.messages(), func(m flowMessage) bool { return !m.timer }) {
 		m.fault(s, "the claim is deleted", noWorker, func(t *flowState) { t.cur, t.prev, t.deleted = version{}, version{}, true })
 	}
 }
 
+func (m *flowModel) cancel(t *flowState) {
+	if next, write := claim.Cancel(m.claims.get(t.cur.claim), age(t.cur.expired), m.execution(t), "", flowPolicy); write {
+		m.update(t, next)
+	}
+	t.cancelled = true
+	for w := range t.worker {
+		t.worker[w].authorised = t.worker[w].node != 0
+	}
+}
+
+// outlive lets the reconciler fail a run that is due, for its age. Only the reconciler's clock has passed notAfter.
+func (m *flowModel) outlive(s flowState, c *claim.Claim) {
+	e := m.execution(&s)
+	e.Now = c.LastsUntil(e.NotAfter).Add(time.Hour)
+	if next, _, write := m.rules.examine(c, age(s.cur.expired), e, "", flowPolicy); write {
+		m.step(s, "the reconciler finds the run past notAfter", noWorker, func(t *flowState) { m.update(t, next) })
+	}
+}
+
 func (m *flowModel) reconcile(t *flowState) {
-	next, found, write := claim.Examine(m.claims.get(t.cur.claim), age(t.cur.expired), m.execution(t), "", flowPolicy)
+	next, found, write := m.rules.examine(m.claims.get(t.cur.claim), age(t.cur.expired), m.execution(t), "", flowPolicy)
 	if write {
 		m.update(t, next)
 	}
 	if t.resent = true; found == claim.FoundAbandoned {
 		t.enqueue(flowMessage{run: t.run, resent: true})
-	}
-}
-
-// repair replays or resolves a failed run. That is no fault, but the runs are limited. An operator
-// waits for calls in flight, and asserts or resolves only what is true.
-func (m *flowModel) repair(s flowState, c *claim.Claim) {
-	if s.run >= maxRuns {
-		return
-	}
-	replay := func(message flowMessage) func(*flowState) {
-		return func(t *flowState) {
-			t.run++
-			message.run = t.run
-			t.enqueue(message)
-		}
-	}
-	m.step(s, "an operator replays", noWorker, replay(flowMessage{}))
-	step, pending := c.PendingStep()
-	if !pending || slices.ContainsFunc(s.worker[:], func(w flowWorker) bool { return m.requests[w.node].kind == calls }) {
-		return
-	}
-	if c.NewKeyAllowed() {
-		m.fault(s, "an operator replays with a new key", noWorker, replay(flowMessage{newKey: true}))
-	}
-	if applied := s.effects[slices.Index(flowSteps[:], step.Name)] > 0; !applied && c.InDoubt() {
-		m.step(s, "an operator replays with an assertion", noWorker, replay(flowMessage{asserted: true}))
-	} else if applied {
-		m.step(s, "an operator resolves the step, and replays", noWorker, func(t *flowState) {
-			next, _, err := m.rules.resolve(*c, claim.ResolveRequest{Run: c.Run, Now: at(t.hour)}, "", flowPolicy)
-			if err != nil {
-				m.t.Fatalf("resolve %s: %v", m.describe(s), err)
-			}
-			m.update(t, next)
-			replay(flowMessage{})(t)
-		})
 	}
 }

@@ -3,9 +3,12 @@ package model
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"oneeffect/internal/claim"
 )
 
 // flowCase is one exploration of a workflow.
@@ -14,17 +17,69 @@ type flowCase struct {
 	functions   []flowFunction // the versions that are deployed side by side
 	signals     int            // how many may be sent
 	spared      int            // faults fewer than -faults, because the case has many states
+
+	// complete, if set, reports whether a COMPLETED claim has had the effects that it should.
+	complete   func(c *claim.Claim, e flowEffects) bool
+	compatible bool // the last function must match every journal
+	form       flowForm
+
+	requested bool // the signal is sent with Orchestrator.Signal
+	outlived  bool // the reconciler may find a run past notAfter
+	existing  bool // the task is sent twice to an existing queue, which may lose one of its messages
+	resolves  bool // a call may fail its run without a fault, there is a third run, and resolves have values
 }
 
-var (
-	compensations   = flowCase{"compensations", []flowFunction{order}, 0, 0}
-	signalOrTimeout = flowCase{"signal or timeout", []flowFunction{approval}, 1, 0}
-	sleepAndSignal  = flowCase{"a signal during a sleep", []flowFunction{nap}, 1, 0}
-	twoSignals      = flowCase{"two signals", []flowFunction{votes}, 2, 1}
-	changedFunction = flowCase{"the function changes", []flowFunction{inTurn(charge, reserve), inTurn(reserve, charge)}, 0, 0}
+// flowForm is how a handler declares its steps.
+type flowForm uint8
 
-	flowCases = []flowCase{compensations, sleepAndSignal, signalOrTimeout, twoSignals, changedFunction}
+const (
+	goWorkflow     flowForm = iota
+	listedWorkflow          // listedSteps with when or compensate
+	fixedList               // listedSteps without either
 )
+
+var (
+	compensations   = flowCase{description: "compensations", functions: []flowFunction{order}}
+	signalOrTimeout = flowCase{description: "signal or timeout", functions: []flowFunction{approval}, signals: 1}
+	sleepAndSignal  = flowCase{description: "a signal during a sleep", functions: []flowFunction{nap}, signals: 1}
+	twoSignals      = flowCase{description: "two signals", functions: []flowFunction{votes}, signals: 2, spared: 1}
+	changedFunction = flowCase{description: "the function changes", functions: []flowFunction{inTurn(charge, reserve), inTurn(reserve, charge)}}
+
+	requestedSignal = flowCase{description: "a request for a signal", functions: []flowFunction{chargeAndWait(time.Hour)}, signals: 1, requested: true, spared: 1}
+	zeroTimeout     = flowCase{description: "a wait with a timeout of zero", functions: []flowFunction{chargeAndWait(0)}, signals: 1, requested: true, spared: 1}
+	leftoverTimer   = flowCase{description: "a timer outlives its run", functions: []flowFunction{waitAndShip}, signals: 1, outlived: true, spared: 1}
+	existingQueue   = flowCase{description: "a duplicate on an existing queue", functions: []flowFunction{shipAndFail}, existing: true, spared: 1}
+
+	replacedStep = flowCase{
+		description: "a patch replaces a step", functions: []flowFunction{betweenSleeps(false), betweenSleeps(true)}, compatible: true, spared: 1,
+		complete: func(_ *claim.Claim, e flowEffects) bool { return e[charge]+e[reserve] == 1 },
+	}
+	insertedStep = flowCase{
+		description: "a patch inserts a step", functions: []flowFunction{beforeReserve(false), beforeReserve(true)}, compatible: true, spared: 1,
+		complete: func(_ *claim.Claim, e flowEffects) bool { return e[reserve] == 1 },
+	}
+
+	resolvedList     = flowCase{description: "resolves of a fixed list", functions: []flowFunction{nil}, form: fixedList, resolves: true, complete: allListed, spared: 1}
+	resolvedListed   = flowCase{description: "resolves of a listed workflow", functions: []flowFunction{inTurn(listedSteps...)}, form: listedWorkflow, resolves: true, compatible: true, complete: allListed, spared: 1}
+	resolvedFunction = flowCase{
+		description: "resolves of a Go workflow", functions: []flowFunction{branchOnValue}, resolves: true, compatible: true, spared: 1,
+		complete: func(c *claim.Claim, e flowEffects) bool {
+			return e[reserve] == 1 && e[ship] == 1 && (e[charge] == 1) == (string(c.ResultOf(flowSteps[reserve]).Value) == mistypedValue)
+		},
+	}
+
+	flowCases = []flowCase{
+		compensations, sleepAndSignal, signalOrTimeout, twoSignals, changedFunction,
+		requestedSignal, zeroTimeout, leftoverTimer, existingQueue, replacedStep, insertedStep,
+		resolvedList, resolvedListed, resolvedFunction,
+	}
+)
+
+var listedSteps = []flowStep{reserve, charge, ship}
+
+func allListed(_ *claim.Claim, e flowEffects) bool {
+	return !slices.ContainsFunc(listedSteps, func(s flowStep) bool { return e[s] == 0 })
+}
 
 // order has steps and compensations of both kinds.
 func order(wf flowAPI) error {
@@ -44,7 +99,7 @@ func approval(wf flowAPI) error {
 		return err
 	}
 	wf.compensate(refund)
-	if !wf.signalled() {
+	if !wf.signalled(time.Hour) {
 		return errors.New("not approved")
 	}
 	return wf.run(reserve)
@@ -52,8 +107,8 @@ func approval(wf flowAPI) error {
 
 // votes waits twice for the same signal, so a stale timer or wake-up meets a later wait.
 func votes(wf flowAPI) error {
-	wf.signalled()
-	wf.signalled()
+	wf.signalled(time.Hour)
+	wf.signalled(time.Hour)
 	return nil
 }
 
@@ -62,13 +117,84 @@ func nap(wf flowAPI) error {
 	return nil
 }
 
-func inTurn(first, second flowStep) flowFunction {
+func inTurn(steps ...flowStep) flowFunction {
 	return func(wf flowAPI) error {
-		if err := wf.run(first); err != nil {
+		for _, s := range steps {
+			if err := wf.run(s); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// chargeAndWait makes no write between its call and its wait.
+func chargeAndWait(timeout time.Duration) flowFunction {
+	return func(wf flowAPI) error {
+		if err := wf.run(charge); err != nil {
 			return err
 		}
-		return wf.run(second)
+		wf.signalled(timeout)
+		return nil
 	}
+}
+
+// waitAndShip can fail, and be replayed, before the timer of its wait is due.
+func waitAndShip(wf flowAPI) error {
+	wf.signalled(time.Hour)
+	return wf.run(ship)
+}
+
+// shipAndFail can fail in one run, and sleep before it fails in the next.
+func shipAndFail(wf flowAPI) error {
+	if err := wf.run(ship); err != nil {
+		return err
+	}
+	wf.sleep()
+	return errors.New("not delivered")
+}
+
+// betweenSleeps lets other code run between a patch and its step, and again after the step.
+func betweenSleeps(guarded bool) flowFunction {
+	return func(wf flowAPI) error {
+		step := reserve
+		if guarded && wf.patched() {
+			step = charge
+		}
+		wf.sleep()
+		if err := wf.run(step); err != nil {
+			return err
+		}
+		wf.sleep()
+		return nil
+	}
+}
+
+// beforeReserve lets other code run before a patch, and after the step that follows the inserted one.
+func beforeReserve(guarded bool) flowFunction {
+	return func(wf flowAPI) error {
+		steps := []flowStep{reserve}
+		if wf.sleep(); guarded && wf.patched() {
+			steps = []flowStep{charge, reserve}
+		}
+		if err := inTurn(steps...)(wf); err != nil {
+			return err
+		}
+		wf.sleep()
+		return nil
+	}
+}
+
+// branchOnValue chooses its steps from a value that an operator may correct.
+func branchOnValue(wf flowAPI) error {
+	value, err := wf.result(reserve)
+	switch {
+	case err != nil:
+		return err
+	case value == mistypedValue:
+		return inTurn(charge, ship)(wf)
+	}
+	return wf.run(ship)
 }
 
 // explore runs in virtual time, because the worker pauses between two tries of a write.
@@ -80,7 +206,7 @@ func (c flowCase) explore(t *testing.T, r flowRules, faults int, wanted violatio
 	return f
 }
 
-// C12, C13 and C16 to C19 hold in every interleaving within the limits.
+// C12, C13, C15 to C19, C24, W10 and E10 hold in every interleaving within the limits.
 func TestWorkflow_HoldsInEveryInterleaving(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test-long runs it")

@@ -37,14 +37,17 @@ type branch struct {
 type request struct {
 	kind     requestKind
 	repeated bool // the function has received one signal twice
+	waited   bool // the function has asked for a signal
 
 	condition, next version  // of a write; next.expired is not set
+	function        uint8    // of a write
 	step            flowStep // of a call or lookup
 	keyRun          uint8    // of a call: journal.Journal.KeyRun
 
 	action  delivery.Action // of a settlement
 	due     uint8           // the hour of its retry
 	resumes bool            // the retry continues a workflow
+	run     uint8           // replaces the run of its dead letter, unless it is 0
 }
 
 type requestKind uint8
@@ -120,6 +123,9 @@ type rerun struct {
 	versions []version     // an ETag is an index into it
 	stalled  time.Duration
 	received []string // the signals that the function has seen
+	waited   bool     // the function has asked for a signal
+	waiting  bool     // and has no reply yet
+	patch    bool     // Patched has returned true in some run of the function
 }
 
 func (x *rerun) handle() {
@@ -128,10 +134,21 @@ func (x *rerun) handle() {
 		ExecutionID: taskID, Run: int(msg.run), Asserted: msg.asserted, NewKey: msg.newKey, Resent: msg.resent, Signals: int(msg.signals),
 		Deadline: at(0).Add(message.DefaultDeadline), NotAfter: at(0).Add(message.TaskLifetime),
 	}}
+	if m.existing {
+		task.Source, task.Origin = claim.ExistingQueue, &claim.Origin{}
+	}
+	m.rules.decode(&task)
+	h := &handler.Handler{Workflow: x.function, Retry: handler.RetryPolicy{Attempts: 1, BackoffMax: time.Second}}
+	if m.form == fixedList {
+		h.Workflow = nil
+		for _, s := range listedSteps {
+			h.Steps = append(h.Steps, x.step(s))
+		}
+	}
 	w := &worker.Worker{
 		Decode:    func(context.Context, delivery.Delivery) (worker.Task, error) { return task, nil },
 		Claims:    &claim.Manager{Store: x, Timeout: time.Minute, Policy: flowPolicy, Clock: x.clock},
-		Handlers:  map[string]*handler.Handler{"": {Workflow: x.function, Retry: handler.RetryPolicy{Attempts: 1, BackoffMax: time.Second}}},
+		Handlers:  map[string]*handler.Handler{"": h},
 		KeyMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 	}
 	d := delivery.Delivery{Count: 1, LockedAt: at(x.root.hour), Received: time.Now()}
@@ -146,7 +163,7 @@ func (x *rerun) handle() {
 		m.t.Fatal(err)
 	}
 	m.rules.settle(&s)
-	settlement := request{kind: settles, action: s.Action}
+	settlement := request{kind: settles, action: s.Action, run: uint8(s.Run)}
 	if s.Action == delivery.ScheduleRetry {
 		settlement.due, settlement.resumes = x.root.hour+uint8(s.Delay.Round(time.Hour)/time.Hour), !s.NotAfter.IsZero()
 	}
@@ -156,6 +173,7 @@ func (x *rerun) handle() {
 // send returns the response to a request. After the last one, everything fails, so that Handle returns.
 func (x *rerun) send(r request) response {
 	r.repeated = len(slices.Compact(slices.Sorted(slices.Values(x.received)))) < len(x.received)
+	r.waited = x.waited && x.model.requested
 	if len(x.path) == 0 {
 		x.request = cmp.Or(x.request, r)
 		return response{result: givenUp}
@@ -212,6 +230,9 @@ func (x *rerun) Replace(_ context.Context, c claim.Claim, unchanged claim.ETag) 
 }
 
 func (x *rerun) write(c claim.Claim, condition version) (claim.ETag, error) {
+	if x.waiting && !c.Released && !x.model.rules.savesBeforeTimeout {
+		return x.etag(condition), nil
+	}
 	x.written = append(x.written, c)
 	next := version{holder: 1, write: uint8(len(x.written))}
 	switch {
@@ -221,7 +242,7 @@ func (x *rerun) write(c claim.Claim, condition version) (claim.ETag, error) {
 		x.model.rules.write(x.model.claims.get(condition.claim), &c)
 		next.claim = x.model.claims.id(c)
 	}
-	if r := x.send(request{kind: writes, condition: condition, next: next}); r.result != succeeded {
+	if r := x.send(request{kind: writes, condition: condition, next: next, function: x.root.function}); r.result != succeeded {
 		return "", storeErrors[r.result]
 	}
 	return x.etag(next), nil
@@ -265,10 +286,26 @@ func (x *rerun) function(ask handler.Ask, _ handler.Call) (handler.Outcome, erro
 }
 
 func (wf flowAPI) run(s flowStep) error {
-	if r := wf.ask(handler.Request{Kind: handler.AskStep, Step: wf.step(s)}).Rejection; r != nil {
-		return r
+	_, err := wf.result(s)
+	return err
+}
+
+// result runs a step. Only a resolve gives it a value.
+func (wf flowAPI) result(s flowStep) (value string, err error) {
+	read := func(r message.StepResult) error {
+		value = string(r.Value)
+		return nil
 	}
-	return nil
+	if r := wf.ask(handler.Request{Kind: handler.AskStep, Step: wf.step(s), Read: read}).Rejection; r != nil {
+		return "", r
+	}
+	return value, nil
+}
+
+func (wf flowAPI) patched() bool {
+	is := wf.model.rules.patched(wf.ask(handler.Request{Kind: handler.AskPatched, Step: handler.Step{Name: "change"}}).Patched, wf.patch)
+	wf.patch = wf.patch || is
+	return is
 }
 
 func (wf flowAPI) compensate(s flowStep) {
@@ -279,8 +316,10 @@ func (wf flowAPI) sleep() {
 	wf.ask(handler.Request{Kind: handler.AskSleep, Step: handler.Step{Name: "pause"}, Wait: time.Hour})
 }
 
-func (wf flowAPI) signalled() bool {
-	return !wf.ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: signalName}, Wait: time.Hour, Read: func(r message.StepResult) error {
+func (wf flowAPI) signalled(timeout time.Duration) bool {
+	wf.waited, wf.waiting = true, true
+	defer func() { wf.waiting = false }()
+	return !wf.ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: signalName}, Wait: timeout, Read: func(r message.StepResult) error {
 		wf.received = append(wf.received, string(r.Value))
 		return nil
 	}}).TimedOut
@@ -288,6 +327,9 @@ func (wf flowAPI) signalled() bool {
 
 func (x *rerun) step(s flowStep) handler.Step {
 	step := handler.Step{Name: flowSteps[s], Idempotent: s.idempotent(), KeyWindow: time.Hour, Timeout: time.Second, HonoursContext: true}
+	if x.model.form == listedWorkflow {
+		step.Listed, step.Digest, step.Last = true, step.Name, s == listedSteps[len(listedSteps)-1]
+	}
 	step.Call = func(_ context.Context, c handler.Call) handler.Outcome {
 		r := request{kind: calls, step: s}
 		_, _ = fmt.Sscanf(c.Key, message.Key(taskID, step.Name)+"/key/%d", &r.keyRun) // the first key has no number

@@ -1,0 +1,91 @@
+package model
+
+import (
+	"slices"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
+)
+
+// The values that an operator supplies for the step reserve.
+const mistypedValue, correctedValue = "1", "2"
+
+// runsLeft reports whether the limits allow another run. A correction needs a third.
+func (m *flowModel) runsLeft(s *flowState) bool {
+	return s.run < maxRuns || m.resolves && s.run == maxRuns
+}
+
+// replay starts the next run with the given message.
+func (s *flowState) replay(message flowMessage) {
+	s.run, s.reported = s.run+1, false
+	message.run = s.run
+	s.enqueue(message)
+}
+
+// repair replays or resolves a failed run. That is no fault, but the runs are limited. An operator
+// waits for calls in flight, and asserts or resolves only what is true.
+func (m *flowModel) repair(s flowState, c *claim.Claim) {
+	if !m.runsLeft(&s) {
+		return
+	}
+	m.step(s, "an operator replays", noWorker, func(t *flowState) { t.replay(flowMessage{}) })
+	step, pending := c.PendingStep()
+	if !pending || slices.ContainsFunc(s.worker[:], func(w flowWorker) bool { return m.requests[w.node].kind == calls }) {
+		return
+	}
+	if c.NewKeyAllowed() {
+		m.fault(s, "an operator replays with a new key", noWorker, func(t *flowState) { t.replay(flowMessage{newKey: true}) })
+	}
+	failed := flowStep(slices.Index(flowSteps[:], step.Name))
+	if applied := s.effects[failed] > 0; !applied && c.InDoubt() {
+		m.step(s, "an operator replays with an assertion", noWorker, func(t *flowState) { t.replay(flowMessage{asserted: true}) })
+	} else if applied {
+		m.step(s, "an operator resolves "+step.Name, noWorker, func(t *flowState) { m.resolve(t, c, failed) })
+	}
+}
+
+// resolve resolves the pending step, and starts the next run unless that completes the task.
+func (m *flowModel) resolve(t *flowState, c *claim.Claim, step flowStep) {
+	req := claim.ResolveRequest{Run: c.Run, Ref: flowSteps[step], Now: at(t.hour)}
+	if m.resolves && step == reserve {
+		req.Value = []byte(mistypedValue)
+	}
+	next, _, err := m.rules.resolve(*c, req, "", flowPolicy)
+	if err != nil {
+		m.t.Fatalf("resolve %s: %v", m.describe(*t), err)
+	}
+	if m.update(t, next); next.Status != claim.StatusCompleted {
+		m.require(t, m.form == goWorkflow || step != listedSteps[len(listedSteps)-1], resolveRefused)
+		t.replay(flowMessage{})
+	}
+}
+
+// passesForGo reports whether the claim of a workflow cannot show that its steps are listed: none is
+// pending, and an operator has supplied every result. A value is then correctable only in the newest entry.
+func passesForGo(c *claim.Claim) bool {
+	if _, pending := c.PendingStep(); pending || c.Workflow == nil || len(c.Workflow.Entries) < 2 {
+		return false
+	}
+	return !slices.ContainsFunc(c.Workflow.Entries, func(e journal.Entry) bool { return !c.Resolved(e.Name) })
+}
+
+// correct requests a correction of the mistyped value in any state, so that only the claim decides.
+// A list must accept it whenever it has failed and no call is in doubt.
+func (m *flowModel) correct(s flowState, c *claim.Claim) {
+	step := flowSteps[reserve]
+	if c == nil || string(c.ResultOf(step).Value) != mistypedValue {
+		return
+	}
+	req := claim.ResolveRequest{Run: c.Run, Step: step, Ref: step, Value: []byte(correctedValue), Now: at(s.hour)}
+	next, write, _ := m.rules.resolve(*c, req, "", flowPolicy)
+	m.step(s, "an operator requests a correction", noWorker, func(t *flowState) {
+		due := m.form != goWorkflow && c.Status == claim.StatusFailed && c.Effect() != journal.EffectUnknown && !passesForGo(c)
+		m.require(t, !due && !write || write && string(next.ResultOf(step).Value) == correctedValue, resolveRefused)
+		if !write {
+			return
+		}
+		if m.update(t, next); m.ended(t) && m.runsLeft(t) {
+			t.replay(flowMessage{})
+		}
+	})
+}
