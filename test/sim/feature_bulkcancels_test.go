@@ -9,11 +9,13 @@ import (
 	"oneeffect/client"
 )
 
+const bulkCancels = "bulk-cancels"
+
 const cancelsType = "an operator cancels a type"
 
 func init() {
 	register(feature{
-		name: "bulk-cancels", chance: 0.3, requires: []string{orchestrated}, stage: stageSteps, counts: []string{cancelsType},
+		name: bulkCancels, chance: 0.3, requires: []string{orchestrated}, stage: stageSteps, counts: []string{cancelsType},
 		generate: func(c *choice) {
 			c.eachTask(func(c *choice, t *taskSpec) {
 				if !t.Fixed && c.oneIn(6) {

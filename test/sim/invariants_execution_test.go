@@ -30,8 +30,9 @@ func (i *inspection) transition(v version, c *commit) {
 	parent := len(next.Tasks) > 0
 	outbox := slices.ContainsFunc(c.versions, func(o version) bool { return o.doc != nil && o.doc.Kind == "outbox" })
 	if old == nil {
-		owner := i.runs[next.Orchestration] // a child that is created after its parent's cancel starts as CANCELLED
-		if next.Run != 1 || next.Status != "RUNNING" && (next.Status != "CANCELLED" || owner == nil || owner.doc.Status != "CANCELLED") {
+		owner := i.runs[next.Orchestration] // a child that is created after its parent's or its type's cancel starts as CANCELLED
+		cancelled := owner != nil && (owner.doc.Status == "CANCELLED" || i.h.plan.has(bulkCancels))
+		if next.Run != 1 || next.Status != "RUNNING" && (next.Status != "CANCELLED" || !cancelled) {
 			i.violate("E1", "execution %s begins as %s of run %d", v.id, next.Status, next.Run)
 		}
 		if next.Orchestration == "" && !outbox && next.UnsentRun != next.Run {
