@@ -29,10 +29,8 @@ func init() {
 		generate: func(c *choice) { c.misbehave(gatewayErrors, 0, 0, 1, 2) },
 	})
 	register(feature{ // a step fails for several runs, so that the messages of one run arrive in another
-		name: "stubborn-vendor", chance: 0.3, stage: stageScripts,
-		generate: func(c *choice) {
-			c.misbehave([]behaviour{failsBefore, failsBefore, throttles, unavailable}, 0, 0, 7, 12)
-		},
+		name: "stubborn-vendor", chance: 0.25, stage: stageScripts,
+		generate: func(c *choice) { c.eachTask((*choice).failForRuns) },
 	})
 	register(feature{ // the run that follows a resolve fails too
 		name: "second-failure", chance: 0.3, stage: stageTasks,
@@ -77,4 +75,23 @@ func (c *choice) mishap(s vendorStep, behaviours []behaviour) mishap {
 		m.Does = oneOf(c, operationFails, succeeds)
 	}
 	return m
+}
+
+// failForRuns fails the last idempotent step of a task for about three runs. Another kind of step
+// would take an assertion for each mishap, and so most of a history's time.
+func (c *choice) failForRuns(t *taskSpec) {
+	effects := slices.DeleteFunc(c.plan.formOf(t.ID).effects(c.plan, t), func(e plannedEffect) bool { return !e.step.idempotent || e.step.retried })
+	if t.Fixed || t.Slow || len(effects) == 0 || c.oneIn(2) {
+		return
+	}
+	e := effects[len(effects)-1]
+	id := effectID(t.ID, e.step.name, e.item)
+	for range 3 * callAttempts {
+		c.plan.Scripts[id] = append(c.plan.Scripts[id], mishap{Does: failsBefore})
+		if c.oneIn(3) {
+			c.plan.Scripts[id] = append(c.plan.Scripts[id], mishap{throttles, c.time(10*second, time.Minute)})
+		}
+	}
+	t.MayFail = true
+	c.shapes(t)
 }

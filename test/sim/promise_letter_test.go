@@ -27,7 +27,7 @@ type letterWatch struct {
 
 func init() {
 	register(feature{
-		name: backlog, chance: 0.5, stage: stageSteps,
+		name: backlog, chance: 0.3, stage: stageSteps,
 		generate: func(c *choice) {
 			p := planning[backlogPlan](c)
 			p.FromRun = map[string]int{}
