@@ -64,7 +64,7 @@ func init() {
 				}
 			}
 		},
-		round:   (*simulation).discardUnfinishedLetters,
+		round: (*simulation).discardUnfinishedLetters,
 	})
 }
 

@@ -27,7 +27,7 @@ type history struct {
 	lasted   time.Duration
 	faults   map[string]int
 	gone     map[string]uint64 // by process: the newest event when it was stopped or killed
-	problems []string        // errors of the simulation itself, or of a process that exited
+	problems []string          // errors of the simulation itself, or of a process that exited
 }
 
 // logLine is one line of a process's log.

@@ -29,6 +29,7 @@ type unsettled struct {
 type messageKey struct{ entity, messageID string }
 
 type messageCopies struct {
+	task   string
 	copies int
 	due    time.Time
 }
@@ -55,6 +56,7 @@ func (b *unsettled) due(h *history, now time.Time) (left []messageKey) {
 		}
 		key := messageKey{e.Entity, e.Key}
 		entry := b.messages[key]
+		entry.task = e.CorrelationID
 		if entry.copies += change; e.Until != nil {
 			entry.due = *e.Until
 		}
@@ -78,4 +80,11 @@ func (s *simulation) drainMessages() {
 			return
 		}
 	}
+}
+
+// queuedBehindRetry reports whether a task has a message that may wait behind another's retry in place.
+func (s *simulation) queuedBehindRetry(task string) bool {
+	s.keepEvents()
+	b := stateOf[unsettled](s)
+	return s.plan.has(sessions) && slices.ContainsFunc(b.due(s.h, s.hub.Now()), func(key messageKey) bool { return b.messages[key].task == task })
 }

@@ -52,8 +52,8 @@ type document struct {
 		Outcome string `json:"outcome"`
 	} `json:"failure"`
 
-	CancelRequested bool `json:"cancelRequested"`
-	Waiting struct{ Reason string } `json:"waiting"`
+	CancelRequested bool                    `json:"cancelRequested"`
+	Waiting         struct{ Reason string } `json:"waiting"`
 
 	Workflow struct {
 		Carrier string
