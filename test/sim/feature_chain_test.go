@@ -59,7 +59,7 @@ func init() {
 	crashPoints[counter] = []control.Match{cosmos("batch"), send, cosmos("delete"), complete}
 	crashPoints[approver] = []control.Match{cosmos("create"), send, send, cosmos("replace"), complete}
 	register(feature{
-		name: chain, chance: 0.13, steady: true, requires: []string{existingQueue}, causes: azureFails, stage: stageTasks,
+		name: chain, chance: 0.12, steady: true, requires: []string{existingQueue}, causes: azureFails, stage: stageTasks,
 		checks: []string{checkDelivered, checkPhantom, checkTold}, counts: chainCounts,
 		generate: (*choice).chain,
 		entities: func(_ *plan, c *brokeremulator.Config) { // without duplicate detection, which would hide a repeat

@@ -53,7 +53,7 @@ func init() {
 		},
 	})
 	register(feature{
-		name: "partition-splits", chance: 0.4, stage: stageSteps, counts: []string{splitsClaims},
+		name: "partition-splits", chance: 0.15, stage: stageSteps, counts: []string{splitsClaims},
 		generate: func(c *choice) { c.add(step{At: c.time(0, 12*time.Minute), Kind: splitsClaims}) },
 		actions: map[string]func(*simulation, step){splitsClaims: func(s *simulation, st step) {
 			s.split("claims", "executions")
