@@ -50,7 +50,9 @@ func (j *Journal) Supply(step string, r message.StepResult, now time.Time) {
 	}
 	w := j.Edit()
 	w.Entries = slices.Clone(w.Entries)
-	w.Entries[i] = e
+	if w.Entries[i] = e; !e.KeepsPath {
+		j.Idle() // the pending step may have been chosen from the old value
+	}
 }
 
 // Correctable reports whether an operator may replace the value of a resolved step. No call that was
