@@ -108,6 +108,8 @@ type acquisition struct {
 	now    time.Time
 	age    time.Duration
 	policy Policy
+
+	overtakes bool // see journal.Workflow.Overtook
 }
 
 func (a *acquisition) tooOld() bool { return a.now.After(a.req.NotAfter) }

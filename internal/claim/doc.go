@@ -51,8 +51,8 @@
 //	C17  A signal is stored once, and at most one wait consumes it. A workflow never waits for
 //	     a stored signal unless a wake-up is due, or the relay still owes one. A wait times out only
 //	     after a write has shown that no signal was stored in time.
-//	C18  A workflow's message is dropped only if the claim waits or has failed, and another message
-//	     acquired it last. If that one's worker lost its lock and died before it scheduled the
+//	C18  A workflow's message is dropped only if another acquired the claim last, and the claim waits,
+//	     or has failed under the message that was due. If that one's worker lost its lock and died before it scheduled the
 //	     retry, the reconciler resends the task. The claim outlasts its last timer, and a message
 //	     that continues a workflow never starts it again.
 //	C19  A compensation starts only when no earlier call is in doubt. From then on, only

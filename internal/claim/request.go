@@ -17,6 +17,7 @@ type Request struct {
 	NotAfter time.Time
 	Resumes  bool   // the message continues a workflow or a failed run, so it never creates the claim
 	Carrier  string // the original id of the message
+	Signals  int    // in a wake-up: how many signals the claim held when it was sent
 
 	Now           func() time.Time
 	ReadFirst     bool          // a redelivery: a create would conflict anyway

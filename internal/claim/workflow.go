@@ -62,6 +62,8 @@ func (c *Claim) retain(p Policy) {
 // continueWorkflow adjusts an acquisition to the claim of a workflow. Only running the function
 // shows whether it matches the journal, so the worker is taken to declare the recorded step.
 func (a *acquisition) continueWorkflow(c *Claim) {
+	due := c.Workflow.Carrier == a.req.Carrier || a.req.Run > c.Run || c.NeedsWakeUp() && a.req.Signals == len(c.Signals)
+	a.overtakes = !due
 	a.req.NotAfter, a.req.Deadline = c.LastsUntil(a.req.NotAfter), message.Latest(a.req.Deadline, c.Deadline)
 	if a.req.Plan.Workflow && a.req.hasPayload(c.Fingerprint, c.Digits) && !a.req.bringsRepair(c) { // a repair empties the journal
 		a.req.Handler = Handler{Plan: c.Plan, Key: journal.KeyWindow{Length: time.Duration(c.KeySeconds) * time.Second}}
@@ -71,7 +73,8 @@ func (a *acquisition) continueWorkflow(c *Claim) {
 // carry makes the requesting message the one that carries a workflow, so that others may be dropped.
 func (a *acquisition) carry(c *Claim) {
 	if c.Workflow != nil && a.req.Source.HasReconciler {
-		c.Edit().Carrier = a.req.Carrier
+		w := c.Edit()
+		w.Carrier, w.Overtook = a.req.Carrier, a.overtakes
 	}
 }
 
@@ -79,9 +82,11 @@ func (a *acquisition) carry(c *Claim) {
 // workflow (C18). The timer of a wait that a signal has ended is such a message. None is dropped
 // while the claim is held or due, because its holder may have lost its own message with its lock.
 func (c *Claim) Superseded(originalID string, signals int, now time.Time) bool {
-	resting := c.Status == StatusFailed || c.Released && now.Before(c.NotBefore)
-	return resting && c.Workflow != nil && c.Workflow.Carrier != "" && c.Workflow.Carrier != originalID &&
-		len(c.Signals) >= signals // otherwise a replica lags
+	w := c.Workflow
+	if w == nil || w.Carrier == "" || w.Carrier == originalID || len(c.Signals) < signals { // in the last case, a replica lags
+		return false
+	}
+	return c.Status == StatusFailed && !w.Overtook || c.Released && now.Before(c.NotBefore)
 }
 
 // FunctionFailed reports whether the run has failed because the workflow function returned an error,

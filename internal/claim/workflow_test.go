@@ -95,10 +95,15 @@ func TestWorkflow_TimerNeverStartsTheTaskAgain(t *testing.T) { // C18
 }
 
 func TestSuperseded_KeepsEveryMessageThatMayBeTheLast(t *testing.T) { // C18
-	held := acquiredAt(t, new(charged(t)), requested, carriedBy("wake-up"))
-	waiting, failed := held, held
+	woken := charged(t)
+	waitFor(&woken, day)
+	woken = signalled(t, &woken, "0")
+	held := acquiredAt(t, &woken, requested, carriedBy("wake-up"), func(r *claim.Request) { r.Signals = 1 })
+	held.Record(journal.Entry{Name: "vote", Kind: journal.KindSignal})
+	waiting, failed, overtaken := held, held, acquiredAt(t, &woken, requested, carriedBy("earlier timer"))
 	waitFor(&waiting, day)
 	failed.Fail(journal.Failure{Outcome: journal.EffectPartial})
+	overtaken.Fail(journal.Failure{Outcome: journal.EffectPartial})
 	for name, test := range map[string]struct {
 		claim   claim.Claim
 		id      string
@@ -112,8 +117,9 @@ func TestSuperseded_KeepsEveryMessageThatMayBeTheLast(t *testing.T) { // C18
 		"the carrier, if it failed":      {failed, "wake-up", 0, 0, false},
 		"the wait is over":               {waiting, "task", 0, day, false},
 		"the holder may have no message": {held, "task", 0, 0, false},
-		"a wake-up":                      {signalled(t, &waiting, "1"), "second wake-up", 1, 0, false},
-		"a wake-up, on a stale read":     {waiting, "second wake-up", 1, 0, false},
+		"a wake-up":                      {signalled(t, &waiting, "1"), "second wake-up", 2, 0, false},
+		"a wake-up, on a stale read":     {waiting, "second wake-up", 2, 0, false},
+		"overtaken, and it failed":       {overtaken, "wake-up", 1, 0, false},
 	} {
 		if got := test.claim.Superseded(test.id, test.signals, requested.Add(test.after)); got != test.want {
 			t.Errorf("%s: superseded %t", name, got)
@@ -170,7 +176,7 @@ func TestResolve_WorkflowStep(t *testing.T) { // C15
 	c.Fail(journal.Failure{Reason: message.DeadlinePassed, Outcome: journal.EffectPartial})
 	resolve(claim.ResolveRequest{Value: two}, false, "")              // a late repetition does not resolve the next step
 	resolve(claim.ResolveRequest{Step: "ship", Value: one}, true, "") // as in a list, because mail was not applied
-	if step, _ := c.PendingStep(); step.Name != "mail" || len(c.Workflow.Entries) != 2 || string(c.ResultOf("ship").Value) != "1" {
+	if step, _ := c.PendingStep(); step.Name != "" || len(c.Workflow.Entries) != 2 || string(c.ResultOf("ship").Value) != "1" {
 		t.Fatalf("%q is pending after %+v", step.Name, c.Workflow.Entries)
 	}
 

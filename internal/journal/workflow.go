@@ -45,6 +45,10 @@ type Workflow struct {
 	// Carrier is the original id of the message that acquired the claim last. That message, or
 	// a retry of it, is the timer of a wait, so any other may be dropped during one (claim/C18).
 	Carrier string `json:"carrier,omitzero"`
+	// Overtook is set if the carrier acquired the claim in place of the message that was due. Another
+	// delivery of it may have been dropped already, so it may be unable to become the dead letter.
+	Overtook bool `json:"overtook,omitzero"`
+
 	// Changes counts what holders have staged, so that a repeated write applies nothing twice.
 	Changes int `json:"changes,omitzero"`
 }

@@ -15,7 +15,9 @@ func (f *flowEnv) failBeforeItsTimer() (timer message.Task) {
 	f.receive("timer")
 	f.signal("s", "true")
 	f.outcomes["a"] = refusal
+	f.task.Signals = 1
 	f.receive("wake-up")
+	f.task.Signals = 0
 	f.expect("dead-letter, DownstreamRejected none: a")
 	return f.task
 }
@@ -79,5 +81,20 @@ func TestLeftover_ReportsAFailureOfTheReconciler(t *testing.T) { // C18
 		f.fixture.Must(err)
 		f.replay()
 		f.expect("dead-letter, TooOld none: a")
+	})
+}
+
+func TestLeftover_IsDroppedAfterAFailureOnlyIfTheDueMessageReportsIt(t *testing.T) { // C18
+	withFlow(t, "@s a", func(_ *testing.T, f *flowEnv) {
+		f.failBeforeItsTimer()
+		f.receive("timer")
+		f.expect("complete, DownstreamRejected none: a")
+	})
+	withFlow(t, "~s a", func(_ *testing.T, f *flowEnv) {
+		f.receive("timer")
+		f.outcomes["a"] = refusal
+		f.retry("duplicate") // whose lock may be lost, and whose redelivery was dropped during the sleep
+		f.receive("timer")
+		f.expect("dead-letter, DownstreamRejected none: a")
 	})
 }

@@ -120,16 +120,6 @@
 // delivery count. A wait lasts an hour or no time, and a worker's clock stands still during a
 // delivery. A function has one patch, and a listed step has no condition or compensation.
 //
-// The product has three exceptions to these invariants:
-//
-//   - A listed workflow corrects only its newest value while no step is pending and an operator has
-//     supplied every result (passesForGo).
-//   - A correction can change the branch of a Go workflow. If the next attempt dies before it names its
-//     step, the old branch's step is in doubt, and the run fails as HandlerChanged (checkWriter).
-//   - A worker can lose its lock, acquire the claim after another has dropped the redelivery, and fail
-//     the run. The other messages are then dropped, and the run has no dead letter. No case reaches
-//     this: it takes one fault, two signals and a function that fails after its second wait.
-//
 // # Leases
 //
 // This search measures seven seconds of a held claim. In each, the holder may write, a worker may

@@ -150,9 +150,7 @@ func (m *flowModel) checkWriter(s *flowState, w int, r request) {
 	m.require(s, !m.outranked(s, w), earlierRunActs)
 	next := m.claims.get(r.next.claim)
 	differs := next.Waiting != nil && next.Waiting.Reason == claim.WaitHandlerChanged || next.Failure != nil && next.Failure.Reason == message.HandlerChanged
-	// A correction leaves the old branch's step pending, and an attempt that dies puts that step in doubt.
-	excused := m.form == goWorkflow && next.InDoubt() && string(next.ResultOf(flowSteps[reserve]).Value) == correctedValue
-	m.require(s, !differs || excused || !m.compatible || int(r.function) < len(m.functions)-1, functionDiffers)
+	m.require(s, !differs || !m.compatible || int(r.function) < len(m.functions)-1, functionDiffers)
 }
 
 // checkCall checks a call that worker w is about to make.

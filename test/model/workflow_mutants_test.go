@@ -182,7 +182,7 @@ var flowMutants = []struct {
 			c.Plan.Steps[i].Listed = false
 		}
 		for i := range w.Entries {
-			w.Entries[i].Digest = ""
+			w.Entries[i].KeepsPath = false
 		}
 	}), resolvedListed, 0, resolveRefused},
 	{"a Go workflow is corrected like a list", resolvingPending(func(s *journal.PlannedStep) { s.Listed = true }), resolvedFunction, 0, functionDiffers},

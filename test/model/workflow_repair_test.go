@@ -60,15 +60,6 @@ func (m *flowModel) resolve(t *flowState, c *claim.Claim, step flowStep) {
 	}
 }
 
-// passesForGo reports whether the claim of a workflow cannot show that its steps are listed: none is
-// pending, and an operator has supplied every result. A value is then correctable only in the newest entry.
-func passesForGo(c *claim.Claim) bool {
-	if _, pending := c.PendingStep(); pending || c.Workflow == nil || len(c.Workflow.Entries) < 2 {
-		return false
-	}
-	return !slices.ContainsFunc(c.Workflow.Entries, func(e journal.Entry) bool { return !c.Resolved(e.Name) })
-}
-
 // correct requests a correction of the mistyped value in any state, so that only the claim decides.
 // A list must accept it whenever it has failed and no call is in doubt.
 func (m *flowModel) correct(s flowState, c *claim.Claim) {
@@ -79,7 +70,7 @@ func (m *flowModel) correct(s flowState, c *claim.Claim) {
 	req := claim.ResolveRequest{Run: c.Run, Step: step, Ref: step, Value: []byte(correctedValue), Now: at(s.hour)}
 	next, write, _ := m.rules.resolve(*c, req, "", flowPolicy)
 	m.step(s, "an operator requests a correction", noWorker, func(t *flowState) {
-		due := m.form != goWorkflow && c.Status == claim.StatusFailed && c.Effect() != journal.EffectUnknown && !passesForGo(c)
+		due := m.form != goWorkflow && c.Status == claim.StatusFailed && c.Effect() != journal.EffectUnknown
 		m.require(t, !due && !write || write && string(next.ResultOf(step).Value) == correctedValue, resolveRefused)
 		if !write {
 			return

@@ -132,6 +132,10 @@ func (o signalOutbox) LoadLatest(context.Context, string) (execution.Stored, err
 	}}, nil
 }
 
+func (o signalOutbox) LoadPrimary(ctx context.Context, id string) (execution.Stored, error) {
+	return o.LoadLatest(ctx, id)
+}
+
 func (o signalOutbox) Signal(context.Context, execution.Entry, execution.Note) (execution.ETag, error) {
 	o.state.signal[0], o.state.committedAt = committed, o.state.hour
 	return "", nil

@@ -43,6 +43,7 @@ var (
 	signalOrTimeout = flowCase{description: "signal or timeout", functions: []flowFunction{approval}, signals: 1}
 	sleepAndSignal  = flowCase{description: "a signal during a sleep", functions: []flowFunction{nap}, signals: 1}
 	twoSignals      = flowCase{description: "two signals", functions: []flowFunction{votes}, signals: 2, spared: 1}
+	lostVote        = flowCase{description: "a failure after two signals", functions: []flowFunction{votesAndFails}, signals: 2, spared: 1}
 	changedFunction = flowCase{description: "the function changes", functions: []flowFunction{inTurn(charge, reserve), inTurn(reserve, charge)}}
 
 	requestedSignal = flowCase{description: "a request for a signal", functions: []flowFunction{chargeAndWait(time.Hour)}, signals: 1, requested: true, spared: 1}
@@ -69,7 +70,7 @@ var (
 	}
 
 	flowCases = []flowCase{
-		compensations, sleepAndSignal, signalOrTimeout, twoSignals, changedFunction,
+		compensations, sleepAndSignal, signalOrTimeout, twoSignals, lostVote, changedFunction,
 		requestedSignal, zeroTimeout, leftoverTimer, existingQueue, replacedStep, insertedStep,
 		resolvedList, resolvedListed, resolvedFunction,
 	}
@@ -103,6 +104,11 @@ func approval(wf flowAPI) error {
 		return errors.New("not approved")
 	}
 	return wf.run(reserve)
+}
+
+// votesAndFails needs a dead letter while the messages of both waits are left.
+func votesAndFails(wf flowAPI) error {
+	return errors.Join(votes(wf), errors.New("not elected"))
 }
 
 // votes waits twice for the same signal, so a stale timer or wake-up meets a later wait.

@@ -28,6 +28,11 @@ var authorityMutants = []mutant{
 		"worker.TestLeftover_ReportsAFailureOfTheReconciler",
 	},
 	{
+		"C18", "the due message is dropped after another has overtaken it and failed", "claim/workflow.go",
+		` && !w.Overtook`, ``,
+		"worker.TestLeftover_IsDroppedAfterAFailureOnlyIfTheDueMessageReportsIt",
+	},
+	{
 		"C17", "a wait times out without a write", "worker/workflow_wait.go",
 		`for saved := false; ; {`, `for saved := true; ; {`,
 		"worker.TestWorkflow_SignalDuringAStepEndsAWaitWithoutTimeout",

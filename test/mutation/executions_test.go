@@ -206,7 +206,7 @@ var executionMutants = []mutant{
 	},
 	{
 		"E7", "a replay does not wait for the last call", "execution/operator.go",
-		`now.Before(current.EndedAt.Add(inFlight)):`, `now.Before(current.EndedAt):`,
+		`now.Before(current.SettledAt(inFlight)):`, `now.Before(current.EndedAt):`,
 		"execution.TestReplay_WaitsAfterUncertainFailure",
 	},
 	{
