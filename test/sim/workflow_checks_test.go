@@ -155,7 +155,7 @@ func (r *workflowRecord) checkWaits() {
 		if outcome == sawSlept || outcome == sawTimeout {
 			earliest = earliest.Add(i.Wait)
 			next := r.requests[slices.IndexFunc(r.requests, func(a arrival) bool { return len(strings.Fields(a.After)) > n })]
-			r.expect(checkTimer, next.at.After(earliest.Add(-clockMargin)), "%s calls %s %v before wait %d can have ended", r.id, next.step, earliest.Sub(next.at), n)
+			r.expect(checkTimer, next.at.After(earliest.Add(-clockMargin-r.plan.serverClockError())), "%s calls %s %v before wait %d can have ended", r.id, next.step, earliest.Sub(next.at), n)
 		}
 		if i.Op == opAwait && outcome != sawSkipped {
 			r.checkAwait(n, earliest)
@@ -171,7 +171,7 @@ func (r *workflowRecord) checkAwait(n int, timeout time.Time) {
 		}
 		sent = sent || s.Value == outcome
 		if due, ok := r.due(s); ok && outcome == sawTimeout && !s.superseded {
-			r.expect(checkWins, due.After(timeout.Add(-clockMargin)), "wait %d of %s times out at least %v after %s", n, r.id, timeout.Sub(due), s.Value)
+			r.expect(checkWins, due.After(timeout.Add(-clockMargin-r.plan.serverClockError())), "wait %d of %s times out at least %v after %s", n, r.id, timeout.Sub(due), s.Value)
 		}
 	}
 	r.expect(checkSignal, sent || outcome == sawTimeout, "wait %d of %s returns %q, which was not sent or is consumed: %v", n, r.id, outcome, r.trail)
