@@ -1,5 +1,10 @@
 package mutation
 
+import (
+	"slices"
+	"strings"
+)
+
 // promiseMutant breaks one of the promises that test/sim/promise_* check. Every history has the
 // features in with, because few seeds have all that the fault needs.
 type promiseMutant struct {
@@ -68,5 +73,18 @@ func (m mutant) forcedFeatures() string {
 			return p.with
 		}
 	}
-	return ""
+	switch id, _, _ := strings.Cut(m.invariants, " "); {
+	case slices.Contains(chainHistoryMutants, m):
+		return "chain"
+	case id[0] == 'R', id[0] == 'P':
+		return "stock"
+	default:
+		return rareFeatures[id]
+	}
+}
+
+// rareFeatures has, by invariant, the features without which few histories exercise it.
+var rareFeatures = map[string]string{
+	"C6": "wrong-clocks,replicas", "C7": "forgeries", "C9": "claim-faults", "C11": "mixed-versions", "C14": "orchestrator,short-key-window",
+	"E6": "command-faults,servicebus-faults", "W5": "lookups,killed-holders",
 }

@@ -54,7 +54,7 @@ func (s *simulation) observeOvertime(r taskReport) {
 	if !ok || first.run != r.run || !first.deadline.Equal(r.deadline) {
 		series[r.id] = r
 	} else if over := r.at.Sub(message.Latest(first.at, r.deadline)); over > 0 {
-		s.expect(checkOvertime, over <= longestBackoff, "%s still waits (%s) in run %d more than %v after its deadline %s", r.id, r.waiting, r.run, longestBackoff, r.deadline.Format(time.DateTime))
+		s.expect(checkOvertime, over <= longestBackoff+s.plan.serverClockError(), "%s still waits (%s) in run %d more than %v after its deadline %s", r.id, r.waiting, r.run, longestBackoff, r.deadline.Format(time.DateTime))
 	}
 }
 
