@@ -12,8 +12,9 @@ import (
 
 // The dashboard and taskctl offer an assertion if the advice has a time for one.
 func TestAdvice_OffersAnAssertionForARejectionInDoubt(t *testing.T) {
-	now := time.Now()
-	for effect, want := range map[string]time.Time{journal.EffectUnknown: now.Add(time.Minute), journal.EffectNone: {}} {
+	now := time.Date(2026, 3, 1, 12, 0, 0, 400e6, time.UTC)
+	roundedUp := time.Date(2026, 3, 1, 12, 1, 1, 0, time.UTC)
+	for effect, want := range map[string]time.Time{journal.EffectUnknown: roundedUp, journal.EffectNone: {}} {
 		c := claim.Claim{Status: claim.StatusFailed, Run: 1, Fence: 2, Journal: journal.Journal{
 			Plan: journal.Plan{Steps: []journal.PlannedStep{{}}, Idempotent: true}, Pending: journal.Pending{FirstCallAt: now},
 			Failure: &journal.Failure{Reason: message.DownstreamRejected, Outcome: effect},
