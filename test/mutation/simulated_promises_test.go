@@ -6,7 +6,7 @@ import (
 )
 
 // promiseMutant breaks one of the promises that test/sim/promise_* check. Every history has the
-// features in with, because few seeds have all that the fault needs.
+// features in with and no other fault of Azure, because few seeds have all that the fault needs.
 type promiseMutant struct {
 	mutant
 	with string
@@ -66,20 +66,20 @@ var promiseMutants = []promiseMutant{
 	}, "hold-back"},
 }
 
-// forcedFeatures returns the -with flag of a mutant's histories.
-func (m mutant) forcedFeatures() string {
+// featureFlags returns the flags that select the features of a mutant's histories.
+func (m mutant) featureFlags() []string {
 	for _, p := range promiseMutants {
 		if p.mutant == m {
-			return p.with
+			return []string{"-with=" + p.with, "-healthy"}
 		}
 	}
 	switch id, _, _ := strings.Cut(m.invariants, " "); {
 	case slices.Contains(chainHistoryMutants, m):
-		return "chain"
+		return []string{"-with=chain"}
 	case id[0] == 'R', id[0] == 'P':
-		return "stock"
+		return []string{"-with=stock"}
 	default:
-		return rareFeatures[id]
+		return []string{"-with=" + rareFeatures[id]}
 	}
 }
 

@@ -164,7 +164,7 @@ func (m mutant) simulate(ctx context.Context, dir string) (simResult, error) {
 		return simResult{}, fmt.Errorf("build: %w\n%s", err, text)
 	}
 	defer os.Remove(binary)
-	args := []string{"-test.run=^TestHistories$", "-with=" + m.forcedFeatures()}
+	args := append(m.featureFlags(), "-test.run=^TestHistories$")
 	if check, ok := strings.CutPrefix(m.invariants, only); ok {
 		args = append(args, "-check="+check)
 	}

@@ -17,6 +17,7 @@ import (
 var (
 	with    = flag.String("with", "", "comma-separated features that every history has, with those that they require")
 	without = flag.String("without", "", "comma-separated features that no history has")
+	healthy = flag.Bool("healthy", false, "leave out the features that fail Azure or kill a process, except those of -with")
 )
 
 // stage orders the generators. Within a stage they run by name.
@@ -119,6 +120,8 @@ func featuresOf(seed uint64) (names []string) {
 		}
 		switch {
 		case slices.Contains(commaSeparated(*without), name), conflict(append(withRequirements(name), forced...)):
+			return false
+		case *healthy && f.causes&azureFails != 0 && !slices.Contains(forced, name):
 			return false
 		case slices.ContainsFunc(f.requires, func(other string) bool { return !on(other) }), slices.ContainsFunc(f.excludes, on):
 			return false

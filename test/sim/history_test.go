@@ -39,7 +39,7 @@ type logLine struct {
 
 // repeatCommand returns the command that repeats a plan until it fails.
 func (p plan) repeatCommand() string {
-	return fmt.Sprintf("go test ./test/sim -run '^TestOneHistory$' -v -seed=%d -with=%s -without=%s", p.Seed, *with, *without)
+	return fmt.Sprintf("go test ./test/sim -run '^TestOneHistory$' -v -seed=%d -with=%s -without=%s -healthy=%t", p.Seed, *with, *without, *healthy)
 }
 
 func newHistory(p plan) *history {

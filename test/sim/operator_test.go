@@ -201,7 +201,7 @@ func (o *advisedOperator) follow(r taskReport) {
 			return
 		}
 	}
-	settled := time.Since(f.since) >= o.pace.replaySettle && time.Since(r.notBefore) >= clockMargin
+	settled := time.Since(f.since) >= o.pace.replaySettle && !time.Now().Before(r.notBefore)
 	switch {
 	case f.decided != nil:
 		o.resolve(r, f, *f.decided)

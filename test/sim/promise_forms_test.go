@@ -117,8 +117,12 @@ func (s *simulation) compareForms() {
 // Each process has its own, which three failures open.
 func (s *simulation) checkHoldBack() {
 	end := s.start.Add(8 * time.Minute)
-	restarted := slices.ContainsFunc(s.h.events, func(e control.Event) bool { return e.Kind == "ended" && e.At.Before(end) })
-	if restarted || s.plan.causes(azureFails) || len(s.plan.Outages) > 1 || s.plan.has(shortPauses) || s.plan.has(longPause) {
+	// A new process has closed breakers, and a delay may let many tasks start at once.
+	disturbed := slices.ContainsFunc(s.h.events, func(e control.Event) bool {
+		delays := e.Kind == "rule-reached" && e.Entity != notifyTopic || e.Kind == "cut off" || e.Kind == "throttled" || isLoss(e) || e.Kind == "pause" && e.Key == queuedType
+		return e.Kind == "ended" && e.At.Before(end) || delays && e.At.Before(s.start.Add(4*time.Minute))
+	})
+	if disturbed || s.clockJumped() || slices.ContainsFunc(s.plan.Outages, func(o vendorOutage) bool { return o.Step == chargeStep.name }) {
 		return
 	}
 	started := 0

@@ -58,7 +58,7 @@ func simulateInProcesses() int {
 		fmt.Println("sim:", err)
 		bad = true
 	}
-	if total.Histories >= plenty && *with+*without == "" {
+	if total.Histories >= plenty && *with+*without == "" && !*healthy {
 		for _, what := range total.never() {
 			fmt.Println("sim: never seen:", what)
 			bad = true
@@ -92,7 +92,7 @@ func children(histories, processes int) (*tally, error) {
 			share := (histories - n + processes - 1) / processes
 			command := exec.CommandContext(context.Background(), self, "-test.run=^TestHistories$", "-test.timeout=2h",
 				"-first="+strconv.FormatUint(*first+uint64(n), 10), "-stride="+strconv.Itoa(processes), "-seeds="+strconv.Itoa(share),
-				"-shorten="+strconv.Itoa(*shorten), "-stall="+stallAfter.String(), "-keep="+*keepIn, "-check="+*onlyCheck, "-with="+*with, "-without="+*without, "-tally="+path)
+				"-shorten="+strconv.Itoa(*shorten), "-stall="+stallAfter.String(), "-keep="+*keepIn, "-check="+*onlyCheck, "-with="+*with, "-without="+*without, "-healthy="+strconv.FormatBool(*healthy), "-tally="+path)
 			command.Env = append(os.Environ(), "GOMAXPROCS=1")
 			output, err := command.CombinedOutput()
 			if err != nil {
