@@ -33,8 +33,8 @@ func init() {
 	})
 	register(feature{name: shortLock, chance: 0.08, steady: true, ambient: true})
 	register(feature{ // the Standard tier throttles like this
-		name: "credits", chance: 0.06, causes: azureFails, ambient: true, counts: []string{outOfCredits},
-		generate: func(c *choice) { planning[deploymentPlan](c).Credits = 2 + c.IntN(5) }, // a task costs five
+		name: "credits", chance: 0.06, causes: azureFails, ambient: true, stage: stageSteps, counts: []string{outOfCredits},
+		generate: func(c *choice) { planning[deploymentPlan](c).Credits = (2 + c.IntN(5)) * max(len(c.plan.Specs), 8) / 8 }, // a task costs five
 		entities: func(p *plan, c *brokeremulator.Config) { c.Credits = planned[deploymentPlan](p).Credits },
 		check: func(s *simulation) {
 			for _, e := range s.h.events {
