@@ -165,12 +165,12 @@ func TestSignal_ThatIsNeverConsumedLeavesAWarning(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		env.PutClaim("82f3", apitest.AwaitsApproval)
-		env.Post("/v1/executions/82f3/signals/aproval", "", http.StatusAccepted, "")
+		env.Post("/v1/executions/82f3/signals/approve", "", http.StatusAccepted, "")
 		if warnings := env.View("82f3").Warnings; len(warnings) > 0 {
 			t.Errorf("while a wait may still consume it: %q", warnings)
 		}
 		env.Post("/v1/executions/82f3/cancel", "{}", http.StatusOK, "", "If-Match", "*")
-		if warnings := env.View("82f3").Warnings; len(warnings) != 1 || !strings.Contains(warnings[0], `signal "aproval" was accepted but not consumed`) {
+		if warnings := env.View("82f3").Warnings; len(warnings) != 1 || !strings.Contains(warnings[0], `signal "approve" was accepted but not consumed`) {
 			t.Errorf("warnings: %q", warnings)
 		}
 	})
