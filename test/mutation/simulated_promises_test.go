@@ -54,7 +54,9 @@ var promiseMutants = []promiseMutant{
 	}, "patches"},
 	{mutant{
 		invariants: only + "ADVICE", description: "a list with when or compensate cannot correct a resolved value", file: "journal/resolve.go",
-		original: `w == nil, w.Entries[i].KeepsPath:`, replacement: `w == nil:`,
+		original: `w == nil, w.Entries[i].KeepsPath:`, replacement: `w != nil && len(j.Plan.Steps) > 0:
+		return false
+	case w == nil:`,
 	}, "yaml-compensations,mistyped-resolves,unreliable-vendor"},
 	{mutant{
 		invariants: only + "FINISHES", description: "a claim whose message is lost is never overdue", file: "claim/overdue.go",
