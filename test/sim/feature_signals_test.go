@@ -35,7 +35,7 @@ type sentSignal struct {
 	requests   int
 	first      time.Time // of the first request
 	accepted   time.Time // when a request first succeeded
-	refusal    string    // the detail of the latest 409
+	refusal    string    // the detail of the latest response, if that was a 409
 	rev        int       // of the payload that it is meant for
 	superseded bool      // the payload was repaired after it was sent
 }
@@ -155,6 +155,7 @@ func (s *simulation) signal(n int) bool {
 	sender := stateOf[signalSender](s)
 	sender.mu.Lock()
 	sender.sent[n].requests++
+	sender.sent[n].refusal = ""
 	sender.sent[n].first = cmp.Or(sender.sent[n].first, time.Now())
 	sent := sender.sent[n]
 	sender.mu.Unlock()
