@@ -22,8 +22,8 @@ const (
 	commitIsLost    = "a commit fails and was not applied"
 	commitIsUnknown = "a commit fails and was applied"
 	commitConflicts = "a repeated request is rejected"
-	sendsTwice      = "a message is sent twice by a "
-	killsStage      = "a kill of a "
+	sendsTwice      = "a message is sent twice by the role "
+	killsStage      = "a kill in the role "
 )
 
 var chainCounts = []string{
@@ -80,7 +80,7 @@ func (s *simulation) checkChain() {
 				s.expect(checkDelivered, len(ids) > 0 || role != producer && s.plan.has(failover), "%s was committed, but no %s sent it on", r.For, role)
 				s.expect(checkOnce, len(ids) <= 1, "the %s sent %s under %d MessageIds", role, r.For, len(ids))
 			} else if role != approver {
-				s.expect(checkPhantom, len(ids) == 0, "%s of %s was not committed, but a %s sent it", r.Request, r.For, role)
+				s.expect(checkPhantom, len(ids) == 0, "%s of %s was not committed, but the %s sent it", r.Request, r.For, role)
 			}
 		}
 		if committed {
