@@ -3,8 +3,11 @@ package sim
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
+	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
 
@@ -83,6 +86,8 @@ func (s *simulation) repeatMessage(st step) {
 		return
 	case d.Repairs != nil, st.Kind == forges && c == nil: // the plan lacks a repaired payload, and a forgery would create the claim
 		return
+	case d.Status == "CANCELLED" && !s.wasSent(d.ID): // a child that was created as cancelled has no message to repeat
+		return
 	case st.Kind == forges:
 		task.Payload = fmt.Appendf(nil, `{"for":%q,"name":%q}`, d.ID, forgedName)
 		s.note("forged", id, "", 0)
@@ -93,6 +98,13 @@ func (s *simulation) repeatMessage(st step) {
 	m, err := task.Message(id, time.Now())
 	s.deliver(message.Tasks, m, err)
 	s.count(st.Kind)
+}
+
+// wasSent reports whether the queue has had a message of a task.
+func (s *simulation) wasSent(task string) bool {
+	return slices.ContainsFunc(s.hub.Events(0), func(e control.Event) bool {
+		return e.Entity == message.Tasks && strings.HasPrefix(e.Key+"/", task+"/")
+	})
 }
 
 // republish sends the event of a finished claim again.

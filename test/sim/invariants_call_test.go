@@ -80,6 +80,9 @@ func (i *inspection) checkAtMostOnceCall(c *call, s *claimSeen, excused bool) {
 	if s.calls[id]++; s.calls[id] > 1 {
 		i.violate("W1", "%s makes non-idempotent call %d of %s for %s", c.client, s.calls[id], id, c.For)
 	}
+	if c.refused && c.step.retried { // the client lets a handler's SDK repeat a request that was not applied
+		s.calls[id]--
+	}
 }
 
 // checkIdempotentCall checks that a key is the claim's id, the step and the run that chose new keys, and that it is used within its window.

@@ -46,7 +46,7 @@ func init() {
 func (s *simulation) observeOvertime(r taskReport) {
 	series := stateOf[heldBack](s).since
 	waits := slices.Contains([]string{"breaker-open", "retrying", "polling", "queued"}, r.waiting)
-	if r.status != "RUNNING" || !waits || s.plan.causes(azureFails) && !s.recovered.Load() || r.waiting == "queued" && !s.vendor.anyDown() {
+	if r.status != "RUNNING" || !waits || s.plan.causes(azureFails) && !s.recovered.Load() || r.waiting == "queued" && !s.vendor.anyDown() || s.mayLackMessage(r.id) {
 		delete(series, r.id)
 		return
 	}
@@ -56,6 +56,15 @@ func (s *simulation) observeOvertime(r taskReport) {
 	} else if over := r.at.Sub(message.Latest(first.at, r.deadline)); over > 0 {
 		s.expect(checkOvertime, over <= longestBackoff+s.plan.serverClockError(), "%s still waits (%s) in run %d more than %v after its deadline %s", r.id, r.waiting, r.run, longestBackoff, r.deadline.Format(time.DateTime))
 	}
+}
+
+// mayLackMessage reports whether the queue has lost its messages since a task's claim was written. FINISHES checks such a task.
+func (s *simulation) mayLackMessage(task string) bool {
+	since := s.start
+	if c := s.h.claim(task); c != nil {
+		since = time.Unix(c.doc.Stamp, 0)
+	}
+	return s.lostSince(since, "")
 }
 
 // anyDown reports whether an endpoint has an outage.

@@ -18,11 +18,15 @@ func (v *vendor) respondByRules(r *http.Request, request vendorRequest) vendorRe
 		return v.respond(r, request, sent, control.Decision{})
 	}
 	step := stepAt(r.Host)
-	context.AfterFunc(r.Context(), v.witness.called(call{client: r.RemoteAddr, key: r.Header.Get("Idempotency-Key"), vendorRequest: request, step: step}))
+	ended, refused := v.witness.called(call{client: r.RemoteAddr, key: r.Header.Get("Idempotency-Key"), vendorRequest: request, step: step})
+	context.AfterFunc(r.Context(), ended)
 	op := control.Op{Service: "downstream", Operation: "call", Entity: step.name, Client: r.RemoteAddr, Key: request.For}
 	before := v.hub.Before(r.Context(), op)
 	response := v.respond(r, request, sent, before)
 	if before.Kind != control.Proceed {
+		if response.status == http.StatusConflict {
+			refused()
+		}
 		return response
 	}
 	if after := v.hub.After(r.Context(), op); after.Kind != control.Proceed {

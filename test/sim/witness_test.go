@@ -134,6 +134,8 @@ type call struct {
 	vendorRequest
 	step  vendorStep
 	ended time.Time // zero: never
+
+	refused bool // with 409, before it was applied
 }
 
 // witness records what the emulators do. It uses nothing that the processes report.
@@ -212,18 +214,21 @@ func (w *witness) claimOfTask(task string) string {
 	return w.claimIDs[task]
 }
 
-// called records a call. The caller calls ended when the worker stops waiting for it.
-func (w *witness) called(c call) (ended func()) {
+// called records a call. The caller calls ended when the worker stops waiting for it, and refused for a 409.
+func (w *witness) called(c call) (ended, refused func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c.n, c.seq, c.at = len(w.commits)+len(w.calls), w.hub.Last(), time.Now()
 	n := len(w.calls)
 	w.calls = append(w.calls, c)
-	return func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.calls[n].ended = time.Now()
+	update := func(change func(*call)) func() {
+		return func() {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			change(&w.calls[n])
+		}
 	}
+	return update(func(c *call) { c.ended = time.Now() }), update(func(c *call) { c.refused = true })
 }
 
 // task returns the id of a claim's task. That is the claim's own id unless it is one of the tasks' existing queue.
