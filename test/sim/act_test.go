@@ -61,7 +61,7 @@ func (pl *player) inject(s step) {
 		pl.count(s.Kind)
 		pl.in(s.For, func() { pl.hub.EndLag(s.Entity) })
 	case changes, disables:
-		pl.alter(s)
+		pl.background.Go(func() { pl.alter(s) }) // a rule may fail its requests until a later action disarms it
 	case purges:
 		pl.steal(s, pl.h.plan.thief(), delivery.Done())
 	case deadLettersTask:
@@ -230,13 +230,11 @@ func (pl *player) alter(s step) {
 		return
 	}
 	set(admin.EntityStatusDisabled)
-	pl.background.Go(func() {
-		select {
-		case <-time.After(s.For):
-		case <-pl.ctx.Done():
-		}
-		set(admin.EntityStatusActive)
-	})
+	select {
+	case <-time.After(s.For):
+	case <-pl.ctx.Done():
+	}
+	set(admin.EntityStatusActive)
 }
 
 // setStatus changes a queue or topic by the management API.

@@ -88,15 +88,15 @@ func (s *simulation) checkLetter(r taskReport) bool {
 		return ok
 	}
 	current := slices.ContainsFunc(letters, func(l listedLetter) bool { return l.current && (l.verdict == r.verdict || s.plan.has(existingQueue)) })
-	if current || !s.letterDeleted(r.id) && !s.queuedBehindRetry(r.id) { // the latter is its replay
+	if current || !s.messageDeleted(r.id) && !s.queuedBehindRetry(r.id) { // the latter is its replay
 		s.expect(checkLetter, current, "%s is FAILED in run %d (%s, verdict %q), and its dead letters are %+v", r.id, r.run, r.reason, r.verdict, letters)
 	}
 	return true
 }
 
-// letterDeleted reports whether a fault deleted the dead letter of a task's last failure, or the
+// messageDeleted reports whether a fault deleted the dead letter of a task's last failure, or the
 // message that would have become it.
-func (s *simulation) letterDeleted(task string) bool {
+func (s *simulation) messageDeleted(task string) bool {
 	var since uint64 // when the last run's holder last received a message
 	versions := s.claimsOf(task)
 	for n, c := range versions {

@@ -13,6 +13,9 @@ const checkOvertime = "OVERTIME" // no task keeps waiting past the deadline that
 // longestBackoff is how long a task may outlive its deadline: "it fails at the end of its current backoff".
 const longestBackoff = 6 * time.Minute
 
+// resendDelay is how long the runbook lets a task whose message was lost wait for the reconciler.
+const resendDelay = 15 * time.Minute
+
 // heldBack has, for each task, the first of an unbroken series of reports in which it waits for its downstream.
 type heldBack struct{ since map[string]taskReport }
 
@@ -54,6 +57,9 @@ func (s *simulation) observeOvertime(r taskReport) {
 	if !ok || first.run != r.run || !first.deadline.Equal(r.deadline) {
 		series[r.id] = r
 	} else if over := r.at.Sub(message.Latest(first.at, r.deadline)); over > 0 {
+		if s.messageDeleted(r.id) {
+			over -= resendDelay
+		}
 		s.expect(checkOvertime, over <= longestBackoff+s.plan.serverClockError(), "%s still waits (%s) in run %d more than %v after its deadline %s", r.id, r.waiting, r.run, longestBackoff, r.deadline.Format(time.DateTime))
 	}
 }
