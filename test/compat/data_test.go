@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"oneeffect/internal/message"
 )
@@ -111,10 +112,21 @@ func wantSuperset(t *testing.T, path string, got, want any) {
 			wantSuperset(t, fmt.Sprintf("%s[%d]", path, i), array[i], value)
 		}
 	default:
+		if text, ok := want.(string); ok && strings.HasSuffix(path, ".replay.notBefore") {
+			want = roundedUp(t, text)
+		}
 		if got != want {
 			t.Errorf("%s is %v, was %v", path, got, want)
 		}
 	}
+}
+
+// roundedUp corrects the notBefore of a release, which refused an assertion until the next whole second.
+func roundedUp(t *testing.T, text string) string {
+	t.Helper()
+	at, err := time.Parse(time.RFC3339Nano, text)
+	must(t, err)
+	return at.Add(time.Second - 1).Truncate(time.Second).Format(time.RFC3339)
 }
 
 func TestEvidence_ReleasedRecordsVerify(t *testing.T) { eachRelease(t, testEvidence) }
