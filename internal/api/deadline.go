@@ -14,7 +14,7 @@ import (
 // handler's registration or the pauses cannot be read, it is the deadline without them.
 func (srv *Server) deadlineOf(ctx context.Context, s execution.Stored, c *claim.Claim) time.Time {
 	e := s.Execution
-	schedule := claim.Schedule{Deadline: e.Deadline, NotAfter: e.NotAfter, QueuedAt: e.StartOf(e.Run)}
+	schedule := orchestrator.ScheduleOf(e)
 	if e.Status != execution.Running && e.Status != execution.Failed {
 		return schedule.DeadlineOf(c, e.EndedAt)
 	}

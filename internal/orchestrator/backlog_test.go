@@ -14,6 +14,7 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/registry"
 	"oneeffect/internal/typestate"
 )
 
@@ -122,6 +123,27 @@ func TestReconcile_LeavesWaitingTasksAlone(t *testing.T) { // E5
 			}
 		})
 	}
+}
+
+func TestReconcile_ResendsADeferredTaskAtItsHandlersDeadline(t *testing.T) { // E5
+	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
+		env := c.Replica()
+		env.TypeStates = func(context.Context) (typestate.States, error) {
+			return typestate.States{Reports: []typestate.Report{{Type: "t"}}}, nil
+		}
+		env.Queue, env.Fleet = "tasks", func(context.Context) (registry.Fleet, error) {
+			setup := registry.Setup{Queue: "tasks", Types: []string{"t"}, Deadlines: map[string]float64{"t": 3600}}
+			return registry.Record{}.With(registry.Entry{Setup: setup, Worker: registry.Worker{LastSeen: time.Now()}}).Fleet(time.Now()), nil
+		}
+		_, err := env.Store.Create(t.Context(), execution.New("e", "t", []byte("{}"), "sha256:00", time.Now().UTC()))
+		c.Must(err)
+		time.Sleep(time.Hour - time.Minute)
+		for _, want := range []int{0, 1} {
+			if env.ReconcileFor(2 * time.Minute); sends(env) != want {
+				t.Errorf("sent again %d times, want %d", sends(env), want)
+			}
+		}
+	})
 }
 
 // sends counts the messages that replicas have sent.

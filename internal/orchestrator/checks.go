@@ -94,7 +94,7 @@ func (r *reconciler) checkOld(ctx context.Context, id string) error {
 		return err // a timer that has just become due is still in the queue
 	}
 	current.Execution = Extended(current.Execution, &c)
-	return errors.Join(err, r.redispatch(ctx, current, c.Run))
+	return errors.Join(err, r.redispatch(ctx, current, &c))
 }
 
 // finishParentCancel cancels a running child if its parent's cancel was interrupted (E8).
@@ -216,15 +216,26 @@ func failedBy(c claim.Claim) message.Event {
 	}}
 }
 
+// deferred reports whether a task may be waiting in the queue, where a resend would double it. The
+// deadline limits how long a type that always defers can hide a task that was lost.
+func (r *reconciler) deferred(current execution.Stored, c *claim.Claim) (bool, error) {
+	e := current.Execution
+	states, err := r.typeStates()
+	if err != nil || !states.Defers(e.Type) {
+		return false, err
+	}
+	fleet, err := r.fleet()
+	schedule := ScheduleOf(e)
+	schedule.Length, schedule.Pause = fleet.Deadline(r.Queue, e.Type), states.Pause(e.Type)
+	return current.At.Before(schedule.DeadlineOf(c, current.At)), err
+}
+
 // redispatch resends a task that no worker is running, if a resend is due. It writes the
 // count first, so that only one of several replicas sends. A crash between the two delays
-// the task until the next resend. claimRun is ahead of the execution's run only after a restore.
-func (r *reconciler) redispatch(ctx context.Context, current execution.Stored, claimRun int) error {
+// the task until the next resend. The claim's run is ahead of the execution's only after a restore.
+func (r *reconciler) redispatch(ctx context.Context, current execution.Stored, c *claim.Claim) error {
 	e := current.Execution
-	// A deferred task waits in the queue without a claim, and a resend would double it. The
-	// deadline limits how long a type that always defers can hide a task that was lost.
-	states, err := r.typeStates()
-	if err != nil || states.Defers(e.Type) && current.At.Before(states.Pause(e.Type).Deadline(e.Deadline, current.At, message.DefaultDeadline)) {
+	if waits, err := r.deferred(current, c); err != nil || waits {
 		return err
 	}
 	var before *execution.Redispatch
@@ -257,7 +268,7 @@ func (r *reconciler) redispatch(ctx context.Context, current execution.Stored, c
 	if err != nil {
 		return err
 	}
-	task := e.Task(max(e.Run, claimRun), current.ETag)
+	task := e.Task(max(e.Run, c.Run), current.ETag)
 	task.Resent = true
 	m, err := task.Message(message.CopyMessageID(e.ExecutionID, rand.Text()), time.Now())
 	if err != nil {

@@ -16,6 +16,11 @@ func Extended(e execution.Execution, c *claim.Claim) execution.Execution {
 	return e
 }
 
+// ScheduleOf returns the times that the message of an execution's run states.
+func ScheduleOf(e execution.Execution) claim.Schedule {
+	return claim.Schedule{Deadline: e.Deadline, NotAfter: e.NotAfter, QueuedAt: e.StartOf(e.Run)}
+}
+
 // extendWorkflow retains an execution for as long as its workflow lasts, and stops checking it
 // until its timer is overdue or it gets a signal (E11). The write changes the execution's ETag.
 // After it finishes, an extended execution is retained for longer than others, by up to the

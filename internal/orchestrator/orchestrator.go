@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/registry"
 	"oneeffect/internal/typestate"
 )
 
@@ -33,6 +34,9 @@ type Orchestrator struct {
 
 	// TypeStates reports the task types that workers defer. It may be nil.
 	TypeStates func(context.Context) (typestate.States, error)
+	// Fleet reports the workers, whose handlers for Queue may have deadlines of their own. It may be nil.
+	Fleet func(context.Context) (registry.Fleet, error)
+	Queue string
 
 	// Attached returns an error while events cannot be received, which indicates a
 	// Service Bus outage. It may be nil.

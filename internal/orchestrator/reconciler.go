@@ -13,6 +13,7 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/registry"
 	"oneeffect/internal/requestunits"
 	"oneeffect/internal/typestate"
 )
@@ -87,6 +88,7 @@ type reconciler struct {
 
 	running, failed execution.Cursor
 	typeStates      func() (typestate.States, error) // reads once per page
+	fleet           func() (registry.Fleet, error)   // likewise
 }
 
 // debt returns how long to wait to stay within the budget. One second's worth may be
@@ -152,6 +154,12 @@ func (r *reconciler) sweepOld(ctx context.Context) (more bool, err error) {
 			return typestate.States{}, nil
 		}
 		return r.TypeStates(ctx)
+	})
+	r.fleet = readOnce(func() (fleet registry.Fleet, err error) {
+		if r.Fleet == nil {
+			return fleet, nil
+		}
+		return r.Fleet(ctx)
 	})
 	available, err := r.checkEach(ctx, ids, r.checkOld)
 	return available && next != "", err
