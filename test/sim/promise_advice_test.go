@@ -81,6 +81,7 @@ func (o *advisedOperator) correctValue(r taskReport) bool {
 	ok := o.console.resolve(r, right)
 	if ok {
 		o.confirmed[r.id] = right
+		delete(w.mistyped, r.id) // a later failure has another cause
 	}
 	violated := o.checkAccepted(correctsValue, r)
 	o.did(correctsValue, r.id, ok)
