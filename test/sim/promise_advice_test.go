@@ -74,6 +74,9 @@ func (o *advisedOperator) mistypes(r taskReport, found resolution) bool {
 func (o *advisedOperator) correctValue(r taskReport) bool {
 	w := stateOf[adviceWatch](o.simulation)
 	right := w.mistyped[r.id]
+	if r.effect == "unknown" { // a call with the wrong value may have been made, so the runbook has the operator investigate
+		return false
+	}
 	if right.ref == "" || r.status != "FAILED" || r.verdict == "" || r.reason != "InvalidPayload" && r.reason != "WorkflowStopped" || o.cancelledWith(r.id) {
 		return false
 	}
