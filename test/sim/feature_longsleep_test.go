@@ -24,18 +24,31 @@ func init() {
 			})
 		},
 		epilogue: func(s *simulation) {
-			for _, id := range s.executions() {
-				closed := !slices.ContainsFunc(s.plan.tasksOf(id), func(task string) bool { return s.dormant(s.report(task)) })
-				s.records.Lock()
-				s.closed[id] = closed
-				s.records.Unlock()
+			for range maxNights {
+				s.sleepOneNight()
+				if !slices.ContainsFunc(s.executions(), func(id string) bool { return !s.isClosed(id) && s.dormant(s.report(id)) }) {
+					return
+				}
 			}
-			s.stopAll()
-			s.sleepDisconnected(planned[longSleepPlan](s.plan).Night)
-			s.restart(s.plan.processes())
-			s.settle()
 		},
 	})
+}
+
+// maxNights allows for repairs, each of which starts a workflow and its sleep again.
+const maxNights = 5
+
+// sleepOneNight closes every task that is not dormant, and lets the others wake up and finish.
+func (s *simulation) sleepOneNight() {
+	for _, id := range s.executions() {
+		closed := s.isClosed(id) || !slices.ContainsFunc(s.plan.tasksOf(id), func(task string) bool { return s.dormant(s.report(task)) })
+		s.records.Lock()
+		s.closed[id] = closed
+		s.records.Unlock()
+	}
+	s.stopAll()
+	s.sleepDisconnected(planned[longSleepPlan](s.plan).Night)
+	s.restart(s.plan.processes())
+	s.settle()
 }
 
 // dormant reports whether a task waits for an epilogue, or a fan-out for nothing but such tasks.
