@@ -134,6 +134,8 @@ func (a *acquirer) run(ctx context.Context) (State, error) {
 			existed := errors.Is(last, message.ErrExists)
 			if current, last = a.manager.read(ctx, a.record); last == nil && current == nil && existed {
 				last = fmt.Errorf("%w: %w", message.ErrExists, message.ErrNotFound) // a lagging replica
+			} else if last == nil && current == nil && a.req.Resumes {
+				current, last = a.manager.readPrimary(ctx, a.record) // no create follows that would reveal one
 			}
 			if errors.Is(last, message.ErrRefused) {
 				return State{}, fmt.Errorf("read claim %s: %w", a.req.ID, last)

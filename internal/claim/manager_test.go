@@ -267,6 +267,18 @@ func TestManager_DoesNotCreateTwiceAtLaggingReplica(t *testing.T) {
 	})
 }
 
+// A workflow's timer arrives, but the replica does not have the claim yet.
+func TestManager_DoesNotMissAClaimAtLaggingReplica(t *testing.T) {
+	withEnv(t, func(t *testing.T, w *env) {
+		w.acquire(w.manager("worker-1"), task())
+		d, timer := w.manager("worker-2"), task(again)
+		d.Store, timer.Resumes = laggingStore{d.Store, notFound}, true
+		if v := w.notAcquired(d, timer); v.Kind != claim.Busy {
+			t.Errorf("%s (%s), want busy", v.Kind, v.Reason)
+		}
+	})
+}
+
 // A replica keeps returning an expired claim that another worker has taken over. Retrying the
 // takeover would spin.
 func TestManager_ReplicaBehindTakeoverIsBusy(t *testing.T) { // C6

@@ -215,7 +215,7 @@ func (x *rerun) Read(context.Context) (claim.Stored, error) {
 	return claim.Stored{Claim: c, ETag: x.etag(r.version), Age: age(r.version.expired)}, nil
 }
 
-func (x *rerun) Exists(context.Context) (bool, error) { return false, errors.ErrUnsupported } // no worker asks
+func (x *rerun) Exists(context.Context) (bool, error) { return true, nil } // a worker asks only after it has been created
 
 func (x *rerun) Create(_ context.Context, c claim.Claim) (claim.ETag, error) {
 	etag, err := x.write(c, version{})
