@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -239,6 +240,9 @@ func (i *inspection) request(e *control.Event) {
 	}
 	if e.Entity == "claims" && e.Operation == "read" {
 		i.claimRead(e)
+	}
+	if e.Entity == "claims" && e.Operation == "replace" && e.Status == http.StatusForbidden {
+		i.used(e.Key, e.Client) // the owner has tried to write
 	}
 	if e.Key == "~paused" && e.Operation == "read" && e.Status == 200 {
 		i.pauseRead(e.Client)
