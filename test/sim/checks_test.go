@@ -121,9 +121,14 @@ func (s *simulation) checkMessages(task string) {
 		}
 	}
 	var last time.Time
+	retried := map[string]int{} // by worker: its retries whose originals it has yet to settle, which a throttling broker delays
 	for _, e := range s.h.events {
-		if e.At.After(last) { // not within an instant: a retry is sent before its original is settled
-			last, peak = e.At, max(peak, queued)
+		if e.At.After(last) {
+			waiting := queued
+			for _, n := range retried {
+				waiting -= n
+			}
+			last, peak = e.At, max(peak, waiting)
 		}
 		switch {
 		case e.Kind == "ended" && e.Reason != terminates, e.Kind == "cut off", e.Kind == "rule-reached" && e.Entity != notifyTopic, e.Kind == signals && e.Key == task:
@@ -138,6 +143,12 @@ func (s *simulation) checkMessages(task string) {
 				limit++
 			}
 			queued += queueChange(&e)
+			switch {
+			case e.Kind == "delivered" && e.Delivery > 1: // an original was not settled
+				clear(retried)
+			case isWorker(e.Client):
+				retried[e.Client] = max(retried[e.Client]+queueChange(&e), 0)
+			}
 		}
 	}
 	s.expect(checkMessages, peak <= limit, "%s has %d messages in the queue at once, want at most %d", task, peak, limit)

@@ -110,7 +110,7 @@ func (m *unrulyMiddleware) surround(ctx context.Context, c oneeffect.Call, next 
 	if m.plan.has(shortLock) { // both times shrink with the lock
 		overstay = d / 10
 	}
-	block := func() { <-ctx.Done(); time.Sleep(overstay) }
+	block := func() { <-ctx.Done(); m.ignoreContext(overstay) }
 	switch habit {
 	case postponesCall:
 		return oneeffect.RetryAfter(d, nil)
@@ -124,11 +124,17 @@ func (m *unrulyMiddleware) surround(ctx context.Context, c oneeffect.Call, next 
 		time.AfterFunc(d, func() { _ = next(context.WithoutCancel(ctx)) })
 		return nil
 	case waitsEarly:
-		time.Sleep(d)
+		m.ignoreContext(d)
 	case blocksEarly:
 		block()
 	case blocksLate:
 		defer block()
 	}
 	return next(context.WithoutCancel(ctx))
+}
+
+func (m *unrulyMiddleware) ignoreContext(d time.Duration) {
+	m.overstaying.Add(1)
+	defer m.overstaying.Add(-1)
+	time.Sleep(d)
 }

@@ -105,6 +105,9 @@ func (v *vendor) readOutgoing() {
 	}
 	for _, e := range v.hub.Events(v.read) {
 		switch v.read = e.Seq; {
+		case e.Service == "sim" && e.Kind == "jump":
+			by, _ := time.ParseDuration(e.Reason)
+			v.jumped += by
 		case e.Entity != outgoingQueue:
 		case e.Kind == "rule-reached" && !v.sent[e.Key]:
 			v.sent[e.Key] = false // it may arrive long after it was sent
@@ -114,7 +117,7 @@ func (v *vendor) readOutgoing() {
 				did = landsLate
 			}
 			v.sent[e.Key] = true
-			fields, at := strings.SplitN(e.Subject, "|", 3), e.At.Add(time.Since(v.hub.Now()))
+			fields, at := strings.SplitN(e.Subject, "|", 3), e.At.Add(-v.jumped)
 			request := vendorRequest{For: e.CorrelationID, After: fields[2]}
 			request.Item, _ = strconv.Atoi(fields[0])
 			request.Rev, _ = strconv.Atoi(fields[1])

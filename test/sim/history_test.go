@@ -58,7 +58,7 @@ func (h *history) inBubble(t *testing.T, f func(*player), change ...func(*broker
 		}
 		h.hub = pl.hub
 		pl.loggers, pl.clock = pl.logger, pl.clockOf
-		pl.onError = func(err error) { pl.reportProblem("a process exited: " + err.Error()) }
+		pl.onError = pl.exited
 		f(pl)
 	})
 }

@@ -20,13 +20,13 @@ func ownerMargin(lease time.Duration) time.Duration { return min(lease/6, 10*sec
 
 // latestCall returns how long after the holder's last write a request may start. A call starts only
 // if it fits into the trusted lease, or while half of that remains. A request that a handler or
-// middleware makes later only has to precede the lease's end.
+// middleware makes later only has to precede the end of the trusted lease.
 func (i *inspection) latestCall(c *call, d *document) time.Duration {
 	lease := time.Duration(d.Lease) * second
-	if !c.step.oneRequest() || i.h.plan.has(middleware) {
-		return lease
-	}
 	trusted := lease - ownerMargin(lease)
+	if !c.step.oneRequest() || i.h.plan.has(middleware) {
+		return trusted + second/2
+	}
 	return trusted - min(c.step.callTimeout(), trusted/2) + second/2
 }
 

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -111,6 +112,9 @@ func (i *inspection) checkClaim(v version) {
 	case "FAILED":
 		s.failed[next.Failure.Reason] = true
 		s.fences[next.Fence] = next.Failure.Reason
+		if isOrchestrator(pod(next.Owner)) { // the reconciler fails the execution itself, and needs no event
+			i.events.failures[fmt.Sprint(v.id, "/failed/", next.Fence)] = true
+		}
 		i.exercise("C10")
 	}
 	if !annotated {

@@ -15,7 +15,7 @@ type eventsSeen struct {
 	delivered   map[string]uint64            // client, entity and number → first delivery
 	seen        map[string]time.Time         // entity and key → first delivery to any client
 	lastSent    map[string]map[string]uint64 // execution → client → its newest event or task message
-	failures    map[string]bool              // keys of TaskFailed events
+	failures    map[string]bool              // keys of TaskFailed events, and of the reconciler's failures
 	tasks       map[string]int               // execution → messages in the queue of tasks
 	sent        map[string]bool              // keys of messages that were not scheduled
 	scheduled   map[string]bool

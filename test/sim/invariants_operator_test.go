@@ -15,7 +15,7 @@ import (
 func (i *inspection) cancelRequested(id string, old, next *document, by string) {
 	i.exercise("C12")
 	i.claimOf(id).authorised, i.claimOf(id).lastCall = true, ""
-	if !isOrchestrator(by) || next.short() != old.short() {
+	if !isOrchestrator(by) || next.short() != old.short() || next.W != old.W {
 		i.violate("C12", "%s disturbs the holder of claim %s: %s, was %s", by, id, next.short(), old.short())
 	}
 }

@@ -44,6 +44,7 @@ type player struct {
 	clocks       map[string]*atomic.Int64 // the wall clock error of each process
 	agenda       []due
 	armed        int
+	overstaying  atomic.Int32   // middleware that is ignoring its context
 	launch       func(*running) // starts the process r.id, and sets r.stop
 }
 
@@ -57,6 +58,14 @@ func (pl *player) reportProblem(text string) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	pl.h.problems = append(pl.h.problems, text)
+}
+
+// exited checks the error with which a process has stopped. A worker must report middleware that outlives it.
+func (pl *player) exited(err error) {
+	const abandoned = "middleware or handlers are still running: context deadline exceeded"
+	if err.Error() != abandoned || pl.overstaying.Load() == 0 {
+		pl.reportProblem("a process exited: " + err.Error())
+	}
 }
 
 // count records a fault that is not a fault rule.

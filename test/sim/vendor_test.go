@@ -135,6 +135,7 @@ type vendor struct {
 	arrivals   map[string][]arrival     // by task
 	sent       map[string]bool          // the MessageIds of outgoingQueue, true once enqueued; nil without that queue
 	read       uint64                   // the last event that readOutgoing has seen
+	jumped     time.Duration            // the error of the servers' clock at that event
 	responded  map[string]time.Time     // by task: the last response to a call or poll
 }
 
