@@ -109,9 +109,9 @@ func (l *Limiter) Unpark(size int) {
 	l.parked, l.parkedBytes, l.used = l.parked-1, l.parkedBytes-size, l.used+1
 }
 
-// startFinishing frees the slot of a message whose work is recorded, unless there are as
+// StartFinishing frees the slot of a message whose work is recorded, unless there are as
 // many of those as slots. A slow topic therefore still slows the receiver down.
-func (l *Limiter) startFinishing() bool {
+func (l *Limiter) StartFinishing() bool {
 	l.mu.Lock()
 	ok := l.finishing < l.limit
 	if ok {
@@ -124,8 +124,8 @@ func (l *Limiter) startFinishing() bool {
 	return ok
 }
 
-// stopFinishing reverses startFinishing, even if no slot is free.
-func (l *Limiter) stopFinishing() {
+// StopFinishing reverses StartFinishing, even if no slot is free.
+func (l *Limiter) StopFinishing() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.finishing, l.used = l.finishing-1, l.used+1

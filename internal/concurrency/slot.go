@@ -97,7 +97,7 @@ func (s *Slot) Park(ctx context.Context, delay time.Duration) bool {
 // starts while this one is published and settled. The handler must not call Wait afterwards.
 // A session keeps its slot, because its next message must wait for the settlement.
 func (s *Slot) Release() {
-	if s != nil && s.SessionLost == nil && !s.released && s.Limiter.startFinishing() {
+	if s != nil && s.SessionLost == nil && !s.released && s.Limiter.StartFinishing() {
 		s.Exit()
 		s.released = true
 	}
@@ -110,6 +110,6 @@ func (s *Slot) Released() bool { return s.released }
 func (s *Slot) Reoccupy() {
 	if s.released {
 		s.released = false
-		s.Limiter.stopFinishing()
+		s.Limiter.StopFinishing()
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
+	"oneeffect/internal/backoff"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
@@ -38,21 +39,44 @@ func (r *receiveLoop) settle(ctx context.Context, d *lockedMessage, action deliv
 	}
 	if busy(err) {
 		r.slowDown(ctx, err)
+		err = r.outlastThrottling(ctx, d, action, s, err)
 	}
 	return action, err
+}
+
+var settleBackoff = backoff.Policy{Min: throttledWait, Max: 4 * throttledWait, Late: 0.5}
+
+// outlastThrottling repeats a throttled settlement for one lock duration, or until shutdown (S9). The
+// message keeps its slot. Otherwise new deliveries could spend every credit, and none be settled.
+// A session's message is left to its next receiver, which gets it first.
+func (r *receiveLoop) outlastThrottling(ctx context.Context, d *lockedMessage, action delivery.Action, s delivery.Settlement, err error) error {
+	if action == delivery.ScheduleRetry {
+		action = delivery.Complete
+	}
+	d.slot.Reoccupy()
+	for retries, start := 0, time.Now(); busy(err) && d.session == nil && time.Since(start) < d.Lock; retries++ {
+		select {
+		case <-r.stopping:
+			return err
+		case <-time.After(settleBackoff.Delay(retries)):
+		}
+		err = r.sendSettlement(ctx, d, action, s)
+	}
+	return err
 }
 
 // overlapAfter gives a settlement time to be written before the next message is requested.
 const overlapAfter = 500 * time.Microsecond
 
 // complete completes a message. Its slot is free while the broker's response is awaited,
-// so that the round trip of the next receive overlaps with this one.
+// so that the round trip of the next receive overlaps with this one (S1).
 func (r *receiveLoop) complete(ctx context.Context, d *lockedMessage, s delivery.Settlement) error {
 	if d.session == nil && !d.slot.Released() {
-		free := time.AfterFunc(overlapAfter, func() { r.slots.Park(len(d.Body)) })
+		freed := make(chan bool, 1)
+		free := time.AfterFunc(overlapAfter, func() { freed <- r.slots.StartFinishing() })
 		defer func() {
-			if !free.Stop() {
-				r.slots.Unpark(len(d.Body))
+			if !free.Stop() && <-freed {
+				r.slots.StopFinishing()
 			}
 		}()
 	}
@@ -94,7 +118,8 @@ func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.T
 	var first error
 	l := d.link.acquire()
 	defer l.release()
-	if l == d.link && l.generation() == d.linkFailures {
+	if !d.sentOnLink && l == d.link && l.generation() == d.linkFailures {
+		d.sentOnLink = true
 		first = d.settleOn(ctx, min(firstSettleTimeout, r.SettleTimeout/2), l.sdk, d.sdk, action, s)
 		if !errors.Is(first, message.ErrUnknown) && codeOf(first) == "" { // a code may hide that the link has closed
 			return first

@@ -72,3 +72,38 @@ func TestThrottle_HalvesConcurrencyAndRecovers(t *testing.T) { // S9
 		})
 	}
 }
+
+func TestThrottle_SettlementIsRepeatedBeforeMoreIsReceived(t *testing.T) { // S9
+	for operation, s := range map[string]delivery.Settlement{"complete": delivery.Done(), "dead-letter": delivery.Reject("Rejected", "")} {
+		t.Run(operation, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w *world) {
+				var rules []string
+				for _, throttled := range []string{operation, "renew-lock"} {
+					rules = append(rules, w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: throttled}}))
+				}
+				r := w.receiver()
+				r.Slots = 1
+				defer w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement { return s })()
+				ids := []string{"a", "b", "c", "d", "e"}
+				w.send("tasks", ids...)
+				deliveries := func() int { return w.count("delivered", func(control.Event) bool { return true }) }
+
+				time.Sleep(30 * time.Second)
+				if n := deliveries(); n > 2 { // one receive may overlap with a settlement
+					t.Errorf("%d messages were received while none could be settled, want at most 2", n)
+				}
+				for _, rule := range rules {
+					if err := w.Hub.Disarm(rule); err != nil {
+						t.Fatal(err)
+					}
+				}
+				for _, id := range ids {
+					w.settled(id)
+				}
+				if n := deliveries(); n != len(ids) {
+					t.Errorf("%d deliveries, want %d", n, len(ids))
+				}
+			})
+		})
+	}
+}
