@@ -51,10 +51,10 @@ func CompileStrict(source string) (*Expr, error) {
 }
 
 // CompileKey is like CompileStrict for an expression that identifies a message. It requires
-// only the paths that gojq prints as bare names and indexes, which excludes .a1.b. Stored
+// only the paths that gojq prints as bare names and indexes, which excludes .a1.b and .a[-1]. Stored
 // claims have keys with "null" for any other missing path: never change its results.
 func CompileKey(source string) (*Expr, error) {
-	return compile(source, func(path *gojq.Query) bool { return !strings.ContainsAny(path.String(), ` "(`) })
+	return compile(source, func(path *gojq.Query) bool { return !strings.ContainsAny(path.String(), ` "(-`) })
 }
 
 func compile(source string, requires func(path *gojq.Query) bool) (*Expr, error) {

@@ -69,12 +69,19 @@ func plainPath(q *gojq.Query) (p []*gojq.Index) {
 	return p
 }
 
-// arrayIndex returns the digits in .[0], or "".
+// arrayIndex returns the integer in .[0] or .[-1], or "".
 func arrayIndex(i *gojq.Index) string {
-	if i == nil || i.IsSlice || i.Start == nil || i.Start.Term == nil || len(i.Start.Term.SuffixList) > 0 || strings.Trim(i.Start.Term.Number, "0123456789") != "" {
+	if i == nil || i.IsSlice || i.Start == nil || i.Start.Term == nil || len(i.Start.Term.SuffixList) > 0 {
 		return ""
 	}
-	return i.Start.Term.Number
+	sign, t := "", i.Start.Term
+	if t.Unary != nil && t.Unary.Op == gojq.OpSub {
+		sign, t = "-", t.Unary.Term
+	}
+	if t.Number == "" || len(t.SuffixList) > 0 || strings.Trim(t.Number, "0123456789") != "" {
+		return ""
+	}
+	return sign + t.Number
 }
 
 // requirePaths replaces each plain path that selected accepts by a call of required, in
@@ -132,8 +139,8 @@ func required(v Value, args []Value) Value {
 			name, _ := Text(step)
 			v, found = parent[name]
 		case []Value:
-			if i, isIndex := step.(int); isIndex && i < len(parent) {
-				v, found = parent[i], true
+			if i, isIndex := step.(int); isIndex && -len(parent) <= i && i < len(parent) {
+				v, found = parent[(i+len(parent))%len(parent)], true
 			}
 		}
 		if !found {

@@ -18,7 +18,7 @@ func randomPath(r *rand.Rand) (path string, present, missing Value) {
 	var steps []Value
 	for n := range 1 + r.IntN(4) {
 		if n > 0 && r.IntN(4) == 0 {
-			i := r.IntN(3)
+			i := r.IntN(6) - 3
 			steps, path = append(steps, i), path+fmt.Sprintf([]string{"[%d]", ".[%d]", "[ %d ]"}[r.IntN(3)], i)
 			continue
 		}
@@ -38,6 +38,10 @@ func randomPath(r *rand.Rand) (path string, present, missing Value) {
 		wrap := func(v Value, without bool) Value {
 			i, isIndex := step.(int)
 			switch {
+			case i < 0 && without:
+				return make([]Value, -i-1)
+			case i < 0:
+				return append([]Value{v}, make([]Value, -i-1)...)
 			case isIndex && without:
 				return make([]Value, i)
 			case isIndex:
