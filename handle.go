@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 )
 
@@ -108,10 +109,15 @@ func (s Step[P, R]) Result(t Task[P]) (result R, err error) {
 	case !done:
 		return result, Permanent(fmt.Errorf("step %s has no result yet: only later steps can read it", s.name))
 	case len(stored.Value) == 0:
-		return result, Permanent(fmt.Errorf("the result of step %s was not stored: it must encode to at most %d bytes of JSON; if an operator resolved the step, resolve it again by name, with a value", s.name, claim.MaxStepValue))
+		return result, unreadable(fmt.Errorf("the result of step %s was not stored: it must encode to at most %d bytes of JSON; if an operator resolved the step, resolve it again by name, with a value", s.name, claim.MaxStepValue))
 	}
 	if err := decode(stored.Value, &result); err != nil {
-		return result, Permanent(fmt.Errorf("decode the result of step %s: %w", s.name, err))
+		return result, unreadable(fmt.Errorf("decode the result of step %s: %w", s.name, err))
 	}
 	return result, nil
+}
+
+// unreadable is Permanent for a call that could not be built, so the task fails as InvalidPayload.
+func unreadable(err error) error {
+	return classify(err, "", handler.Outcome{Kind: handler.NotApplied, Cause: handler.NotSent})
 }

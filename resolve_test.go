@@ -191,3 +191,15 @@ func TestResolve_MissingValueCanBeAdded(t *testing.T) { // C15
 		o.wantCalls("charge", shipCall, "mail")
 	})
 }
+
+func TestResolve_MistypedValueOfAGoListIsCorrected(t *testing.T) { // C15
+	withLostCharge(t, false, func(o *order) {
+		o.resolve(client.ResolveOptions{ResultRef: "ch_1", Value: json.RawMessage(`5`)}, client.Running, "ship", "mail")
+		if e := o.wantEnd(client.Failed, "partial", "ship"); e.Failure.Reason != "InvalidPayload" || !strings.Contains(e.Replay.Why, `step "charge", resolve that step again`) {
+			o.Errorf("failure %+v, advice: %s", e.Failure, e.Replay.Why)
+		}
+		o.resolve(client.ResolveOptions{Step: "charge", ResultRef: "ch_1", Value: chargeFound.Value}, client.Running, "ship", "mail")
+		o.wantEnd(client.Completed, "applied", "")
+		o.wantCalls("charge", shipCall, "mail")
+	})
+}
