@@ -175,3 +175,18 @@ func TestSignal_ThatIsNeverConsumedLeavesAWarning(t *testing.T) {
 		}
 	})
 }
+
+func TestSignal_ThatTheWorkflowCannotReadLeavesAWarning(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.CreateRunning("82f3", 1)
+		env.PutClaim("82f3", func(c *claim.Claim) {
+			apitest.AwaitsApproval(c)
+			c.Signals = []journal.Signal{{ID: "1", Name: "approval", Value: `"yes"`}}
+			c.Append(journal.Entry{Name: "approval", Kind: journal.KindIgnored})
+		})
+		env.Post("/v1/executions/82f3/cancel", "{}", http.StatusOK, "", "If-Match", "*")
+		if warnings := env.View("82f3").Warnings; len(warnings) != 1 || !strings.Contains(warnings[0], `signal "approval" was accepted but not consumed: its value does not decode`) {
+			t.Errorf("warnings: %q", warnings)
+		}
+	})
+}

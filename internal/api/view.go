@@ -192,6 +192,9 @@ func (v *View) warnOfSignals(c *claim.Claim) {
 	for _, s := range c.Unconsumed() {
 		v.warn(fmt.Sprintf("signal %q was accepted but not consumed: it came after its wait had ended, or the task never waited for it", s.Name))
 	}
+	for _, name := range c.Ignored() {
+		v.warn(fmt.Sprintf("signal %q was accepted but not consumed: its value does not decode into the type that the workflow expects", name))
+	}
 	for _, s := range c.Signals {
 		if c.Withholds(s) {
 			v.warn(fmt.Sprintf("signal %q was sent before the payload was repaired, and was not consumed after that", s.Name))

@@ -67,6 +67,16 @@ func (j *Journal) Unconsumed() (signals []Signal) {
 	return signals
 }
 
+// Ignored returns the names of the signals that the function could not read.
+func (j *Journal) Ignored() (names []string) {
+	for _, e := range j.entries() {
+		if e.Kind == KindIgnored {
+			names = append(names, e.Name)
+		}
+	}
+	return names
+}
+
 // TimedOut reports whether a wait for the named signal has timed out.
 func (j *Journal) TimedOut(name string) bool {
 	return slices.ContainsFunc(j.entries(), func(e Entry) bool { return e.Kind == KindTimeout && e.Name == name })

@@ -16,7 +16,7 @@ func init() {
 		check: func(s *simulation) {
 			for _, t := range s.tasks() {
 				accepted := slices.DeleteFunc(stateOf[signalSender](s).all(), func(sent sentSignal) bool {
-					return sent.Task != t.ID || sent.accepted.IsZero() || sent.Malformed
+					return sent.Task != t.ID || sent.accepted.IsZero()
 				})
 				if len(accepted) > 0 {
 					s.checkConsumed(t.ID, accepted)
@@ -38,7 +38,7 @@ func (s *simulation) checkConsumed(task string, waiting []sentSignal) {
 			before = waitEnd(versions, n).Add(-clockMargin)
 		}
 		for _, sent := range waiting {
-			if sent.Name == e.Name && !before.IsZero() && !sent.superseded {
+			if sent.Name == e.Name && !before.IsZero() && !sent.superseded && !sent.Malformed {
 				s.expect(checkConsumed, !sent.accepted.Before(before), "entry %d of %s (%s %s) passes over %s, which was accepted %v earlier", n, task, e.Outcome, e.Value, sent.Value, before.Sub(sent.accepted))
 			}
 		}
