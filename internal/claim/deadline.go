@@ -16,18 +16,29 @@ type Schedule struct {
 	Pause              typestate.Pause
 }
 
-// DeadlineOf returns when a task stops waiting for its downstream, for the worker and for the API.
-// c is its claim, or nil.
+// DeadlineOf returns when a task stops waiting, for the worker and for the API. c is its claim, or nil.
 func (s Schedule) DeadlineOf(c *Claim, now time.Time) time.Time {
-	deadline := s.Deadline
+	if c != nil && c.WaitingFor() != nil {
+		return s.DeadlineFor(c.WaitingFor().Reason, c, now)
+	}
+	return s.DeadlineFor(WaitRetrying, c, now)
+}
+
+// DeadlineFor returns when a task stops waiting for the given reason. A handler's short deadline is
+// meant for the downstream, and must not fail tasks during a deployment.
+func (s Schedule) DeadlineFor(reason string, c *Claim, now time.Time) time.Time {
+	deadline, length := s.Deadline, cmp.Or(s.Length, message.DefaultDeadline)
 	if s.Length > 0 {
 		deadline = s.start().Add(min(s.Length, message.TaskLifetime))
 	}
-	deadline = s.Pause.Deadline(deadline, now, cmp.Or(s.Length, message.DefaultDeadline))
+	deadline = s.Pause.Deadline(deadline, now, length)
 	if c != nil {
 		deadline = message.Latest(deadline, c.Deadline)
 	}
-	if notAfter := c.LastsUntil(s.NotAfter); notAfter.Before(deadline) {
+	if reason == WaitHandlerChanged {
+		deadline = deadline.Add(max(message.DefaultDeadline-length, 0))
+	}
+	if notAfter := c.LastsUntil(s.NotAfter); notAfter.Before(deadline) || reason == WaitNoHandler {
 		return notAfter
 	}
 	return deadline

@@ -5,16 +5,19 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
-	"oneeffect/internal/message"
 )
 
 // deadline ends the free retries of the claim's run. c is nil before the claim is acquired.
 func (a *attempt) deadline(c *claim.Claim) time.Time {
+	return a.deadlineFor(claim.WaitRetrying, c)
+}
+
+func (a *attempt) deadlineFor(reason string, c *claim.Claim) time.Time {
 	s := a.schedule
 	if a.permit != nil {
 		s.Pause = a.permit.Pause()
 	}
-	return s.DeadlineOf(c, a.delivery.BrokerNow())
+	return s.DeadlineFor(reason, c, a.delivery.BrokerNow())
 }
 
 // extendDeadline gives a task that has had an effect the time to finish, if it has spent
@@ -36,10 +39,4 @@ func (a *attempt) restartDeadline() {
 	if current := a.lease.Claim(); current.Run > 1 && current.Starts == 1 && current.Pending.Retries == 0 { // its first attempt
 		a.lease.Extend(a.delivery.BrokerNow().Add(min(a.handler.Deadline, a.untilNotAfter())))
 	}
-}
-
-// forDeployment returns when a task stops waiting for a worker with its previous handler. A
-// short deadline is meant for the downstream, and must not fail tasks during a deployment.
-func (a *attempt) forDeployment(deadline time.Time) time.Time {
-	return deadline.Add(max(message.DefaultDeadline-a.handler.DeadlineLength(), 0))
 }

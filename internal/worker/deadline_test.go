@@ -39,3 +39,16 @@ func TestOwnDeadline_ShortensNoWaitForAPreviousHandler(t *testing.T) {
 		}
 	}
 }
+
+func TestDeadline_OfAWaitForAHandlerIsTheOneThatApplies(t *testing.T) {
+	zero := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	s := claim.Schedule{Deadline: zero.Add(message.DefaultDeadline), NotAfter: zero.Add(message.TaskLifetime), Length: time.Minute}
+	for reason, want := range map[string]time.Duration{
+		claim.WaitRetrying: time.Minute, claim.WaitHandlerChanged: message.DefaultDeadline, claim.WaitNoHandler: message.TaskLifetime,
+	} {
+		c := &claim.Claim{Status: claim.StatusInProgress, Released: true, Waiting: &claim.Waiting{Reason: reason}}
+		if got := s.DeadlineOf(c, zero).Sub(zero); got != want {
+			t.Errorf("%s: deadline after %v, want %v", reason, got, want)
+		}
+	}
+}

@@ -78,7 +78,7 @@ func (f *flow) awaitOtherCode() journal.Decision {
 		description += ", or guard the change with Patched"
 	}
 	since := cmp.Or(current.Workflow.ChangedAt, now)
-	if current.Workflow.Replayed || now.After(f.forDeployment(f.deadline(&current))) || !f.task.Source.HasReconciler && now.Sub(since) >= claim.HandlerWait {
+	if current.Workflow.Replayed || now.After(f.deadlineFor(claim.WaitHandlerChanged, &current)) || !f.task.Source.HasReconciler && now.Sub(since) >= claim.HandlerWait {
 		return f.stopWith(message.HandlerChanged, handler.Report{Description: description})
 	}
 	f.lease.Stage(func(c *claim.Claim) { c.Edit().ChangedAt = since })

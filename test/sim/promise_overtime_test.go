@@ -16,7 +16,7 @@ const longestBackoff = 6 * time.Minute
 // resendDelay is how long the runbook lets a task whose message was lost wait for the reconciler.
 const resendDelay = 15 * time.Minute
 
-// heldBack has, for each task, the first of an unbroken series of reports in which it waits for its downstream.
+// heldBack has, for each task, the first of an unbroken series of reports in which it waits for its downstream or its handler.
 type heldBack struct{ since map[string]taskReport }
 
 func init() {
@@ -48,7 +48,7 @@ func init() {
 
 func (s *simulation) observeOvertime(r taskReport) {
 	series := stateOf[heldBack](s).since
-	waits := slices.Contains([]string{"breaker-open", "retrying", "polling", "queued"}, r.waiting)
+	waits := slices.Contains([]string{"breaker-open", "retrying", "polling", "queued", "handler-changed", "no-handler"}, r.waiting)
 	if r.status != "RUNNING" || !waits || s.plan.causes(azureFails) && !s.recovered.Load() || r.waiting == "queued" && !s.vendor.anyDown() || s.mayLackMessage(r.id) {
 		delete(series, r.id)
 		return
