@@ -3,6 +3,7 @@ package cosmos
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -24,25 +25,64 @@ func latestToken(ctx context.Context) *string {
 // probesPerPartition finds a partition of a quarter of the average size in all but one case in a million.
 const probesPerPartition = 56
 
+// maxSplits limits how often Latest starts again because the partitions have changed.
+const maxSplits = 3
+
 // Latest returns a context whose listings show every write that any process has committed so far.
-// Only a primary replica has a token for that, and a request reaches one only by a partition key. So
-// it reads missing items under arbitrary keys until every physical partition has responded.
+// It returns message.ErrTransient unless it gets a session token from every physical partition.
 func (s *ExecutionStore) Latest(ctx context.Context) (context.Context, error) {
-	partitions, err := s.followSplits(ctx, []feedPosition{{Range: azcosmos.FeedRange{MaxExclusive: "FF"}}})
+	partitions, err := s.countPartitions(ctx, nil)
 	if err != nil {
 		return ctx, err
 	}
-	tokens := map[string]string{} // by partition
-	for n := 0; len(tokens) < len(partitions) && n < probesPerPartition*len(partitions); n++ {
-		r := &executionRead{store: s, id: "~probe:" + strconv.Itoa(n)}
-		if err := r.confirmAtPrimary(ctx); err != nil && !errors.Is(err, message.ErrNotFound) {
+	for range 1 + maxSplits {
+		tokens, probes, err := s.probePartitions(ctx, partitions)
+		if err != nil {
 			return ctx, err
 		}
-		partition, _, ok := strings.Cut(r.session, ":")
-		if !ok {
-			break // the account has no session tokens
+		before := partitions
+		switch partitions, err = s.countPartitions(ctx, probes); {
+		case err != nil:
+			return ctx, err
+		case partitions != before:
+			continue
+		case len(tokens) < partitions:
+			return ctx, fmt.Errorf("read the latest executions: %w: only %d of %d partitions returned a session token: configure proxies to forward the header %s, or cancel the executions by id",
+				message.ErrTransient, len(tokens), partitions, headerSession)
 		}
-		tokens[partition] = r.session
+		return context.WithValue(ctx, latestKey{}, strings.Join(slices.Sorted(maps.Values(tokens)), ",")), nil
 	}
-	return context.WithValue(ctx, latestKey{}, strings.Join(slices.Sorted(maps.Values(tokens)), ",")), nil
+	return ctx, fmt.Errorf("read the latest executions: %w: Cosmos DB is splitting or merging partitions", message.ErrTransient)
+}
+
+// probePartitions returns the session tokens of up to n partitions, and the item that reached each.
+// Only a primary replica has a current token, and a request reaches one only by a partition key. So it
+// requests missing items under arbitrary keys.
+func (s *ExecutionStore) probePartitions(ctx context.Context, n int) (byPartition map[string]string, probes []azcosmos.ItemIdentity, err error) {
+	byPartition = map[string]string{}
+	for i := 0; len(byPartition) < n && i < probesPerPartition*n; i++ {
+		r := &executionRead{store: s, id: "~probe:" + strconv.Itoa(i)}
+		if err := r.confirmAtPrimary(ctx); err != nil && !errors.Is(err, message.ErrNotFound) {
+			return nil, nil, err
+		}
+		if partition, _, ok := strings.Cut(r.session, ":"); ok && byPartition[partition] == "" {
+			byPartition[partition] = r.session
+			probes = append(probes, azcosmos.ItemIdentity{ID: r.id, PartitionKey: r.key()})
+		}
+	}
+	return byPartition, probes, nil
+}
+
+// countPartitions returns the number of physical partitions. The SDK caches them until a request names
+// one that is gone. ReadManyItems names those of its items, so a split of any of these is counted.
+func (s *ExecutionStore) countPartitions(ctx context.Context, probes []azcosmos.ItemIdentity) (n int, err error) {
+	err = s.d.onItems(ctx, &operation{name: "read the partitions of executions"}, containerExecutions, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		if _, err := items.ReadManyItems(ctx, probes, &azcosmos.ReadManyItemsOptions{MaxConcurrency: new(int32(1))}); err != nil { // an operation is not safe for concurrent use
+			return err
+		}
+		ranges, err := items.ReadFeedRanges(ctx, nil)
+		n = len(ranges)
+		return err
+	})
+	return n, err
 }
