@@ -41,7 +41,6 @@ type Options struct {
 	Types TypeStore
 
 	Workers registry.Monitor // the server adds Tasks
-	Queue   string           // the task queue
 
 	FollowPeriod time.Duration // the interval between reads of the change feed
 	FollowWindow time.Duration // the most history that the index loads at startup

@@ -64,7 +64,7 @@ func (srv *Server) dueTasks(ctx context.Context, fleet registry.Fleet) ([]regist
 	}
 	var sample []Row
 	for _, name := range slices.Sorted(maps.Keys(due)) {
-		if tasks := due[name]; !fleet.Serves(srv.Queue, name) && len(sample) < stalledSample {
+		if tasks := due[name]; !fleet.Serves(srv.Orchestrator.Queue, name) && len(sample) < stalledSample {
 			slices.SortFunc(tasks, func(a, b execution.Summary) int { return dueAt(a).Compare(dueAt(b)) })
 			sample = append(sample, rowsOf(tasks[:min(len(tasks), stalledSamplePerType)])...)
 		}
@@ -82,7 +82,7 @@ func (srv *Server) dueTasks(ctx context.Context, fleet registry.Fleet) ([]regist
 				return nil, err
 			}
 			if n := len(work) - 1; n < 0 || work[n].Type != row.Type {
-				work = append(work, registry.Work{Source: srv.Queue, Type: row.Type, Since: since})
+				work = append(work, registry.Work{Source: srv.Orchestrator.Queue, Type: row.Type, Since: since})
 			} else if since.Before(work[n].Since) {
 				work[n].Since = since
 			}

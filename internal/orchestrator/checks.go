@@ -219,15 +219,12 @@ func failedBy(c claim.Claim) message.Event {
 // deferred reports whether a task may be waiting in the queue, where a resend would double it. The
 // deadline limits how long a type that always defers can hide a task that was lost.
 func (r *reconciler) deferred(current execution.Stored, c *claim.Claim) (bool, error) {
-	e := current.Execution
 	states, err := r.typeStates()
-	if err != nil || !states.Defers(e.Type) {
+	if err != nil || !states.Defers(current.Execution.Type) {
 		return false, err
 	}
 	fleet, err := r.fleet()
-	schedule := ScheduleOf(e)
-	schedule.Length, schedule.Pause = fleet.Deadline(r.Queue, e.Type), states.Pause(e.Type)
-	return current.At.Before(schedule.DeadlineOf(c, current.At)), err
+	return current.At.Before(r.DeadlineOf(current, c, fleet, states)), err
 }
 
 // redispatch resends a task that no worker is running, if a resend is due. It writes the

@@ -8,6 +8,8 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/registry"
+	"oneeffect/internal/typestate"
 )
 
 // Extended returns e with the notAfter that the waits of its workflow have extended. c is its claim, or nil.
@@ -16,9 +18,15 @@ func Extended(e execution.Execution, c *claim.Claim) execution.Execution {
 	return e
 }
 
-// ScheduleOf returns the times that the message of an execution's run states.
-func ScheduleOf(e execution.Execution) claim.Schedule {
-	return claim.Schedule{Deadline: e.Deadline, NotAfter: e.NotAfter, QueuedAt: e.StartOf(e.Run)}
+// DeadlineOf returns the deadline that a worker applies to an execution. c is its claim, or nil.
+// fleet has the handlers' own deadlines, and states has the pauses.
+func (o *Orchestrator) DeadlineOf(s execution.Stored, c *claim.Claim, fleet registry.Fleet, states typestate.States) time.Time {
+	e := s.Execution
+	schedule := claim.Schedule{Deadline: e.Deadline, NotAfter: e.NotAfter, QueuedAt: e.StartOf(e.Run), Length: fleet.Deadline(o.Queue, e.Type)}
+	if pause := states.Pause(e.Type); e.Status == execution.Running || pause.At.Before(e.EndedAt) && !pause.Paused {
+		schedule.Pause = pause
+	}
+	return schedule.DeadlineOf(c, StoreTime(s))
 }
 
 // extendWorkflow retains an execution for as long as its workflow lasts, and stops checking it

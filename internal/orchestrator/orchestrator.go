@@ -36,7 +36,7 @@ type Orchestrator struct {
 	TypeStates func(context.Context) (typestate.States, error)
 	// Fleet reports the workers, whose handlers for Queue may have deadlines of their own. It may be nil.
 	Fleet func(context.Context) (registry.Fleet, error)
-	Queue string
+	Queue string // the task queue
 
 	// Attached returns an error while events cannot be received, which indicates a
 	// Service Bus outage. It may be nil.

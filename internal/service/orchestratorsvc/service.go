@@ -118,7 +118,7 @@ func (s *Service) newAPI() *api.Server {
 	return api.New(s.Orchestrator, api.Options{
 		Views: db.Executions(), Types: db.Types(), FollowPeriod: cfg.FollowPeriod, FollowWindow: cfg.FollowWindow,
 		MaxWaiters: cfg.MaxWaiters, MaxRequestBytes: cfg.MaxRequestBytes, MessageTTL: cfg.MessageTTL, Missing: s.missingResource,
-		Workers: registry.Monitor{Fleet: db.Fleet}, Queue: cfg.QueueName(), Stalled: s.stalledRow,
+		Workers: registry.Monitor{Fleet: db.Fleet}, Stalled: s.stalledRow,
 	})
 }
 
