@@ -61,7 +61,7 @@ func Acquire(current *Claim, age time.Duration, req Request, owner string, p Pol
 	if current != nil && current.Workflow != nil {
 		a.continueWorkflow(current)
 	}
-	if req.Resumes && (current == nil || current.Fence == 0) { // a signal may have created it anew
+	if req.missesClaim(current) {
 		return Claim{}, State{Kind: Rejected, Reason: message.ClaimMissing}, false
 	}
 	if current == nil {

@@ -58,7 +58,7 @@ func (m *Manager) Peek(ctx context.Context, req Request) (State, error) {
 }
 
 func (m *Manager) peek(ctx context.Context, req Request, wait time.Duration) (State, error) {
-	s, err := m.read(ctx, m.Store.Record(req.ID))
+	s, err := m.readFor(ctx, m.Store.Record(req.ID), &req)
 	if err != nil {
 		return State{}, fmt.Errorf("read claim %s: %w", req.ID, err)
 	}
@@ -132,10 +132,8 @@ func (a *acquirer) run(ctx context.Context) (State, error) {
 		}
 		if readFirst || round > 0 {
 			existed := errors.Is(last, message.ErrExists)
-			if current, last = a.manager.read(ctx, a.record); last == nil && current == nil && existed {
+			if current, last = a.manager.readFor(ctx, a.record, &a.req); last == nil && current == nil && existed {
 				last = fmt.Errorf("%w: %w", message.ErrExists, message.ErrNotFound) // a lagging replica
-			} else if last == nil && current == nil && a.req.Resumes {
-				current, last = a.manager.readPrimary(ctx, a.record) // no create follows that would reveal one
 			}
 			if errors.Is(last, message.ErrRefused) {
 				return State{}, fmt.Errorf("read claim %s: %w", a.req.ID, last)

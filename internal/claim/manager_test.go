@@ -279,6 +279,34 @@ func TestManager_DoesNotMissAClaimAtLaggingReplica(t *testing.T) {
 	})
 }
 
+// The replica has the claim only as it was before any worker had acquired it.
+func TestManager_DoesNotMissAnAcquisitionAtLaggingReplica(t *testing.T) {
+	for name, decide := range map[string]func(*env, *claim.Manager, claim.Request) claim.State{
+		"acquire": (*env).notAcquired,
+		"peek": func(w *env, m *claim.Manager, r claim.Request) claim.State {
+			state, err := m.Peek(context.Background(), r)
+			w.Must(err)
+			return state
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withEnv(t, func(t *testing.T, w *env) {
+				first := task()
+				first.NoHandler = true // creates the claim at fence 0, as a signal does
+				w.notAcquired(w.manager("worker-1"), first)
+				time.Sleep(time.Minute)
+				w.Must(w.Hub.SetLag("claims", control.Lag{Commits: 1}))
+				w.acquire(w.manager("worker-1"), task(again))
+				timer := task(again)
+				timer.Resumes = true
+				if v := decide(w, w.manager("worker-2"), timer); v.Kind != claim.Busy {
+					t.Errorf("%s (%s), want busy", v.Kind, v.Reason)
+				}
+			})
+		})
+	}
+}
+
 // A replica keeps returning an expired claim that another worker has taken over. Retrying the
 // takeover would spin.
 func TestManager_ReplicaBehindTakeoverIsBusy(t *testing.T) { // C6

@@ -18,6 +18,17 @@ func (m *Manager) ReadPrimary(ctx context.Context, id string) (*Claim, error) {
 	return current, nil
 }
 
+// readFor reads the claim of a request. No write follows ClaimMissing that would reveal a lagging
+// replica, so the primary replica confirms it.
+func (m *Manager) readFor(ctx context.Context, record Record, req *Request) (*Stored, error) {
+	stored, err := m.read(ctx, record)
+	if current, _ := stored.claim(); err == nil && req.missesClaim(current) {
+		return m.readPrimary(ctx, record)
+	}
+	return stored, err
+}
+
+// readPrimary returns a claim that is no older than the primary replica's, or nil if none exists.
 func (m *Manager) readPrimary(ctx context.Context, record Record) (*Stored, error) {
 	limited, cancel := context.WithTimeout(ctx, m.Timeout)
 	defer cancel()

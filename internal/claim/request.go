@@ -70,3 +70,9 @@ var (
 	TaskQueue     = Source{HasReconciler: true, HasExecution: true, HasSignals: true}
 	ExistingQueue = Source{Expires: true}
 )
+
+// missesClaim reports whether the message continues a claim that is lost. current may be nil. One that
+// no worker has acquired was created anew, for example by a signal.
+func (r *Request) missesClaim(current *Claim) bool {
+	return r.Resumes && (current == nil || current.Fence == 0)
+}

@@ -102,8 +102,6 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 		return delivery.Done()
 	case state.Kind == claim.Busy && state.Reason == "" && len(state.Claim.Signals) < a.task.Signals:
 		return a.retryWith(wakeUpBackoff) // a replica lags: the wait that it shows has ended (claim/C17)
-	case state.Reason == message.ClaimMissing && a.delivery.ConsecutiveFailures < 2: // a replica may lag
-		return a.retryWith(publishBackoff)
 	case state.Kind == claim.Failed:
 		s := a.deadLetter(state.Claim.Failure.Reason, state.Claim.Failure.Description)
 		s.Private = true // the description includes the downstream's detail

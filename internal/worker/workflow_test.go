@@ -359,12 +359,6 @@ func TestWorkflow_SignalDuringTheReleaseContinues(t *testing.T) {
 func TestWorkflow_TimerWithoutAClaimIsDeadLettered(t *testing.T) {
 	withFlow(t, "a ~s b", func(t *testing.T, f *flowEnv) {
 		f.last.NotAfter = time.Now().Add(time.Hour)
-		for range 2 {
-			if s := f.retry("m"); s.Action != delivery.ScheduleRetry {
-				t.Fatalf("%+v, want a retry, because a replica may lag", s)
-			}
-			f.last.NotAfter = time.Now().Add(time.Hour)
-		}
 		if s := f.retry("m"); s.Reason != message.ClaimMissing || len(f.called) > 0 {
 			t.Errorf("%+v after calls of %q", s, f.called)
 		}
