@@ -17,6 +17,9 @@ type sender struct {
 
 var _ incoming = (*sender)(nil)
 
+// premiumBatch is the batch size that a link announces if its entity accepts larger messages.
+const premiumBatch = 1 << 20
+
 func (c *connection) attachSender(l *amqp.Link, entity broker.Entity) (accept func(), err error) {
 	if q, ok := entity.(*broker.Queue); ok && !q.TakesSends() {
 		return nil, fmt.Errorf("send to %s: %w: it receives messages only from its parent entity", entity.Path(), broker.ErrInvalid)
@@ -25,6 +28,9 @@ func (c *connection) attachSender(l *amqp.Link, entity broker.Entity) (accept fu
 	l.Data = s
 	return func() {
 		how := amqp.Acceptance{MaxMessageSize: uint64(entity.MaxMessage()), Credit: senderCredit}
+		if entity.MaxMessage() > premiumBatch {
+			how.Properties = amqp.Map{{Key: amqp.Symbol("com.microsoft:max-message-batch-size"), Value: uint64(premiumBatch)}}
+		}
 		if c.server.hub.Off("servicebus.max-message-size") {
 			how.MaxMessageSize = 0
 		}

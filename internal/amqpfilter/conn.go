@@ -2,8 +2,8 @@
 //
 // go-amqp closes the link, or panics, on some legal values, and the messages around that one suffer
 // too. The filter replaces each such value with a stand-in on the way in, and restores it on the way
-// out. Other messages pass unchanged. It also hides three error conditions that make the SDK loop.
-// See package amqpvalue and docs/adr/amqp-filter.md.
+// out. Other messages pass unchanged. It also hides three error conditions that make the SDK loop,
+// and a link's limit for batches. See package amqpvalue and docs/adr/amqp-filter.md.
 package amqpfilter
 
 import "net"

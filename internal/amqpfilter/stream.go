@@ -98,6 +98,8 @@ func (s *stream) filterFrame(raw []byte) {
 	switch {
 	case kind == attach && s.inbound && fields[fieldRole].Unsigned() == 0: // the peer sends
 		changed = withoutSizeLimit(list)
+	case kind == attach && s.inbound:
+		changed = withoutBatchLimit(list)
 	case kind == disposition && !s.inbound && bytes.Contains(list, prefix): // it sets a dead letter's properties
 		changed = restore(list, 0)
 	}
@@ -181,4 +183,11 @@ func withoutSizeLimit(fields av.Value) av.Value {
 		return nil
 	})
 	return unlimited
+}
+
+// withoutBatchLimit misspells the property by which a Premium entity limits batches to less than one
+// message. The SDK then sizes a batch by the link's max-message-size, which it reveals in no other way.
+// Senders keep their batches far below both limits.
+func withoutBatchLimit(fields av.Value) av.Value {
+	return bytes.Replace(fields, []byte("com.microsoft:max-message-batch-size"), []byte("com.microsoft:max-message-batch-Size"), 1)
 }

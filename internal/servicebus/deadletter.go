@@ -151,14 +151,10 @@ func (c *Client) Resubmit(ctx context.Context, queue string, d delivery.Dead) er
 	})
 }
 
-// maxPredicted is the largest body whose copy CheckResubmit measures. Only the Premium tier
-// accepts a larger one, and there a batch has a lower limit than a message.
-const maxPredicted = 512 << 10
-
 // CheckResubmit predicts whether Resubmit would reject a dead letter, and sends nothing.
 func (c *Client) CheckResubmit(ctx context.Context, queue string, d delivery.Dead) error {
 	out, err := resubmission(d)
-	if err != nil || len(d.Body) > maxPredicted {
+	if err != nil {
 		return err
 	}
 	s, err := c.Sender(queue)

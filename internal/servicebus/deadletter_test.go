@@ -12,6 +12,8 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
 // deadLetter sends tasks and dead-letters them in order.
@@ -170,5 +172,20 @@ func TestRemove_OutlastsTheLocksOfTheMessagesAhead(t *testing.T) {
 		w.Disarm(rule)
 		w.wantDeadLetters(ids[:kept]...)
 		_ = w.wantRemove(sequences[:kept]) // none is still locked
+	})
+}
+
+func TestCheckResubmit_MeasuresAgainstThePremiumMessageLimit(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.config.MessagingSKU, w.config.Namespace.Queues[1].MaxMessage = "Premium", 2<<20
+		w.restart()
+		check := func(size int) error {
+			body := make([]byte, size)
+			return w.client.CheckResubmit(t.Context(), "orders", delivery.Dead{Body: body, Raw: &azservicebus.AMQPAnnotatedMessage{
+				Properties: &azservicebus.AMQPAnnotatedMessageProperties{}, Body: azservicebus.AMQPAnnotatedMessageBody{Data: [][]byte{body}},
+			}})
+		}
+		w.Must(check(3 << 19)) // more than a batch may have
+		wantErr(t, check(2<<20), delivery.ErrTooLarge)
 	})
 }

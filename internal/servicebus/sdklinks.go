@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -41,11 +42,35 @@ func (s *sdkSender) SendAMQPAnnotatedMessage(ctx context.Context, m *azservicebu
 		switch err = sdk.SendAMQPAnnotatedMessage(ctx, m, o); {
 		case !errors.Is(err, azservicebus.ErrMessageTooLarge):
 			return err
-		case limit.AddAMQPAnnotatedMessage(m, nil) == nil:
+		case !exceeds(ctx, sdk, m, limit):
 			return fmt.Errorf("%w: %w", errMaybeDetached, err)
 		}
 		return untransferred{err} // go-amqp checks the link's limit before it transfers
 	})
+}
+
+// exceeds reports whether m is certainly larger than a link's limit. The SDK reveals that limit only
+// as the capacity of an empty batch, and a batch of m is larger than m. So exceeds measures m, and tries
+// a filler with which the whole batch has that size.
+func exceeds(ctx context.Context, sdk *azservicebus.Sender, m *azservicebus.AMQPAnnotatedMessage, limit *azservicebus.MessageBatch) bool {
+	const (
+		minFiller   = 256 // from this length on, AMQP's length fields have a fixed size
+		entryHeader = 8   // precedes each message of a batch
+	)
+	filler := func(extra uint64) *azservicebus.AMQPAnnotatedMessage {
+		return &azservicebus.AMQPAnnotatedMessage{Body: azservicebus.AMQPAnnotatedMessageBody{Data: [][]byte{make([]byte, minFiller+extra)}}}
+	}
+	scale, err := sdk.NewMessageBatch(ctx, &azservicebus.MessageBatchOptions{MaxBytes: math.MaxUint64})
+	if err != nil || scale.AddAMQPAnnotatedMessage(filler(0), nil) != nil {
+		return false
+	}
+	smallest := scale.NumBytes()
+	if scale.AddAMQPAnnotatedMessage(m, nil) != nil {
+		return false
+	}
+	size := scale.NumBytes() - smallest - entryHeader
+	return size > smallest && limit.AddAMQPAnnotatedMessage(filler(size-smallest), nil) != nil &&
+		limit.AddAMQPAnnotatedMessage(filler(0), nil) == nil // the batch of a link without a limit accepts nothing
 }
 
 // NewMessageBatch attaches the link, and sends nothing. It repeats a rejected attach once, because

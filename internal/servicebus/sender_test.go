@@ -3,6 +3,7 @@ package servicebus
 import (
 	"context"
 	"errors"
+	"sort"
 	"strings"
 	"sync"
 	"testing"
@@ -339,4 +340,45 @@ func TestSendMessage_IsNotUnknownWithoutATransfer(t *testing.T) {
 			})
 		})
 	}
+}
+
+// withLargest runs a test on each tier. send(0) sends the largest message that the link to orders
+// accepts. A Premium link has a lower limit for batches.
+func withLargest(t *testing.T, test func(t *testing.T, w *world, send func(excess int) error)) {
+	for tier, limit := range map[string]int{"Standard": 256 << 10, "Premium": 2 << 20} {
+		t.Run(tier, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w *world) {
+				w.config.MessagingSKU, w.config.Namespace.Queues[1].MaxMessage = tier, limit
+				w.restart()
+				send := func(body int) error {
+					return w.sender("orders").transmit(t.Context(), &azservicebus.AMQPAnnotatedMessage{
+						Properties:            &azservicebus.AMQPAnnotatedMessageProperties{MessageID: "m"},
+						ApplicationProperties: map[string]any{"padding": strings.Repeat("x", 1000)},
+						Body:                  azservicebus.AMQPAnnotatedMessageBody{Data: [][]byte{make([]byte, body)}},
+					}, false)
+				}
+				overhead := sort.Search(2000, func(n int) bool { return send(limit-n) == nil })
+				test(t, w, func(excess int) error { return send(limit - overhead + excess) })
+			})
+		})
+	}
+}
+
+func TestSend_IsUnknownAfterATransferOfTheLargestMessage(t *testing.T) {
+	withLargest(t, func(t *testing.T, w *world, send func(int) error) {
+		lost := w.arm(control.Rule{Match: control.Match{Operation: "send"}, When: "after", Do: "drop", Times: 1})
+		rejection := laterFaults()["send amqp:link:message-size-exceeded"]
+		rejection.Nth = 2
+		w.arm(rejection)
+		wantErr(t, send(0), message.ErrUnknown)
+		w.WaitReached(lost)
+	})
+}
+
+func TestSend_IsNotUnknownOneByteOverTheLimit(t *testing.T) {
+	withLargest(t, func(t *testing.T, _ *world, send func(int) error) {
+		if err := send(1); !errors.Is(err, delivery.ErrTooLarge) || errors.Is(err, message.ErrUnknown) {
+			t.Errorf("error is %v, want only ErrTooLarge", err)
+		}
+	})
 }
