@@ -228,6 +228,7 @@ func (s *System) runWorker(id string) {
 	s.spawn(id, func(ctx context.Context) error {
 		return w.Run(workersvc.WithOverride(ctx, func(c *workersvc.Config) {
 			c.OnHandlers, c.BeforeSend = s.recordTypes, s.createOutput
+			c.ChangeDeps = func(d *process.Deps) { d.Management = deps.Management }
 			c.Instrument = func(h *handler.Handler) {
 				inGo := slices.ContainsFunc(c.Handlers, func(own *handler.Handler) bool { return own.Type == h.Type })
 				s.downstream.steps.instrument(h, id, inGo)

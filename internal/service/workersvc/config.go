@@ -43,6 +43,8 @@ type Config struct {
 	Instrument func(*handler.Handler)
 	// BeforeSend, if set, runs before a workflow or a projection sends to a queue or topic.
 	BeforeSend func(entity string)
+	// ChangeDeps, if set, may replace the dependencies that New is given.
+	ChangeDeps func(*process.Deps)
 }
 
 // Defaults returns the default configuration, with no handlers and no probe address.

@@ -58,6 +58,9 @@ type Service struct {
 // New validates the configuration, loads the handlers and creates the clients. It does
 // not use the network.
 func New(cfg Config, deps process.Deps) (*Service, error) {
+	if cfg.ChangeDeps != nil {
+		cfg.ChangeDeps(&deps)
+	}
 	if len(cfg.Handlers) == 0 && cfg.HandlersFile == "" && cfg.HandlersYAML == nil {
 		cfg.PausePoll = 0 // projections are not paused, and need no claims container
 	}
