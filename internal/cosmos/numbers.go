@@ -2,42 +2,21 @@ package cosmos
 
 import (
 	"bytes"
-	"iter"
 	"strconv"
 	"strings"
+
+	"oneeffect/internal/message"
 )
 
 // Cosmos DB returns a number as the shortest text of its double: 10.50 becomes 10.5. A
 // replay must send the body of the first run, so the original spellings are stored next
 // to a payload. The payload itself stays ordinary JSON that every release can read.
 
-// numberSpans yields the start and end of each number in valid JSON.
-func numberSpans(text []byte) iter.Seq2[int, int] {
-	return func(yield func(int, int) bool) {
-		for i := 0; i < len(text); i++ {
-			switch c := text[i]; {
-			case c == '"':
-				for i++; i < len(text) && text[i] != '"'; i++ {
-					if text[i] == '\\' {
-						i++
-					}
-				}
-			case c == '-' || '0' <= c && c <= '9':
-				end := len(text) - len(bytes.TrimLeft(text[i:], "0123456789+-.eE"))
-				if !yield(i, end) {
-					return
-				}
-				i = end - 1
-			}
-		}
-	}
-}
-
 // spellings lists the numbers of a payload in order, separated by commas. Short
 // integers, which are never rewritten, are left empty.
 func spellings(payload []byte) string {
 	var list []byte
-	for start, end := range numberSpans(payload) {
+	for start, end := range message.Numbers(payload) {
 		if n := payload[start:end]; len(n) > 15 || bytes.ContainsAny(n, ".eE") || string(n) == "-0" {
 			list = append(list, n...)
 		}
@@ -53,7 +32,7 @@ func respell(stored []byte, list string) []byte {
 		return stored
 	}
 	exact, copied := make([]byte, 0, len(stored)), 0
-	for start, end := range numberSpans(stored) {
+	for start, end := range message.Numbers(stored) {
 		var original string
 		original, list, _ = strings.Cut(list, ",")
 		if original != "" && sameDouble(original, string(stored[start:end])) {

@@ -127,7 +127,7 @@ func canonicalWith(text []byte, format func(literal string) string) ([]byte, err
 		return nil, cmp.Or(walk(text), fmt.Errorf("canonical form: %w", err))
 	}
 	form, copied := make([]byte, 0, len(sorted)), 0
-	for from, to := range numbers(sorted) {
+	for from, to := range Numbers(sorted) {
 		form = append(append(form, sorted[copied:from]...), format(string(sorted[from:to]))...)
 		copied = to
 	}

@@ -26,7 +26,7 @@ const AllDigits = "all"
 // The result is empty for some invalid texts; Canonical reports why.
 func Digits(text []byte) string {
 	rounded := false
-	for from, to := range numbers(text) {
+	for from, to := range Numbers(text) {
 		literal := string(text[from:to])
 		if len(literal) <= plainDigits && !strings.ContainsAny(literal, "eE") {
 			continue
@@ -81,7 +81,7 @@ func HasLargeInteger(text []byte) bool {
 	if plainNumbers(text) {
 		return false
 	}
-	for from, to := range numbers(text) {
+	for from, to := range Numbers(text) {
 		if largeInteger(string(text[from:to])) {
 			return true
 		}
@@ -142,8 +142,8 @@ func splitNumber(literal string) (sign, digits string, exponent *big.Int) {
 	return sign, strings.TrimRight(digits, "0"), exponent.Add(exponent, big.NewInt(written))
 }
 
-// numbers yields the start and end offset of each number in a JSON text.
-func numbers(text []byte) iter.Seq2[int, int] {
+// Numbers yields the start and end offset of each number in a JSON text.
+func Numbers(text []byte) iter.Seq2[int, int] {
 	return func(yield func(int, int) bool) {
 		for i := 0; i < len(text); i++ {
 			switch c := text[i]; {
