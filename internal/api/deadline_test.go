@@ -24,7 +24,7 @@ func TestView_ShowsTheDeadlineThatTheWorkerApplies(t *testing.T) {
 			}
 		}
 		expect("at first", 24*time.Hour)
-		env.Orchestrator.Fleet = func(context.Context) (registry.Fleet, error) {
+		env.Fleet = func(context.Context) (registry.Fleet, error) {
 			setup := registry.Setup{Queue: message.Tasks, Types: []string{"t"}, Deadlines: map[string]float64{"t": 3600}}
 			return registry.Record{}.With(registry.Entry{Setup: setup, Worker: registry.Worker{LastSeen: time.Now()}}).Fleet(time.Now()), nil
 		}

@@ -28,7 +28,7 @@ var workflowMutants = []mutant{
 		"claim.TestWorkflow_ClaimOutlastsItsLastTimer",
 	},
 	{
-		"C18", "a timer accepts a claim that a signal has recreated", "claim/acquire.go",
+		"C18", "a timer accepts a claim that a signal has recreated", "claim/request.go",
 		` || current.Fence == 0`, ``,
 		"claim.TestWorkflow_TimerNeverStartsTheTaskAgain",
 	},
