@@ -243,7 +243,8 @@ func (i *inspection) overWrite(id string, old, next *document, by string) {
 			i.violate("W1", "claim %s is acquired again although a non-idempotent call may have been made", id)
 		}
 	case old.Status == "IN_PROGRESS":
-		if next.Status == "IN_PROGRESS" && next.Stamp+3 < old.NotBefore.Unix() && old.Workflow.Wait.Kind != "signal" && !i.jumped(10*time.Minute, false) && !i.jumped(10*time.Minute, true) {
+		early := old.NotBefore.Sub(time.Unix(next.Stamp, 0)) // a worker estimates the broker's time with the help of its own clock
+		if next.Status == "IN_PROGRESS" && early >= 4*second+i.h.plan.serverClockError() && old.Workflow.Wait.Kind != "signal" {
 			i.violate("W3", "claim %s is acquired at %d, before its notBefore %d", id, next.Stamp, old.NotBefore.Unix())
 		}
 	case old.Status == "FAILED" && next.Status == "IN_PROGRESS":
