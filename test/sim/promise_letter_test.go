@@ -97,14 +97,20 @@ func (s *simulation) checkLetter(r taskReport) bool {
 // messageDeleted reports whether a fault deleted the dead letter of a task's last failure, or the
 // message that would have become it.
 func (s *simulation) messageDeleted(task string) bool {
-	var since uint64 // when the last run's holder last received a message
+	var acquired claimVersion
 	versions := s.claimsOf(task)
 	for n, c := range versions {
 		if c.held() && (n == 0 || versions[n-1].Fence != c.Fence) {
-			since = c.seq
+			acquired = c
 		}
 	}
 	s.keepEvents()
+	var since uint64 // when the last holder received its message, which it may have retried in place since
+	for _, e := range s.h.events[:acquired.seq] {
+		if e.Kind == "delivered" && e.CorrelationID == task && e.Client == pod(acquired.Owner) {
+			since = e.Seq
+		}
+	}
 	return slices.ContainsFunc(s.h.events[since:], func(e control.Event) bool {
 		return isLoss(e) || e.Kind == "settled" && e.Client == "test" && e.CorrelationID == task && e.Disposition == "completed" && s.plan.has(thieves)
 	})
