@@ -88,7 +88,7 @@ func (s *simulation) checkLetter(r taskReport) bool {
 		return ok
 	}
 	current := slices.ContainsFunc(letters, func(l listedLetter) bool { return l.current && (l.verdict == r.verdict || s.plan.has(existingQueue)) })
-	if current || !s.messageDeleted(r.id) && !s.queuedBehindRetry(r.id) { // the latter is its replay
+	if current || !s.messageDeleted(r.id) && !s.replayQueued(r.id) {
 		s.expect(checkLetter, current, "%s is FAILED in run %d (%s, verdict %q), and its dead letters are %+v", r.id, r.run, r.reason, r.verdict, letters)
 	}
 	return true

@@ -82,9 +82,11 @@ func (s *simulation) drainMessages() {
 	}
 }
 
-// queuedBehindRetry reports whether a task has a message that may wait behind another's retry in place.
-func (s *simulation) queuedBehindRetry(task string) bool {
+// replayQueued reports whether a task has a message that may be its replay. One waits behind another's
+// retry in a session, and taskctl sends one as it records a failure.
+func (s *simulation) replayQueued(task string) bool {
 	s.keepEvents()
-	b := stateOf[unsettled](s)
-	return s.plan.has(sessions) && slices.ContainsFunc(b.due(s.h, s.hub.Now()), func(key messageKey) bool { return b.messages[key].task == task })
+	b, c := stateOf[unsettled](s), s.h.claim(s.claimID(task))
+	expected := s.plan.has(sessions) || c != nil && pod(c.doc.Owner) == "operator"
+	return expected && slices.ContainsFunc(b.due(s.h, s.hub.Now()), func(key messageKey) bool { return b.messages[key].task == task })
 }
