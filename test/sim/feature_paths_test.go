@@ -23,8 +23,8 @@ func init() {
 		name: "resubmissions", chance: 0.5, stage: stageSteps,
 		generate: func(c *choice) {
 			c.eachTask(func(c *choice, t *taskSpec) {
-				if t.Parent == "" && c.oneIn(2) {
-					c.add(step{At: t.At + c.time(0, oneOf(c, 10*second, 5*time.Minute)), Kind: submits, Target: t.ID})
+				if id, first := t.execution(); first && c.oneIn(2) {
+					c.add(step{At: t.At + c.time(0, oneOf(c, 10*second, 5*time.Minute)), Kind: submits, Target: id})
 				}
 			})
 		},

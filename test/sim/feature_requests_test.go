@@ -11,9 +11,12 @@ func init() {
 		name: "schedules", chance: 0.25, requires: []string{orchestrated}, stage: stageScripts,
 		generate: func(c *choice) {
 			c.eachTask(func(c *choice, t *taskSpec) {
-				if t.Parent == "" && !t.Fixed && c.oneIn(3) {
-					t.RunAt = t.At + c.time(time.Minute, 6*time.Minute)
-					c.shapes(t)
+				if id, first := t.execution(); first && !t.Fixed && c.oneIn(3) {
+					runAt := t.At + c.time(time.Minute, 6*time.Minute)
+					for _, task := range c.plan.tasksOf(id) {
+						c.plan.Specs[task].RunAt = runAt
+						c.shapes(c.plan.Specs[task])
+					}
 				}
 			})
 		},
@@ -46,10 +49,11 @@ func runAtTime(runAt time.Duration) time.Time {
 	return time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC).Add(runAt.Truncate(second))
 }
 
-// runAtField returns the field of a scheduled task's request, with its comma.
+// runAtField returns the field of a scheduled execution's request, with its comma.
 func (p *plan) runAtField(id string) string {
-	if p.Specs[id].RunAt == 0 {
+	runAt := p.Specs[p.tasksOf(id)[0]].RunAt
+	if runAt == 0 {
 		return ""
 	}
-	return fmt.Sprintf(`"runAt":%q,`, runAtTime(p.Specs[id].RunAt).Format(time.RFC3339))
+	return fmt.Sprintf(`"runAt":%q,`, runAtTime(runAt).Format(time.RFC3339))
 }

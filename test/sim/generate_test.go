@@ -35,6 +35,11 @@ type taskSpec struct {
 	Features         []string      // those that have shaped it, and so act on it
 }
 
+// execution returns the id under which a task is submitted, and whether it is the first task of that request.
+func (t *taskSpec) execution() (id string, first bool) {
+	return cmp.Or(t.Parent, t.ID), t.Parent == "" || t.ID == t.Parent+":0"
+}
+
 // taskForm is how a kind of task type is declared, operated and checked.
 type taskForm struct {
 	draw        func(*choice, *taskSpec) // optional: completes a new task
@@ -155,7 +160,7 @@ func (p *plan) submission(id string) string {
 	if children == nil {
 		return fmt.Sprintf(`{"executionId":%q,%s%s}`, id, p.runAtField(id), task(id))
 	}
-	return fmt.Sprintf(`{"executionId":%q,"tasks":[%s]}`, id, strings.Join(children, ","))
+	return fmt.Sprintf(`{"executionId":%q,%s"tasks":[%s]}`, id, p.runAtField(id), strings.Join(children, ","))
 }
 
 // describe returns what a reader of a failed history needs to know about each task.
