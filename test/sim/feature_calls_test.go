@@ -1,7 +1,7 @@
 package sim
 
 import (
-	"fmt"
+	"slices"
 	"time"
 
 	"oneeffect/internal/service/workersvc"
@@ -14,32 +14,71 @@ var (
 	briefStep = vendorStep{name: "brief", idempotent: true, items: 1, window: keyMargin + 2*time.Minute} // it expires within a history
 	longStep  = vendorStep{name: "engrave", items: 1, timeout: 2 * leaseTime}                            // it outlasts lease and lock
 	postStep  = vendorStep{name: "post", items: 1, lookup: true}
+
+	// fleetingStep is briefStep for a workflow, whose key margin is at most a quarter of the window.
+	fleetingStep = vendorStep{name: "fleeting", idempotent: true, items: 1, window: 3 * time.Minute}
 )
 
+// keyMargin returns how long before its key expires a call of the step must have ended.
+func (s vendorStep) keyMargin(form string) time.Duration {
+	if form == workflows || form == conditionalLists {
+		return min(keyMargin, s.window/4)
+	}
+	return keyMargin
+}
+
 func init() {
-	vendorSteps = append(vendorSteps, briefStep, longStep, postStep)
-	brief := stepFeature("short-key-window", briefStep, []string{goLists, yamlLists}, func(c *choice) []mishap {
+	vendorSteps = append(vendorSteps, briefStep, fleetingStep, longStep, postStep)
+	brief := stepFeature("short-key-window", briefStep, fleetingStep, func(c *choice) []mishap {
 		return oneOf(c, nil, []mishap{{throttles, c.time(time.Minute, 3*time.Minute)}}, []mishap{{Does: failsBefore}, {throttles, c.time(time.Minute, 3*time.Minute)}})
 	})
 	brief.worker = func(_ *simulation, w *workerSetup) {
 		w.override = append(w.override, func(c *workersvc.Config) { c.KeyMargin = keyMargin })
 	}
 	register(brief)
-	register(stepFeature("long-calls", longStep, []string{yamlLists}, func(*choice) []mishap {
+	register(stepFeature("long-calls", longStep, longStep, func(*choice) []mishap {
 		return []mishap{{succeedsSlowly, leaseTime + 15*second}}
 	}))
-	register(stepFeature("lookups", postStep, []string{goLists}, func(c *choice) []mishap {
+	register(stepFeature("lookups", postStep, postStep, func(c *choice) []mishap {
 		return []mishap{{oneOf(c, succeedsSlowly, breaksBefore, breaksAfter, landsLate), c.time(2*second, 20*second)}}
 	}))
 }
 
-// stepFeature returns a feature with a few tasks whose only step has a script.
-func stepFeature(name string, s vendorStep, forms []string, script func(*choice) []mishap) feature {
+// stepFeature returns a feature for a step with a script. That is the only step of one task, and
+// joins one list of each form and half of the workflows.
+func stepFeature(name string, s, inWorkflow vendorStep, script func(*choice) []mishap) feature {
 	return feature{name: name, chance: 0.09, stage: stageTasks, generate: func(c *choice) {
-		c.plan.Types[s.name] = &taskType{Form: oneOf(c, forms...), Steps: []vendorStep{s}, Own: true}
-		for n := range 2 {
-			t := c.submit(fmt.Sprint(s.name, n), s.name, c.time(0, 10*time.Minute))
-			t.MayFail, c.plan.Scripts[effectID(t.ID, s.name, 0)] = true, script(c)
+		c.plan.Types[s.name] = &taskType{Form: oneOf(c, goLists, yamlLists), Steps: []vendorStep{s}, Own: true}
+		c.submit(s.name, s.name, c.time(0, 10*time.Minute))
+		byForm := c.plan.commonTypes()
+		for _, form := range []string{goLists, yamlLists, conditionalLists} {
+			if byForm[form] != nil {
+				c.insertStep(c.plan.Types[oneOf(c, byForm[form]...)], s)
+			}
 		}
+		c.eachTask(func(c *choice, t *taskSpec) {
+			switch {
+			case slices.Contains(c.plan.typeOf(t.ID).Steps, s):
+				t.MayFail, c.plan.Scripts[effectID(t.ID, s.name, 0)] = true, script(c)
+				c.shapes(t)
+			case t.Type == workflowType && c.oneIn(2):
+				i := c.call()
+				i.Step, i.Lookup = inWorkflow, false
+				n := c.insert(t, i)
+				t.MayFail, c.plan.Scripts[effectID(t.ID, inWorkflow.name, n)] = true, script(c)
+			}
+		})
 	}}
+}
+
+// insertStep adds a step anywhere in a list.
+func (c *choice) insertStep(t *taskType, s vendorStep) {
+	if s == briefStep && slices.Contains(t.Steps, longStep) { // a worker rejects a list whose longest call does not fit into its key window
+		return
+	}
+	n := c.IntN(len(t.Steps) + 1)
+	t.Steps = slices.Insert(slices.Clone(t.Steps), n, s)
+	if t.Undo != nil {
+		t.Undo = slices.Insert(slices.Clone(t.Undo), n, oneOf(c, refundStep, vendorStep{}))
+	}
 }

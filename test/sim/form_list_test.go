@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,7 +21,7 @@ type vendorStep struct {
 	polled          bool          // the vendor responds with 202 and an operation to poll
 	retried         bool          // the handler repeats a failed request, as an SDK does
 	items           int           // the handler makes one request, with one effect, per item
-	lookup          bool          // a Go handler looks the effect up
+	lookup          bool          // the handler looks the effect up
 	window, timeout time.Duration // 0: keyWindow and callTimeout
 	condition       string        // of a YAML handler's response; it is right for the vendor's own responses
 }
@@ -125,7 +126,7 @@ func listEffects(p *plan, t *taskSpec) (all []plannedEffect) {
 func yamlList(name string, t *taskType) string {
 	var file strings.Builder
 	fmt.Fprintf(&file, "- type: %s\n", name)
-	if len(t.Steps) > 1 || t.Steps[0].idempotent {
+	if slices.ContainsFunc(t.Steps, func(s vendorStep) bool { return s.idempotent }) {
 		fmt.Fprintf(&file, "  retry: { attempts: %d, backoff: 2s..1m }\n", callAttempts)
 	}
 	if len(t.Steps) == 1 {
@@ -149,6 +150,10 @@ func (s vendorStep) yaml(indent, after string) string {
 	}
 	if s.condition != "" {
 		fields = append(fields, "response: { "+s.condition+" }")
+	}
+	if s.lookup {
+		url := s.url() + "effects?for={{ .payload.for }}&id=" + effectID("{{ .payload.for }}", s.name, 0)
+		fields = append(fields, fmt.Sprintf(`lookup: { url: %q, found: '.body.id != ""', result: /id }`, url))
 	}
 	if s.polled {
 		fields = append(fields, `poll: { done: '.body.status == "Succeeded"', failed: '.body.status == "Failed"' }`)
@@ -185,17 +190,14 @@ func (t *taskType) options() []oneeffect.Option {
 // registerGoList is yamlList for the Go API.
 func registerGoList(w *oneeffect.Worker, name string, list *taskType) {
 	if len(list.Steps) == 1 {
-		idempotency, options := list.Steps[0].declaration(w)
-		if list.Steps[0].lookup {
-			options = append(options, oneeffect.WithLookup(lookupOf(list.Steps[0], 0)))
-		}
-		oneeffect.Handle(w, name, idempotency, list.Steps[0].call, append(options, list.options()...)...)
+		idempotency, options := list.Steps[0].declaration(w, 0)
+		oneeffect.Handle(w, name, idempotency, list.Steps[0].call, append(list.options(), options...)...)
 		return
 	}
 	handler := oneeffect.HandleSteps[vendorRequest](w, name, list.options()...)
 	previous := func(goTask) (vendorResult, error) { return vendorResult{}, nil }
 	for _, s := range list.Steps {
-		idempotency, options := s.declaration(w)
+		idempotency, options := s.declaration(w, 0)
 		input := previous
 		previous = oneeffect.AddStep(handler, s.name, idempotency, func(ctx context.Context, t goTask) (vendorResult, error) {
 			before, err := input(t)
@@ -208,11 +210,18 @@ func registerGoList(w *oneeffect.Worker, name string, list *taskType) {
 	}
 }
 
-func (s vendorStep) declaration(w *oneeffect.Worker) (oneeffect.Idempotency, []oneeffect.Option) {
-	if s.idempotent {
-		return oneeffect.Idempotent(s.keyWindow()), nil
+// declaration returns how a Go handler declares the step whose effect has the given item.
+func (s vendorStep) declaration(w *oneeffect.Worker, item int) (_ oneeffect.Idempotency, options []oneeffect.Option) {
+	if s.timeout > 0 {
+		options = append(options, oneeffect.WithTimeout(s.timeout))
 	}
-	return oneeffect.AtMostOnce(), []oneeffect.Option{oneeffect.WithHealthCheck(func(ctx context.Context) error {
+	if s.lookup {
+		options = append(options, oneeffect.WithLookup(lookupOf(s, item)))
+	}
+	if s.idempotent {
+		return oneeffect.Idempotent(s.keyWindow()), options
+	}
+	return oneeffect.AtMostOnce(), append(options, oneeffect.WithHealthCheck(func(ctx context.Context) error {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url()+"health", nil)
 		if err != nil {
 			return err
@@ -222,7 +231,7 @@ func (s vendorStep) declaration(w *oneeffect.Worker) (oneeffect.Idempotency, []o
 			return err
 		}
 		return response.Body.Close()
-	})}
+	}))
 }
 
 // call returns the first error of its items, as a user's loop would.

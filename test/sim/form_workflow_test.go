@@ -97,9 +97,21 @@ func (c *choice) insert(t *taskSpec, i instruction) int {
 	}
 	n := c.IntN(end + 1)
 	i.Branch = i.Branch || n > 0 && !i.Patch && c.oneIn(5)
+	c.insertAt(t, n, i)
+	return n
+}
+
+// insertAt adds an instruction at a position. The scripts of later instructions move with them.
+func (c *choice) insertAt(t *taskSpec, n int, i instruction) {
+	for _, e := range slices.Backward(programEffects(c.plan, t)) {
+		id := effectID(t.ID, e.step.name, e.item)
+		if script, ok := c.plan.Scripts[id]; ok && e.item >= n {
+			delete(c.plan.Scripts, id)
+			c.plan.Scripts[effectID(t.ID, e.step.name, e.item+1)] = script
+		}
+	}
 	t.Program = slices.Insert(t.Program, n, i)
 	c.shapes(t)
-	return n
 }
 
 func programEffects(_ *plan, t *taskSpec) (all []plannedEffect) {

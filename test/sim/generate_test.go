@@ -90,18 +90,20 @@ func (c *choice) eachTask(f func(*choice, *taskSpec)) {
 	}
 }
 
-// commonTypes returns the types that any feature may create tasks of.
-func (p *plan) commonTypes() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(p.Types)), func(name string) bool { return p.Types[name].Own })
+// commonTypes returns, by form, the types that any feature may create tasks of.
+func (p *plan) commonTypes() map[string][]string {
+	byForm := map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(p.Types)) {
+		if t := p.Types[name]; !t.Own {
+			byForm[t.Form] = append(byForm[t.Form], name)
+		}
+	}
+	return byForm
 }
 
 // anyType chooses a form, and then one of its common types.
 func (c *choice) anyType() string {
-	byForm := map[string][]string{}
-	for _, name := range c.plan.commonTypes() {
-		form := c.plan.Types[name].Form
-		byForm[form] = append(byForm[form], name)
-	}
+	byForm := c.plan.commonTypes()
 	return oneOf(c, byForm[oneOf(c, slices.Sorted(maps.Keys(byForm))...)]...)
 }
 

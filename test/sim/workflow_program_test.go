@@ -148,7 +148,7 @@ func (in interpreter) execute(wf *goWorkflow, i instruction, n int, name string,
 		in.compensate(wf, i, n, seen)
 		return sawApplied, nil
 	}
-	idempotency, options := i.Step.declaration(in.worker)
+	idempotency, options := i.Step.declaration(in.worker, n)
 	if i.Lookup {
 		options = append(options, oneeffect.WithLookup(lookupOf(i.Step, n)))
 	}
@@ -167,7 +167,7 @@ func (in interpreter) compensate(wf *goWorkflow, i instruction, n int, seen *tra
 	if i.Undo.name == "" {
 		return
 	}
-	idempotency, options := i.Undo.declaration(in.worker)
+	idempotency, options := i.Undo.declaration(in.worker, n)
 	if i.Lookup {
 		options = append(options, oneeffect.WithLookup(func(ctx context.Context, t goTask) (struct{}, bool, error) {
 			_, found, err := lookupOf(i.Undo, n)(ctx, t)
