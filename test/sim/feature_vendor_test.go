@@ -35,13 +35,23 @@ func init() {
 	register(feature{ // the run that follows a resolve fails too
 		name: "second-failure", chance: 0.3, stage: stageTasks,
 		generate: func(c *choice) {
-			c.plan.Types["invite"] = &taskType{Form: oneOf(c, goLists, yamlLists), Steps: listTypes["invite"], Own: true}
-			t := c.submit("twice", "invite", c.time(0, 2*time.Minute))
-			t.MayFail = true
-			c.plan.Scripts[effectID(t.ID, mailStep.name, 0)] = []mishap{{Does: failsAfter}}
-			c.plan.Scripts[effectID(t.ID, chargeStep.name, 0)] = []mishap{{Does: storesDecline}}
+			c.plan.Types["invite"] = c.listIn(oneOf(c, goLists, yamlLists, conditionalLists), listTypes["invite"])
+			c.failTwice(c.submit("twice", "invite", c.time(0, 2*time.Minute)), 0, 0)
+			if t := c.plan.Specs["wf0"]; t != nil {
+				n := c.insert(t, instruction{Step: mailStep, Undo: oneOf(c, textStep, vendorStep{})})
+				t.Program[n].Branch = false
+				c.insertAt(t, n+1, instruction{Step: chargeStep, Optional: c.oneIn(3)})
+				c.failTwice(t, n, n+1)
+			}
 		},
 	})
+}
+
+// failTwice leaves the outcome of a mail unknown, and declines the charge that follows it.
+func (c *choice) failTwice(t *taskSpec, mail, charge int) {
+	t.MayFail = true
+	c.plan.Scripts[effectID(t.ID, mailStep.name, mail)] = []mishap{{Does: failsAfter}}
+	c.plan.Scripts[effectID(t.ID, chargeStep.name, charge)] = []mishap{{Does: storesDecline}}
 }
 
 func behaviourNames(all []behaviour) (names []string) {

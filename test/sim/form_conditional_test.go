@@ -50,6 +50,16 @@ func (c *choice) conditional(steps []vendorStep) *taskType {
 	return t
 }
 
+// listIn returns a type with the steps in a form of list, for the tasks of one feature.
+func (c *choice) listIn(form string, steps []vendorStep) *taskType {
+	t := &taskType{Form: form, Steps: steps}
+	if form == conditionalLists {
+		t = c.conditional(steps)
+	}
+	t.Own = true
+	return t
+}
+
 // conditionalEffects has the position of its step as the item of a compensation.
 func conditionalEffects(p *plan, t *taskSpec) []plannedEffect {
 	all := listEffects(p, t)
