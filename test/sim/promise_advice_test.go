@@ -52,11 +52,11 @@ func (o *advisedOperator) checkAccepted(action string, r taskReport) (violated b
 	return violated
 }
 
-// mistypes may give a resolve a value that the next step cannot use. A Go list decodes it in the user's own code.
+// mistypes may give a resolve a value that the next step cannot use.
 func (o *advisedOperator) mistypes(r taskReport, found resolution) bool {
 	t, w := o.plan.typeOf(r.id), stateOf[adviceWatch](o.simulation)
 	position := slices.IndexFunc(t.Steps, func(s vendorStep) bool { return s.name == r.failedStep })
-	read := t.Form != goLists && position >= 0 && position < len(t.Steps)-1
+	read := position >= 0 && position < len(t.Steps)-1
 	if t.Form == workflows {
 		name, _, _ := strings.Cut(r.failedStep, ":")
 		read = name == chargeStep.name || name == shipStep.name || name == mailStep.name
@@ -77,11 +77,16 @@ func (o *advisedOperator) correctValue(r taskReport) bool {
 	if r.effect == "unknown" { // a call with the wrong value may have been made, so the runbook has the operator investigate
 		return false
 	}
-	if right.ref == "" || r.status != "FAILED" || r.verdict == "" || r.reason != "InvalidPayload" && r.reason != "WorkflowStopped" || o.cancelledWith(r.id) {
+	// Step.Result returns a Permanent error, which counts as a rejection.
+	undecoded := r.reason == "InvalidPayload" || r.reason == "WorkflowStopped" || r.reason == "DownstreamRejected" && o.plan.typeOf(r.id).Form == goLists
+	if right.ref == "" || r.status != "FAILED" || r.verdict == "" || !undecoded || o.cancelledWith(r.id) {
 		return false
 	}
 	o.refusal = ""
 	ok := o.console.resolve(r, right)
+	if strings.Contains(o.refusal, "already resolved with this result") { // a correction that seemed to fail has taken effect
+		ok, o.refusal = true, ""
+	}
 	if ok {
 		o.confirmed[r.id] = right
 		delete(w.mistyped, r.id) // a later failure has another cause
