@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -13,8 +12,8 @@ import (
 // one call has that step instead. Both changes alter the idempotency key.
 const renamed = "-v2"
 
-// versionedTypes are the lists that have two versions.
-var versionedTypes = map[string]string{"versioned.payment": "payment", "versioned.order": "order"}
+// versioned starts the names of the types that have two versions.
+const versioned = "versioned."
 
 // rollout is which workers run the next version.
 type rollout struct {
@@ -27,19 +26,30 @@ func init() {
 		name: "mixed-versions", chance: 0.1, causes: tasksFail, stage: stageTasks,
 		generate: func(c *choice) {
 			c.plan.Workers = max(c.plan.Workers, 2)
-			for n, name := range slices.Sorted(maps.Keys(versionedTypes)) {
-				c.plan.Types[name] = &taskType{Form: yamlLists, Steps: listTypes[versionedTypes[name]], Own: true}
-				for k := range 2 {
-					t := c.submit(fmt.Sprint("mixed", 2*n+k), name, c.time(0, 10*time.Minute))
-					t.MayFail, c.plan.Scripts[effectID(t.ID, chargeStep.name, 0)] = true, []mishap{{oneOf(c, succeeds, breaksAfter, failsAfter), second}}
-				}
+			last := c.listIn(yamlLists, listTypes["order"])
+			if c.plan.has(workflows) {
+				last = &taskType{Form: workflows, Own: true}
+			}
+			for n, declared := range []*taskType{
+				c.listIn(yamlLists, listTypes[oneOf(c, "payment", "order", "invite")]),
+				c.listIn(goLists, listTypes[oneOf(c, "payment", "order", "invite")]),
+				c.listIn(conditionalLists, listTypes[oneOf(c, "order", "invite")]),
+				last,
+			} {
+				name := fmt.Sprint(versioned, n)
+				c.plan.Types[name] = declared
+				t := c.submit(fmt.Sprint("mixed", n), name, c.time(0, 10*time.Minute))
+				first := c.plan.formOf(t.ID).effects(c.plan, t)[0]
+				t.MayFail, c.plan.Scripts[effectID(t.ID, first.step.name, first.item)] = true, []mishap{{oneOf(c, succeeds, breaksAfter, failsAfter), second}}
 			}
 		},
 		worker: func(s *simulation, w *workerSetup) {
 			if rounds := stateOf[rollout](s).rounds.Load(); rounds%2 == 1 || rounds == 0 && w.slot == "worker-1" {
-				for _, name := range slices.Sorted(maps.Keys(versionedTypes)) {
-					w.config.HandlersYAML = append(w.config.HandlersYAML, nextVersion(name, w.types[name])...)
-					delete(w.types, name)
+				for name, t := range w.types {
+					if strings.HasPrefix(name, versioned) {
+						next := *t
+						next.Renamed, w.types[name] = true, &next
+					}
 				}
 			}
 		},
@@ -47,8 +57,12 @@ func init() {
 	})
 }
 
-func nextVersion(name string, t *taskType) string {
-	first, file := t.Steps[0], yamlList(name, t)
+// inVersion returns a type's YAML declaration, with its first step renamed if it is the next version.
+func (t *taskType) inVersion(file string) string {
+	if !t.Renamed {
+		return file
+	}
+	first := t.Steps[0]
 	if len(t.Steps) == 1 {
 		head, _, _ := strings.Cut(file, "  request:")
 		return fmt.Sprintf("%s  steps:\n    - name: %s\n%s", head, first.name+renamed, first.yaml("      ", "null"))
@@ -56,10 +70,21 @@ func nextVersion(name string, t *taskType) string {
 	return strings.NewReplacer("name: "+first.name, "name: "+first.name+renamed, ".steps."+first.name, fmt.Sprintf(".steps[%q]", first.name+renamed)).Replace(file)
 }
 
-// originalNames returns the steps by their names in the first version.
+// renamedInWorkflow returns the next version's name for a workflow's step. A colon would make its key a hash.
+func renamedInWorkflow(name string) string { return strings.Replace(name, ":", ".", 1) + renamed }
+
+// originalName returns the name that the first version has for a step.
+func originalName(step string) string {
+	if name, ok := strings.CutSuffix(step, renamed); ok {
+		return strings.Replace(name, ".", ":", 1)
+	}
+	return step
+}
+
+// originalNames is originalName for several steps.
 func originalNames(steps []string) (names []string) {
 	for _, step := range steps {
-		names = append(names, strings.TrimSuffix(step, renamed))
+		names = append(names, originalName(step))
 	}
 	return names
 }
@@ -69,7 +94,7 @@ func originalNames(steps []string) (names []string) {
 func (s *simulation) rollOut() (pending bool) {
 	r := stateOf[rollout](s)
 	waiting := slices.ContainsFunc(s.tasks(), func(t *taskSpec) bool {
-		return versionedTypes[t.Type] != "" && !s.ended(s.report(t.ID)) && !s.cancelledWith(t.ID)
+		return strings.HasPrefix(t.Type, versioned) && !s.ended(s.report(t.ID)) && !s.dormant(s.report(t.ID)) && !s.cancelledWith(t.ID)
 	})
 	if waiting && s.recovered.Load() && time.Since(r.last) > 8*time.Minute { // longer than any retry delay
 		r.rounds.Add(1)

@@ -25,7 +25,7 @@ func init() {
 		form: &taskForm{
 			effects: conditionalEffects, ended: workflowEnded, investigate: (*advisedOperator).investigateConditional,
 			declare: func(_ *simulation, w *workerSetup, name string, t *taskType) {
-				w.config.HandlersYAML = append(w.config.HandlersYAML, yamlConditional(name, t)...)
+				w.config.HandlersYAML = append(w.config.HandlersYAML, t.inVersion(yamlConditional(name, t))...)
 			},
 		},
 	})
@@ -91,7 +91,7 @@ func yamlConditional(name string, t *taskType) string {
 }
 
 func (o *advisedOperator) investigateConditional(r taskReport, f *failureSeen) {
-	undone, compensates := strings.CutPrefix(r.failedStep, undoPrefix)
+	undone, compensates := strings.CutPrefix(originalName(r.failedStep), undoPrefix)
 	if !compensates {
 		o.investigateList(r, f)
 		return

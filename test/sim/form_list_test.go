@@ -95,7 +95,7 @@ func init() {
 		w.register = append(w.register, func(worker *oneeffect.Worker) { registerGoList(worker, name, t) })
 	}))
 	register(listFeature(yamlLists, "yaml", yamlTypes, func(_ *simulation, w *workerSetup, name string, t *taskType) {
-		w.config.HandlersYAML = append(w.config.HandlersYAML, yamlList(name, t)...)
+		w.config.HandlersYAML = append(w.config.HandlersYAML, t.inVersion(yamlList(name, t))...)
 	}))
 }
 
@@ -189,17 +189,21 @@ func (t *taskType) options() []oneeffect.Option {
 
 // registerGoList is yamlList for the Go API.
 func registerGoList(w *oneeffect.Worker, name string, list *taskType) {
-	if len(list.Steps) == 1 {
+	if len(list.Steps) == 1 && !list.Renamed {
 		idempotency, options := list.Steps[0].declaration(w, 0)
 		oneeffect.Handle(w, name, idempotency, list.Steps[0].call, append(list.options(), options...)...)
 		return
 	}
 	handler := oneeffect.HandleSteps[vendorRequest](w, name, list.options()...)
 	previous := func(goTask) (vendorResult, error) { return vendorResult{}, nil }
-	for _, s := range list.Steps {
+	for n, s := range list.Steps {
+		stepName := s.name
+		if n == 0 && list.Renamed {
+			stepName += renamed
+		}
 		idempotency, options := s.declaration(w, 0)
 		input := previous
-		previous = oneeffect.AddStep(handler, s.name, idempotency, func(ctx context.Context, t goTask) (vendorResult, error) {
+		previous = oneeffect.AddStep(handler, stepName, idempotency, func(ctx context.Context, t goTask) (vendorResult, error) {
 			before, err := input(t)
 			if err != nil {
 				return vendorResult{}, err

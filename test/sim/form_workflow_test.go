@@ -29,6 +29,7 @@ func init() {
 			draw: (*choice).program, effects: programEffects, ended: workflowEnded, investigate: (*advisedOperator).investigateWorkflow,
 			declare: func(s *simulation, w *workerSetup, name string, t *taskType) {
 				code := stateOf[releases](s).of(w.slot)
+				code.renamesFirst = t.Renamed
 				w.register = append(w.register, func(worker *oneeffect.Worker) {
 					oneeffect.HandleWorkflow(worker, name, interpreter{code, worker, s.plan, stateOf[quotes](s)}.run, t.options()...)
 				})
@@ -133,7 +134,7 @@ func workflowEnded(r taskReport) bool {
 
 // investigateWorkflow looks up the failed step or compensation in the vendor's ledger.
 func (o *advisedOperator) investigateWorkflow(r taskReport, f *failureSeen) {
-	step, position, _ := strings.Cut(r.failedStep, ":")
+	step, position, _ := strings.Cut(originalName(r.failedStep), ":")
 	n, _ := strconv.Atoi(position)
 	o.investigateCall(r, f, step, n)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -68,8 +69,9 @@ const (
 
 // release is the code that a worker runs.
 type release struct {
-	patched bool
-	broken  map[string]breakage // by task
+	patched      bool
+	renamesFirst bool                // see renamed
+	broken       map[string]breakage // by task
 }
 
 // interpreter runs the generated programs as one worker's workflow function.
@@ -98,6 +100,9 @@ func (in interpreter) run(wf *goWorkflow) (string, error) {
 			}
 		}
 		name, change := stepName(i.Step, n), ""
+		if in.renamesFirst && n == slices.IndexFunc(program, func(i instruction) bool { return i.Op == opCall && i.Step != sendStep && !i.Patch }) {
+			name = renamedInWorkflow(name)
+		}
 		if broken.at == n {
 			change = broken.how
 		}
