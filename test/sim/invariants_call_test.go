@@ -113,7 +113,7 @@ func (i *inspection) checkIdempotentCall(c *call, s *claimSeen) {
 // steps. A workflow's claim then names it as pending.
 func (i *inspection) checkStepOrder(c *call, d *document) {
 	if form := i.h.plan.typeOf(c.For).Form; form == workflows || form == conditionalLists {
-		if i.exercise("C16"); len(d.Plan) != 1 || d.Plan[0].Name != c.name() {
+		if i.exercise("C16"); len(d.Plan) != 1 || originalName(d.Plan[0].Name) != c.name() {
 			i.violate("C16", "%s makes step %s of %s, and the claim has %v pending", c.client, c.name(), c.For, d.Plan)
 		}
 	}

@@ -252,7 +252,7 @@ func (r *workflowRecord) checkEffect(where, effect string, c claimVersion, ledge
 
 func (c claimVersion) finished(step string) bool {
 	for _, e := range c.Workflow.Entries {
-		if e.Name == step && e.Rejection == nil {
+		if originalName(e.Name) == step && e.Rejection == nil {
 			return true
 		}
 	}
