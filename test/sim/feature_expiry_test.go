@@ -16,7 +16,7 @@ func init() {
 			lives := map[string]time.Duration{}
 			planning[expiryPlan](c).TimeToLive = lives
 			c.eachTask(func(c *choice, t *taskSpec) {
-				if !t.Fixed && c.oneIn(2) {
+				if !t.Fixed && c.oneIn(2) && (!t.Compared || c.oneIn(3)) {
 					lives[t.ID], t.MayFail = oneOf(c, 3*second, 3*second, c.time(10*second, 3*time.Minute)), true
 					c.shapes(t)
 				}

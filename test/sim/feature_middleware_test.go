@@ -65,6 +65,8 @@ func (m *unrulyMiddleware) choose(task, step string) (habit string, d time.Durat
 	defer m.mu.Unlock()
 	habits, limit := middlewareHabits, 2*callAttempts
 	switch t := m.plan.Specs[task]; {
+	case t.Compared:
+		habits = harmlessHabits
 	case !t.MayFail:
 		habits, limit = habits[:len(habits)-2], callAttempts-1
 	case m.plan.typeOf(task).Form != goLists && m.plan.typeOf(task).Form != yamlLists:

@@ -100,7 +100,7 @@ func (s *simulation) breakages(st step) map[string]breakage {
 	broken := map[string]breakage{}
 	for n, t := range s.tasks() {
 		for _, e := range s.vendor.entries(t.ID) {
-			if t.Program != nil && !t.Fixed && e.step == t.Program[e.item].Step.name {
+			if t.Program != nil && !t.Fixed && !t.Compared && e.step == t.Program[e.item].Step.name {
 				broken[t.ID] = breakage{e.item, []string{renamesStep, dropsStep, failsAtStep}[(n+st.N)%3]}
 				s.actedOn(st.Feature, t.ID)
 			}

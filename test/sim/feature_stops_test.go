@@ -26,7 +26,7 @@ func init() {
 
 // stopDuringCalls slows the calls of a task that nothing else fails, and stops a worker meanwhile.
 func (c *choice) stopDuringCalls(t *taskSpec) {
-	if t.MayFail && !c.oneIn(4) || t.Fixed {
+	if t.MayFail && !c.oneIn(4) || t.Fixed || t.Compared {
 		return
 	}
 	c.script(t, func(s vendorStep, script []mishap) []mishap {

@@ -30,7 +30,15 @@ func init() {
 	})
 	register(feature{ // a step fails for several runs, so that the messages of one run arrive in another
 		name: "stubborn-vendor", chance: 0.25, stage: stageScripts,
-		generate: func(c *choice) { c.eachTask((*choice).failForRuns) },
+		generate: func(c *choice) {
+			c.eachTask((*choice).failForRuns)
+			c.scriptCompared(func(s vendorStep, script []mishap) []mishap {
+				if !s.idempotent || c.oneIn(2) {
+					return script
+				}
+				return append(script, slices.Repeat([]mishap{{Does: failsBefore}}, 3*callAttempts)...)
+			})
+		},
 	})
 	register(feature{ // the run that follows a resolve fails too
 		name: "second-failure", chance: 0.3, stage: stageTasks,
@@ -64,7 +72,7 @@ func behaviourNames(all []behaviour) (names []string) {
 // misbehave inserts one of the given numbers of mishaps into each script of three tasks in four.
 func (c *choice) misbehave(behaviours []behaviour, numbers ...int) {
 	c.eachTask(func(c *choice, t *taskSpec) {
-		if t.Fixed || t.Slow || c.oneIn(4) {
+		if t.Fixed || t.Compared || t.Slow || c.oneIn(4) {
 			return
 		}
 		c.script(t, func(s vendorStep, script []mishap) []mishap {
@@ -75,6 +83,12 @@ func (c *choice) misbehave(behaviours []behaviour, numbers ...int) {
 			}
 			return script
 		})
+	})
+	c.scriptCompared(func(_ vendorStep, script []mishap) []mishap {
+		if c.oneIn(2) {
+			return script
+		}
+		return slices.Insert(script, c.IntN(len(script)+1), c.comparableMishap(behaviours))
 	})
 }
 
@@ -91,7 +105,7 @@ func (c *choice) mishap(s vendorStep, behaviours []behaviour) mishap {
 // would take an assertion for each mishap, and so most of a history's time.
 func (c *choice) failForRuns(t *taskSpec) {
 	effects := slices.DeleteFunc(c.plan.formOf(t.ID).effects(c.plan, t), func(e plannedEffect) bool { return !e.step.idempotent || e.step.retried })
-	if t.Fixed || t.Slow || len(effects) == 0 || c.oneIn(2) {
+	if t.Fixed || t.Compared || t.Slow || len(effects) == 0 || c.oneIn(2) {
 		return
 	}
 	e := effects[len(effects)-1]

@@ -96,7 +96,11 @@ func (c *choice) insert(t *taskSpec, i instruction) int {
 	if end < 0 {
 		end = len(t.Program) - 1
 	}
-	n := c.IntN(end + 1)
+	from := 0
+	if t.Compared {
+		i, from = harmless(t.Program, i)
+	}
+	n := from + c.IntN(end+1-from)
 	i.Branch = i.Branch || n > 0 && !i.Patch && c.oneIn(5)
 	c.insertAt(t, n, i)
 	return n

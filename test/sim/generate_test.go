@@ -31,6 +31,7 @@ type taskSpec struct {
 	Program          []instruction // of a workflow
 	MayFail          bool          // its script, program or middleware may fail it
 	Fixed            bool          // other features leave its program and scripts alone
+	Compared         bool          // its first run must end like that of the same steps in the other forms
 	Slow             bool          // the vendor takes some seconds for each request, and fails none
 	Dormant          bool          // it finishes only in an epilogue
 	Features         []string      // those that have shaped it, and so act on it

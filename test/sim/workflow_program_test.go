@@ -35,6 +35,7 @@ type instruction struct {
 	Lookup   bool
 	Optional bool // the function continues after a rejection or a timeout
 	Branch   bool // it runs for half of the outcomes of the instruction before it
+	Added    bool // of a compared workflow: the other forms lack it
 	Patch    bool // a later release adds it, behind Patched
 	Lead     int  // of a patch: Patched is called this many instructions earlier
 	Signal   string
