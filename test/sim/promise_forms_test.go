@@ -57,11 +57,7 @@ func (c *choice) sameSteps() {
 	at, troubled := c.time(0, 8*time.Minute), c.IntN(len(steps))
 	var script []mishap
 	for range 1 + c.IntN(4) {
-		m := mishap{Does: oneOf(c, repeatable...)}
-		if m.Does == throttles {
-			m.Takes = 5 * second
-		}
-		script = append(script, m)
+		script = append(script, c.comparableMishap(repeatable))
 	}
 	for _, form := range allForms {
 		declared, item := &taskType{Form: form, Steps: steps, Own: true}, 0
@@ -73,7 +69,7 @@ func (c *choice) sameSteps() {
 		}
 		c.plan.Types["same."+form] = declared
 		t := c.submit("same-"+form, "same."+form, at)
-		t.Fixed, t.MayFail, t.Program = true, true, nil
+		t.Compared, t.MayFail, t.Program = true, true, nil
 		for _, s := range steps {
 			if form == workflows {
 				t.Program = append(t.Program, instruction{Step: s})
@@ -93,7 +89,7 @@ func (s *simulation) compareForms() {
 		id := "same-" + form
 		versions := s.claimsOf(id)
 		n := slices.IndexFunc(versions, func(v claimVersion) bool { return v.Status != "IN_PROGRESS" })
-		if n < 0 || s.cancelledWith(id) {
+		if n < 0 || s.cancelledWith(id) || s.outlivedMessage(id, versions[n].at) {
 			continue
 		}
 		end := versions[n]
@@ -101,7 +97,7 @@ func (s *simulation) compareForms() {
 		if end.Failure != nil {
 			got += fmt.Sprintf(", %s, replay %v", end.Failure.Reason, end.replay(end.at))
 		}
-		for _, request := range s.vendor.requests(id) {
+		for _, request := range s.comparedRequests(id) {
 			if request.seq < end.seq {
 				got += "; " + string(request.did)
 			}
