@@ -32,10 +32,12 @@ var (
 	tallyIn  = flag.String("tally", "", "file for the counts")
 )
 
-// few is how many histories `make test` plays. No fault, action or check may be missing from plenty.
+// few is how many histories `make test` plays. No fault, action or check may be missing from plenty,
+// and no pair of features from exhaustive.
 const (
-	few    = 10
-	plenty = 1000
+	few        = 10
+	plenty     = 1000
+	exhaustive = 5000
 )
 
 func TestMain(m *testing.M) {

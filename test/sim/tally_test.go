@@ -114,7 +114,8 @@ func (t *tally) sections() []tallySection {
 	return []tallySection{{"faults and actions", t.Faults, counts}, {"verdicts", t.Verdicts, verdicts}, {"checks", t.Invariants, checks}}
 }
 
-// never returns the faults, actions, verdicts and checks that did not occur.
+// never returns the faults, actions, verdicts and checks that did not occur. In an exhaustive run it
+// adds the pairs of features that did not meet.
 func (t *tally) never() (all []string) {
 	for _, of := range t.sections() {
 		for _, name := range of.wanted {
@@ -123,7 +124,17 @@ func (t *tally) never() (all []string) {
 			}
 		}
 	}
+	if t.Histories >= exhaustive {
+		for _, pair := range t.apart() {
+			all = append(all, "pairs: "+pair)
+		}
+	}
 	return all
+}
+
+// apart returns the possible pairs of features that never acted on the same task.
+func (t *tally) apart() []string {
+	return slices.DeleteFunc(possiblePairs(), func(pair string) bool { return t.Pairs[pair] > 0 })
 }
 
 // print writes the table of all counts, and the pairs of features that have not met.
@@ -137,9 +148,8 @@ func (t *tally) print(w io.Writer) {
 			fmt.Fprintf(w, "%9d  %s\n", of.counts[name], name)
 		}
 	}
-	possible := possiblePairs()
-	apart := slices.DeleteFunc(slices.Clone(possible), func(pair string) bool { return t.Pairs[pair] > 0 })
-	fmt.Fprintf(w, "pairs of features that never acted on the same task: %d of %d\n", len(apart), len(possible))
+	apart := t.apart()
+	fmt.Fprintf(w, "pairs of features that never acted on the same task: %d of %d\n", len(apart), len(possiblePairs()))
 	for _, pair := range apart {
 		fmt.Fprintf(w, "           %s\n", pair)
 	}
