@@ -2,7 +2,10 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
+	"regexp"
+	"slices"
 	"time"
 
 	"oneeffect/internal/message"
@@ -22,7 +25,12 @@ func init() {
 	register(feature{
 		name: shortOutage, chance: 0.3, causes: tasksFail, stage: stageSteps, counts: []string{string(isDown)},
 		generate: func(c *choice) {
-			c.takeDown(oneOf(c, chargeStep, shipStep, mailStep, refundStep), oneOf(c, 0, c.time(0, 5*time.Minute)), c.time(time.Minute, 10*time.Minute))
+			s, from := oneOf(c, chargeStep, shipStep, mailStep, refundStep), oneOf(c, 0, c.time(0, 5*time.Minute))
+			if !c.oneIn(4) { // one that a task is about to call
+				t := c.plan.Specs[oneOf(c, slices.Sorted(maps.Keys(c.plan.Specs))...)]
+				s, from = oneOf(c, c.plan.formOf(t.ID).effects(c.plan, t)...).step, max(t.At-c.time(0, time.Minute), 0)
+			}
+			c.takeDown(s, from, c.time(time.Minute, 10*time.Minute))
 		},
 	})
 	register(feature{
@@ -45,6 +53,24 @@ func init() {
 func (c *choice) takeDown(s vendorStep, from, d time.Duration) {
 	status := oneOf(c, 0, http.StatusServiceUnavailable, http.StatusTooManyRequests)
 	c.plan.Outages = append(c.plan.Outages, vendorOutage{Feature: c.feature, Step: s.name, Status: status, From: from, Until: from + d})
+}
+
+var refusedCall = regexp.MustCompile(`//(\w+)\.example[^{}]*connection refused`)
+
+// refusedBy returns the features whose outages have refused a task's connections. Only its claim
+// shows that, because no request reached the vendor.
+func (s *simulation) refusedBy(task string) (features []string) {
+	c := s.h.claim(s.claimID(task))
+	if c == nil {
+		return nil
+	}
+	for _, match := range refusedCall.FindAllSubmatch(c.text, -1) {
+		outages := slices.DeleteFunc(slices.Clone(s.plan.Outages), func(o vendorOutage) bool { return o.Status != 0 || o.Step != string(match[1]) })
+		if len(outages) == 1 {
+			features = append(features, outages[0].Feature)
+		}
+	}
+	return features
 }
 
 func (s *simulation) observeHeldBack(r taskReport) {

@@ -48,7 +48,7 @@ func (s *simulation) pairs() (pairs []string) {
 		}
 	}
 	for _, t := range s.tasks() {
-		claim, names := s.claimID(t.ID), slices.Concat(s.acted[t.ID], t.Features)
+		claim, names := s.claimID(t.ID), slices.Concat(s.acted[t.ID], t.Features, s.refusedBy(t.ID))
 		for _, e := range s.h.events {
 			if e.Kind == "rule-reached" && (e.Key == claim || carriers[e.Key] == t.ID || strings.HasPrefix(e.Key, t.ID+"/") || e.Key == t.ID) {
 				names = append(names, s.ruleFeatures[e.Rule])
