@@ -33,7 +33,7 @@ func init() {
 	})
 	register(feature{name: shortLock, chance: 0.08, steady: true, ambient: true})
 	register(feature{ // the Standard tier throttles like this
-		name: "credits", chance: 0.06, causes: azureFails, ambient: true, stage: stageSteps, counts: []string{outOfCredits},
+		name: "credits", chance: 0.08, causes: azureFails, ambient: true, stage: stageSteps, counts: []string{outOfCredits},
 		generate: func(c *choice) { planning[deploymentPlan](c).Credits = (2 + c.IntN(5)) * max(len(c.plan.Specs), 8) / 8 }, // a task costs five
 		entities: func(p *plan, c *brokeremulator.Config) { c.Credits = planned[deploymentPlan](p).Credits },
 		check: func(s *simulation) {
@@ -45,7 +45,7 @@ func init() {
 		},
 	})
 	register(feature{
-		name: "rejected-forms", chance: 0.08, steady: true, ambient: true, counts: []string{rejectsPatches},
+		name: "rejected-forms", chance: 0.13, steady: true, ambient: true, counts: []string{rejectsPatches},
 		generate: func(c *choice) { planning[deploymentPlan](c).RejectForms = oneOf(c, rejections...) },
 		start: func(s *simulation) {
 			s.RejectForms(planned[deploymentPlan](s.plan).RejectForms)
