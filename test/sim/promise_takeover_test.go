@@ -65,6 +65,7 @@ func (s *simulation) killHolder(st step) {
 		generation, alive := r.generation, r.id == pod(c.doc.Owner)
 		s.mu.Unlock()
 		if alive {
+			s.actedOn(st.Feature, s.heldBy(pod(c.doc.Owner))...)
 			s.endProcess(r, generation, killsHolder, st.For)
 			return
 		}
@@ -103,7 +104,7 @@ func (s *simulation) undisturbed(t *taskSpec, kill control.Event, until time.Tim
 		return s.start.Add(o.From).Before(until) && s.start.Add(o.Until).After(from)
 	})
 	paused := slices.ContainsFunc(s.plan.Steps, func(st step) bool { return st.Kind == pausesType && st.Target == t.Type })
-	if down || paused || until.After(s.start.Add(faultPhase)) {
+	if down || paused || s.plan.typeOf(t.ID).Late || until.After(s.start.Add(faultPhase)) { // other workers may lack a late handler
 		return false
 	}
 	received := map[string]bool{} // by process: a message of the task
