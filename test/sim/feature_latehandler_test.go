@@ -1,7 +1,7 @@
 package sim
 
 import (
-	"fmt"
+	"maps"
 	"sync/atomic"
 	"time"
 )
@@ -19,14 +19,16 @@ func init() {
 		name: "late-handler", chance: 0.3, stage: stageTasks, counts: []string{deploysHandler},
 		generate: func(c *choice) {
 			late := *c.plan.Types[c.anyType()]
-			late.Own = true
+			late.Own, late.Late = true, true
 			c.plan.Types[lateType] = &late
-			at := c.time(time.Minute, 8*time.Minute)
-			for n, latest := range []time.Duration{time.Minute, at} {
-				c.submit(fmt.Sprint("late", n), lateType, c.time(0, latest)).MayFail = true
+			c.submit("late", lateType, c.time(0, time.Minute)).MayFail = true
+			if c.oneIn(3) {
+				return
 			}
-			if !c.oneIn(3) {
-				c.deploy(deploysHandler, at)
+			at := c.time(time.Minute, 8*time.Minute)
+			c.deploy(deploysHandler, at)
+			if len(c.plan.Types) > 2 { // a worker without any handler exits
+				c.shareType(at, func(t *taskType) { t.Late = true })
 			}
 		},
 		actions: map[string]func(*simulation, step){deploysHandler: func(s *simulation, st step) {
@@ -35,7 +37,7 @@ func init() {
 		}},
 		worker: func(s *simulation, w *workerSetup) {
 			if !s.recovered.Load() && !stateOf[lateHandler](s).deployed.Load() {
-				delete(w.types, lateType)
+				maps.DeleteFunc(w.types, func(_ string, t *taskType) bool { return t.Late })
 			}
 		},
 	})

@@ -45,12 +45,15 @@ func init() {
 		generate: func(c *choice) {
 			c.plan.Types["invite"] = c.listIn(oneOf(c, goLists, yamlLists, conditionalLists), listTypes["invite"])
 			c.failTwice(c.submit("twice", "invite", c.time(0, 2*time.Minute)), 0, 0)
-			if t := c.plan.Specs["wf0"]; t != nil {
+			c.eachProgram(func(c *choice, t *taskSpec) {
+				if t.Compared || t.Slow || !c.oneIn(4) {
+					return
+				}
 				n := c.insert(t, instruction{Step: mailStep, Undo: oneOf(c, textStep, vendorStep{})})
 				t.Program[n].Branch = false
 				c.insertAt(t, n+1, instruction{Step: chargeStep, Optional: c.oneIn(3)})
 				c.failTwice(t, n, n+1)
-			}
+			})
 		},
 	})
 }

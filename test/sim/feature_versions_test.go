@@ -12,9 +12,6 @@ import (
 // one call has that step instead. Both changes alter the idempotency key.
 const renamed = "-v2"
 
-// versioned starts the names of the types that have two versions.
-const versioned = "versioned."
-
 // rollout is which workers run the next version.
 type rollout struct {
 	rounds atomic.Int32 // 0: the first worker; odd: all; even: none
@@ -36,17 +33,18 @@ func init() {
 				c.listIn(conditionalLists, listTypes[oneOf(c, "order", "invite")]),
 				last,
 			} {
-				name := fmt.Sprint(versioned, n)
-				c.plan.Types[name] = declared
+				name := fmt.Sprint("versioned.", n)
+				c.plan.Types[name], declared.Versioned = declared, true
 				t := c.submit(fmt.Sprint("mixed", n), name, c.time(0, 10*time.Minute))
 				first := c.plan.formOf(t.ID).effects(c.plan, t)[0]
 				t.MayFail, c.plan.Scripts[effectID(t.ID, first.step.name, first.item)] = true, []mishap{{oneOf(c, succeeds, breaksAfter, failsAfter), second}}
 			}
+			c.shareType(faultPhase, func(t *taskType) { t.Versioned = true })
 		},
 		worker: func(s *simulation, w *workerSetup) {
 			if rounds := stateOf[rollout](s).rounds.Load(); rounds%2 == 1 || rounds == 0 && w.slot == "worker-1" {
 				for name, t := range w.types {
-					if strings.HasPrefix(name, versioned) {
+					if t.Versioned {
 						next := *t
 						next.Renamed, w.types[name] = true, &next
 					}
@@ -94,7 +92,7 @@ func originalNames(steps []string) (names []string) {
 func (s *simulation) rollOut() (pending bool) {
 	r := stateOf[rollout](s)
 	waiting := slices.ContainsFunc(s.tasks(), func(t *taskSpec) bool {
-		return strings.HasPrefix(t.Type, versioned) && !s.ended(s.report(t.ID)) && !s.dormant(s.report(t.ID)) && !s.cancelledWith(t.ID)
+		return s.plan.typeOf(t.ID).Versioned && !s.ended(s.report(t.ID)) && !s.dormant(s.report(t.ID)) && !s.cancelledWith(t.ID)
 	})
 	if waiting && s.recovered.Load() && time.Since(r.last) > 8*time.Minute { // longer than any retry delay
 		r.rounds.Add(1)

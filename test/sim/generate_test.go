@@ -19,6 +19,8 @@ type taskType struct {
 	Undo        []vendorStep  // of a conditional list, by step; zero: no compensation
 	SkipsBefore int           // of a conditional list: the position of a further step whose condition is false
 	Deadline    time.Duration // of a Go handler; 0: the default
+	Late        bool          // workers lack it until its deployment
+	Versioned   bool          // it has two versions
 	Renamed     bool          // it is the next version, whose first step has another name
 	Own         bool          // only the feature that declared it creates its tasks
 }
@@ -107,6 +109,21 @@ func (p *plan) commonTypes() map[string][]string {
 func (c *choice) anyType() string {
 	byForm := c.plan.commonTypes()
 	return oneOf(c, byForm[oneOf(c, slices.Sorted(maps.Keys(byForm))...)]...)
+}
+
+// shareType applies a feature to a common type, whose tasks other features have created. Any of
+// them may then fail, and the feature acts on those that are submitted before a time.
+func (c *choice) shareType(before time.Duration, change func(*taskType)) {
+	name := c.anyType()
+	change(c.plan.Types[name])
+	c.eachTask(func(c *choice, t *taskSpec) {
+		if t.Type != name {
+			return
+		}
+		if t.MayFail = true; t.At < before {
+			c.shapes(t)
+		}
+	})
 }
 
 // submit adds a task and its submission. An id has no dot or colon.

@@ -71,8 +71,7 @@ func (s *simulation) pairs() (pairs []string) {
 	return slices.Compact(pairs)
 }
 
-// possiblePairs returns the pairs of features that can act on the same task. A task has one form,
-// and one feature of stageTasks at most has created it.
+// possiblePairs returns the pairs of features that can act on the same task. A task has one form.
 func possiblePairs() (pairs []string) {
 	for _, a := range features {
 		for _, b := range features {
@@ -89,5 +88,11 @@ func canMeet(a, b *feature) bool {
 	both := withRequirements(a.name, b.name)
 	slices.Sort(both)
 	forms := slices.DeleteFunc(slices.Compact(slices.Clone(both)), func(name string) bool { return featureNamed(name).form == nil })
-	return !conflict(both) && len(forms) <= 1 && (a.stage != stageTasks || b.stage != stageTasks)
+	return !conflict(both) && len(forms) <= 1 && !keepsOut(a, b) && !keepsOut(b, a)
+}
+
+// keepsOut reports whether a is four-forms, and b creates or redefines tasks. The product allows
+// these pairs, but FORMS needs four tasks that differ in nothing but their form.
+func keepsOut(a, b *feature) bool {
+	return a.name == "four-forms" && b.stage == stageTasks && b.name != "killed-holders" && b.name != holdBack
 }
