@@ -94,5 +94,5 @@ func canMeet(a, b *feature) bool {
 // keepsOut reports whether a is four-forms, and b creates or redefines tasks. The product allows
 // these pairs, but FORMS needs four tasks that differ in nothing but their form.
 func keepsOut(a, b *feature) bool {
-	return a.name == "four-forms" && b.stage == stageTasks && b.name != "killed-holders" && b.name != holdBack
+	return a.name == "four-forms" && b.stage == stageTasks && b.name != holdBack
 }

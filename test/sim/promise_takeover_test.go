@@ -19,7 +19,7 @@ const killsHolder = "a worker is killed while it holds a claim"
 
 func init() {
 	register(feature{
-		name: "killed-holders", chance: 0.3, causes: azureFails, stage: stageTasks, counts: []string{killsHolder},
+		name: "killed-holders", chance: 0.3, causes: azureFails, stage: stagePrograms, counts: []string{killsHolder},
 		generate: func(c *choice) {
 			kill := func(t *taskSpec, after time.Duration) {
 				c.add(step{At: t.At + after, For: c.time(second, 20*second), Kind: killsHolder, Target: t.ID})
@@ -31,7 +31,7 @@ func init() {
 			})
 			for n := range time.Duration(2) { // of types of their own, which no other task's failures hold back
 				name, own := fmt.Sprint("slow", int(n)), *c.plan.Types[c.anyType()]
-				own.Own, c.plan.Types[name] = true, &own
+				own.Own, own.Late, own.Versioned, c.plan.Types[name] = true, false, false, &own
 				t := c.submit(name, name, n*5*time.Minute+c.time(0, 3*time.Minute))
 				t.Slow = true
 				kill(t, 0)
