@@ -103,7 +103,7 @@ func listFeature(name, prefix string, types []string, declare func(*simulation, 
 	return feature{
 		name: name, chance: 0.55, steady: true, stage: stageForms,
 		generate: func(c *choice) {
-			for n := range 3 + c.IntN(3) {
+			for n := range 2 + c.IntN(4) {
 				list := oneOf(c, types...)
 				c.plan.Types[prefix+"."+list] = &taskType{Form: name, Steps: listTypes[list]}
 				c.submit(fmt.Sprint(prefix, n), prefix+"."+list, c.time(0, 10*time.Minute))
