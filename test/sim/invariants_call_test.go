@@ -104,7 +104,11 @@ func (i *inspection) checkIdempotentCall(c *call, s *claimSeen) {
 	if id != d.ID || step != s.keys[c.name()] || strings.Contains(step, "/") {
 		i.violate("W2", "%s calls %s for %s with the key %q", c.client, c.name(), c.For, c.key)
 	}
-	if c.step.window > 0 && !i.jumped(time.Hour, false) && c.at.Sub(s.firstAt) > c.step.window-c.step.keyMargin(i.h.plan.typeOf(c.For).Form)-c.step.callTimeout()+2*second {
+	remains := c.step.callTimeout()
+	if i.h.plan.has(middleware) { // the timeout includes its wait
+		remains = 0
+	}
+	if c.step.window > 0 && !i.jumped(time.Hour, false) && c.at.Sub(s.firstAt) > c.step.window-c.step.keyMargin(i.h.plan.typeOf(c.For).Form)-remains+2*second {
 		i.violate("W2", "%s calls for %s %v after its first call may have been made", c.client, c.For, c.at.Sub(s.firstAt))
 	}
 }
