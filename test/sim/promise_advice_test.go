@@ -77,8 +77,7 @@ func (o *advisedOperator) correctValue(r taskReport) bool {
 	if r.effect == "unknown" { // a call with the wrong value may have been made, so the runbook has the operator investigate
 		return false
 	}
-	// Step.Result returns a Permanent error, which counts as a rejection.
-	undecoded := r.reason == "InvalidPayload" || r.reason == "WorkflowStopped" || r.reason == "DownstreamRejected" && o.plan.typeOf(r.id).Form == goLists
+	undecoded := r.reason == "InvalidPayload" || r.reason == "WorkflowStopped"
 	if right.ref == "" || r.status != "FAILED" || r.verdict == "" || !undecoded || o.cancelledWith(r.id) {
 		return false
 	}

@@ -19,10 +19,7 @@ func init() {
 	register(feature{
 		name: "promise-finishes", checks: []string{checkFinishes}, counts: []string{resendsOverdue},
 		round: func(s *simulation) bool {
-			if s.recovered.Load() && s.plan.has(existingQueue) && slices.ContainsFunc(s.h.events, isLoss) {
-				s.resendLost(stateOf[overdueWatch](s))
-			}
-			return false
+			return s.recovered.Load() && s.plan.has(existingQueue) && slices.ContainsFunc(s.h.events, isLoss) && s.resendLost(stateOf[overdueWatch](s))
 		},
 		check: func(s *simulation) {
 			for _, id := range s.executions() {
@@ -35,9 +32,9 @@ func init() {
 
 func isLoss(e control.Event) bool { return e.Kind == messagesLost }
 
-func (s *simulation) resendLost(w *overdueWatch) {
+func (s *simulation) resendLost(w *overdueWatch) (sent bool) {
 	if time.Now().Before(w.next) {
-		return
+		return false
 	}
 	w.next = time.Now().Add(5 * time.Minute)
 	for _, t := range s.tasks() { // nothing can list a task without a claim
@@ -46,14 +43,17 @@ func (s *simulation) resendLost(w *overdueWatch) {
 		}
 		if letters, ok := s.console.deadLetters(t.ID); ok && len(letters) == 0 {
 			s.console.submit(t.ID)
+			sent = true
 		}
 	}
 	overdue := s.overdue()
 	for _, t := range s.tasks() {
 		if slices.Contains(overdue, s.claimID(t.ID)) && !s.isClosed(t.ID) {
 			s.operator.did(resendsOverdue, t.ID, s.console.submit(t.ID))
+			sent = true
 		}
 	}
+	return sent
 }
 
 // overdue returns the claims in the second table of "taskctl standalone list".
