@@ -135,9 +135,8 @@ func (s *simulation) observeStranded(r taskReport) {
 	if t == nil || !s.recovered.Load() || !slices.ContainsFunc(t.Program, func(i instruction) bool { return i.Patch }) {
 		return
 	}
-	// The next version's change is not guarded, and the operator replays a workflow that has ended only once.
-	unguarded := s.plan.typeOf(r.id).Versioned && s.ended(r)
-	if r.waiting != "handler-changed" && r.reason != "HandlerChanged" || unguarded || w.stranded[r.id].IsZero() {
+	// The operator replays a workflow that has ended only once, possibly on other code.
+	if r.waiting != "handler-changed" && r.reason != "HandlerChanged" || s.ended(r) || w.stranded[r.id].IsZero() {
 		w.stranded[r.id] = r.at
 	}
 	s.expect(checkAdvice, r.at.Sub(w.stranded[r.id]) < 20*time.Minute || r.status == "CANCELLED" || s.cancelledWith(r.id), "%s cannot continue on any worker, although every change is guarded with Patched", r.id)
