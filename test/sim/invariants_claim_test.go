@@ -17,11 +17,11 @@ type claimSeen struct {
 	firstAt     time.Time // when firstCallAt last changed
 	alive       time.Time // since when it has been leased, or waiting for its retry
 	completed   bool
-	failed      map[string]bool   // reasons
-	fences      map[int64]string  // of FAILED versions: the reason
-	calls       map[string]int    // non-idempotent calls, by run and step
-	keys        map[string]string // by step and the run that chose them
-	resting     uint64            // the last event at which a workflow was waiting or had failed
+	failed      map[string]bool    // reasons
+	fences      map[int64][]string // of FAILED versions: the reasons; a resolve adds one
+	calls       map[string]int     // non-idempotent calls, by run and step
+	keys        map[string]string  // by step and the run that chose them
+	resting     uint64             // the last event at which a workflow was waiting or had failed
 	digest      string
 	acquisition *acquisition
 	stopped     bool     // a cancel has returned
@@ -36,7 +36,7 @@ type claimSeen struct {
 func (i *inspection) claimOf(id string) *claimSeen {
 	s, ok := i.claims[id]
 	if !ok {
-		s = &claimSeen{failed: map[string]bool{}, fences: map[int64]string{}, calls: map[string]int{}, keys: map[string]string{}}
+		s = &claimSeen{failed: map[string]bool{}, fences: map[int64][]string{}, calls: map[string]int{}, keys: map[string]string{}}
 		i.claims[id] = s
 	}
 	return s
@@ -111,7 +111,7 @@ func (i *inspection) checkClaim(v version) {
 		}
 	case "FAILED":
 		s.failed[next.Failure.Reason] = true
-		s.fences[next.Fence] = next.Failure.Reason
+		s.fences[next.Fence] = append(s.fences[next.Fence], next.Failure.Reason)
 		if isOrchestrator(pod(next.Owner)) { // the reconciler fails the execution itself, and needs no event
 			i.events.failures[fmt.Sprint(v.id, "/failed/", next.Fence)] = true
 		}

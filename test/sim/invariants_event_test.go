@@ -168,8 +168,8 @@ func (i *inspection) deadLettered(e *control.Event, id string) {
 		if i.h.plan.has(existingQueue) { // it has no events
 			return
 		}
-		for fence, reason := range s.fences {
-			if reason == e.Reason && i.events.failures[id+"/failed/"+strconv.FormatInt(fence, 10)] {
+		for fence, reasons := range s.fences {
+			if slices.Contains(reasons, e.Reason) && i.events.failures[id+"/failed/"+strconv.FormatInt(fence, 10)] {
 				return
 			}
 		}
