@@ -132,8 +132,8 @@ func (o *advisedOperator) signalAgain(r taskReport) bool {
 // guarded change, no workflow waits for another function.
 func (s *simulation) observeStranded(r taskReport) {
 	t, w := s.plan.Specs[r.id], stateOf[adviceWatch](s)
-	if t == nil || !s.recovered.Load() || !slices.ContainsFunc(t.Program, func(i instruction) bool { return i.Patch }) {
-		return
+	if t == nil || !s.recovered.Load() || !slices.ContainsFunc(t.Program, func(i instruction) bool { return i.Patch }) || s.plan.typeOf(r.id).Versioned {
+		return // the next version's change is not guarded
 	}
 	// The operator replays a workflow that has ended only once, possibly on other code.
 	if r.waiting != "handler-changed" && r.reason != "HandlerChanged" || s.ended(r) || w.stranded[r.id].IsZero() {
