@@ -149,6 +149,10 @@ func queryForms(ctx context.Context, s *store) (string, bool, error) {
 			return fmt.Sprintf("%s returned %s in the partition, and %s across partitions", text, within, across), false, nil
 		}
 	}
+	missing, err := p.items.ReadManyItems(ctx, []azcosmos.ItemIdentity{{ID: "missing", PartitionKey: p.key}}, nil)
+	if err != nil || len(missing.Items) > 0 {
+		return "ReadMany returned an item that does not exist", false, err
+	}
 	return "each query returned its row", true, nil
 }
 
@@ -180,6 +184,21 @@ func primaryToken(ctx context.Context, s *store) (string, bool, error) {
 		if found, _, err := p.read(ctx, "item", &token); err != nil || found.Value != i+1 {
 			return fmt.Sprintf("the read after write %d saw write %d", i+1, found.Value), false, err
 		}
+	}
+	return p.latestToken(ctx)
+}
+
+// latestToken makes the request with which a bulk cancel collects the token of every partition.
+func (p *partition) latestToken(ctx context.Context) (string, bool, error) {
+	var nothing azcosmos.PatchOperations
+	nothing.AppendIncrement("/value", 0)
+	_, err := p.items.PatchItem(ctx, p.key, "missing", nothing, nil)
+	rejected, ok := errors.AsType[*azcore.ResponseError](err)
+	if !ok || rejected.StatusCode != http.StatusNotFound {
+		return "a patch of a missing item did not return 404", false, err
+	}
+	if rejected.RawResponse.Header.Get("X-Ms-Session-Token") == "" {
+		return "a patch of a missing item returned no token", false, nil
 	}
 	return "each token covered the last write", true, nil
 }

@@ -288,7 +288,7 @@ var storeProbes = []probe[*store]{
 	},
 	{
 		"query-forms", "lists, searches and outboxes query with functions, arrays and nested fields",
-		"three queries for one item, in its partition and across partitions", "the item's row from each", queryForms,
+		"three queries for one item, in its partition and across partitions; a ReadMany of a missing item", "the item's row from each query, and none from ReadMany", queryForms,
 	},
 	{
 		"patch-operations", "a patch sets, adds, removes and increments fields, also in objects and arrays",
@@ -311,9 +311,9 @@ var storeProbes = []probe[*store]{
 		"two batches with a condition that the first makes false", patchedOnce, patchForm("batch-patch-condition", (*partition).patchInBatch, stateCondition),
 	},
 	{
-		"primary-token", "a read-only batch returns the primary's session token, which replaces a rejected one",
-		"four writes, each followed by a batch that reads an existing or missing item, and by a read with its token",
-		"no token is older than the write's, and each read sees the write", primaryToken,
+		"primary-token", "the primary returns its session token, which replaces a rejected one and lets a bulk cancel see every task",
+		"four writes, each followed by a batch that reads an existing or missing item, and by a read with its token; a patch of a missing item",
+		"no token is missing or older than the write's, and each read sees the write", primaryToken,
 	},
 }
 
