@@ -35,7 +35,6 @@ var recordScenarios = []scenario{
 		name: "step result beyond 16 KiB", handler: steps(ship, mailAfterShip),
 		play: replies("ship", resultOfSize(17<<10)),
 		want: outcome{failed, "InvalidPayload", partial, safe, "ship"},
-		inGo: &outcome{failed, "DownstreamRejected", partial, safe, "ship"}, // Step.Result returns a Permanent error
 	},
 	{
 		name: "first and newest 31 attempts", handler: handler{steps: []step{charge}, attempts: 40, backoff: time.Second}, want: done("charge"),

@@ -64,7 +64,7 @@ type scenario struct {
 	play    func(*system)
 	want    outcome // of the task "a", once the queue is empty
 
-	onQueue, inGo *outcome // replace want on an existing queue, and with a Go handler
+	onQueue *outcome // replaces want on an existing queue
 }
 
 func needs(f ...*feature) []*feature { return f }
@@ -170,9 +170,6 @@ func (sc scenario) run(t *testing.T, at *site, p path) {
 
 	if p.queue && sc.onQueue != nil {
 		sc.want = *sc.onQueue
-	}
-	if !p.yaml && sc.inGo != nil {
-		sc.want = *sc.inGo
 	}
 	s.await("a")
 	s.drain()
