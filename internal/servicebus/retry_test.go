@@ -126,7 +126,8 @@ func TestRetry_PausesLongerWhileOriginalsAreNotCompleted(t *testing.T) { // S4
 			return w.count("scheduled", nil) - before
 		}
 		// The pauses are 0.5, 1, 2, 4, 8 and 8 minutes.
-		if n := scheduledIn(28 * time.Minute); n != 7 {
+		time.Sleep(28 * time.Minute)
+		if n := w.count("scheduled", nil); n != 7 {
 			t.Errorf("%d retries were scheduled while no completion succeeded, want 7", n)
 		}
 		w.loggedTimes(1, "level=WARN", "retrying in place")
