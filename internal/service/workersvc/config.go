@@ -73,7 +73,7 @@ func (c *Config) Register(flags *flag.FlagSet) {
 	flags.DurationVar(&c.BusyWait, "busy-wait", c.BusyWait, "maximum time to hold a message while another worker's lease expires; longer waits use a scheduled retry (default: 60% of the lock duration, at most 20s)")
 	flags.DurationVar(&c.PublishTimeout, "publish-timeout", c.PublishTimeout, "timeout for publishing one completion event, including retries (default: a third of the lock duration, at most 30s)")
 	flags.DurationVar(&c.SettleTimeout, "settle-timeout", c.SettleTimeout, "timeout for settling one message (default: a sixth of the lock duration, at most 10s)")
-	flags.DurationVar(&c.KeyMargin, "key-margin", c.KeyMargin, "time before an idempotency key expires at which retries stop (default: 15m, or less if a key window is short)")
+	flags.DurationVar(&c.KeyMargin, "key-margin", c.KeyMargin, "time before an idempotency key expires at which retries stop; in a workflow, at most a quarter of the window (default: 15m, or less if a key window is short)")
 	flags.DurationVar(&c.Keep, "keep", c.Keep, "retention of a claim after its last write (default 720h0m0s)")
 	flags.DurationVar(&c.Grace, "grace", c.Grace, "maximum time from SIGTERM to exit (default: 90s, or up to 115s if a handler needs it)")
 }
