@@ -183,7 +183,7 @@ func unknown(description string) journal.Failure {
 
 // park leaves the claim to a worker with another handler, and records why.
 func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
-	overdue := a.tooOld() || a.req.Run >= old.Run && a.now.After(a.req.Deadline)
+	overdue := a.tooOld() || a.req.Run >= old.Run && a.now.After(a.req.Schedule.DeadlineFor(WaitHandlerChanged, &old, a.now))
 	switch recorded := old.WaitingFor(); {
 	case old.Pending.CallStarted && !old.CanLookUp():
 		return a.fail(old, unknown(callStarted))

@@ -6,14 +6,39 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
 )
 
 func TestAcquire_WaitsForTheRecordedPlan(t *testing.T) { // C11
 	c := held(released, func(c *claim.Claim) { c.Plan.Steps = []journal.PlannedStep{{Name: "charge"}} })
 	for step, want := range map[string]claim.Kind{"charge": claim.Acquired, "payment": claim.Busy} {
-		req := request(func(a *claim.Request) { a.Plan.Steps, a.Deadline = []journal.PlannedStep{{Name: step}}, a.NotAfter })
+		req := request(func(a *claim.Request) { a.Plan.Steps = []journal.PlannedStep{{Name: step}} }, dueInADay)
 		if _, v, _ := claim.Acquire(c, 0, req, ours, policy); v.Kind != want {
 			t.Errorf("step %s: %s, want %s", step, v.Kind, want)
+		}
+	}
+}
+
+func dueInADay(r *claim.Request) {
+	r.Schedule = claim.Schedule{Deadline: requested.Add(day), NotAfter: requested.Add(message.TaskLifetime)}
+}
+
+func TestAcquire_WaitsForTheRecordedPlanUntilTheDeadlineThatIsShown(t *testing.T) { // C11
+	for _, length := range []time.Duration{0, time.Hour} {
+		c := held(released, func(c *claim.Claim) {
+			c.Plan.Steps, c.Deadline = []journal.PlannedStep{{Name: "charge"}}, requested.Add(36*time.Hour)
+		})
+		req := request(dueInADay, func(r *claim.Request) {
+			r.Plan.Steps, r.Schedule.Length = []journal.PlannedStep{{Name: "payment"}}, length
+		})
+		req.NotAfter = req.Schedule.NotAfter
+		parked, _, _ := claim.Acquire(c, 0, req, ours, policy)
+		shown := req.Schedule.DeadlineOf(&parked, requested)
+		for at, want := range map[time.Time]claim.Kind{shown: claim.Busy, shown.Add(time.Second): claim.Failed} {
+			req.Now = func() time.Time { return at }
+			if _, v, _ := claim.Acquire(&parked, 0, req, ours, policy); v.Kind != want {
+				t.Errorf("deadline of %v: %s at %v after the one shown, want %s", length, v.Kind, at.Sub(shown), want)
+			}
 		}
 	}
 }

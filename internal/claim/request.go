@@ -13,7 +13,7 @@ type Request struct {
 	Handler
 	Source Source
 
-	Deadline time.Time // ends the wait for a worker with the claim's plan
+	Schedule Schedule // ends the wait for a worker with the claim's plan
 	NotAfter time.Time
 	Resumes  bool   // the message continues a workflow or a failed run, so it never creates the claim
 	Carrier  string // the original id of the message

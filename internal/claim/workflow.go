@@ -64,7 +64,7 @@ func (c *Claim) retain(p Policy) {
 func (a *acquisition) continueWorkflow(c *Claim) {
 	due := c.Workflow.Carrier == a.req.Carrier || a.req.Run > c.Run || c.NeedsWakeUp() && a.req.Signals == len(c.Signals)
 	a.overtakes = !due
-	a.req.NotAfter, a.req.Deadline = c.LastsUntil(a.req.NotAfter), message.Latest(a.req.Deadline, c.Deadline)
+	a.req.NotAfter = c.LastsUntil(a.req.NotAfter)
 	if a.req.Plan.Workflow && a.req.hasPayload(c.Fingerprint, c.Digits) && !a.req.bringsRepair(c) { // a repair empties the journal
 		a.req.Handler = Handler{Plan: c.Plan, Key: journal.KeyWindow{Length: time.Duration(c.KeySeconds) * time.Second}}
 	}

@@ -57,7 +57,7 @@ func TestWorkflow_TakeoverIsBoundToTheRecordedStep(t *testing.T) { // C16
 	if name, _, binding := c.Binding(); name != "charge" || !binding || c.EffectIfNotApplied() != journal.EffectUnknown {
 		t.Errorf("pending %q, binding %t, effect %s", name, binding, c.EffectIfNotApplied())
 	}
-	fixedList := request(func(r *claim.Request) { r.Deadline = requested.Add(day) })
+	fixedList := request(dueInADay)
 	if _, state, _ := claim.Acquire(&c, time.Hour, fixedList, theirs, policy); state.Reason != claim.WaitHandlerChanged {
 		t.Errorf("a handler that is no workflow: %s %s", state.Kind, state.Reason)
 	}
@@ -241,7 +241,7 @@ func TestWorkflow_ChangeOfKindNamesAStepWithAnEffect(t *testing.T) { // C11
 		if c.Workflow != nil {
 			other = asList
 		}
-		next, _, _ := claim.Acquire(&c, time.Hour, request(other, func(r *claim.Request) { r.Deadline = requested.Add(day) }), theirs, policy)
+		next, _, _ := claim.Acquire(&c, time.Hour, request(other, dueInADay), theirs, policy)
 		if next.Waiting == nil || !strings.Contains(next.Waiting.Description, want) {
 			t.Errorf("got %+v, want %q", next.Waiting, want)
 		}

@@ -98,7 +98,7 @@ func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 		Identity: claim.Identity{ID: t.ExecutionID, TaskType: t.Type, Fingerprint: t.Fingerprint, Digits: t.digits(), Origin: t.Origin},
 		Replay:   claim.Replay{Run: t.Run, Asserted: t.Asserted, NewKey: t.NewKey, Repair: t.Repair, Resubmitted: t.Resubmitted},
 		Handler:  claim.Handler{NoHandler: a.handler == nil},
-		Source:   t.Source, Deadline: a.deadlineFor(claim.WaitHandlerChanged, nil), NotAfter: t.NotAfter,
+		Source:   t.Source, Schedule: a.pausedSchedule(), NotAfter: t.NotAfter,
 		Resumes: t.NeedsClaim || t.Signals > 0 || !a.delivery.NotAfter.IsZero(), Carrier: a.delivery.OriginalID, Signals: t.Signals,
 		ReadFirst: a.delivery.Count > 1 || a.handler == nil, Now: a.delivery.BrokerClock(), Trace: observe.LinkTarget(ctx),
 	}

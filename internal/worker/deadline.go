@@ -13,11 +13,16 @@ func (a *attempt) deadline(c *claim.Claim) time.Time {
 }
 
 func (a *attempt) deadlineFor(reason string, c *claim.Claim) time.Time {
+	return a.pausedSchedule().DeadlineFor(reason, c, a.delivery.BrokerNow())
+}
+
+// pausedSchedule returns the schedule with the last pause or resume of the task's type.
+func (a *attempt) pausedSchedule() claim.Schedule {
 	s := a.schedule
 	if a.permit != nil {
 		s.Pause = a.permit.Pause()
 	}
-	return s.DeadlineFor(reason, c, a.delivery.BrokerNow())
+	return s
 }
 
 // extendDeadline gives a task that has had an effect the time to finish, if it has spent

@@ -34,7 +34,7 @@ func TestOwnDeadline_ShortensNoWaitForAPreviousHandler(t *testing.T) {
 	task := Task{Task: message.Task{Type: "t", Deadline: start.Add(message.DefaultDeadline), NotAfter: start.Add(message.TaskLifetime)}}
 	for length, want := range map[time.Duration]time.Duration{0: 24 * time.Hour, time.Minute: 24 * time.Hour, 72 * time.Hour: 72 * time.Hour} {
 		w := &Worker{Handlers: map[string]*handler.Handler{"t": {Deadline: length}}}
-		if got := w.newAttempt(t.Context(), delivery.Delivery{}, task).claimRequest(t.Context()).Deadline.Sub(start); got != want {
+		if got := w.newAttempt(t.Context(), delivery.Delivery{}, task).claimRequest(t.Context()).Schedule.DeadlineFor(claim.WaitHandlerChanged, nil, start).Sub(start); got != want {
 			t.Errorf("with a deadline of %v, the task waits for %v, want %v", length, got, want)
 		}
 	}

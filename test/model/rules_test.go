@@ -119,7 +119,8 @@ func (m *model) acquire(a acquireInput) acquireResult {
 		Identity: claim.Identity{ID: taskID, Fingerprint: fingerprint},
 		Replay:   claim.Replay{Run: int(a.run), NewKey: a.newKey, Asserted: a.asserted},
 		Handler:  claim.Handler{Plan: planOf(d), Key: journal.KeyWindow{Length: window}},
-		Source:   claim.TaskQueue, Deadline: notAfter(a.overdue), NotAfter: notAfter(a.tooOld), Now: func() time.Time { return now },
+		Schedule: claim.Schedule{Deadline: notAfter(a.overdue), NotAfter: notAfter(a.tooOld)},
+		Source:   claim.TaskQueue, NotAfter: notAfter(a.tooOld), Now: func() time.Time { return now },
 	}
 	if req.Resubmitted = a.resubmitted; a.repaired {
 		req.Fingerprint, req.Repair = repairedFingerprint, &claim.Repair{Run: 2}
