@@ -6,6 +6,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/orchestrator"
 	"oneeffect/internal/registry"
 	"oneeffect/internal/typestate"
 )
@@ -22,5 +23,5 @@ func (srv *Server) deadlineOf(ctx context.Context, s execution.Stored, c *claim.
 			fleet, _ = srv.fleetCache.get("", workersTTL, func() (registry.Fleet, error) { return o.Fleet(ctx) })
 		}
 	}
-	return o.DeadlineOf(s, c, fleet, states)
+	return o.ScheduleOf(s.Execution, fleet, states).DeadlineOf(c, orchestrator.StoreTime(s))
 }

@@ -11,6 +11,7 @@ import (
 
 	"oneeffect/test/fixture/apitest"
 
+	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
@@ -138,6 +139,31 @@ func TestReconcile_ResendsADeferredTaskAtItsHandlersDeadline(t *testing.T) { // 
 		_, err := env.Store.Create(t.Context(), execution.New("e", "t", []byte("{}"), "sha256:00", time.Now().UTC()))
 		c.Must(err)
 		time.Sleep(time.Hour - time.Minute)
+		for _, want := range []int{0, 1} {
+			if env.ReconcileFor(2 * time.Minute); sends(env) != want {
+				t.Errorf("sent again %d times, want %d", sends(env), want)
+			}
+		}
+	})
+}
+
+func TestReconcile_ResendsADeferredTaskThatWaitsForAHandlerAtItsDeadline(t *testing.T) { // E5
+	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
+		env := c.Replica()
+		env.TypeStates = func(context.Context) (typestate.States, error) {
+			return typestate.States{Reports: []typestate.Report{{Type: "t"}}}, nil
+		}
+		e := execution.New("e", "t", []byte("{}"), "sha256:00", time.Now().UTC())
+		_, err := env.Store.Create(t.Context(), e)
+		c.Must(err)
+		_, state, err := env.Claims.Acquire(t.Context(), claim.Request{
+			Identity: claim.Identity{ID: "e", TaskType: "t", Fingerprint: "sha256:00"}, Replay: claim.Replay{Run: 1},
+			Handler: claim.Handler{NoHandler: true}, Source: claim.TaskQueue, NotAfter: e.NotAfter, Now: time.Now,
+		})
+		if err != nil || state.Reason != claim.WaitNoHandler {
+			t.Fatalf("the claim waits as %q: %v", state.Reason, err)
+		}
+		time.Sleep(message.DefaultDeadline - time.Minute)
 		for _, want := range []int{0, 1} {
 			if env.ReconcileFor(2 * time.Minute); sends(env) != want {
 				t.Errorf("sent again %d times, want %d", sends(env), want)

@@ -224,7 +224,8 @@ func (r *reconciler) deferred(current execution.Stored, c *claim.Claim) (bool, e
 		return false, err
 	}
 	fleet, err := r.fleet()
-	return current.At.Before(r.DeadlineOf(current, c, fleet, states)), err
+	deadline := r.ScheduleOf(current.Execution, fleet, states).DeadlineFor(claim.WaitRetrying, c, current.At)
+	return current.At.Before(deadline), err
 }
 
 // redispatch resends a task that no worker is running, if a resend is due. It writes the

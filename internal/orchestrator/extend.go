@@ -18,15 +18,14 @@ func Extended(e execution.Execution, c *claim.Claim) execution.Execution {
 	return e
 }
 
-// DeadlineOf returns the deadline that a worker applies to an execution. c is its claim, or nil.
-// fleet has the handlers' own deadlines, and states has the pauses.
-func (o *Orchestrator) DeadlineOf(s execution.Stored, c *claim.Claim, fleet registry.Fleet, states typestate.States) time.Time {
-	e := s.Execution
+// ScheduleOf returns the schedule that a worker applies to an execution. fleet has the handlers' own
+// deadlines, and states has the pauses.
+func (o *Orchestrator) ScheduleOf(e execution.Execution, fleet registry.Fleet, states typestate.States) claim.Schedule {
 	schedule := claim.Schedule{Deadline: e.Deadline, NotAfter: e.NotAfter, QueuedAt: e.StartOf(e.Run), Length: fleet.Deadline(o.Queue, e.Type)}
 	if pause := states.Pause(e.Type); e.Status == execution.Running || pause.At.Before(e.EndedAt) && !pause.Paused {
 		schedule.Pause = pause
 	}
-	return schedule.DeadlineOf(c, StoreTime(s))
+	return schedule
 }
 
 // extendWorkflow retains an execution for as long as its workflow lasts, and stops checking it
