@@ -107,3 +107,29 @@ func TestThrottle_SettlementIsRepeatedBeforeMoreIsReceived(t *testing.T) { // S9
 		})
 	}
 }
+
+func TestThrottle_SettlementIsRepeatedForOneLockDurationOrUntilShutdown(t *testing.T) { // S9
+	inBubble(t, func(t *testing.T, w *world) {
+		for _, throttled := range []string{"complete", "renew-lock"} {
+			w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: throttled}})
+		}
+		r := w.receiver()
+		r.Slots = 1
+		handled := make(chan delivery.Delivery, 100)
+		stop := w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
+			handled <- d
+			return delivery.Done()
+		})
+		w.send("tasks", "a", "b", "c")
+		lock := (<-handled).Lock
+		time.Sleep(lock / 2)
+		before := len(handled)
+		if time.Sleep(lock + 30*time.Second); len(handled) == before {
+			t.Errorf("nothing more is handled after a lock duration of %v", lock)
+		}
+		start := time.Now()
+		if stop(); time.Since(start) > r.SettleTimeout+time.Second {
+			t.Errorf("shutdown took %v, want at most one settlement's %v", time.Since(start), r.SettleTimeout)
+		}
+	})
+}
