@@ -15,6 +15,8 @@ const usualGatewayError = `{"message":"Forbidden","statusCode":403,"status":403,
 // checkGatewayResponses warns about a condition that would be believed on a gateway's response.
 func (p *parser) checkGatewayResponses(line int, c *condition) {
 	switch status := c.believedError(); {
+	case c.expr.MayRead("id") && !c.expr.MayRead("status") && !c.expr.MayRead("headers") && !c.expr.MayRead("body"):
+		p.warnf(line, "%s reads the task's .id and nothing of the response, so every response matches or none: did you mean .body.id?", c.name)
 	case status != 0 && c.verdict == callApplied:
 		p.warnf(line, "%s also matches a gateway's %d, which does not show an effect: name the API's own statuses, as in 'IN(.status; 200, 409) and …'", c.name, status)
 	case status != 0:
