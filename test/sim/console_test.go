@@ -156,6 +156,7 @@ func (c queueConsole) get(id string) (taskReport, bool) {
 	var current *claim.Claim
 	if len(letters) > 0 {
 		current, r.reason, r.verdict = letters[0].Claim, letters[0].Reason, string(letters[0].Verdict)
+		r.lackedHandler = letters[0].Reason == message.UnknownTaskType && letters[0].Verdict == deadletter.Inert
 	}
 	if current == nil {
 		// A duplicate's dead letter may not find its claim, and does not reopen a completed task.

@@ -25,6 +25,7 @@ type taskReport struct {
 	waiting                  string // why it is RUNNING
 	warnings                 []string
 	repairAllowed, discarded bool
+	lackedHandler            bool // its dead letter is inert until the handler is deployed
 	journal                  []client.WorkflowEntry
 	repairs                  int
 
@@ -207,7 +208,7 @@ func (o *advisedOperator) follow(r taskReport) {
 		o.resolve(r, f, *f.decided)
 	case r.verdict == "rejection stored", r.verdict == "safe" && r.newKeyAllowed && o.random.IntN(2) == 0:
 		o.replay(takesNewKey, r, replayChoice{newKey: true})
-	case r.verdict == "safe" && (r.run < maxPlainReplays || r.effect != "unknown"):
+	case r.verdict == "safe" && (r.run < maxPlainReplays || r.effect != "unknown"), r.lackedHandler && o.recovered.Load():
 		o.replay(replaysSafe, r, replayChoice{})
 	case (r.verdict == "outcome unknown" || r.verdict == "safe") && settled:
 		o.plan.formOf(r.id).investigate(o, r, f)
