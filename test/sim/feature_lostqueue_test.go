@@ -3,13 +3,12 @@ package sim
 import (
 	"context"
 	"fmt"
-	"slices"
+	"sync"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus/admin"
 
-	"oneeffect/emulator/control"
 	"oneeffect/emulator/inprocess"
 	"oneeffect/internal/message"
 	"oneeffect/test/fixture"
@@ -68,7 +67,7 @@ func (s *simulation) recreate(client *admin.Client, gap time.Duration) error {
 	if _, err := client.DeleteQueue(ctx, message.Tasks, nil); err != nil {
 		return err
 	}
-	s.note(messagesLost, message.Tasks, recreatesQueue, 0)
+	s.noteLoss(message.Tasks, recreatesQueue)
 	time.Sleep(gap)
 	queue.Status = new(admin.EntityStatusActive)
 	_, err = client.CreateQueue(ctx, message.Tasks, &admin.CreateQueueOptions{Properties: &queue.QueueProperties})
@@ -81,12 +80,22 @@ func (s *simulation) failOver(step) {
 	s.entities(&config)
 	fixture.SetLock(&config, s.pace.lock)
 	s.RestartServiceBus(config)
-	s.note(messagesLost, "", failsOver, 0)
+	s.noteLoss("", failsOver)
+}
+
+// losses has when the queue last lost its messages, by the kind of fault. The empty kind stands for either.
+type losses struct{ latest sync.Map }
+
+func (s *simulation) noteLoss(entity, how string) {
+	s.note(messagesLost, entity, how, 0)
+	for _, kind := range []string{"", how} {
+		stateOf[losses](s).latest.Store(kind, s.hub.Now())
+	}
 }
 
 // lostSince reports whether the queue has lost its messages since a time, in any way if how is empty.
 func (s *simulation) lostSince(since time.Time, how string) bool {
-	return slices.ContainsFunc(s.hub.Events(0), func(e control.Event) bool {
-		return e.Kind == messagesLost && !e.At.Before(since) && (how == "" || e.Reason == how)
-	})
+	stored, _ := stateOf[losses](s).latest.Load(how)
+	at, lost := stored.(time.Time)
+	return lost && !at.Before(since)
 }
