@@ -46,6 +46,7 @@ func init() {
 				}
 			}
 		},
+		start:   func(s *simulation) { stateOf[unstarted](s).deadlines = map[string]time.Time{} },
 		observe: (*simulation).observeHeldBack,
 	})
 }
@@ -73,12 +74,20 @@ func (s *simulation) refusedBy(task string) (features []string) {
 	return features
 }
 
+// unstarted has the last deadline that was shown for each task before its first request. An applied step extends it.
+type unstarted struct{ deadlines map[string]time.Time }
+
 func (s *simulation) observeHeldBack(r taskReport) {
-	requests := s.vendor.requests(r.id)
-	if r.run != 1 || r.deadline.IsZero() || len(requests) == 0 || requests[0].at.After(r.at) || s.plan.causes(azureFails) || s.plan.has(longPause) || s.plan.Specs[r.id].Program != nil || s.plan.typeOf(r.id).Deadline > 0 {
+	requests, deadlines := s.vendor.requests(r.id), stateOf[unstarted](s).deadlines
+	if len(requests) == 0 {
+		deadlines[r.id] = r.deadline
+		return
+	}
+	deadline := deadlines[r.id]
+	if r.run != 1 || deadline.IsZero() || requests[0].at.After(r.at) || s.plan.causes(azureFails) || s.plan.has(longPause) || s.plan.Specs[r.id].Program != nil || s.plan.typeOf(r.id).Deadline > 0 {
 		return
 	}
 	first := requests[0].at
 	doomed := r.reason == message.DeadlinePassed || s.plan.Tasks[r.id] == heldBackType && first.Before(s.start.Add(s.plan.Outages[0].Until))
-	s.expect(checkDeadline, !doomed || !first.After(r.deadline), "%s starts its first step after its deadline, although it cannot finish", r.id)
+	s.expect(checkDeadline, !doomed || !first.After(deadline), "%s starts its first step after its deadline, although it cannot finish", r.id)
 }
