@@ -87,6 +87,7 @@ var adviceMutants = []mutant{
 // furtherEdits are needed to revert a fix that has several defences, each in another file.
 var furtherEdits = map[string][]mutant{
 	earlierRunIsDeadLettered: {{file: "worker/settle.go", original: `s.Run = c.Run`, replacement: `s.Run = a.task.Run`}},
+	signalSkipsWaitingClaim:  {{file: "orchestrator/signal_delivery.go", original: `case stored == nil:`, replacement: "case stored == nil && why == nil:\n\t\treturn c, nil\n\tcase stored == nil:"}},
 	failedChildrenRun: {
 		{file: "orchestrator/replay.go", original: `return o.parentCancelled(ctx, e)`, replacement: `return false, nil`},
 		{file: "orchestrator/join.go", original: `err != nil || parent.Status != execution.Cancelled`, replacement: `true || parent.Status != execution.Cancelled`},

@@ -75,7 +75,9 @@ func (m mutant) featureFlags() []string {
 			return []string{"-with=" + p.with, "-healthy"}
 		}
 	}
-	switch id, _, _ := strings.Cut(m.invariants, " "); {
+	switch id, check, _ := strings.Cut(m.invariants, " "); {
+	case strictFeatures[check] != "":
+		return []string{"-with=" + strictFeatures[check], "-healthy"}
 	case slices.Contains(chainHistoryMutants, m):
 		return []string{"-with=chain"}
 	case id[0] == 'R', id[0] == 'P':
@@ -89,4 +91,10 @@ func (m mutant) featureFlags() []string {
 var rareFeatures = map[string]string{
 	"C6": "wrong-clocks,replicas", "C7": "forgeries", "C9": "claim-faults", "C11": "mixed-versions", "C14": "orchestrator,short-key-window",
 	"E6": "command-faults,servicebus-faults", "W5": "lookups,killed-holders",
+}
+
+// strictFeatures has the features of the checks that apply in full only while Azure is healthy.
+var strictFeatures = map[string]string{
+	"DEADLINE": "long-outage,orchestrator", "MESSAGES": "late-handler,orchestrator", "PAUSED": "long-pause",
+	"STALL": "notifications", "STOP": "graceful-stops", "WINS": "signals",
 }

@@ -1,5 +1,7 @@
 package mutation
 
+const signalSkipsWaitingClaim = "a signal is not written into a waiting claim"
+
 var workflowHistoryMutants = []mutant{
 	{
 		invariants: only + "ONCE", description: "a step that is asked for again forgets its earlier calls", file: "worker/workflow.go",
@@ -18,7 +20,7 @@ var workflowHistoryMutants = []mutant{
 		original: `(e.Kind == KindSignal || e.Kind == KindIgnored)`, replacement: `e.Kind == KindIgnored`,
 	},
 	{
-		invariants: only + "WINS", description: "a signal is not written into a waiting claim", file: "claim/signal.go",
+		invariants: only + "WINS", description: signalSkipsWaitingClaim, file: "claim/signal.go",
 		original: `next.FindSignal(s.ID) != nil`, replacement: `next.FindSignal(s.ID) != nil || next.Workflow != nil && next.Workflow.Wait != nil`,
 	},
 }
