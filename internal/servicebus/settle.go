@@ -39,10 +39,18 @@ func (r *receiveLoop) settle(ctx context.Context, d *lockedMessage, action deliv
 	}
 	if busy(err) {
 		r.slowDown(ctx, err)
+	}
+	if mayBeThrottled(err) {
 		err = r.outlastThrottling(ctx, d, action, s, err)
 	}
 	return action, err
 }
+
+// errUnconfirmed marks a settlement that timed out although the broker had just renewed its lock.
+// The SDK retries a throttled settlement until its context ends, and then reports only that.
+var errUnconfirmed = errors.New("the broker may be throttling it")
+
+func mayBeThrottled(err error) bool { return busy(err) || errors.Is(err, errUnconfirmed) }
 
 var settleBackoff = backoff.Policy{Min: throttledWait, Max: 4 * throttledWait, Late: 0.5}
 
@@ -54,13 +62,17 @@ func (r *receiveLoop) outlastThrottling(ctx context.Context, d *lockedMessage, a
 		action = delivery.Complete
 	}
 	d.slot.Reoccupy()
-	for retries, start := 0, time.Now(); busy(err) && d.session == nil && time.Since(start) < d.Lock; retries++ {
+	for retries, start := 0, time.Now(); mayBeThrottled(err) && d.session == nil && time.Since(start) < d.Lock; retries++ {
 		select {
 		case <-r.stopping:
 			return err
 		case <-time.After(settleBackoff.Delay(retries)):
 		}
-		err = r.sendSettlement(ctx, d, action, s)
+		again := r.sendSettlement(ctx, d, action, s)
+		if errors.Is(again, errLockLost) && errors.Is(err, errUnconfirmed) {
+			return err // the earlier attempt may have settled the message
+		}
+		err = again
 	}
 	return err
 }
@@ -144,7 +156,11 @@ func (r *receiveLoop) settleByToken(ctx context.Context, l *link, d *lockedMessa
 	if err := l.sdk.RenewMessageLock(ctx, token, nil); err != nil {
 		return translate("renew lock before "+action.String(), err)
 	}
-	return d.settleOn(ctx, r.SettleTimeout, l.sdk, token, action, s)
+	err := d.settleOn(ctx, r.SettleTimeout, l.sdk, token, action, s)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("%w; %w", err, errUnconfirmed)
+	}
+	return err
 }
 
 func (d *lockedMessage) settleOn(ctx context.Context, timeout time.Duration, sdk settler, m *azservicebus.ReceivedMessage, action delivery.Action, s delivery.Settlement) error {

@@ -3,6 +3,7 @@ package servicebus
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,11 +75,14 @@ func TestThrottle_HalvesConcurrencyAndRecovers(t *testing.T) { // S9
 }
 
 func TestThrottle_SettlementIsRepeatedBeforeMoreIsReceived(t *testing.T) { // S9
-	for operation, s := range map[string]delivery.Settlement{"complete": delivery.Done(), "dead-letter": delivery.Reject("Rejected", "")} {
-		t.Run(operation, func(t *testing.T) {
+	for operations, s := range map[string]delivery.Settlement{
+		"complete": delivery.Done(), "complete renew-lock": delivery.Done(),
+		"dead-letter": delivery.Reject("Rejected", ""), "dead-letter renew-lock": delivery.Reject("Rejected", ""),
+	} {
+		t.Run(operations, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
 				var rules []string
-				for _, throttled := range []string{operation, "renew-lock"} {
+				for throttled := range strings.FieldsSeq(operations) {
 					rules = append(rules, w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: throttled}}))
 				}
 				r := w.receiver()
