@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing/synctest"
 	"time"
 
@@ -36,11 +37,10 @@ func (pl *player) inject(s step) {
 		pl.pause(r, s.For)
 	case jumpsWorker:
 		pl.mu.Lock()
-		clock := pl.clocks[r.id]
+		id, clock := r.id, pl.clocks[r.id]
 		pl.mu.Unlock()
 		if clock != nil { // only workers and orchestrators have one
-			clock.Add(int64(s.Jump))
-			pl.count(s.Kind)
+			pl.jumpClock(id, clock, s)
 		}
 	case jumpsAtCall:
 		pl.jumpAtCall(r, s)
@@ -162,10 +162,14 @@ func (pl *player) jumpAtCall(r *running, s step) {
 			return
 		}
 		time.Sleep(second)
-		clock.Add(int64(s.Jump))
-		pl.note("clock jump", id, s.Jump.String(), 0)
-		pl.count(s.Kind)
+		pl.jumpClock(id, clock, s)
 	})
+}
+
+func (pl *player) jumpClock(process string, clock *atomic.Int64, s step) {
+	clock.Add(int64(s.Jump))
+	pl.note("clock jump", process, s.Jump.String(), 0)
+	pl.count(s.Kind)
 }
 
 func (pl *player) pause(r *running, d time.Duration) {

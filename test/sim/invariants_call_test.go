@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -170,9 +171,12 @@ func (i *inspection) vendorResponded(e *control.Event) {
 }
 
 // clockJumped checks that a process whose clock jumps past the end of its lease cancels its call
-// within half its margin.
+// within half its margin, unless a jump back has undone that.
 func (i *inspection) clockJumped(e *control.Event) {
-	if d, _ := time.ParseDuration(e.Reason); d < leaseTime {
+	undoes := func(other control.Event) bool {
+		return other.Kind == e.Kind && other.Key == e.Key && strings.HasPrefix(other.Reason, "-") && other.At.Sub(e.At).Abs() <= leaseTime+i.h.plan.serverClockError()
+	}
+	if d, _ := time.ParseDuration(e.Reason); d < leaseTime || slices.ContainsFunc(i.h.events, undoes) {
 		return
 	}
 	for n := range i.h.calls {
