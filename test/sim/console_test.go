@@ -47,7 +47,7 @@ func (c apiConsole) deadLetters(id string) (letters []listedLetter, ok bool) {
 	status, body := c.exchange(http.MethodGet, "/v1/dead-letters?limit=100&key="+url.QueryEscape(id), "", "")
 	ok = status == http.StatusOK && json.Unmarshal(body, &page) == nil
 	for _, l := range page.DeadLetters {
-		letters = append(letters, listedLetter{l.Run, l.Run == l.CurrentRun, l.Reason, l.Verdict})
+		letters = append(letters, listedLetter{l.Run, l.Run == l.CurrentRun, false, l.Reason, l.Verdict})
 	}
 	return letters, ok
 }
@@ -281,7 +281,7 @@ func (c queueConsole) deadLetters(id string) (letters []listedLetter, ok bool) {
 	defer cancel()
 	found, err := c.list(ctx, id)
 	for _, l := range found {
-		letters = append(letters, listedLetter{l.Run, l.Claim != nil && !l.OfAnotherRun(), l.Reason, string(l.Verdict)})
+		letters = append(letters, listedLetter{l.Run, l.Claim != nil && !l.OfAnotherRun(), l.Unidentified, l.Reason, string(l.Verdict)})
 	}
 	return letters, err == nil
 }

@@ -58,6 +58,7 @@ type resolution struct {
 type listedLetter struct {
 	run             int
 	current         bool // it is that of the task's last run
+	unidentified    bool // Service Bus has moved a duplicate, so only a replay finds its claim
 	reason, verdict string
 }
 

@@ -87,7 +87,9 @@ func (s *simulation) checkLetter(r taskReport) bool {
 	if !ok || r.discarded {
 		return ok
 	}
-	current := slices.ContainsFunc(letters, func(l listedLetter) bool { return l.current && (l.verdict == r.verdict || s.plan.has(existingQueue)) })
+	current := slices.ContainsFunc(letters, func(l listedLetter) bool {
+		return l.current && (l.verdict == r.verdict || s.plan.has(existingQueue)) || l.unidentified && l.run == r.run
+	})
 	if current || !s.messageDeleted(r.id) && !s.replayQueued(r.id) {
 		s.expect(checkLetter, current, "%s is FAILED in run %d (%s, verdict %q), and its dead letters are %+v", r.id, r.run, r.reason, r.verdict, letters)
 	}
