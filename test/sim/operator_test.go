@@ -106,7 +106,8 @@ type advisedOperator struct {
 	asserted      map[string]bool // by effectID
 	replayedEnded map[string]bool // by task
 	leaves        map[string]bool // the failed tasks that it has left alone in this round
-	refusal       string          // why the product refused the latest replay or resolve
+	bulkReplays   int
+	refusal       string // why the product refused the latest replay or resolve
 }
 
 func newOperator(s *simulation) *advisedOperator {
@@ -123,9 +124,14 @@ type failureSeen struct {
 	decided *resolution // not confirmed yet
 }
 
+// maxBulkReplays lets the traffic end. A workflow that always fails is "safe", and while its type has
+// traffic, an open breaker keeps the type's lost tasks from being overdue for 24 hours.
+const maxBulkReplays = 12
+
 // round looks at every task once, and reports whether any is unfinished.
 func (o *advisedOperator) round() (unfinished bool) {
-	if o.random.IntN(4) == 0 && !o.resolving() && len(o.leaves) == 0 {
+	if o.random.IntN(4) == 0 && !o.resolving() && len(o.leaves) == 0 && o.bulkReplays < maxBulkReplays {
+		o.bulkReplays++
 		o.did(replaysAll, "", o.console.replayAllSafe())
 	}
 	for _, id := range o.executions() {
