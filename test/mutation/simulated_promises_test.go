@@ -90,11 +90,12 @@ func (m mutant) featureFlags() []string {
 // rareFeatures has, by invariant, the features without which few histories exercise it.
 var rareFeatures = map[string]string{
 	"C6": "wrong-clocks,replicas", "C7": "forgeries", "C9": "claim-faults", "C11": "mixed-versions", "C14": "orchestrator,short-key-window",
-	"E6": "command-faults,servicebus-faults", "W5": "lookups,killed-holders",
+	"D1": "orchestrator,servicebus-faults", "E6": "command-faults,servicebus-faults", "W1": "claim-faults", "W5": "lookups,killed-holders",
 }
 
 // strictFeatures has the features of the checks that apply in full only while Azure is healthy.
 var strictFeatures = map[string]string{
+	"CANCEL": "cancels,fan-outs,notifications,unreliable-vendor", "NONE": "go-lists,unreliable-vendor", "PARENT": "fan-outs,unreliable-vendor",
 	"DEADLINE": "long-outage,orchestrator", "MESSAGES": "late-handler,orchestrator", "PAUSED": "long-pause",
 	"STALL": "notifications", "STOP": "graceful-stops", "WINS": "signals",
 }
