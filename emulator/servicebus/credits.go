@@ -3,6 +3,7 @@ package servicebus
 import (
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"oneeffect/emulator/amqp"
@@ -23,6 +24,7 @@ var errThrottled error = &refusedRequest{http.StatusTooManyRequests,
 // credits meters a namespace. Its periods are seconds of real time, which a jump of the server's clock does not touch.
 type credits struct {
 	allowance int // per period; 0: unlimited
+	lifted    atomic.Bool
 
 	mu     sync.Mutex
 	period time.Time // when the current one started
@@ -32,7 +34,7 @@ type credits struct {
 
 // depleted returns the time until the next period, or 0 if credits are left.
 func (c *credits) depleted() time.Duration {
-	if c.allowance == 0 {
+	if c.allowance == 0 || c.lifted.Load() {
 		return 0
 	}
 	c.mu.Lock()
@@ -65,6 +67,9 @@ func (s *Server) CreditsSpent() int {
 	defer s.credits.mu.Unlock()
 	return s.credits.spent
 }
+
+// EndThrottling admits every later operation, whatever [Config.Credits] allows.
+func (s *Server) EndThrottling() { s.credits.lifted.Store(true) }
 
 // charge spends the cost of an operation, or returns errThrottled if no credit is left.
 func (s *Server) charge(client string, op control.Op, cost int) error {

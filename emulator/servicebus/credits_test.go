@@ -134,3 +134,15 @@ func TestCredits_LaterSecondsPayForALargeBatch(t *testing.T) {
 		}
 	})
 }
+
+func TestCredits_EndThrottling(t *testing.T) {
+	withCredits(t, 1, func(t *testing.T, w *world) {
+		queue := w.sender(w.withoutRetries(), "tasks")
+		w.must(w.sendBatch(queue, 100))
+		if w.sendBatch(queue, 1) == nil {
+			t.Error("a send without credits was not throttled")
+		}
+		w.server.EndThrottling()
+		w.must(w.sendBatch(queue, 1))
+	})
+}
