@@ -15,6 +15,10 @@ const (
 	rejectsPatches = "store: rejects patch conditions"
 )
 
+// lastingThrottle is how long throttling outlasts the other faults. It must end too: a few credits
+// a second do not pay for removing a dead letter that is behind dozens of others.
+const lastingThrottle = 30 * time.Minute
+
 // rejections are the statuses with which Cosmos DB may reject a form of request.
 var rejections = []int{http.StatusBadRequest, http.StatusInternalServerError, http.StatusPreconditionFailed, http.StatusNotImplemented}
 
@@ -36,6 +40,7 @@ func init() {
 		name: "credits", chance: 0.08, causes: azureFails, ambient: true, stage: stageSteps, counts: []string{outOfCredits},
 		generate: func(c *choice) { planning[deploymentPlan](c).Credits = (2 + c.IntN(5)) * max(len(c.plan.Specs), 8) / 8 }, // a task costs five
 		entities: func(p *plan, c *brokeremulator.Config) { c.Credits = planned[deploymentPlan](p).Credits },
+		resume:   func(s *simulation) { time.AfterFunc(lastingThrottle, s.ServiceBus.EndThrottling) },
 		check: func(s *simulation) {
 			for _, e := range s.h.events {
 				if e.Kind == "throttled" {
