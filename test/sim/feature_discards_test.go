@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -117,8 +118,8 @@ func (s *simulation) discardUnfinishedLetters() (pending bool) {
 	op := s.taskOperator()
 	letters, _, _ := op.Page(ctx, deadletter.Filter{}, "", 100) // the next round tries again
 	for _, l := range letters {
-		// A resend has the original payload, which cannot continue a repaired task.
-		if l.Claim == nil || l.Claim.Status != claim.StatusInProgress || l.Claim.Repairs != nil {
+		// A resend has the original payload, which cannot continue a task that has an edited one.
+		if l.Claim == nil || l.Claim.Status != claim.StatusInProgress || slices.Contains(stateOf[meddler](s).edited, l.CorrelationID) {
 			continue
 		}
 		if done, _ := op.Discard(ctx, standalone.Action{Selection: standalone.Selection{IDs: []string{l.ID}}}); done.Done > 0 {

@@ -16,7 +16,10 @@ const (
 
 const meddling = "meddling"
 
-type meddler struct{ *choice }
+type meddler struct {
+	*choice
+	edited []string // tasks whose claims may have another payload than the producer's
+}
 
 func init() {
 	register(feature{
@@ -48,6 +51,9 @@ func (s *simulation) meddle(c *choice) {
 		// The checks of a workflow follow one payload, and the producer cannot resend an edit that the queue has lost.
 		if task.Program != nil || s.plan.has(failover) || s.plan.has(recreatedQueue) {
 			body = nil
+		}
+		if m := stateOf[meddler](s); body != nil {
+			m.edited = append(m.edited, task.ID)
 		}
 		s.operator.replayed[task.ID] = time.Now() // so nothing is done by hand meanwhile
 		s.actedOn(meddling, task.ID)
