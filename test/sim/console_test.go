@@ -134,14 +134,20 @@ func (c queueConsole) list(ctx context.Context, id string) (letters []deadLetter
 			letters = append(letters, deadLetter{l, entity})
 		}
 	}
-	// An operator first reads those that describe the task: not a rejected edit, a payload that was
-	// replaced, or an earlier run's that advises the use of the last one's.
-	describes := func(l deadLetter) bool {
-		replaced := l.Claim != nil && max(l.Run, l.FailedRun().Run) < l.Claim.RepairedIn()
-		return !l.NeverRan() && !replaced && (!l.OfAnotherRun() || l.Verdict == deadletter.Safe)
+	slices.SortStableFunc(letters, func(a, b deadLetter) int { return a.remoteness() - b.remoteness() })
+	return letters, nil
+}
+
+// remoteness orders a task's dead letters as an operator reads them. Those that describe the task come
+// first, then another run's, and last a rejected edit or a payload that was replaced.
+func (l deadLetter) remoteness() int {
+	switch {
+	case l.NeverRan(), l.Claim != nil && max(l.Run, l.FailedRun().Run) < l.Claim.RepairedIn():
+		return 2
+	case l.OfAnotherRun() && l.Verdict != deadletter.Safe:
+		return 1
 	}
-	others := slices.DeleteFunc(slices.Clone(letters), describes)
-	return append(slices.DeleteFunc(letters, func(l deadLetter) bool { return !describes(l) }), others...), nil
+	return 0
 }
 
 // get reports the task's claim, and the verdict of its first dead letter.
