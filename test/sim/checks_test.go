@@ -60,7 +60,7 @@ func (s *simulation) look(id string) (taskReport, bool) {
 	if !ok {
 		return r, false
 	}
-	r.ledger, r.at, r.steps = ledger, at, originalNames(r.steps)
+	r.ledger, r.at, r.steps = s.upToRun(r, ledger), at, originalNames(r.steps)
 	for _, f := range s.features {
 		if f.observe != nil {
 			f.observe(s, r)
@@ -70,6 +70,19 @@ func (s *simulation) look(id string) (taskReport, bool) {
 	defer s.records.Unlock()
 	s.reports[id] = r
 	return r, true
+}
+
+// upToRun omits the effects of later runs from the ledger, if a lagging replica may have shown an earlier one.
+func (s *simulation) upToRun(r taskReport, ledger []ledgerEntry) []ledgerEntry {
+	if !s.plan.claimsLag() || !s.plan.has(existingQueue) {
+		return ledger
+	}
+	for _, v := range s.claimsOf(r.id) {
+		if v.Run > r.run {
+			return slices.DeleteFunc(ledger, func(e ledgerEntry) bool { return e.seq >= v.seq })
+		}
+	}
+	return ledger
 }
 
 // report returns the latest report that look has read.
