@@ -21,7 +21,7 @@ const (
 // adviceWatch is used by the operator's goroutine.
 type adviceWatch struct {
 	mistyped map[string]resolution // by task: the right form of a resolve that had a wrong value
-	stranded map[string]time.Time  // by task: since when it waits for a handler that no longer exists
+	stranded map[string]taskReport // by task: the first in which it needs a handler that no longer exists
 	followed map[int]taskReport    // by signal: the failure that was replayed for it
 }
 
@@ -33,7 +33,7 @@ func init() {
 	register(feature{
 		name: "promise-advice", checks: []string{checkAdvice},
 		start: func(s *simulation) {
-			*stateOf[adviceWatch](s) = adviceWatch{map[string]resolution{}, map[string]time.Time{}, map[int]taskReport{}}
+			*stateOf[adviceWatch](s) = adviceWatch{map[string]resolution{}, map[string]taskReport{}, map[int]taskReport{}}
 		},
 		observe: (*simulation).observeStranded,
 		attend:  (*advisedOperator).signalAgain,
@@ -136,8 +136,10 @@ func (s *simulation) observeStranded(r taskReport) {
 		return // the next version's change is not guarded
 	}
 	// The operator replays a workflow that has ended only once, possibly on other code.
-	if r.waiting != "handler-changed" && r.reason != "HandlerChanged" || s.ended(r) || w.stranded[r.id].IsZero() {
-		w.stranded[r.id] = r.at
+	if r.waiting != "handler-changed" && r.reason != "HandlerChanged" || s.ended(r) || w.stranded[r.id].at.IsZero() {
+		w.stranded[r.id] = r
 	}
-	s.expect(checkAdvice, r.at.Sub(w.stranded[r.id]) < 20*time.Minute || r.status == "CANCELLED" || s.cancelledWith(r.id), "%s cannot continue on any worker, although every change is guarded with Patched", r.id)
+	first := w.stranded[r.id]
+	tried := r.waiting == "handler-changed" || r.status == "FAILED" && r.run > first.run // a failure may await its replay
+	s.expect(checkAdvice, !tried || r.at.Sub(first.at) < 20*time.Minute || r.status == "CANCELLED" || s.cancelledWith(r.id), "%s cannot continue on any worker, although every change is guarded with Patched", r.id)
 }
