@@ -195,6 +195,9 @@ func (m Message) policy() claim.Policy {
 // repeated. FailAbandoned stores that.
 func (m *Message) noteAbandoned(now time.Time) {
 	e := claim.Execution{ID: m.ClaimID, Run: m.Claim.Run, DeadLetter: ReasonOf(m.Dead), Now: now, NotAfter: now}
+	if m.Run < m.Claim.Run { // its reason says nothing about the current run (claim/C24)
+		e.DeadLetter = ReasonOf(delivery.Dead{})
+	}
 	failed, found, write := claim.Examine(m.Claim, m.claimAge, e, "", m.policy())
 	m.unheld = found != claim.FoundRunning || m.expired() && m.Claim.Released
 	if write && failed.Replay(now) == claim.ReplayNeedsAssertion {

@@ -50,3 +50,15 @@ func TestVerdict_WarnsThatAConflictWasRecordedAsARepair(t *testing.T) {
 		}
 	}
 }
+
+func TestVerdict_AnEarlierRunsDeadLetterDoesNotFailARunThatIsHeldBack(t *testing.T) { // C24
+	now := time.Now()
+	for _, reason := range []string{message.OutcomeUnknown, message.KeyWindowPassed, message.ClaimMissing} {
+		m := Message{Dead: delivery.Dead{Reason: reason, Metadata: delivery.Metadata{OriginalEnqueuedAt: now}}, Run: 1}
+		heldBack := claim.Claim{ID: "a", Status: claim.StatusInProgress, Run: 2, Fence: 2, Released: true, NotBefore: now.Add(-time.Minute)}
+		m.Judge(&claim.Stored{Claim: heldBack, Age: time.Hour}, now)
+		if m.Claim.Status != claim.StatusInProgress || m.Verdict != Safe {
+			t.Errorf("%s: the claim is shown as %s, with the verdict %q", reason, m.Claim.Status, m.Verdict)
+		}
+	}
+}
