@@ -34,11 +34,13 @@ func TestSettlement_LossIsRecoveredFromClaim(t *testing.T) { // S3 C2 E1
 				inWorld(t, func(t *testing.T, w *world) {
 					w.orchestrator()
 					w.worker("worker-1")
-					w.Arm(control.Rule{Name: "settlement", When: when, Do: "silence", Times: 2, Match: control.Match{
+					w.Arm(control.Rule{Name: "settlement", When: when, Do: "silence", Match: control.Match{
 						Service: "servicebus", Operation: "complete", Entity: message.Tasks, Client: "worker-1",
 					}})
 					w.submit(k.request)
 					w.until("the transition", transitionOf("82f3"))
+					time.Sleep(lock + time.Minute) // for as long as the settlement is repeated
+					w.Must(w.hub.Disarm("settlement"))
 					time.Sleep(3 * lock)
 					synctest.Wait()
 					w.wantCount(deliveries, "a delivery", onBroker("delivered", message.Tasks, "82f3"))

@@ -5,8 +5,8 @@
 //
 // TestHistories plays random histories. A seed switches on a random subset of the features, each of
 // which adds tasks, processes, requests, faults or checks. A history has 15 minutes of faults,
-// followed by a period without any, in which all work must finish. An operator follows the
-// product's advice throughout.
+// followed by a period without any, in which all work must finish. Throttling lasts half an
+// hour longer. An operator follows the product's advice throughout.
 //
 //	feature     what a feature can add; each feature_* file registers some
 //	generate    the plan: everything that a seed fixes
