@@ -132,8 +132,8 @@ func TestThrottle_SettlementIsRepeatedForOneLockDurationOrUntilShutdown(t *testi
 			t.Errorf("nothing more is handled after a lock duration of %v", lock)
 		}
 		start := time.Now()
-		if stop(); time.Since(start) > r.SettleTimeout+time.Second {
-			t.Errorf("shutdown took %v, want at most one settlement's %v", time.Since(start), r.SettleTimeout)
+		if stop(); time.Since(start) > DefaultSettleTimeout+time.Second {
+			t.Errorf("shutdown took %v, want at most one settlement's %v", time.Since(start), DefaultSettleTimeout)
 		}
 	})
 }
