@@ -19,6 +19,7 @@ func init() {
 			c.eachProgram(func(c *choice, t *taskSpec) {
 				if !c.oneIn(3) {
 					t.Dormant = true
+					t.MayFail = t.MayFail || c.plan.has(noRetryQueue) // a sleep in place is limited to an hour
 					t.Program[c.insert(t, instruction{Op: opSleep, Wait: night + c.time(0, 5*time.Minute)})].Branch = false
 				}
 			})
