@@ -123,8 +123,8 @@ func (s *simulation) checkLedger(task string) {
 
 // checkMessages limits how many messages of a task wait in the queue at once. Each run,
 // each send by the producer or operator, and each fault may add one. So may a copy from the
-// reconciler that acquires the claim before its original does, which takes a backlog or a
-// restart after the deadline, and each of a workflow's wake-ups.
+// reconciler that acquires the claim before its original does, which takes a backlog, a
+// restart after the deadline or a wait for the previous handler, and each of a workflow's wake-ups.
 func (s *simulation) checkMessages(task string) {
 	limit, peak, queued := 1, 0, 0
 	if s.plan.has(orchestrated) {
@@ -134,6 +134,7 @@ func (s *simulation) checkMessages(task string) {
 		}
 	}
 	var last time.Time
+	claims := s.claimsOf(task)
 	retried := map[string]int{} // by worker: its retries whose originals it has yet to settle, which a throttling broker delays
 	for _, e := range s.h.events {
 		if e.At.After(last) {
@@ -153,6 +154,9 @@ func (s *simulation) checkMessages(task string) {
 			limit++
 		case e.CorrelationID == task && s.plan.carriesTasks(e.Entity):
 			if e.Kind == "enqueued" && e.Client != "" && !isWorker(e.Client) && !isOrchestrator(e.Client) {
+				limit++
+			}
+			if c := claimAt(claims, e.Seq); e.Kind == "enqueued" && isOrchestrator(e.Client) && c != nil && c.Waiting.Reason == "handler-changed" {
 				limit++
 			}
 			queued += queueChange(&e)
