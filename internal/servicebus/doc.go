@@ -35,7 +35,8 @@
 //	     delays its check; messages sent on it are redelivered when their locks expire.
 //	S9   Throttling, reported by the broker or through Throttle, halves the concurrency.
 //	     It recovers when the throttling stops. Outside a session, a throttled settlement keeps
-//	     its slot and is repeated for one lock duration, or until shutdown.
+//	     its slot and is repeated for one lock duration, or until shutdown. So does one that
+//	     times out although its lock can be renewed, but it does not reduce the concurrency.
 //	S10  Each delivery has a span that is a child of the sender's span and linked to it.
 //	     Sends, settlements and scheduled retries have their own spans. With telemetry
 //	     off, no telemetry data is created.

@@ -2,6 +2,7 @@ package servicebus
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -110,6 +111,22 @@ func TestThrottle_SettlementIsRepeatedBeforeMoreIsReceived(t *testing.T) { // S9
 			})
 		})
 	}
+}
+
+func TestThrottle_UnconfirmedSettlementStaysUnknownWhenItsLockIsLost(t *testing.T) { // S9
+	inBubble(t, func(t *testing.T, w *world) {
+		w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "complete"}})
+		r := w.receiver()
+		results := make(chan error, 100)
+		r.Handled = func(_, _ bool, err error) { results <- err }
+		defer w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })()
+		w.send("tasks", "82f3")
+		time.Sleep(DefaultSettleTimeout - time.Second)
+		w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:message-lock-lost", Match: control.Match{Operation: "renew-lock"}})
+		if err := <-results; !errors.Is(err, errUnconfirmed) || errors.Is(err, errLockLost) {
+			t.Errorf("got %v, want the timeout of the attempt that may have settled the message", err)
+		}
+	})
 }
 
 func TestThrottle_SettlementIsRepeatedForOneLockDurationOrUntilShutdown(t *testing.T) { // S9
