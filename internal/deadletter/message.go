@@ -196,7 +196,7 @@ func (m Message) policy() claim.Policy {
 func (m *Message) noteAbandoned(now time.Time) {
 	e := claim.Execution{ID: m.ClaimID, Run: m.Claim.Run, DeadLetter: ReasonOf(m.Dead), Now: now, NotAfter: now}
 	if m.Run < m.Claim.Run { // its reason says nothing about the current run (claim/C24)
-		e.DeadLetter = ReasonOf(delivery.Dead{})
+		e.DeadLetter = defaultReason
 	}
 	failed, found, write := claim.Examine(m.Claim, m.claimAge, e, "", m.policy())
 	m.unheld = found != claim.FoundRunning || m.expired() && m.Claim.Released
@@ -205,5 +205,7 @@ func (m *Message) noteAbandoned(now time.Time) {
 	}
 }
 
+const defaultReason = "DeadLettered"
+
 // ReasonOf returns a dead letter's reason, or a default: one that was moved by hand may have none.
-func ReasonOf(d delivery.Dead) string { return cmp.Or(d.Reason, "DeadLettered") }
+func ReasonOf(d delivery.Dead) string { return cmp.Or(d.Reason, defaultReason) }
