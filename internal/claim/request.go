@@ -13,11 +13,11 @@ type Request struct {
 	Handler
 	Source Source
 
-	Schedule Schedule // ends the wait for a worker with the claim's plan
-	NotAfter time.Time
-	Resumes  bool   // the message continues a workflow or a failed run, so it never creates the claim
-	Carrier  string // the original id of the message
-	Signals  int    // in a wake-up: how many signals the claim held when it was sent
+	Schedule Schedule  // ends the wait for a worker with the claim's plan
+	NotAfter time.Time // the schedule's, or a later one that a workflow's wait has put in the message
+	Resumes  bool      // the message continues a workflow or a failed run, so it never creates the claim
+	Carrier  string    // the original id of the message
+	Signals  int       // in a wake-up: how many signals the claim held when it was sent
 
 	Now           func() time.Time
 	ReadFirst     bool          // a redelivery: a create would conflict anyway
