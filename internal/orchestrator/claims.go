@@ -29,12 +29,13 @@ func (o *Orchestrator) ReadClaim(ctx context.Context, id string) (*claim.Claim, 
 	return &stored.Claim, nil
 }
 
-// EffectOf returns what is known about the effect of e. c is its claim, or nil.
+// EffectOf returns what is known about the effect of e. c is its claim, or nil. The claim can be of a
+// later run than e's failure, if a lagging replica or a restore has supplied e.
 func EffectOf(e execution.Execution, c *claim.Claim) string {
 	switch {
 	case e.Status == execution.Completed, e.CompletedAfterCancel():
 		return journal.EffectApplied
-	case e.Failure != nil && (c == nil || c.Status != claim.StatusCompleted):
+	case e.Failure != nil && (c == nil || c.Status != claim.StatusCompleted && c.Run <= e.Run):
 		return e.Failure.Outcome
 	case c != nil:
 		return c.Effect()
