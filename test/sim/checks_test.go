@@ -60,7 +60,8 @@ func (s *simulation) look(id string) (taskReport, bool) {
 	if !ok {
 		return r, false
 	}
-	r.ledger, r.at, r.steps = s.upToRun(r, ledger), at, originalNames(r.steps)
+	r.at, r.steps = at, originalNames(r.steps)
+	r.ledger = s.upToRun(r, ledger)
 	for _, f := range s.features {
 		if f.observe != nil {
 			f.observe(s, r)
@@ -73,13 +74,16 @@ func (s *simulation) look(id string) (taskReport, bool) {
 }
 
 // upToRun omits the effects of later runs from the ledger, if a lagging replica may have shown an earlier one.
+// It keeps those whose steps the report shows, because the product has then read the later run.
 func (s *simulation) upToRun(r taskReport, ledger []ledgerEntry) []ledgerEntry {
-	if !s.plan.claimsLag() || !s.plan.has(existingQueue) {
+	if !s.plan.claimsLag() {
 		return ledger
 	}
 	for _, v := range s.claimsOf(r.id) {
 		if v.Run > r.run {
-			return slices.DeleteFunc(ledger, func(e ledgerEntry) bool { return e.seq >= v.seq })
+			return slices.DeleteFunc(ledger, func(e ledgerEntry) bool {
+				return e.seq >= v.seq && !slices.Contains(r.steps, s.plan.stepOf(r.id, e))
+			})
 		}
 	}
 	return ledger
