@@ -89,7 +89,8 @@ func (s *simulation) compareForms() {
 		id := "same-" + form
 		versions := s.claimsOf(id)
 		n := slices.IndexFunc(versions, func(v claimVersion) bool { return v.Status != "IN_PROGRESS" })
-		if n < 0 || s.cancelledWith(id) || s.outlivedMessage(id, versions[n].at) {
+		sleepsInPlace := s.plan.Specs[id].Dormant && s.plan.has(noRetryQueue) // which is limited to an hour
+		if n < 0 || sleepsInPlace || s.cancelledWith(id) || s.outlivedMessage(id, versions[n].at) {
 			continue
 		}
 		end := versions[n]
