@@ -33,7 +33,7 @@ func init() {
 		},
 	})
 	register(feature{ // its parent needs several documents
-		name: "large-fan-outs", chance: 0.08, requires: []string{fanOuts}, stage: stageTasks,
+		name: "large-fan-outs", chance: 0.2, requires: []string{fanOuts}, stage: stageTasks,
 		generate: func(c *choice) {
 			const parent = "fan0"
 			for range 10 {
