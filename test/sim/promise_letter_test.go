@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/message"
 )
 
 const checkLetter = "LETTER" // every FAILED task that is not discarded has a dead letter with its current verdict
@@ -88,7 +89,9 @@ func (s *simulation) checkLetter(r taskReport) bool {
 		return ok
 	}
 	current := slices.ContainsFunc(letters, func(l listedLetter) bool {
-		return l.current && (l.verdict == r.verdict || s.plan.has(existingQueue)) || l.unidentified && l.run == r.run
+		// On an existing queue, a worker without the handler dead-letters a replay and leaves the claim in its run.
+		replayed := s.plan.has(existingQueue) && l.run > r.run && l.reason == message.UnknownTaskType
+		return l.current && (l.verdict == r.verdict || s.plan.has(existingQueue)) || l.unidentified && l.run == r.run || replayed
 	})
 	if current || !s.messageDeleted(r.id) && !s.replayQueued(r.id) {
 		s.expect(checkLetter, current, "%s is FAILED in run %d (%s, verdict %q), and its dead letters are %+v", r.id, r.run, r.reason, r.verdict, letters)
