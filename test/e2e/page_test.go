@@ -229,36 +229,22 @@ const contrast = `(() => {
 	}).map(e => e.tagName + " " + e.getAttribute("class") + " " + e.textContent.slice(0, 20)).slice(0, 5);
 })()`
 
-// opens is how soon the page must be there.
-const opens = 200 // milliseconds
-
-// veryMany: with a hundred thousand executions the page opens as fast. The best of
-// ten loads is held to the bound: what else this machine does is not the page's.
+// veryMany checks that the page is no larger for a hundred thousand executions than for a hundred.
+// BenchmarkNewest in internal/api measures how fast they are listed.
 func (s *system) veryMany() {
-	const executions = 100_000
-	s.fill(executions)
+	s.fill(0, 100)
 	b := open(s.t, s.page+"/")
-	var took []float64
-	for range 10 {
-		b.do(chromedp.Navigate(s.page + "/?q=old-0"))
-		took = append(took, evaluate[float64](b, `(() => { const n = performance.getEntriesByType("navigation")[0]; return n.domComplete - n.startTime; })()`))
-		if rows := evaluate[int](b, `document.querySelectorAll("#executions tbody tr").length`); rows > 50 {
-			s.t.Errorf("%d rows", rows)
+	size := func(path string) int {
+		b.do(chromedp.Navigate(s.page + path))
+		b.until(`document.querySelectorAll("#executions tbody tr").length === 50`)
+		return evaluate[int](b, `document.querySelectorAll("*").length`)
+	}
+	few := size("/")
+	s.fill(100, 100_000)
+	for _, path := range []string{"/?q=old-0", "/"} {
+		if many := size(path); many > 2*few {
+			s.t.Errorf("%s has %d elements, and had %d with a hundred executions", path, many, few)
 		}
-	}
-	var plain []float64
-	for range 10 {
-		b.do(chromedp.Navigate(s.page + "/"))
-		plain = append(plain, evaluate[float64](b, `(() => { const n = performance.getEntriesByType("navigation")[0]; return n.domComplete - n.startTime; })()`))
-	}
-	slices.Sort(took)
-	slices.Sort(plain)
-	s.t.Logf("the page of %d executions opens in %.0f ms at best, %.0f ms as a rule; searched %.0f, %.0f", executions, plain[0], plain[5], took[0], took[5])
-	if plain[0] >= opens || took[0] >= opens {
-		s.t.Errorf("the page opens in %.0f ms, searched in %.0f ms, want less than %d", plain[0], took[0], opens)
-	}
-	if rows := evaluate[int](b, `document.querySelectorAll("#executions tbody tr").length`); rows != 50 {
-		s.t.Errorf("%d rows, want 50", rows)
 	}
 	b.do(chromedp.Click(chromedp.CSS(`a[rel="next"]`)))
 	b.until(`location.search.includes("after=") && document.querySelectorAll("#executions tbody tr").length === 50`)

@@ -198,8 +198,8 @@ func scan(body io.Reader, after *int64, is func(event) bool) (bool, error) {
 // accountKey is what every emulator of Cosmos DB is known by.
 const accountKey = "C2y6yDjf5/R+ob0N8A7Cgv30VRDJIWEHLM+4QDU5DE2nQ9nDuVTqobD4b8mGGyPMbIZnqyMsEcaGQy67XIw/Jw=="
 
-// fill puts executions into the store, beside the orchestrator.
-func (s *system) fill(n int) {
+// fill stores the executions with the given numbers, bypassing the orchestrator.
+func (s *system) fill(from, to int) {
 	s.t.Helper()
 	key, err := base64.StdEncoding.DecodeString(accountKey)
 	if err != nil {
@@ -215,7 +215,7 @@ func (s *system) fill(n int) {
 	var writing sync.WaitGroup
 	for first := range writers {
 		writing.Go(func() {
-			for i := first; i < n && !s.t.Failed(); i += writers {
+			for i := from + first; i < to && !s.t.Failed(); i += writers {
 				id, at := fmt.Sprintf("old-%06d", i), began.Add(time.Duration(i)*time.Millisecond).Format(time.RFC3339Nano)
 				body := fmt.Sprintf(`{"id":%q,"executionId":%q,"kind":"execution","type":"customer.create","payload":{},"request":"sha256:0","status":"COMPLETED","run":1,"createdAt":%q,"deadline":%q,"notAfter":%q,"endedAt":%q,"history":[]}`, id, id, at, at, at, at)
 				r, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, s.store+"/dbs/oneeffect/colls/executions/docs", strings.NewReader(body))
