@@ -106,7 +106,8 @@ func (srv *Server) view(ctx context.Context, s execution.Stored) (View, error) {
 		c = &stored.Claim
 		v.addClaim(c)
 	}
-	v.Effect, v.Deadline = orchestrator.EffectOf(e, c), srv.deadlineOf(ctx, s, c)
+	v.setEffect(orchestrator.EffectOf(e, c))
+	v.Deadline = srv.deadlineOf(ctx, s, c)
 	switch e.Status {
 	case execution.Running:
 		v.Waiting = srv.waitingFor(ctx, execution.Summary{Type: e.Type, Run: e.Run, RunAt: e.RunAt}, stored, now)
@@ -235,19 +236,23 @@ func (srv *Server) parentView(ctx context.Context, v View) (View, error) {
 	case err != nil:
 		return v, err
 	case slices.Contains(effects, journal.EffectUnknown):
-		v.Effect = journal.EffectUnknown
+		v.setEffect(journal.EffectUnknown)
 	case len(slices.Compact(slices.Clone(effects))) == 1:
-		v.Effect = effects[0]
+		v.setEffect(effects[0])
 	case !slices.Contains(effects, journal.EffectApplied) && !slices.Contains(effects, journal.EffectPartial):
-		v.Effect = journal.EffectCompensated // the other children had no effect
+		v.setEffect(journal.EffectCompensated) // the other children had no effect
 	default:
-		v.Effect = journal.EffectPartial
-	}
-	if v.Failure != nil && v.Effect != journal.EffectApplied {
-		v.Failure = new(*v.Failure)
-		v.Failure.Outcome = v.Effect
+		v.setEffect(journal.EffectPartial)
 	}
 	return v, nil
+}
+
+// setEffect also corrects the failure's outcome, which has no value for an applied effect.
+func (v *View) setEffect(effect string) {
+	if v.Effect = effect; v.Failure != nil && effect != journal.EffectApplied {
+		v.Failure = new(*v.Failure)
+		v.Failure.Outcome = effect
+	}
 }
 
 func (srv *Server) childEffect(ctx context.Context, child execution.Child) (string, error) {

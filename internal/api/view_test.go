@@ -55,6 +55,17 @@ func TestView_ExplainsWaitingAndEffect(t *testing.T) {
 	})
 }
 
+func TestView_FailureShowsTheEffectOfALaterRun(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.CreateRunning("82f3", 1)
+		env.DeliverFailure("82f3", message.DownstreamRejected)
+		env.PutClaim("82f3", func(c *claim.Claim) { c.Run, c.Pending.CallStarted = 2, true })
+		if v := env.View("82f3"); v.Effect != "unknown" || v.Failure.Outcome != "unknown" {
+			t.Errorf("the effect is %s and the failure's outcome %s, want both unknown", v.Effect, v.Failure.Outcome)
+		}
+	})
+}
+
 func TestView_ReturnsExactResultValueAndWarning(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		const value = `{"Id":1234567890123456789,"total":10.50}`
