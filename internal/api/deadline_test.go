@@ -3,9 +3,11 @@ package api_test
 import (
 	"context"
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
 	"oneeffect/internal/registry"
@@ -24,10 +26,7 @@ func TestView_ShowsTheDeadlineThatTheWorkerApplies(t *testing.T) {
 			}
 		}
 		expect("at first", 24*time.Hour)
-		env.Fleet = func(context.Context) (registry.Fleet, error) {
-			setup := registry.Setup{Queue: message.Tasks, Types: []string{"t"}, Deadlines: map[string]float64{"t": 3600}}
-			return registry.Record{}.With(registry.Entry{Setup: setup, Worker: registry.Worker{LastSeen: time.Now()}}).Fleet(time.Now()), nil
-		}
+		env.Fleet = func(context.Context) (registry.Fleet, error) { return fleetWithDeadline(time.Hour), nil }
 		expect("with the handler's own", time.Hour)
 		env.Post("/v1/types/t/pause", `{"reason":"r"}`, http.StatusOK, "")
 		expect("during a pause", time.Hour+3*time.Minute)
@@ -38,4 +37,33 @@ func TestView_ShowsTheDeadlineThatTheWorkerApplies(t *testing.T) {
 		env.PutClaim("82f3", func(c *claim.Claim) { c.Deadline = start.Add(5 * time.Hour) })
 		expect("after a late step", 5*time.Hour)
 	})
+}
+
+func TestCreate_ShowsTheHandlersDeadlineWithoutReadingIt(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		var reads atomic.Int32
+		env.Fleet = func(context.Context) (registry.Fleet, error) {
+			reads.Add(1)
+			return fleetWithDeadline(time.Hour), nil
+		}
+		defer env.Fixture.Go(env.WatchFleet)()
+		time.Sleep(90 * time.Second)
+		before, start := reads.Load(), time.Now()
+		submit := func(status int) {
+			t.Helper()
+			v := apitest.Decode[api.View](t, env.Do(http.MethodPost, "/v1/executions", `{"executionId":"82f3","type":"t","payload":{}}`), status)
+			if got := v.Deadline.Sub(start); got != time.Hour {
+				t.Errorf("with status %d, the deadline is after %v, want an hour", status, got)
+			}
+		}
+		if submit(http.StatusCreated); reads.Load() != before {
+			t.Error("a new task has cost a read of the registrations")
+		}
+		submit(http.StatusOK)
+	})
+}
+
+func fleetWithDeadline(d time.Duration) registry.Fleet {
+	setup := registry.Setup{Queue: message.Tasks, Types: []string{"t"}, Deadlines: map[string]float64{"t": d.Seconds()}}
+	return registry.Record{}.With(registry.Entry{Setup: setup, Worker: registry.Worker{LastSeen: time.Now()}}).Fleet(time.Now())
 }

@@ -35,7 +35,13 @@ func (srv *Server) create(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return respond(w, r, status, storedView(stored), stored.Version())
+	v := storedView(stored)
+	if status == http.StatusCreated {
+		v.Deadline = srv.firstDeadline(stored)
+	} else {
+		v.Deadline = srv.changedView(r.Context(), stored).Deadline
+	}
+	return respond(w, r, status, v, stored.Version())
 }
 
 // submit fills in req.ExecutionID and submits the request. After an error, the result

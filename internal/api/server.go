@@ -121,6 +121,13 @@ func (c *cache[T]) get(key string, ttl time.Duration, load func() (T, error)) (T
 	return value, err
 }
 
+// last returns the value that was loaded last, even if it has expired.
+func (c *cache[T]) last(key string) T {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.entries[key].value
+}
+
 func (c *cache[T]) set(key string, ttl time.Duration, value T) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -172,7 +172,7 @@ func (s *Service) Run(ctx context.Context) error {
 	defer stopObserving()
 	group, ctx := errgroup.WithContext(ctx)
 	context.AfterFunc(ctx, s.API.ReleaseWaiters)
-	for _, loop := range []func(context.Context) error{s.checkStartup, o.Relay, o.Reconcile, o.Clear, s.API.WatchPauses, s.dashboard.Run} {
+	for _, loop := range []func(context.Context) error{s.checkStartup, o.Relay, o.Reconcile, o.Clear, s.API.WatchPauses, s.API.WatchFleet, s.dashboard.Run} {
 		group.Go(func() error { return loop(ctx) })
 	}
 	group.Go(func() error { return s.cfg.Profile(ctx, log) })
