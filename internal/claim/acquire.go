@@ -181,9 +181,18 @@ func unknown(description string) journal.Failure {
 	return journal.Failure{Reason: message.OutcomeUnknown, Description: description, Outcome: journal.EffectUnknown}
 }
 
+// Any message of a task may be the one that reaches its previous handler, so none is dropped, and
+// resends would accumulate. A message therefore parks the claim again, to show the reconciler that
+// it exists (C11). Its retries are at most five minutes apart.
+const (
+	parkedRefresh = 5 * time.Minute
+	parkedSilence = 3 * parkedRefresh // after which the task is resent
+)
+
 // park leaves the claim to a worker with another handler, and records why.
 func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
 	overdue := a.tooOld() || a.req.Run >= old.Run && a.now.After(a.req.Schedule.DeadlineFor(WaitHandlerChanged, &old, a.now))
+	refresh := old.awaitsPreviousHandler() && a.req.Source.HasReconciler && a.age >= parkedRefresh
 	switch recorded := old.WaitingFor(); {
 	case old.Pending.CallStarted && !old.CanLookUp():
 		return a.fail(old, unknown(callStarted))
@@ -193,7 +202,7 @@ func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
 		return a.fail(old, unknown(why.Description))
 	case recorded != nil && recorded.Reason == WaitHandlerChanged && why.Reason == WaitHandlerChanged && !a.req.Source.HasReconciler && a.age >= HandlerWait:
 		return a.fail(old, old.handlerChanged(why))
-	case recorded != nil && recorded.Reason == why.Reason:
+	case recorded != nil && recorded.Reason == why.Reason && !refresh:
 		return old, State{Kind: Busy, Reason: why.Reason, Claim: old}, false
 	}
 	next := seize(old, a.owner, EndExpired, a.policy)

@@ -50,3 +50,30 @@ func TestAcquire_LateSafeReplayGetsANewKeyWindow(t *testing.T) { // C14
 		t.Errorf("eligibility %d, %s, firstCallAt %v, key %s", c.Replay(requested), v.Kind, next.Pending.FirstCallAt, next.Key(next.ID, ""))
 	}
 }
+
+func TestExamine_ResendsATaskThatWaitsForItsPreviousHandlerOnlyIfItsMessageIsLost(t *testing.T) { // C11
+	req := request(dueInADay, func(r *claim.Request) {
+		r.Plan.Steps, r.Source = []journal.PlannedStep{{Name: "payment"}}, claim.TaskQueue
+	})
+	e := claim.Execution{ID: req.ID, Run: 1, NotAfter: req.Schedule.NotAfter, Now: requested}
+	for _, interval := range []time.Duration{10 * time.Second, 299 * time.Second, 5 * time.Minute} {
+		c, _, _ := claim.Acquire(held(released, func(c *claim.Claim) { c.Plan.Steps = []journal.PlannedStep{{Name: "charge"}} }), 0, req, ours, policy)
+		var age time.Duration
+		writes, attempts := 0, len(c.Attempts)
+		for range time.Hour / interval {
+			age += interval
+			if _, found, _ := claim.Examine(&c, age, e, ours, policy); found != claim.FoundRunning {
+				t.Fatalf("with a retry every %v, the reconciler finds %s at an age of %v", interval, found, age)
+			}
+			if next, _, write := claim.Acquire(&c, age, req, ours, policy); write {
+				c, age, writes = next, 0, writes+1
+			}
+		}
+		if writes > 12 || len(c.Attempts) != attempts {
+			t.Errorf("with a retry every %v, an hour costs %d writes and %d attempts", interval, writes, len(c.Attempts)-attempts)
+		}
+		if _, found, _ := claim.Examine(&c, 15*time.Minute, e, ours, policy); found != claim.FoundAbandoned {
+			t.Errorf("without a message, the reconciler finds %s", found)
+		}
+	}
+}

@@ -34,7 +34,8 @@
 //	     Decisions without a write are monotone, so a stale read cannot make them wrong.
 //	C11  A claim is acquired only by a worker that declares, unchanged, every step that
 //	     was or may have been applied. A resolved step needs only its name. A replay that
-//	     meets another handler fails at once.
+//	     meets another handler fails at once. A task that waits for its previous handler is
+//	     not resent while its message keeps returning.
 //	C12  After a cancel, no call is authorised. The holder is not fenced, and may record
 //	     the result of the one call that was authorised before. A failed claim stays
 //	     failed, and no later run acquires it.

@@ -30,7 +30,7 @@ const (
 	_              Finding = iota
 	FoundCompleted         // complete the execution from the claim
 	FoundFailed            // this run has failed: fail the execution from the claim
-	FoundRunning           // a worker holds the claim, or its retry is not yet due
+	FoundRunning           // a worker holds the claim, or a retry is scheduled
 	FoundAbandoned         // no worker is running the task: send it again
 	FoundCancelled         // there is nothing to do
 )
@@ -65,6 +65,8 @@ func Examine(current *Claim, age time.Duration, e Execution, owner string, p Pol
 	switch {
 	case !fails && current == nil:
 		return Claim{}, FoundAbandoned, false
+	case !fails && old.awaitsPreviousHandler() && age < parkedSilence:
+		return old, FoundRunning, false
 	case !fails:
 		return old, FoundAbandoned, false
 	}
@@ -75,6 +77,11 @@ func Examine(current *Claim, age time.Duration, e Execution, owner string, p Pol
 		next.Edit().Carrier = "" // no message has reported this failure, so none may be dropped (C18)
 	}
 	return next, FoundFailed, true
+}
+
+func (c *Claim) awaitsPreviousHandler() bool {
+	w := c.WaitingFor()
+	return w != nil && w.Reason == WaitHandlerChanged
 }
 
 // unclaimed stands in for the claim of a task that no worker has received.
