@@ -128,18 +128,19 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.De
 	return nil, s
 }
 
-// Gate blocks while no task type can run, so that a backlog stays in the queue. It
-// returns when ctx is cancelled.
-func (c *Controller) Gate(ctx context.Context) {
-	for ctx.Err() == nil {
+// Gate blocks while no task type can run, so that a backlog stays in the queue, or until
+// ctx is cancelled. It reports whether a type can run.
+func (c *Controller) Gate(ctx context.Context) (open bool) {
+	for {
 		wait, changed := c.idleFor()
 		if wait <= 0 {
-			return
+			return true
 		}
 		select {
 		case <-time.After(wait):
 		case <-changed:
 		case <-ctx.Done():
+			return false
 		}
 	}
 }

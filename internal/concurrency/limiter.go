@@ -53,18 +53,18 @@ func NewLimiter(n int, shared Semaphore) *Limiter {
 }
 
 // Acquire waits for a free slot, then occupies all free slots and returns their number.
-// It returns 0 when ctx is cancelled.
+// It returns 0 if none is free when ctx is cancelled.
 func (l *Limiter) Acquire(ctx context.Context) int {
-	for ctx.Err() == nil {
+	for {
 		if n := l.tryAcquire(); n > 0 {
 			return n
 		}
 		select {
 		case <-l.freed:
 		case <-ctx.Done():
+			return 0
 		}
 	}
-	return 0
 }
 
 func (l *Limiter) tryAcquire() int {
@@ -85,7 +85,7 @@ func (l *Limiter) Occupy(n int) {
 	l.used += n
 }
 
-// Free returns n slots.
+// Free returns n slots. A negative n occupies slots.
 func (l *Limiter) Free(n int) {
 	l.Occupy(-n)
 	select {

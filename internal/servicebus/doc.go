@@ -9,9 +9,8 @@
 //
 // The invariants:
 //
-//	S1   A message is requested only when a handler slot is free. One that arrives
-//	     between two receives is released without increasing its delivery count. The
-//	     SDK does not repeat a release that fails: that message returns when its lock expires. A
+//	S1   A message is requested only when a handler slot is free. It keeps that slot, and
+//	     the receiver keeps receiving until it has arrived, even if it is throttled or gated. A
 //	     waiting message frees its slot. So does one whose work is recorded, for at most
 //	     as many messages as there are slots.
 //	S2   A lock is renewed from the time of receipt, by the monotonic clock. Losing it

@@ -19,7 +19,6 @@ type link struct {
 	unsettled  sync.WaitGroup // its unsettled messages
 
 	credit    int                  // messages requested and not received; owned by the receive loop
-	creditAt  time.Time            // when the last receive call returned
 	idle      idleState            // owned by the receive loop
 	users     atomic.Int32         // renewals and settlements in progress
 	successor atomic.Pointer[link] // takes over renewals and settlements when this link closes

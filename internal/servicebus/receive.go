@@ -139,24 +139,34 @@ func (r *receiveLoop) receive(ctx, work context.Context) {
 	}
 }
 
-// reserve waits for free slots and an open gate. It returns how many slots it has
-// occupied: 0 when ctx is cancelled. The gate does not hold back a receiver that is not
-// attached, so that it becomes ready.
+// reserve occupies up to limit slots for the next receive call, and returns their number: 0 when ctx
+// is cancelled. It waits for a free slot and an open gate only if the link has no credit. Credit cannot
+// be withdrawn, and the SDK releases what arrives between calls: a throttling broker rejects
+// that, and the message stays locked (S1).
 func (r *receiveLoop) reserve(ctx context.Context, limit int) int {
-	free := r.slots.Acquire(ctx)
-	if free > limit {
-		r.slots.Free(free - limit)
-		free = limit
+	credit, wait := r.link.credit, ctx
+	if credit > 0 {
+		wait = noWait
 	}
-	if free > 0 && r.Gate != nil && r.attached.Load() {
-		r.Gate(ctx)
+	free := r.slots.Acquire(wait)
+	wanted := min(free, limit)
+	// The gate does not hold back a receiver that is not attached, so that it becomes ready.
+	if wanted > 0 && r.Gate != nil && r.attached.Load() && !r.Gate(wait) {
+		wanted = 0
 	}
-	if ctx.Err() != nil {
-		r.slots.Free(free)
-		return 0
+	if wanted = max(wanted, credit); ctx.Err() != nil {
+		wanted = 0
 	}
-	return free
+	r.slots.Free(free - wanted)
+	return wanted
 }
+
+// noWait is a cancelled context.
+var noWait = func() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}()
 
 // receiveOnce waits for messages or a session, starts their goroutines and returns how many slots
 // they use.
@@ -204,7 +214,7 @@ func (r *receiveLoop) receiveMessages(ctx context.Context, limit int) ([]*azserv
 	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	messages, err := r.link.sdk.ReceiveMessages(wait, limit, &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: Linger})
-	r.link.credit, r.link.creditAt = max(r.link.credit, limit)-len(messages), time.Now()
+	r.link.credit = limit - len(messages)
 	switch {
 	case len(messages) > 0, (topUp || unproven) && !inDoubt && errors.Is(err, context.DeadlineExceeded):
 		if r.outage.closed, r.link.idle = 0, (idleState{}); unproven {

@@ -46,8 +46,8 @@ type Receiver struct {
 	AnyBody bool
 
 	// Gate, if set, is called before each receive. It blocks while the handler can run
-	// nothing, and returns when ctx is cancelled.
-	Gate func(ctx context.Context)
+	// nothing, until ctx is cancelled, and reports whether the handler can run something.
+	Gate func(ctx context.Context) (open bool)
 
 	Slots         int           // maximum number of concurrent deliveries, and of sessions
 	LockDuration  time.Duration // the entity's, or an upper limit: a shorter lock is detected

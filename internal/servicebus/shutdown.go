@@ -19,9 +19,6 @@ import (
 const (
 	// standbyRefresh is half the time after which Service Bus closes an idle link.
 	standbyRefresh = 5 * time.Minute
-	// creditLife is how long unused credit is assumed to remain after a receive call.
-	// Between calls the SDK uses it up by releasing whatever arrives.
-	creditLife = time.Second
 	// drainStart, plus a round trip, lets the last receive call start before its link
 	// closes. The SDK does not signal that it has.
 	drainStart = 10 * time.Millisecond
@@ -63,7 +60,7 @@ func (r *receiveLoop) resetStandby(work context.Context) {
 // that arrived too late to be processed.
 func (r *receiveLoop) stopReceiving(work context.Context) {
 	l := r.link
-	if l.credit > 0 && time.Since(l.creditAt) < creditLife {
+	if l.credit > 0 {
 		r.late = append(r.late, r.drainLink(work, l)...)
 	}
 	close(r.stopping)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,8 +59,8 @@ func TestThrottle_HalvesConcurrencyAndRecovers(t *testing.T) { // S9
 				}
 				w.send("tasks", "trigger")
 				w.settled("trigger")
-				time.Sleep(time.Second) // so that the next message is not in the same receive call
-				load("requested earlier", 1)
+				w.cut() // what was requested earlier keeps its slots until the link ends (S1)
+				time.Sleep(10 * time.Second)
 				if n := load("fewer", slots); n < slots/2 || n > slots/2+1 {
 					t.Errorf("%d at once after throttling, want %d or one more", n, slots/2)
 				}
@@ -153,4 +154,43 @@ func TestThrottle_SettlementIsRepeatedForOneLockDurationOrUntilShutdown(t *testi
 			t.Errorf("shutdown took %v, want at most one settlement's %v", time.Since(start), DefaultSettleTimeout)
 		}
 	})
+}
+
+func TestThrottle_RequestedMessagesAreNotLeftLocked(t *testing.T) { // S1
+	const slots = 8
+	for name, stall := range map[string]func(*Throttle, *atomic.Bool){
+		"no slot is free":    func(throttle *Throttle, _ *atomic.Bool) { throttle.Signal() },
+		"the gate is closed": func(_ *Throttle, closed *atomic.Bool) { closed.Store(true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w *world) {
+				w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "release"}})
+				var closed atomic.Bool
+				var handled atomic.Int32
+				r := w.receiver()
+				r.Slots, r.Throttle = slots, NewThrottle()
+				r.Gate = func(ctx context.Context) bool {
+					if closed.Load() {
+						<-ctx.Done()
+					}
+					return !closed.Load()
+				}
+				defer w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement {
+					handled.Add(1)
+					time.Sleep(2 * lock)
+					return delivery.Done()
+				})()
+				time.Sleep(time.Second)
+				stall(r.Throttle, &closed)
+				for _, id := range numbered("task", 2*slots) {
+					time.Sleep(time.Second)
+					w.send("tasks", id)
+				}
+				time.Sleep(time.Second)
+				if delivered := w.count("delivered", nil); delivered != slots || handled.Load() != slots {
+					t.Errorf("%d messages were delivered and %d handled, want the %d that were requested", delivered, handled.Load(), slots)
+				}
+			})
+		})
+	}
 }
