@@ -66,6 +66,14 @@ var promiseMutants = []promiseMutant{
 		invariants: only + "FORMS", description: "when or compensate turns off the hold-back", file: "admission/tasktype.go",
 		original: `; step.Compensates {`, replacement: `; step.Listed {`,
 	}, "hold-back"},
+	{mutant{
+		invariants: only + "RELEASED", description: "a receiver with credit waits for its gate", file: "servicebus/receive.go",
+		original: `wait = noWait`, replacement: `wait = ctx`,
+	}, "long-pause"},
+	{mutant{
+		invariants: only + "MESSAGES", description: "a task that waits for its previous handler is resent", file: "claim/examine.go",
+		original: `age < parkedSilence`, replacement: `false`,
+	}, "mixed-versions,orchestrator"},
 }
 
 // featureFlags returns the flags that select the features of a mutant's histories.

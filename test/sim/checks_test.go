@@ -14,15 +14,17 @@ var onlyCheck = flag.String("check", "", "report only the violations of this che
 const (
 	checkOnce     = "ONCE"     // no effect is in the ledger twice
 	checkMessages = "MESSAGES" // a task's messages do not multiply
+	checkReleased = "RELEASED" // a receiver does not leave the messages that it requested to the SDK
 	checkEnds     = "ENDS"     // following the advice ends every task and fan-out that was not cancelled
 )
 
 func init() {
 	register(feature{
-		name: "tasks", checks: []string{checkOnce, checkMessages, checkEnds},
+		name: "tasks", checks: []string{checkOnce, checkMessages, checkReleased, checkEnds},
 		counts:  []string{replaysSafe, replaysAll, takesNewKey, assertsNothing, resolvesStep, resolvesAgain, resolvesAll, replaysEnded},
 		actions: map[string]func(*simulation, step){submits: inBackground((*simulation).submitTask)},
 		check: func(s *simulation) {
+			s.checkReleases()
 			for _, t := range s.tasks() {
 				s.checkLedger(t.ID)
 				s.checkMessages(t.ID)
@@ -127,8 +129,8 @@ func (s *simulation) checkLedger(task string) {
 
 // checkMessages limits how many messages of a task wait in the queue at once. Each run,
 // each send by the producer or operator, and each fault may add one. So may a copy from the
-// reconciler that acquires the claim before its original does, which takes a backlog, a
-// restart after the deadline or a wait for the previous handler, and each of a workflow's wake-ups.
+// reconciler that acquires the claim before its original does, which takes a backlog or a
+// restart after the deadline, and each of a workflow's wake-ups.
 func (s *simulation) checkMessages(task string) {
 	limit, peak, queued := 1, 0, 0
 	if s.plan.has(orchestrated) {
@@ -138,7 +140,6 @@ func (s *simulation) checkMessages(task string) {
 		}
 	}
 	var last time.Time
-	claims := s.claimsOf(task)
 	retried := map[string]int{} // by worker: its retries whose originals it has yet to settle, which a throttling broker delays
 	for _, e := range s.h.events {
 		if e.At.After(last) {
@@ -160,9 +161,6 @@ func (s *simulation) checkMessages(task string) {
 			if e.Kind == "enqueued" && e.Client != "" && !isWorker(e.Client) && !isOrchestrator(e.Client) {
 				limit++
 			}
-			if c := claimAt(claims, e.Seq); e.Kind == "enqueued" && isOrchestrator(e.Client) && c != nil && c.Waiting.Reason == "handler-changed" {
-				limit++
-			}
 			queued += queueChange(&e)
 			switch {
 			case e.Kind == "delivered" && e.Delivery > 1: // an original was not settled
@@ -173,4 +171,22 @@ func (s *simulation) checkMessages(task string) {
 		}
 	}
 	s.expect(checkMessages, peak <= limit, "%s has %d messages in the queue at once, want at most %d", task, peak, limit)
+}
+
+// checkReleases allows the SDK to release a message only as one receive call follows another, which
+// is just after a delivery. Under throttling, a release would fail and leave the message locked.
+func (s *simulation) checkReleases() {
+	if s.plan.causes(azureFails) {
+		return
+	}
+	delivered := map[string][2]time.Time{} // by worker and entity: the last two deliveries
+	for _, e := range s.h.events {
+		switch link := e.Client + " " + e.Entity; {
+		case !isWorker(e.Client) || !s.plan.carriesTasks(e.Entity):
+		case e.Kind == "delivered":
+			delivered[link] = [2]time.Time{delivered[link][1], e.At}
+		case e.Kind == "settled":
+			s.expect(checkReleased, e.Disposition != "released" || e.At.Sub(delivered[link][0]) < time.Second, "%s requested message %s, and released it", e.Client, e.Key)
+		}
+	}
 }
