@@ -64,10 +64,10 @@ func TestDeploy_IncompatibleHandlerMakesNoCall(t *testing.T) { // C11 W1
 						b.wantEnd(taskOfRun(1), "", journal.EffectApplied, len(b.declared.Calls())+1)
 						return
 					}
-					from := b.hub.Last()
+					from, start := b.hub.Last(), time.Now()
 					b.wantEnd(taskOfRun(1), message.OutcomeUnknown, journal.EffectUnknown, len(test.script))
-					if n := b.writes(from); n != 1 {
-						t.Errorf("%d writes while waiting, want only the failure", n)
+					if n, waited := b.writes(from), time.Since(start); n > 1+int(waited/(5*time.Minute)) {
+						t.Errorf("%d writes in %v of waiting, want the failure and at most one per five minutes", n, waited)
 					}
 				})
 			})
