@@ -3,15 +3,20 @@
 // go-amqp closes the link, or panics, on some legal values, and the messages around that one suffer
 // too. The filter replaces each such value with a stand-in on the way in, and restores it on the way
 // out. Other messages pass unchanged. It also hides three error conditions that make the SDK loop,
-// and a link's limit for batches. See package amqpvalue and docs/adr/amqp-filter.md.
+// and a link's limit for batches. It reports releases that fail. See package amqpvalue and docs/adr/amqp-filter.md.
 package amqpfilter
 
 import "net"
 
 // Wrap filters an AMQP connection above TLS or WebSocket. Only one goroutine may read, and only one
-// may write.
-func Wrap(c net.Conn) net.Conn {
-	return &conn{Conn: c, in: stream{rewrite: escapeTransfer, inbound: true}, out: stream{rewrite: restoreTransfer}}
+// may write. stranded may be nil.
+func Wrap(c net.Conn, stranded Stranded) net.Conn {
+	filtered := &conn{Conn: c, in: stream{rewrite: escapeTransfer, inbound: true}, out: stream{rewrite: restoreTransfer}}
+	if stranded != nil {
+		r := newReleases(stranded)
+		filtered.in.observe, filtered.out.observe = r.received, r.sent
+	}
+	return filtered
 }
 
 type conn struct {

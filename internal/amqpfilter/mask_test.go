@@ -45,7 +45,7 @@ func TestMask_ChangesOnlyTheConditionOfWhatHasClosed(t *testing.T) {
 		in, want = append(in, f[0]...), append(want, f[1]...)
 	}
 	for _, r := range []io.Reader{bytes.NewReader(in), iotest.OneByteReader(bytes.NewReader(in))} {
-		if got, err := io.ReadAll(Wrap(readerConn{r: r})); err != nil || !bytes.Equal(got, want) {
+		if got, err := io.ReadAll(Wrap(readerConn{r: r}, nil)); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("read %q, %v\nwant %q", got, err, want)
 		}
 	}

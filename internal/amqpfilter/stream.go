@@ -10,7 +10,7 @@ import (
 
 // Performatives, and the positions of their fields, from section 2.7 of AMQP 1.0.
 const (
-	attach, transfer, disposition, detach, end, closeConnection = 0x12, 0x14, 0x15, 0x16, 0x17, 0x18
+	begin, attach, transfer, disposition, detach, end, closeConnection = 0x11, 0x12, 0x14, 0x15, 0x16, 0x17, 0x18
 
 	fieldHandle, fieldFormat, fieldMore, fieldAborted              = 0, 3, 5, 9  // of a transfer; a detach starts with its handle too
 	fieldAttachHandle, fieldRole, fieldSource, fieldMaxMessageSize = 1, 2, 5, 10 // of an attach
@@ -22,12 +22,16 @@ const (
 	maxReused  = 1 << 20
 )
 
+// performativeFields are the leading fields of a performative. As an array, they need no allocation.
+type performativeFields [fieldAborted + 1]av.Value
+
 // stream filters one direction of a connection. It never adds or removes a frame, because both peers
 // count transfers for flow control.
 type stream struct {
 	rewrite func(format uint64, message []byte) []byte // returns nil to keep the message
 	inbound bool
 	mask    mask
+	observe func(channel uint16, kind uint64, fields performativeFields) // gets each performative; may be nil
 
 	started bool   // the protocol header has passed
 	foreign bool   // the peer does not speak AMQP, which go-amqp will report
@@ -87,9 +91,10 @@ func (s *stream) filterFrame(raw []byte) {
 	kind := descriptor.Unsigned()
 	f := frame{head: raw[:len(raw)-len(payload)], payload: payload}
 
-	var fields [fieldAborted + 1]av.Value
-	if kind == attach || kind == transfer || kind >= detach {
-		list.Fields(fields[:])
+	var fields performativeFields
+	list.Fields(fields[:])
+	if s.observe != nil {
+		s.observe(channel, kind, fields)
 	}
 	var changed av.Value
 	if s.inbound {

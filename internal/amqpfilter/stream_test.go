@@ -56,7 +56,7 @@ func TestStream_KeepsTheFramesOfEachChannelInOrder(t *testing.T) {
 	} {
 		in, want := slices.Concat(protocolHeader, slices.Concat(c.in...)), slices.Concat(protocolHeader, slices.Concat(c.want...))
 		for _, r := range []io.Reader{iotest.DataErrReader(bytes.NewReader(in)), iotest.OneByteReader(bytes.NewReader(in))} {
-			if got, err := io.ReadAll(Wrap(readerConn{r: r})); err != nil || !bytes.Equal(got, want) {
+			if got, err := io.ReadAll(Wrap(readerConn{r: r}, nil)); err != nil || !bytes.Equal(got, want) {
 				t.Errorf("%s: got %x, %v\nwant %x", name, got, err, want)
 			}
 		}
@@ -111,7 +111,10 @@ func FuzzStream(f *testing.F) {
 	f.Add(frameOf(1, end, nil, slices.Concat(unhex("00 531d"), listOf(str("com.microsoft:timeout")))), uint8(3))
 	f.Fuzz(func(t *testing.T, frames []byte, chunk uint8) {
 		in := slices.Concat(protocolHeader, frames)
-		for _, whole := range []stream{{rewrite: escapeTransfer, inbound: true}, {rewrite: restoreTransfer}} {
+		r := newReleases(func(string, [16]byte) {})
+		r.local[1] = &receiver{entity: "tasks", tags: map[uint32][16]byte{}, released: map[uint32][16]byte{0: {}}}
+		r.remote[1] = r.local[1]
+		for _, whole := range []stream{{rewrite: escapeTransfer, inbound: true, observe: r.received}, {rewrite: restoreTransfer, observe: r.sent}} {
 			divided := whole
 			var got []byte
 			for part := range slices.Chunk(in, int(chunk)+1) {

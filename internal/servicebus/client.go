@@ -20,6 +20,8 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 	notrace "go.opentelemetry.io/otel/trace/noop"
+
+	"oneeffect/internal/amqpfilter"
 )
 
 // DefaultSendTimeout limits a Send whose context has no earlier deadline.
@@ -52,6 +54,8 @@ type Options struct {
 	// do so too, so it only serves to explain a failure. Dial sets it.
 	Throttled func()
 
+	stranded amqpfilter.Stranded // set by Dial
+
 	// These are optional. The trace context is propagated even without them.
 	Log        *slog.Logger
 	Tracer     trace.Tracer
@@ -64,6 +68,7 @@ type Options struct {
 type Client struct {
 	sdk         *sdkClient
 	throttled   *atomic.Int64 // calls of Options.Throttled
+	stranded    *strandedMessages
 	identity    *credential
 	sendTimeout time.Duration
 	budgets     *budgets
@@ -92,6 +97,8 @@ func Dial(o Options) (*Client, error) {
 	log := cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	throttled := new(atomic.Int64)
 	o.Throttled = func() { throttled.Add(1) }
+	stranded := &strandedMessages{tokens: make(map[string]chan [16]byte)}
+	o.stranded = stranded.add
 	sdk, err := newSDKClient(o, log, new(atomic.Int32))
 	if err != nil {
 		return nil, fmt.Errorf("prepare Service Bus client: %w", err)
@@ -99,6 +106,7 @@ func Dial(o Options) (*Client, error) {
 	c := &Client{
 		sdk:         sdk,
 		throttled:   throttled,
+		stranded:    stranded,
 		throttles:   make(map[*Throttle]struct{}),
 		identity:    identity,
 		sendTimeout: cmp.Or(o.SendTimeout, DefaultSendTimeout),

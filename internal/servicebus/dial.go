@@ -29,7 +29,7 @@ func (o Options) OpenConn(ctx context.Context, args azservicebus.NewWebSocketCon
 	if o.Throttled != nil {
 		conn = throttlingConn{conn, o.Throttled}
 	}
-	return amqpfilter.Wrap(conn), nil
+	return amqpfilter.Wrap(conn, o.stranded), nil
 }
 
 // throttlingConn reports throttling that the SDK hides. It turns a throttled request into a timeout,

@@ -77,6 +77,7 @@ func (r *receiveLoop) run(ctx context.Context) error {
 	var watchers sync.WaitGroup
 	watchers.Go(func() { r.cancelAfterGrace(ctx, stop, drained) })
 	watchers.Go(func() { r.watchThrottle(work, drained) })
+	watchers.Go(func() { r.returnStranded(work) })
 	r.receive(ctx, work)
 	r.stopReceiving(work)
 	close(r.handoff)
@@ -141,8 +142,7 @@ func (r *receiveLoop) receive(ctx, work context.Context) {
 
 // reserve occupies up to limit slots for the next receive call, and returns their number: 0 when ctx
 // is cancelled. It waits for a free slot and an open gate only if the link has no credit. Credit cannot
-// be withdrawn, and the SDK releases what arrives between calls: a throttling broker rejects
-// that, and the message stays locked (S1).
+// be withdrawn, and the SDK releases what arrives between calls, which a throttling broker rejects (S1).
 func (r *receiveLoop) reserve(ctx context.Context, limit int) int {
 	credit, wait := r.link.credit, ctx
 	if credit > 0 {

@@ -1,6 +1,7 @@
 package servicebus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -192,5 +193,49 @@ func TestThrottle_RequestedMessagesAreNotLeftLocked(t *testing.T) { // S1
 				}
 			})
 		})
+	}
+}
+
+func TestThrottle_MessageWhoseReleaseIsRejectedIsAbandoned(t *testing.T) { // S1
+	for name, source := range map[string]func(*world) Receiver{"queue": (*world).receiver, "subscription": (*world).subscriber} {
+		for _, stops := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " stops ", stops), func(t *testing.T) {
+				inBubble(t, func(t *testing.T, w *world) {
+					w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "release"}})
+					abandons := w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "abandon"}})
+					r, late := source(w), numbered("late", 3)
+					r.Slots = 8
+					var between atomic.Bool
+					r.Gate = func(context.Context) bool {
+						if between.Swap(false) {
+							time.Sleep(time.Second)
+						}
+						return true
+					}
+					stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
+					defer stop()
+					time.Sleep(time.Second)
+					between.Store(true)
+					entity := cmp.Or(r.Queue, r.Topic)
+					w.send(entity, "first")
+					time.Sleep(time.Second / 2)
+					w.send(entity, late...)
+					time.Sleep(3 * time.Second)
+					if err := w.Hub.Disarm(abandons); err != nil {
+						t.Fatal(err)
+					}
+					if stops {
+						stop()
+					}
+					time.Sleep(lock / 2)
+					settledAs := func(how string) int {
+						return w.count("settled", func(e control.Event) bool { return e.Disposition == how && e.Key != "first" })
+					}
+					if n := settledAs("abandoned"); n != len(late) || !stops && settledAs("completed") != n {
+						t.Errorf("%d messages were abandoned and %d completed before their locks expired, want %d", n, settledAs("completed"), len(late))
+					}
+				})
+			})
+		}
 	}
 }

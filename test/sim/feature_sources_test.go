@@ -146,7 +146,7 @@ func (s *simulation) sdkClient(id string) *azservicebus.Client {
 			if err != nil {
 				return nil, err
 			}
-			return amqpfilter.Wrap(conn), nil
+			return amqpfilter.Wrap(conn, nil), nil
 		},
 	})
 	s.Must(err)

@@ -79,7 +79,7 @@ func (w *world) filteredSender(queue string) *azservicebus.Sender {
 	client, err := azservicebus.NewClientFromConnectionString(fixture.ConnectionString, &azservicebus.ClientOptions{
 		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
 			conn, err := w.Dial(ctx)
-			return amqpfilter.Wrap(conn), err
+			return amqpfilter.Wrap(conn, nil), err
 		},
 	})
 	w.Must(err)

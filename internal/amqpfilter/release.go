@@ -1,0 +1,113 @@
+package amqpfilter
+
+import (
+	"sync"
+
+	av "oneeffect/internal/amqpvalue"
+)
+
+// The SDK releases a message that arrives between two receive calls, and ignores the result. If the
+// broker rejects the release, the message stays locked, and only the frames show which one it is.
+
+// Stranded receives the entity and the delivery tag of a message whose release the broker has
+// rejected. It must not block.
+type Stranded func(entity string, tag [16]byte)
+
+// Outcomes, and the positions of fields, from sections 2.7 and 3 of AMQP 1.0.
+const (
+	outcomeRejected, outcomeReleased = 0x25, 0x26
+
+	fieldRemoteChannel                      = 0       // of a begin
+	fieldDeliveryID, fieldTag, fieldSettled = 1, 2, 4 // of a transfer
+	fieldFirst, fieldLast, fieldState       = 1, 2, 4 // of a disposition
+	fieldAddress, fieldFilter               = 0, 7    // of a source
+)
+
+// maxCredit is the SDK's limit. A release concerns one of that many latest deliveries.
+const maxCredit = 5000
+
+// releases follows both directions of a connection. It changes no frame.
+type releases struct {
+	stranded Stranded
+
+	mu            sync.Mutex
+	local, remote map[uint16]*receiver // by the channel of each peer; the SDK has one receiving link per session
+}
+
+type receiver struct {
+	entity   string              // empty if there is nothing to follow
+	tags     map[uint32][16]byte // by delivery id
+	released map[uint32][16]byte // those whose release has no response yet
+}
+
+func newReleases(stranded Stranded) *releases {
+	return &releases{stranded: stranded, local: map[uint16]*receiver{}, remote: map[uint16]*receiver{}}
+}
+
+// sent takes a performative to the broker.
+func (r *releases) sent(channel uint16, kind uint64, fields performativeFields) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch link := r.local[channel]; {
+	case kind == begin:
+		r.local[channel] = &receiver{}
+	case kind == end:
+		delete(r.local, channel)
+	case link == nil:
+	case kind == attach && fields[fieldRole].Unsigned() != 0:
+		*link = receiver{entity: entityOf(fields[fieldSource]), tags: map[uint32][16]byte{}, released: map[uint32][16]byte{}}
+	case kind == disposition:
+		id := uint32(fields[fieldFirst].Unsigned()) // go-amqp settles one delivery at a time
+		if tag, known := link.tags[id]; known && outcomeOf(fields) == outcomeReleased {
+			link.released[id] = tag
+		}
+		delete(link.tags, id)
+	}
+}
+
+// received takes a performative from the broker.
+func (r *releases) received(channel uint16, kind uint64, fields performativeFields) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch link := r.remote[channel]; {
+	case kind == begin:
+		r.remote[channel] = r.local[uint16(fields[fieldRemoteChannel].Unsigned())]
+	case kind == end:
+		delete(r.remote, channel)
+	case link == nil || link.entity == "":
+	case kind == transfer && fields[fieldTag].Is(av.Binary8) && fields[fieldDeliveryID].Is(av.Uint0, av.SmallUint, av.Uint):
+		if id, tag := uint32(fields[fieldDeliveryID].Unsigned()), fields[fieldTag].Data(); len(tag) == 16 && fields[fieldSettled].Unsigned() == 0 {
+			link.tags[id] = [16]byte(tag)
+			delete(link.tags, id-maxCredit) // it was settled by its token, or never
+			delete(link.released, id-maxCredit)
+		}
+	case kind == disposition:
+		first := uint32(fields[fieldFirst].Unsigned())
+		last := max(first, uint32(fields[fieldLast].Unsigned()))
+		for id, tag := range link.released {
+			if id < first || id > last {
+				continue
+			}
+			if delete(link.released, id); outcomeOf(fields) == outcomeRejected {
+				r.stranded(link.entity, tag)
+			}
+		}
+	}
+}
+
+// entityOf returns the address of a source. It returns "" for a Service Bus session, which has a
+// filter, and whose messages are unlocked with it.
+func entityOf(source av.Value) string {
+	var fields [fieldFilter + 1]av.Value
+	_, list := source.Parts()
+	list.Fields(fields[:])
+	if filters, _ := fields[fieldFilter].Items(); filters > 0 || !fields[fieldAddress].IsText() {
+		return ""
+	}
+	return string(fields[fieldAddress].Data())
+}
+
+func outcomeOf(fields performativeFields) uint64 {
+	descriptor, _ := fields[fieldState].Parts()
+	return descriptor.Unsigned()
+}

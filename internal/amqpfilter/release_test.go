@@ -1,0 +1,62 @@
+package amqpfilter
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"testing"
+
+	av "oneeffect/internal/amqpvalue"
+)
+
+func TestReleases_ReportsOnlyRejectedReleases(t *testing.T) {
+	const accepted, local, remote = 0x24, 1, 9
+	number := func(n int) av.Value { return binary.BigEndian.AppendUint32([]byte{av.Uint}, uint32(n)) }
+	described := func(code byte, fields ...av.Value) av.Value {
+		return slices.Concat(av.Value{av.Described, av.SmallUlong, code}, listOf(fields...))
+	}
+	for name, test := range map[string]struct {
+		filter av.Value
+		want   []string
+	}{
+		"queue":   {null, []string{"tasks 1", "tasks 3"}},
+		"session": {mapOf(str("com.microsoft:session-filter"), null), nil},
+	} {
+		var got []string
+		r := newReleases(func(entity string, tag [16]byte) { got = append(got, fmt.Sprint(entity, " ", tag[0])) })
+		in, out := stream{rewrite: escapeTransfer, inbound: true, observe: r.received}, stream{rewrite: restoreTransfer, observe: r.sent}
+		deliver := func(id int) {
+			in.filter(frameOf(remote, transfer, ordinary(t), number(0), number(id), av.Variable(av.Binary8, append([]byte{byte(id)}, make([]byte, 15)...))))
+		}
+		settle := func(id int, outcome byte) {
+			out.filter(frameOf(local, disposition, nil, av.Value{av.True}, number(id), null, null, described(outcome)))
+		}
+		respond := func(first int, last av.Value, outcome byte) {
+			in.filter(frameOf(remote, disposition, nil, av.Value{av.False}, number(first), last, av.Value{av.True}, described(outcome)))
+		}
+		source := described(0x28, str("tasks"), null, null, null, null, null, null, test.filter)
+		out.filter(slices.Concat(protocolHeader, frameOf(local, begin, nil), frameOf(local, attach, nil, str("link"), number(0), av.Value{av.True}, null, null, source)))
+		in.filter(slices.Concat(protocolHeader, frameOf(remote, begin, nil, av.Value{av.Ushort, 0, local})))
+		for id, outcome := range []byte{outcomeReleased, outcomeReleased, accepted, outcomeReleased} {
+			deliver(id)
+			settle(id, outcome)
+		}
+		respond(0, null, outcomeReleased)
+		respond(1, null, outcomeRejected)
+		respond(0, number(3), outcomeRejected)
+		if !slices.Equal(got, test.want) {
+			t.Errorf("%s: reported %q, want %q", name, got, test.want)
+		}
+
+		for id := range 2 * maxCredit {
+			deliver(4 + id)
+		}
+		if n := len(r.remote[remote].tags); n > maxCredit {
+			t.Errorf("%s: %d tags are kept", name, n)
+		}
+		out.filter(frameOf(local, end, nil))
+		if in.filter(frameOf(remote, end, nil)); len(r.local)+len(r.remote) > 0 {
+			t.Errorf("%s: a session is followed after its end", name)
+		}
+	}
+}

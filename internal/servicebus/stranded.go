@@ -1,0 +1,94 @@
+package servicebus
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+	"golang.org/x/sync/errgroup"
+
+	"oneeffect/internal/concurrency"
+)
+
+// A message is stranded if it arrived between two receive calls, and the broker rejected the SDK's
+// release. No receiver has it, so it would stay locked for a lock duration (S1).
+
+// strandedMessages passes their lock tokens from a client's connections to its receivers.
+type strandedMessages struct {
+	mu     sync.Mutex
+	tokens map[string]chan [16]byte // by entity, in lower case
+}
+
+func (s *strandedMessages) of(entity string) chan [16]byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	entity = strings.ToLower(entity)
+	if s.tokens[entity] == nil {
+		s.tokens[entity] = make(chan [16]byte, concurrency.MaxParked)
+	}
+	return s.tokens[entity]
+}
+
+// add takes a delivery tag, which is the lock token in the byte order of a .NET Guid.
+func (s *strandedMessages) add(entity string, tag [16]byte) {
+	slices.Reverse(tag[:4])
+	slices.Reverse(tag[4:6])
+	slices.Reverse(tag[6:8])
+	select {
+	case s.of(entity) <- tag:
+	default: // its lock expires
+	}
+}
+
+// maxReturning limits the links on which a receiver abandons stranded messages.
+const maxReturning = 16
+
+// returnStranded abandons stranded messages until the receiver has stopped and none is left.
+func (r *receiveLoop) returnStranded(work context.Context) {
+	tokens := r.Client.stranded.of(r.entity)
+	var returning errgroup.Group
+	returning.SetLimit(maxReturning)
+	for !r.isStopping() || len(tokens) > 0 {
+		select {
+		case token := <-tokens:
+			returning.Go(func() error {
+				r.abandonStranded(context.WithoutCancel(work), token)
+				return nil
+			})
+		case <-r.stopping:
+		}
+	}
+	_ = returning.Wait() // none returns an error
+}
+
+// abandonStranded tries for one lock duration, or until the receiver stops. It uses its own link,
+// because the receive loop may replace the others.
+func (r *receiveLoop) abandonStranded(ctx context.Context, token [16]byte) {
+	l, err := r.openLink()
+	if err != nil {
+		return // the client is closed
+	}
+	defer closeWithin(ctx, r.SettleTimeout, l.sdk)
+	for retries, start := 0, time.Now(); ; retries++ {
+		attempt, cancel := context.WithTimeout(ctx, r.SettleTimeout)
+		err = translate("abandon", l.sdk.AbandonMessage(attempt, &azservicebus.ReceivedMessage{LockToken: token}, nil))
+		cancel()
+		if err == nil || errors.Is(err, errLockLost) {
+			r.Log.LogAttrs(ctx, slog.LevelDebug, "unreleased message returned", slog.Any("err", err))
+			return
+		}
+		if r.isStopping() || time.Since(start) >= r.LockDuration {
+			r.Log.LogAttrs(ctx, slog.LevelWarn, "a message could not be returned to the queue, and is redelivered when its lock expires", slog.Any("err", err))
+			return
+		}
+		select {
+		case <-r.stopping:
+		case <-time.After(settleBackoff.Delay(retries)):
+		}
+	}
+}
