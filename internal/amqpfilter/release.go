@@ -10,7 +10,7 @@ import (
 // broker rejects the release, the message stays locked, and only the frames show which one it is.
 
 // Stranded receives the entity and the delivery tag of a message whose release the broker has
-// rejected. It must not block.
+// rejected, or has not confirmed before closing the link. It must not block.
 type Stranded func(entity string, tag [16]byte)
 
 // Outcomes, and the positions of fields, from sections 2.7 and 3 of AMQP 1.0.
@@ -72,9 +72,16 @@ func (r *releases) received(channel uint16, kind uint64, fields performativeFiel
 	switch link := r.remote[channel]; {
 	case kind == begin:
 		r.remote[channel] = r.local[uint16(fields[fieldRemoteChannel].Unsigned())]
+	case kind == closeConnection:
+		for _, link := range r.remote {
+			r.closed(link)
+		}
 	case kind == end:
+		r.closed(link)
 		delete(r.remote, channel)
 	case link == nil || link.entity == "":
+	case kind == detach:
+		r.closed(link)
 	case kind == transfer && fields[fieldTag].Is(av.Binary8) && fields[fieldDeliveryID].Is(av.Uint0, av.SmallUint, av.Uint):
 		if id, tag := uint32(fields[fieldDeliveryID].Unsigned()), fields[fieldTag].Data(); len(tag) == 16 && fields[fieldSettled].Unsigned() == 0 {
 			link.tags[id] = [16]byte(tag)
@@ -93,6 +100,17 @@ func (r *releases) received(channel uint16, kind uint64, fields performativeFiel
 			}
 		}
 	}
+}
+
+// closed reports the releases that will get no response. link may be nil.
+func (r *releases) closed(link *receiver) {
+	if link == nil {
+		return
+	}
+	for _, tag := range link.released {
+		r.stranded(link.entity, tag)
+	}
+	clear(link.released)
 }
 
 // entityOf returns the address of a source. It returns "" for a Service Bus session, which has a

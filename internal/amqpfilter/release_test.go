@@ -9,7 +9,7 @@ import (
 	av "oneeffect/internal/amqpvalue"
 )
 
-func TestReleases_ReportsOnlyRejectedReleases(t *testing.T) {
+func TestReleases_ReportsOnlyReleasesThatFail(t *testing.T) {
 	const accepted, local, remote = 0x24, 1, 9
 	number := func(n int) av.Value { return binary.BigEndian.AppendUint32([]byte{av.Uint}, uint32(n)) }
 	described := func(code byte, fields ...av.Value) av.Value {
@@ -19,7 +19,7 @@ func TestReleases_ReportsOnlyRejectedReleases(t *testing.T) {
 		filter av.Value
 		want   []string
 	}{
-		"queue":   {null, []string{"tasks 1", "tasks 3"}},
+		"queue":   {null, []string{"tasks 1", "tasks 3", "tasks 4"}},
 		"session": {mapOf(str("com.microsoft:session-filter"), null), nil},
 	} {
 		var got []string
@@ -37,19 +37,20 @@ func TestReleases_ReportsOnlyRejectedReleases(t *testing.T) {
 		source := described(0x28, str("tasks"), null, null, null, null, null, null, test.filter)
 		out.filter(slices.Concat(protocolHeader, frameOf(local, begin, nil), frameOf(local, attach, nil, str("link"), number(0), av.Value{av.True}, null, null, source)))
 		in.filter(slices.Concat(protocolHeader, frameOf(remote, begin, nil, av.Value{av.Ushort, 0, local})))
-		for id, outcome := range []byte{outcomeReleased, outcomeReleased, accepted, outcomeReleased} {
+		for id, outcome := range []byte{outcomeReleased, outcomeReleased, accepted, outcomeReleased, outcomeReleased} {
 			deliver(id)
 			settle(id, outcome)
 		}
 		respond(0, null, outcomeReleased)
 		respond(1, null, outcomeRejected)
 		respond(0, number(3), outcomeRejected)
+		in.filter(frameOf(remote, detach, nil, number(0)))
 		if !slices.Equal(got, test.want) {
 			t.Errorf("%s: reported %q, want %q", name, got, test.want)
 		}
 
 		for id := range 2 * maxCredit {
-			deliver(4 + id)
+			deliver(5 + id)
 		}
 		if n := len(r.remote[remote].tags); n > maxCredit {
 			t.Errorf("%s: %d tags are kept", name, n)

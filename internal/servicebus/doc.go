@@ -12,7 +12,7 @@
 //	S1   A message is requested only when a handler slot is free. It keeps that slot, and
 //	     the receiver keeps receiving until it has arrived, even if it is throttled or gated. One that
 //	     arrives just between two receive calls is released without increasing its delivery
-//	     count, or abandoned if the broker rejects the release. A
+//	     count, or abandoned if the release fails. A
 //	     waiting message frees its slot. So does one whose work is recorded, for at most
 //	     as many messages as there are slots.
 //	S2   A lock is renewed from the time of receipt, by the monotonic clock. Losing it

@@ -77,7 +77,7 @@ func (r *receiveLoop) run(ctx context.Context) error {
 	var watchers sync.WaitGroup
 	watchers.Go(func() { r.cancelAfterGrace(ctx, stop, drained) })
 	watchers.Go(func() { r.watchThrottle(work, drained) })
-	watchers.Go(func() { r.returnStranded(work) })
+	r.deliveries.Go(func() { r.returnStranded(work) })
 	r.receive(ctx, work)
 	r.stopReceiving(work)
 	close(r.handoff)

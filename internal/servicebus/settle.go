@@ -103,7 +103,11 @@ func (r *receiveLoop) sendSettlement(ctx context.Context, d *lockedMessage, acti
 	start, operation := time.Now(), settlementNames[action].operation
 	ctx, span := r.startSettle(ctx, d, operation)
 	defer span.End()
+	throttled := r.Client.throttled.Load()
 	err := r.settleOnLinkOrByToken(context.WithoutCancel(ctx), start.Add(r.SettleTimeout), d, action, s)
+	if errors.Is(err, context.DeadlineExceeded) && r.Client.throttled.Load() > throttled {
+		err = fmt.Errorf("%w (Service Bus is throttling requests)", err)
+	}
 	recordError(span, err)
 	r.Client.recordDuration(ctx, r.telemetry, operation, start, err)
 	return err

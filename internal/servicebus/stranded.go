@@ -12,11 +12,14 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 	"golang.org/x/sync/errgroup"
 
+	"oneeffect/internal/backoff"
 	"oneeffect/internal/concurrency"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
 )
 
-// A message is stranded if it arrived between two receive calls, and the broker rejected the SDK's
-// release. No receiver has it, so it would stay locked for a lock duration (S1).
+// A message is stranded if it arrived between two receive calls, and the SDK's release
+// failed. No receiver has it, so it would stay locked for a lock duration (S1).
 
 // strandedMessages passes their lock tokens from a client's connections to its receivers.
 type strandedMessages struct {
@@ -57,7 +60,7 @@ func (r *receiveLoop) returnStranded(work context.Context) {
 		select {
 		case token := <-tokens:
 			returning.Go(func() error {
-				r.abandonStranded(context.WithoutCancel(work), token)
+				r.abandonStranded(work, token)
 				return nil
 			})
 		case <-r.stopping:
@@ -66,29 +69,29 @@ func (r *receiveLoop) returnStranded(work context.Context) {
 	_ = returning.Wait() // none returns an error
 }
 
-// abandonStranded tries for one lock duration, or until the receiver stops. It uses its own link,
-// because the receive loop may replace the others.
-func (r *receiveLoop) abandonStranded(ctx context.Context, token [16]byte) {
+// strandedBackoff does not grow, because a task is waiting.
+var strandedBackoff = backoff.Policy{Min: throttledWait, Max: throttledWait, Late: 0.5}
+
+// abandonStranded tries for one lock duration, or until the grace period expires. It uses its own
+// link, because the receive loop may replace the others.
+func (r *receiveLoop) abandonStranded(work context.Context, token [16]byte) {
+	r.Log.LogAttrs(work, slog.LevelWarn, "Service Bus did not take back an unhandled message, usually because of throttling; abandoning it, which counts as a delivery")
 	l, err := r.openLink()
 	if err != nil {
 		return // the client is closed
 	}
-	defer closeWithin(ctx, r.SettleTimeout, l.sdk)
-	for retries, start := 0, time.Now(); ; retries++ {
-		attempt, cancel := context.WithTimeout(ctx, r.SettleTimeout)
-		err = translate("abandon", l.sdk.AbandonMessage(attempt, &azservicebus.ReceivedMessage{LockToken: token}, nil))
+	defer closeWithin(work, r.SettleTimeout, l.sdk)
+	d := &lockedMessage{sdk: &azservicebus.ReceivedMessage{LockToken: token}}
+	for start := time.Now(); ; {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(work), r.SettleTimeout)
+		err = r.settleByToken(ctx, l, d, delivery.Abandon, delivery.Redeliver())
 		cancel()
 		if err == nil || errors.Is(err, errLockLost) {
-			r.Log.LogAttrs(ctx, slog.LevelDebug, "unreleased message returned", slog.Any("err", err))
 			return
 		}
-		if r.isStopping() || time.Since(start) >= r.LockDuration {
-			r.Log.LogAttrs(ctx, slog.LevelWarn, "a message could not be returned to the queue, and is redelivered when its lock expires", slog.Any("err", err))
+		if time.Since(start) >= r.LockDuration || message.Pause(work, strandedBackoff.Delay(0)) != nil {
+			r.Log.LogAttrs(work, slog.LevelWarn, "an unhandled message was not abandoned, and is redelivered when its lock expires", slog.Any("err", err))
 			return
-		}
-		select {
-		case <-r.stopping:
-		case <-time.After(settleBackoff.Delay(retries)):
 		}
 	}
 }

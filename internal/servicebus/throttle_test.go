@@ -204,7 +204,7 @@ func TestThrottle_MessageWhoseReleaseIsRejectedIsAbandoned(t *testing.T) { // S1
 					w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "release"}})
 					abandons := w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "abandon"}})
 					r, late := source(w), numbered("late", 3)
-					r.Slots = 8
+					r.Slots, r.Grace = 8, 2*time.Minute
 					var between atomic.Bool
 					r.Gate = func(context.Context) bool {
 						if between.Swap(false) {
@@ -221,9 +221,11 @@ func TestThrottle_MessageWhoseReleaseIsRejectedIsAbandoned(t *testing.T) { // S1
 					time.Sleep(time.Second / 2)
 					w.send(entity, late...)
 					time.Sleep(3 * time.Second)
-					if err := w.Hub.Disarm(abandons); err != nil {
-						t.Fatal(err)
-					}
+					time.AfterFunc(time.Minute, func() {
+						if err := w.Hub.Disarm(abandons); err != nil {
+							t.Error(err)
+						}
+					})
 					if stops {
 						stop()
 					}
@@ -234,8 +236,20 @@ func TestThrottle_MessageWhoseReleaseIsRejectedIsAbandoned(t *testing.T) { // S1
 					if n := settledAs("abandoned"); n != len(late) || !stops && settledAs("completed") != n {
 						t.Errorf("%d messages were abandoned and %d completed before their locks expired, want %d", n, settledAs("completed"), len(late))
 					}
+					w.loggedTimes(len(late), "level=WARN", "counts as a delivery")
 				})
 			})
 		}
 	}
+}
+
+func TestThrottle_TimedOutSettlementNamesTheThrottling(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "complete"}})
+		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
+		w.send("tasks", "82f3")
+		time.Sleep(time.Second)
+		stop()
+		w.logged("not settled", "Service Bus is throttling requests")
+	})
 }
