@@ -39,7 +39,8 @@ func (srv *Server) create(w http.ResponseWriter, r *http.Request) error {
 	if status == http.StatusCreated {
 		v.Deadline = srv.firstDeadline(stored)
 	} else {
-		v.Deadline = srv.changedView(r.Context(), stored).Deadline
+		c, _ := srv.Orchestrator.ReadClaim(r.Context(), v.ExecutionID) // the submit has succeeded without it
+		v.Deadline = srv.deadlineOf(r.Context(), stored, c)
 	}
 	return respond(w, r, status, v, stored.Version())
 }
