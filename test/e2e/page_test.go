@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
 )
@@ -232,20 +233,25 @@ const contrast = `(() => {
 // veryMany checks that the page is no larger for a hundred thousand executions than for a hundred.
 // BenchmarkNewest in internal/api measures how fast they are listed.
 func (s *system) veryMany() {
-	s.fill(0, 100)
-	b := open(s.t, s.page+"/")
-	size := func(path string) int {
-		b.do(chromedp.Navigate(s.page + path))
-		b.until(`document.querySelectorAll("#executions tbody tr").length === 50`)
-		return evaluate[int](b, `document.querySelectorAll("*").length`)
+	// It measures the HTML, because a live page adds rows while the orchestrator catches up.
+	sizeWith := func(path, newest string) int {
+		for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
+			if page := string(s.ask(http.MethodGet, s.page+path, "", "Accept", "text/html")); strings.Contains(page, newest) && strings.Contains(page, `rel="next"`) {
+				return len(page)
+			}
+		}
+		s.t.Fatalf("%s does not show %s and a next page", path, newest)
+		return 0
 	}
-	few := size("/")
+	s.fill(0, 100)
+	few := sizeWith("/", "old-000099")
 	s.fill(100, 100_000)
-	for _, path := range []string{"/?q=old-0", "/"} {
-		if many := size(path); many > 2*few {
-			s.t.Errorf("%s has %d elements, and had %d with a hundred executions", path, many, few)
+	for _, path := range []string{"/", "/?q=old-0"} {
+		if many := sizeWith(path, "old-099999"); many > few*5/4 {
+			s.t.Errorf("%s has %d bytes, and had %d with a hundred executions", path, many, few)
 		}
 	}
+	b := open(s.t, s.page+"/")
 	b.do(chromedp.Click(chromedp.CSS(`a[rel="next"]`)))
 	b.until(`location.search.includes("after=") && document.querySelectorAll("#executions tbody tr").length === 50`)
 }
