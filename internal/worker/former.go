@@ -27,9 +27,11 @@ func (a *attempt) findFormer(ctx context.Context) error {
 		return err
 	}
 	if stored.Status != claim.StatusCompleted && former.ID != t.ExecutionID {
-		// A resend that had no former claim may have finished the task since.
+		// A resend that had no former claim may have finished the task since. Or the create of a stopped
+		// worker has landed after this task started under its present id.
 		present, err := a.Claims.ReadPrimary(ctx, t.ExecutionID)
-		if err != nil || present != nil && present.Status == claim.StatusCompleted && present.Fingerprint == t.Fingerprint && message.SameDigits(present.Digits, t.digits()) {
+		same := present != nil && present.Fingerprint == t.Fingerprint && message.SameDigits(present.Digits, t.digits())
+		if err != nil || same && (present.Status == claim.StatusCompleted || onlyCreated(stored)) {
 			return err
 		}
 	}
@@ -44,6 +46,12 @@ func (a *attempt) findFormer(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// onlyCreated reports whether a claim records nothing but its first acquisition.
+func onlyCreated(c *claim.Claim) bool {
+	return c.Status == claim.StatusInProgress && c.Fence == 1 && !c.Released && len(c.Steps) == 0 &&
+		!c.Pending.CallStarted && c.Pending.Accepted == nil && (c.Workflow == nil || len(c.Workflow.Entries) == 0)
 }
 
 // formerClaim returns the first former task that has a claim, and that claim, or nil.

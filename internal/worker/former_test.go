@@ -99,3 +99,26 @@ func TestReject_NamesTheFormerClaim(t *testing.T) {
 		}
 	})
 }
+
+func TestFormer_LateCreateDoesNotRestartTheTask(t *testing.T) { // W8
+	withEnv(t, func(t *testing.T, b *env) {
+		b.script(timedOut, succeeded)
+		former := Former{"old", []byte(`{}`), true}
+		b.deliverAs("new", `{}`, 1, former)
+		present, err := b.Claims.Read(t.Context(), "new")
+		if err != nil {
+			t.Fatal(err)
+		}
+		late, _, _ := claim.Acquire(nil, 0, claim.Request{
+			Identity: claim.Identity{ID: "old", Fingerprint: present.Fingerprint}, Replay: claim.Replay{Run: 1},
+			Handler: claim.Handler{Plan: present.Plan}, NotAfter: time.Now().Add(time.Hour), Now: time.Now,
+		}, "stopped/1/1", b.Claims.Policy)
+		if _, err := b.Claims.Store.Record("old").Create(t.Context(), late); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Minute)
+		if s := b.deliverAs("new", `{}`, 1, former); s.Action != delivery.Complete || len(b.calls) != 2 || b.calls[1].Key != "new" {
+			t.Errorf("got %+v after the calls %q, want two with the key new", s, b.callList())
+		}
+	})
+}

@@ -56,7 +56,10 @@ func (i *inspection) checkClaim(v version) {
 	s := i.claimOf(v.id)
 	old, next := s.doc, v.doc
 	by := i.wrote[next.ETag].Client
-	i.claimIDs[next.task()] = v.id
+	// After -type-from, the create of a killed worker can land beside the task's claim, under its former id.
+	if late := old == nil && i.gone(pod(next.Owner)); !late || i.claimIDs[next.task()] == "" {
+		i.claimIDs[next.task()] = v.id
+	}
 	i.reportedEffect(old)
 	i.reportedEffect(next)
 	annotated := old != nil && next.Owner == old.Owner && (!runsTasks(by) || old.Owner == "")

@@ -147,11 +147,12 @@ type witness struct {
 	calls        []call
 	newest       map[string]version // of executions
 	claimIDs     map[string]string  // by task
+	created      map[string]bool    // claims, by id
 	decodeErrors []string
 }
 
 func newWitness() *witness {
-	return &witness{newest: map[string]version{}, claimIDs: map[string]string{}}
+	return &witness{newest: map[string]version{}, claimIDs: map[string]string{}, created: map[string]bool{}}
 }
 
 // committed is the Cosmos DB emulator's Options.Committed.
@@ -175,7 +176,11 @@ func (w *witness) committed(container string, versions []cosmosemulator.Version)
 			if err := message.Decode(v.Text, &stored); err != nil {
 				w.decodeErrors = append(w.decodeErrors, err.Error())
 			}
-			seen.doc.effect, seen.doc.replay, w.claimIDs[seen.doc.task()] = stored.Effect(), stored.Replay, v.ID
+			seen.doc.effect, seen.doc.replay = stored.Effect(), stored.Replay
+			if task := seen.doc.task(); w.claimIDs[task] == "" || w.created[v.ID] { // a second create may be a late one
+				w.claimIDs[task] = v.ID
+			}
+			w.created[v.ID] = true
 		}
 		c.versions = append(c.versions, seen)
 		if container == "executions" && seen.doc != nil && seen.doc.Kind == "execution" {
