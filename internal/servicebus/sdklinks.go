@@ -131,7 +131,8 @@ func orDeadLink(messages []*azservicebus.ReceivedMessage, err error) ([]*azservi
 func (r *sdkReceiver) manage(ctx context.Context, u use, f func(*azservicebus.Receiver) error) error {
 	if !r.separate.Load() {
 		err := r.messages.call(ctx, useShared, f)
-		if !u.failed(err) {
+		// When receiving fails, the SDK closes the management link too, and cancels its calls.
+		if closed := errors.Is(err, context.Canceled) && ctx.Err() == nil; !closed && !u.failed(err) {
 			return err
 		}
 		if r.separate.Store(true); ctx.Err() != nil {
