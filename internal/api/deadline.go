@@ -37,8 +37,8 @@ func (srv *Server) readFleet(ctx context.Context) registry.Fleet {
 	return srv.fleetCache.last("")
 }
 
-// fleetPeriod is how long firstDeadline may not know of a changed handler.
-const fleetPeriod = time.Minute
+// fleetPeriod, with the time of a read, lets firstDeadline know of a changed handler within a minute.
+const fleetPeriod = 59 * time.Second
 
 // WatchFleet reads the registrations for the deadlines of new executions, until ctx is cancelled.
 func (srv *Server) WatchFleet(ctx context.Context) error {

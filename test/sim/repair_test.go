@@ -39,7 +39,7 @@ func TestRepair_OfASpellingRunsUnderANewKey(t *testing.T) { // C20
 func TestRepair_ThatCompletesFirstRejectsAResolve(t *testing.T) { // C20
 	inWorld(t, func(t *testing.T, w *world) {
 		w.rejectCustomers(1)
-		slow := w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read", Entity: "claims", Client: "orchestrator"}, Do: "hold", When: "before", Nth: 1})
+		slow := w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read", Entity: "claims", Key: "c0", Client: "orchestrator"}, Do: "hold", When: "before", Nth: 1})
 		resolve := httptest.NewRecorder()
 		var resolving sync.WaitGroup
 		resolving.Go(func() {
