@@ -1,7 +1,9 @@
 package receipt_test
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"strconv"
 	"testing"
 	"time"
@@ -76,5 +78,60 @@ func TestRecord_FindsFormerReceipt(t *testing.T) { // R12
 		}
 		w.Hub.EndLag("inventory")
 		w.wantStock(7, 0, 3)
+	})
+}
+
+// afterRead is a Store that calls do after its n-th read.
+type afterRead struct {
+	receipt.Store
+	n  int
+	do func()
+}
+
+func (s *afterRead) read() {
+	if s.n--; s.n == 0 {
+		s.do()
+	}
+}
+
+func (s *afterRead) Item(ctx context.Context, entity string) (receipt.Stored, error) {
+	defer s.read()
+	return s.Store.Item(ctx, entity)
+}
+
+func (s *afterRead) HasReceipt(ctx context.Context, entity, key string) (bool, error) {
+	defer s.read()
+	return s.Store.HasReceipt(ctx, entity, key)
+}
+
+// The write of a worker that was stopped for -type-from can land while its successor records the event.
+func TestRecord_FindsFormerReceiptThatLandsLate(t *testing.T) { // R12
+	for _, earlier := range []int{0, 1} {
+		for _, reads := range []int{1, 2} {
+			t.Run(fmt.Sprintf("%d earlier events, after read %d", earlier, reads), func(t *testing.T) {
+				inWorld(t, func(t *testing.T, w *world) {
+					stopped, successor := w.recorder("projector-1"), w.recorder("projector-2")
+					for range earlier {
+						w.record(stopped, add("earlier", 1), "E", receipt.Applied)
+					}
+					old, e := add("old", 5), add("new", 5)
+					e.Formers = []receipt.Former{{Event: old, SameKey: true}}
+					successor.Store = &afterRead{successor.Store, reads, func() { w.record(stopped, old, "A", receipt.Applied) }}
+					w.record(successor, e, "A", receipt.Duplicate)
+					w.wantStock(int64(5+earlier), 0, 1+earlier)
+				})
+			})
+		}
+	}
+}
+
+// A former event equals the present one if a projection has its own key.
+func TestRecord_DoesNotTakeItsOwnReceiptForAFormerOne(t *testing.T) { // R6 R12
+	inWorld(t, func(t *testing.T, w *world) {
+		e := add("same", 5)
+		e.Formers = []receipt.Former{{Event: e}}
+		w.arm(control.Rule{Match: control.Match{Operation: "batch"}, When: "after", Do: "drop", Nth: 2}) // the first one is the search
+		w.record(w.recorder("projector-1"), e, "A", receipt.Applied)
+		w.wantStock(5, 0, 1)
 	})
 }

@@ -15,14 +15,20 @@ type Former struct {
 }
 
 // findFormer returns the decision of a former receipt, or the zero Decision if none applies.
-func (rec *Recorder) findFormer(ctx context.Context, formers []Former) (d Decision, err error) {
-	for _, f := range formers {
-		stored, exists, err := rec.primaryReceipt(ctx, f.Event)
+// It reads the item first: a former event that is applied after the search then fails the write.
+func (r *recording) findFormer(ctx context.Context) (d Decision, err error) {
+	if len(r.event.Formers) > 0 && r.current == nil {
+		if err := r.item(ctx); err != nil {
+			return Decision{}, err
+		}
+	}
+	for _, f := range r.event.Formers {
+		stored, exists, err := r.primaryReceipt(ctx, f.Event)
 		switch {
 		case err != nil:
 			return Decision{}, fmt.Errorf("read the former receipt %q: %w", f.Key, err)
-		case !exists:
-		case Classify(stored, f.Event, nonce()) == Duplicate:
+		case !exists, stored.W == r.w: // a former key may equal the present one
+		case Classify(stored, f.Event, r.w) == Duplicate:
 			return Decision{Class: Duplicate, Receipt: stored}, stored.check()
 		case f.SameKey: // unless a later one matches
 			d = Decision{Class: Conflict, Receipt: stored}

@@ -47,9 +47,6 @@ func (rec *Recorder) Record(ctx context.Context, e Event, d Delivery) (Decision,
 	}
 	r := &recording{Recorder: rec, event: e, delivery: d, w: nonce(), readReceipt: d.Redelivered, current: cached}
 	defer func() { rec.locks.unlock(e.Entity, r.current) }() // also after a panic
-	if former, err := rec.findFormer(ctx, e.Formers); err != nil || former.Class != "" {
-		return former, err
-	}
 	return r.run(ctx)
 }
 
@@ -93,6 +90,9 @@ func (r *recording) run(ctx context.Context) (Decision, error) {
 
 // attempt makes one try. run decides whether its error is final.
 func (r *recording) attempt(ctx context.Context) (Decision, error) {
+	if former, err := r.findFormer(ctx); err != nil || former.Class != "" {
+		return former, err
+	}
 	if r.readReceipt {
 		found, err := r.receipt(ctx, r.event)
 		if err == nil {

@@ -79,9 +79,14 @@ var receiptMutants = []mutant{
 		"receipt.TestRecord_RejectsOnlyFromCurrentData",
 	},
 	{
-		"R12", "a former receipt is ignored", "receipt/recorder.go",
-		`rec.findFormer(ctx, e.Formers)`, `rec.findFormer(ctx, nil)`,
+		"R12", "a former receipt is ignored", "receipt/former.go",
+		`range r.event.Formers {`, `range r.event.Formers[:0] {`,
 		"receipt.TestRecord_FindsFormerReceipt",
+	},
+	{
+		"R12", "the item is read after the former receipt", "receipt/former.go",
+		`len(r.event.Formers) > 0 && r.current == nil`, `false`,
+		"receipt.TestRecord_FindsFormerReceiptThatLandsLate",
 	},
 	{
 		"R13", "a repair is applied without a mark", "receipt/repair.go",
