@@ -43,8 +43,8 @@ func init() {
 	register(feature{ // the run that follows a resolve fails too
 		name: "second-failure", chance: 0.3, stage: stageTasks,
 		generate: func(c *choice) {
-			c.plan.Types["invite"] = c.listIn(oneOf(c, goLists, yamlLists, conditionalLists), listTypes["invite"])
-			c.failTwice(c.submit("twice", "invite", c.time(0, 2*time.Minute)), 0, 0)
+			c.plan.Types["twice"] = c.listIn(oneOf(c, goLists, yamlLists, conditionalLists), listTypes["invite"])
+			c.failTwice(c.submit("twice", "twice", c.time(0, 2*time.Minute)), 0, 0)
 			c.eachProgram(func(c *choice, t *taskSpec) {
 				if t.Compared || t.Slow || !c.oneIn(4) {
 					return

@@ -216,3 +216,16 @@ func TestPlan_IsFixedByItsSeed(t *testing.T) {
 		}
 	}
 }
+
+// A .NET message of type go.invite goes to the handler "invite" while it has none of its own. A
+// later release would then change its handler, and no history rolls that release back.
+func TestPlan_NoTypeIsTheClassNameOfAnother(t *testing.T) {
+	for n := range uint64(2000) {
+		types := planOf(n).Types
+		for name := range types {
+			if _, class, qualified := strings.Cut(name, "."); qualified && types[class] != nil {
+				t.Fatalf("seed %d has the types %s and %s", n, name, class)
+			}
+		}
+	}
+}
