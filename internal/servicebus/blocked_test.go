@@ -1,6 +1,7 @@
 package servicebus
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -22,12 +23,12 @@ import (
 // place as a link that dies during a send.
 type blockingConn struct {
 	net.Conn
-	blocked  *atomic.Bool
+	blocks   func(frame []byte) bool
 	released <-chan struct{}
 }
 
 func (c blockingConn) Write(p []byte) (int, error) {
-	if c.blocked.Load() {
+	if c.blocks(p) {
 		<-c.released
 		_ = c.SetWriteDeadline(time.Time{})
 	}
@@ -37,20 +38,26 @@ func (c blockingConn) Write(p []byte) (int, error) {
 // inRealTime returns a world whose first connection can be blocked. A blocked SDK waits for
 // mutexes, which would stop virtual time.
 func inRealTime(t *testing.T) (w *world, block, release func()) {
+	var blocked atomic.Bool
+	w, release = blockedAt(t, func([]byte) bool { return blocked.Load() })
+	return w, func() { blocked.Store(true) }, release
+}
+
+// blockedAt is inRealTime with a connection that blocks at the frames that blocks selects.
+func blockedAt(t *testing.T, blocks func(frame []byte) bool) (w *world, release func()) {
 	t.Parallel()
 	w = &world{t: t, Fixture: fixture.New(t, fixture.Options{NoDatabase: true, ServiceBus: emulator.Config{Namespace: broker.Config{
 		Queues: []broker.QueueConfig{{Name: "tasks", LockDuration: lock}, {Name: "ordered", LockDuration: lock, RequiresSession: true}},
 	}}})}
-	var blocked atomic.Bool
 	released := make(chan struct{})
 	w.wrap = func(c net.Conn) net.Conn {
 		w.wrap = nil
-		return blockingConn{c, &blocked, released}
+		return blockingConn{c, blocks, released}
 	}
 	w.client = w.dial("worker-1")
 	release = sync.OnceFunc(func() { close(released) })
 	t.Cleanup(release)
-	return w, func() { blocked.Store(true) }, release
+	return w, release
 }
 
 // giveUp does what the watchdog does after stuckAfter.
@@ -63,10 +70,19 @@ func briefly(t *testing.T) context.Context {
 }
 
 func TestBlocked_SendIsUnknownAndMayArrive(t *testing.T) { // S13
-	w, block, release := inRealTime(t)
+	// go-amqp drops a frame whose context ends before its write starts.
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	late := task("late")
+	w, release := blockedAt(t, func(frame []byte) bool {
+		transfers := bytes.Contains(frame, late.Body)
+		if transfers {
+			cancel(context.DeadlineExceeded)
+		}
+		return transfers
+	})
 	w.send("tasks", "a")
-	block()
-	err := w.sender("tasks").Send(briefly(t), task("late"))
+	err := w.sender("tasks").Send(ctx, late)
 	if !errors.Is(err, message.ErrUnknown) || errors.Is(err, message.ErrRefused) {
 		t.Errorf("the blocked send returned %v", err)
 	}
