@@ -32,6 +32,7 @@ func (srv *Server) firstDeadline(s execution.Stored) time.Time {
 // readFleet returns the workers' registrations, or the last known ones if they cannot be read.
 func (srv *Server) readFleet(ctx context.Context) registry.Fleet {
 	if read := srv.Orchestrator.Fleet; read != nil {
+		// The relay and the reconciler report a Cosmos DB outage.
 		_, _ = srv.fleetCache.get("", workersTTL, func() (registry.Fleet, error) { return read(ctx) })
 	}
 	return srv.fleetCache.last("")
