@@ -17,10 +17,13 @@ func TestReleases_ReportsOnlyReleasesThatFail(t *testing.T) {
 	}
 	for name, test := range map[string]struct {
 		filter av.Value
+		closes []byte
 		want   []string
 	}{
-		"queue":   {null, []string{"tasks 1", "tasks 3", "tasks 4"}},
-		"session": {mapOf(str("com.microsoft:session-filter"), null), nil},
+		"detach":  {null, frameOf(remote, detach, nil, number(0)), []string{"tasks 1", "tasks 3", "tasks 4"}},
+		"end":     {null, frameOf(remote, end, nil), []string{"tasks 1", "tasks 3", "tasks 4"}},
+		"close":   {null, frameOf(0, closeConnection, nil), []string{"tasks 1", "tasks 3", "tasks 4"}},
+		"session": {mapOf(str("com.microsoft:session-filter"), null), frameOf(remote, detach, nil, number(0)), nil},
 	} {
 		var got []string
 		r := newReleases(func(entity string, tag [16]byte) { got = append(got, fmt.Sprint(entity, " ", tag[0])) })
@@ -44,7 +47,7 @@ func TestReleases_ReportsOnlyReleasesThatFail(t *testing.T) {
 		respond(0, null, outcomeReleased)
 		respond(1, null, outcomeRejected)
 		respond(0, number(3), outcomeRejected)
-		in.filter(frameOf(remote, detach, nil, number(0)))
+		in.filter(test.closes)
 		if !slices.Equal(got, test.want) {
 			t.Errorf("%s: reported %q, want %q", name, got, test.want)
 		}
@@ -52,7 +55,7 @@ func TestReleases_ReportsOnlyReleasesThatFail(t *testing.T) {
 		for id := range 2 * maxCredit {
 			deliver(5 + id)
 		}
-		if n := len(r.remote[remote].tags); n > maxCredit {
+		if n := len(r.local[local].tags); n > maxCredit {
 			t.Errorf("%s: %d tags are kept", name, n)
 		}
 		out.filter(frameOf(local, end, nil))

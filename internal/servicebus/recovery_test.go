@@ -11,6 +11,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/delivery"
@@ -218,4 +219,35 @@ func TestReceiver_IdleDayLogsAndLeaksNothing(t *testing.T) { // S8
 		w.loggedTimes(1, "level=INFO") // receiving
 		w.loggedTimes(2, "level=DEBUG", "msg=settled")
 	})
+}
+
+// The SDK cancels the calls on a management link that it closes because receiving has failed.
+func TestManage_RepeatsOnlyACallThatTheSDKCancels(t *testing.T) {
+	for name, byCaller := range map[string]bool{"by the SDK": false, "by the caller": true} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, w *world) {
+				r, err := w.client.sdk.NewReceiverForQueue("tasks", nil)
+				w.Must(err)
+				defer closeWithin(t.Context(), time.Minute, r)
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				var links []*azservicebus.Receiver
+				err = r.manage(ctx, useSettle, func(sdk *azservicebus.Receiver) error {
+					if links = append(links, sdk); len(links) > 1 {
+						return nil
+					}
+					if byCaller {
+						cancel()
+					}
+					return context.Canceled
+				})
+				if byCaller && (!errors.Is(err, context.Canceled) || r.separate.Load()) {
+					t.Errorf("%v; on a separate link: %v", err, r.separate.Load())
+				}
+				if !byCaller && (err != nil || len(links) != 2 || links[0] == links[1]) {
+					t.Errorf("%v after calls on %v, want success on a second link", err, links)
+				}
+			})
+		})
+	}
 }

@@ -12,8 +12,10 @@ import (
 	"oneeffect/emulator/servicebus"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/embedded"
+	"oneeffect/internal/handler"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
+	"oneeffect/internal/service/workersvc"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 )
@@ -91,5 +93,18 @@ func TestService_NamesForwardedDeadLetters(t *testing.T) {
 		if n := f.Log.Count("dead letters cannot be listed", "ForwardDeadLetteredMessagesTo"); n != 1 {
 			t.Errorf("%d warnings, want 1", n)
 		}
+	})
+}
+
+func TestService_KnowsAHandlersDeadlineBeforeTheFirstTask(t *testing.T) {
+	fixture.Run(t, fixture.Options{ServiceBus: fixture.Deployed(t)}, func(t *testing.T, f *fixture.Fixture) {
+		service, _ := services.StartOrchestrator(f, "orchestrator", func(*orchestratorsvc.Config, *process.Deps) {})
+		services.StartWorker(f, "worker", func(c *workersvc.Config, _ *process.Deps) {
+			c.HandlersYAML = []byte("- type: t\n  request: { url: 'http://vendor.example/' }\n  idempotency: { honoured: true, window: 24h }\n")
+			c.Instrument = func(h *handler.Handler) { h.Deadline = 7 * time.Hour }
+		})
+		time.Sleep(2 * time.Minute)
+		deadline := time.Now().Add(7 * time.Hour).UTC().Format(time.RFC3339)
+		want(t, service.Handler(), http.MethodPost, "/v1/executions", `{"executionId":"a","type":"t"}`, 201, deadline)
 	})
 }
