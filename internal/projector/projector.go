@@ -51,7 +51,7 @@ func (p *Projector) Apply(ctx context.Context, d delivery.Delivery, e receipt.Ev
 	report(ctx, p.Log, p.Counters, p.Name, e, decision, err, slog.Int("delivery", d.Count), slog.String("message", d.MessageID), slog.Duration("took", time.Since(d.Received)))
 	s := settlementFor(e, decision, err, d)
 	if s.Action == delivery.DeadLetter {
-		s.Receipts = d.ReceiptsWith(p.ref(e))
+		s.Receipts = d.ReceiptsWith(p.ref(e.DecidedAs(decision)))
 	}
 	if s.Action != delivery.ScheduleRetry {
 		err = nil // a rejection is a result, and may quote the event

@@ -37,9 +37,10 @@ type Chain struct {
 	Receipt   *Receipt // at End, or nil
 	Contested bool     // Receipt is of another body that the producer sent under the original's key
 
-	origin Ref   // the RepairOf of the next receipt or mark
-	form   Ref   // the original, or what the last mark names
-	marks  []Ref // the places of the marks
+	origin  Ref   // the RepairOf of the next receipt or mark
+	origins []Ref // the RepairOf of each mark
+	form    Ref   // the original, or what the last mark names
+	marks   []Ref // the places of the marks
 }
 
 // Follow follows the marks of an original. Receipts never change, so all callers find the same chain.
@@ -58,7 +59,7 @@ func Follow(original Ref, lookup Lookup) Chain {
 			if r.RepairOf != nil {
 				c.origin = *r.RepairOf // differs if two originals were edited to one body: they now share a chain
 			}
-			c.marks = append(c.marks, c.End)
+			c.marks, c.origins = append(c.marks, c.End), append(c.origins, c.origin)
 			c.End, c.form = *r.ReplacedBy, *r.ReplacedBy
 			spare = SpareKey(c.End.Key) + r.W // no other mark leads there
 		case c.End.Key == spare, c.marks == nil && (r.RepairOf == nil || r.RepairOf.samePlace(original)):

@@ -2,7 +2,9 @@ package receipt
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 )
 
 // Former is an event as an earlier release or configuration derived it from the same message.
@@ -46,4 +48,43 @@ func (rec *Recorder) primaryReceipt(ctx context.Context, e Event) (r Receipt, ex
 		r, err = rec.receipt(ctx, e)
 	}
 	return r, exists, err
+}
+
+// presentRef returns the place in which a duplicate of a rejected original is recorded now.
+func (e Event) presentRef(original Ref) Ref {
+	if e.PresentKey != nil {
+		original.Key = e.PresentKey(original.Key)
+	}
+	return original
+}
+
+// moveChain joins the chain of an original that was rejected under a former key to the chain of its present
+// key, unless it ends at a receipt. Duplicates and later dead letters of the event know only that one (R13).
+func (r *chainReader) moveChain(ctx context.Context, original, present Ref, d Delivery) (Chain, error) {
+	for range maxAttempts {
+		c := Follow(original, func(entity, key string) *Receipt { return r.read(ctx, entity, key) })
+		if r.err != nil || c.Receipt != nil || slices.Contains(c.origins, present) {
+			return c, r.err
+		}
+		c.origin = present
+		if err := r.mark(ctx, c, present, d); err != nil {
+			return Chain{}, err
+		}
+	}
+	return Chain{}, errors.New("gave up marking it")
+}
+
+// unmarked returns the formers whose places have no mark of the chain.
+func (c Chain) unmarked(formers []Former) []Former {
+	return slices.DeleteFunc(slices.Clone(formers), func(f Former) bool { return c.marked(f.Ref()) })
+}
+
+// DecidedAs returns the former event whose receipt has led to a decision, or else e.
+func (e Event) DecidedAs(d Decision) Event {
+	for _, f := range e.Formers {
+		if f.SameKey && f.Key == d.Receipt.Key {
+			return f.Event
+		}
+	}
+	return e
 }

@@ -43,6 +43,9 @@ type Event struct {
 	Effect  Effect
 	Formers []Former // under which the event may already have a receipt
 
+	// PresentKey, if set, returns the key that an event with a former key has now, and any other key unchanged.
+	PresentKey func(key string) string
+
 	// Outgoing, if set, returns the messages that belong to the state which Effect returned last.
 	Outgoing func() []Outgoing
 

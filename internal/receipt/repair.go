@@ -24,6 +24,16 @@ var (
 func (rec *Recorder) Repair(ctx context.Context, original Ref, e Event, d Delivery) (Decision, error) {
 	reader := &chainReader{Recorder: rec, found: map[Ref]*Receipt{}}
 	lookup := func(entity, key string) *Receipt { return reader.read(ctx, entity, key) }
+	if present := e.presentRef(original); present != original {
+		c, err := reader.moveChain(ctx, original, present, d)
+		if err != nil {
+			return Decision{}, fmt.Errorf("repair %q: move it to its present key: %w", original.Key, err)
+		}
+		if c.Receipt != nil {
+			return c.decision(e), c.Receipt.check()
+		}
+		original, e.Formers = present, c.unmarked(e.Formers)
+	}
 	for range maxAttempts {
 		c := Follow(original, lookup)
 		var target *Receipt // in e's own place
@@ -45,8 +55,7 @@ func (rec *Recorder) Repair(ctx context.Context, original Ref, e Event, d Delive
 				return Decision{}, err
 			}
 		}
-		// The next read shows whose write has won.
-		if err := rec.mark(ctx, c, e, d); err != nil && !errors.Is(err, message.ErrExists) && !errors.Is(err, message.ErrUnknown) {
+		if err := rec.mark(ctx, c, e.Ref(), d); err != nil {
 			return Decision{}, fmt.Errorf("repair %q: mark it as replaced: %w", original.Key, err)
 		}
 	}
@@ -72,6 +81,9 @@ func (rec *Recorder) dryRun(ctx context.Context, e Event) error {
 
 // decision is the result of a repair whose chain ends at a receipt.
 func (c Chain) decision(e Event) Decision {
+	if i := slices.IndexFunc(e.Formers, func(f Former) bool { return c.form.samePlace(f.Ref()) }); i >= 0 && !c.form.samePlace(e.Ref()) {
+		e = e.Formers[i].Event
+	}
 	inPlace := c.form.samePlace(e.Ref()) && c.Receipt.ReplacedBy == nil
 	if e.Key = c.End.Key; inPlace {
 		return Decision{Class: Classify(*c.Receipt, e, nonce()), Receipt: *c.Receipt}
@@ -80,8 +92,7 @@ func (c Chain) decision(e Event) Decision {
 }
 
 func (rec *Recorder) recordAtEnd(ctx context.Context, c Chain, e Event, d Delivery) (Decision, error) {
-	e.Key, e.repairOf = c.End.Key, &c.origin
-	e.Formers = slices.DeleteFunc(slices.Clone(e.Formers), func(f Former) bool { return c.marked(f.Ref()) })
+	e.Key, e.repairOf, e.Formers = c.End.Key, &c.origin, c.unmarked(e.Formers)
 	decision, err := rec.Record(ctx, e, d)
 	if decision.Receipt.ReplacedBy != nil && decision.Receipt.Key == e.Key {
 		return Decision{}, fmt.Errorf("repair %q: %w", c.origin.Key, errOvertaken)
@@ -89,15 +100,19 @@ func (rec *Recorder) recordAtEnd(ctx context.Context, c Chain, e Event, d Delive
 	return decision, err
 }
 
-// mark extends a chain to e's place. The mark's outcome is "stale", which release c3542ac knows, so
-// that release suppresses the replaced event too.
-func (rec *Recorder) mark(ctx context.Context, c Chain, e Event, d Delivery) error {
+// mark tries to extend a chain; the next read shows whose write has won. The mark's outcome is "stale",
+// which release c3542ac knows, so that release suppresses the replaced event too.
+func (rec *Recorder) mark(ctx context.Context, c Chain, to Ref, d Delivery) error {
 	ctx, cancel := context.WithTimeout(ctx, rec.Timeout)
 	defer cancel()
-	return rec.Store.Reject(ctx, c.End.Entity, Receipt{
-		Key: c.End.Key, Digest: c.End.Digest, Outcome: OutcomeStale, RepairOf: &c.origin, ReplacedBy: new(e.Ref()),
+	err := rec.Store.Reject(ctx, c.End.Entity, Receipt{
+		Key: c.End.Key, Digest: c.End.Digest, Outcome: OutcomeStale, RepairOf: &c.origin, ReplacedBy: &to,
 		W: nonce(), Delivery: d.ID, Trace: d.Trace, TTL: -1, Schema: 1,
 	})
+	if errors.Is(err, message.ErrExists) || errors.Is(err, message.ErrUnknown) {
+		return nil
+	}
+	return err
 }
 
 // chainReader reads each receipt of a chain once. After an error it finds no more.

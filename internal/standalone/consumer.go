@@ -233,7 +233,7 @@ func (c *Consumer) WithProjections(w *worker.Worker, projectors map[string]*proj
 		}
 		c.noteScopes(m, key)
 		c.warnOfUniqueTypes(ctx, d, m)
-		event.Formers = c.formerEvents(ctx, d, m, key, p, event)
+		event.Formers, event.PresentKey = c.formerEvents(ctx, d, m, key, p, event), m.presentKeys()
 		if !p.OwnKey && c.unverifiedKey(ctx, d, key) {
 			event.Effect = rejectUnverified
 		}

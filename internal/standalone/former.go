@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -114,4 +115,18 @@ func (c *Consumer) formerEvents(ctx context.Context, d delivery.Delivery, m pars
 		events = append(events, receipt.Former{Event: former, SameKey: sameKey})
 	}
 	return events
+}
+
+// presentKeys returns the message's receipt.Event.PresentKey: nil unless -type-from changes its type.
+func (m parsed) presentKeys() func(key string) string {
+	former, present := m.ownType(), m.messageType
+	if former == present {
+		return nil
+	}
+	return func(key string) string {
+		if id, found := strings.CutPrefix(key, scopePrefix(former)); found {
+			return scopedKey(present, id)
+		}
+		return key
+	}
 }

@@ -89,6 +89,11 @@ var receiptMutants = []mutant{
 		"receipt.TestRecord_FindsFormerReceiptThatLandsLate",
 	},
 	{
+		"R13", "a repair ignores the present key of its original", "receipt/repair.go",
+		`present != original {`, `present != original && false {`,
+		"../test/sim.TestTypeFrom_AppliesOneFormOfARejectedEvent",
+	},
+	{
 		"R13", "a repair is applied without a mark", "receipt/repair.go",
 		`case free && c.form.samePlace(e.Ref()):`, `case free && !c.form.samePlace(e.Ref()):
 			return rec.Record(ctx, e, d)

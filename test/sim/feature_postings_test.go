@@ -24,12 +24,16 @@ const (
 	bookkeeper    = "bookkeeper"
 	booksPosting  = "a posting that the projection rejects"
 	editsPostings = "several forms of one posting are sent at once"
+	typesPostings = "the projection's workers get -type-from"
 	checkPostings = "R13"
 )
 
 const postingEvents = 8
 
-var postingAccounts = []string{"a", "b", "c"}
+var (
+	postingAccounts = []string{"a", "b", "c"}
+	bookkeepers     = []string{bookkeeper + "-1", bookkeeper + "-2"}
+)
 
 type postingsPlan struct {
 	Versioned bool
@@ -38,6 +42,7 @@ type postingsPlan struct {
 
 // books is the state of the postings in a run.
 type books struct {
+	typeFrom
 	version atomic.Int64
 	started int                        // guarded by player.mu, as states is
 	states  *oneeffect.States[[]int64] // the numbers of the applied events
@@ -47,7 +52,7 @@ type books struct {
 func init() {
 	crashPoints[bookkeeper] = []control.Match{{Service: "cosmos", Operation: "batch"}}
 	register(feature{
-		name: "postings", chance: 0.05, steady: true, taskless: true, checks: []string{checkPostings}, counts: []string{editsPostings},
+		name: "postings", chance: 0.05, steady: true, taskless: true, checks: []string{checkPostings}, counts: []string{editsPostings, typesPostings},
 		generate: (*choice).postings,
 		entities: func(_ *plan, c *brokeremulator.Config) {
 			c.Namespace.Queues = append(c.Namespace.Queues, engine.QueueConfig{Name: ordersQueue.Queue, DetectDuplicates: true})
@@ -61,6 +66,7 @@ func init() {
 				stateOf[books](s).sent[st.N].Store(true)
 			}),
 			editsPostings: inBackground((*simulation).editPostings),
+			typesPostings: func(s *simulation, st step) { s.adoptTypeFromIn(bookkeepers, &stateOf[books](s).typeFrom, st) },
 		},
 		atRest: (*simulation).checkPostings,
 	})
@@ -69,7 +75,7 @@ func init() {
 func (c *choice) postings() {
 	p := planning[postingsPlan](c)
 	p.Versioned = c.oneIn(2)
-	c.plan.Others = append(c.plan.Others, bookkeeper+"-1", bookkeeper+"-2")
+	c.plan.Others = append(c.plan.Others, bookkeepers...)
 	for n := range postingEvents {
 		p.Originals = append(p.Originals, c.posting(int64(-n-1), int64(n+1)))
 		c.add(step{At: time.Duration(n+5) * second, Kind: booksPosting, N: n})
@@ -81,6 +87,9 @@ func (c *choice) postings() {
 			k := oneOf(c, faultKinds...)
 			c.add(step{At: at - second, For: c.time(2*second, 80*second), Kind: k.name, Target: slot, Rule: c.rule(k)})
 		}
+	}
+	if c.oneIn(2) {
+		c.add(step{At: c.time(30*second, 10*time.Minute), Kind: typesPostings})
 	}
 }
 
@@ -98,7 +107,11 @@ func (b *books) form(c *choice, amount int64) posting {
 func (s *simulation) startBookkeeper(r *running) {
 	b := stateOf[books](s)
 	b.started++
-	service, p, lenient := s.libraryWorker(r.id, oneeffect.Config{}), postings, b.started%3 == 0
+	var config oneeffect.Config
+	if b.adopted.Load() {
+		config.TypeFrom = `"posting"`
+	}
+	service, p, lenient := s.libraryWorker(r.id, config), postings, b.started%3 == 0
 	if planned[postingsPlan](s.plan).Versioned {
 		p.Version = func(p posting) int64 { return p.Version }
 	}

@@ -64,16 +64,20 @@ func init() {
 	})
 }
 
-// adoptTypeFrom kills every worker, because the old and the new setting must not run together.
 func (s *simulation) adoptTypeFrom(st step) {
-	for _, slot := range s.plan.processes()[:s.plan.Workers] {
+	s.adoptTypeFromIn(s.plan.processes()[:s.plan.Workers], stateOf[typeFrom](s), st)
+}
+
+// adoptTypeFromIn kills every worker of a queue, because the old and the new setting must not run together.
+func (s *simulation) adoptTypeFromIn(slots []string, flag *typeFrom, st step) {
+	for _, slot := range slots {
 		s.mu.Lock()
 		r := s.slots[slot]
 		s.hub.Isolate(r.id) // it may be draining
 		s.mu.Unlock()
 		s.endProcess(r, r.generation, kills, second)
 	}
-	stateOf[typeFrom](s).adopted.Store(true)
+	flag.adopted.Store(true)
 	s.count(st.Kind)
 }
 

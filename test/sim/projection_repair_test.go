@@ -26,7 +26,7 @@ func (w *world) receiptsOf(key string) string {
 	w.Must(err)
 	var rows []string
 	for _, f := range found {
-		if of := f.Receipt.RepairOf; of != nil && strings.TrimSpace(of.Key) != key {
+		if of := f.Receipt.RepairOf; of != nil && !strings.HasSuffix(of.Key, " "+key) {
 			continue
 		}
 		if f.Receipt.ReplacedBy != nil {

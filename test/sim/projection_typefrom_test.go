@@ -1,0 +1,77 @@
+package sim
+
+import (
+	"testing"
+
+	"oneeffect"
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/message"
+)
+
+// An event is rejected twice, and then its workers get -type-from. The letters have its former key.
+func TestTypeFrom_AppliesOneFormOfARejectedEvent(t *testing.T) { // R12 R13
+	overdraft, deposit := posting{For: "1", Account: "a", Cents: -5}, posting{For: "9", Account: "a", Cents: 20}
+	for name, edit := range map[string]posting{"in place": {For: "1", Account: "a", Cents: -4}, "moved": {For: "2", Account: "a", Cents: -4}} {
+		for order, test := range map[string]struct {
+			before, after func(w *world, letters []deadletter.Message)
+			want          int64
+		}{
+			"duplicate, then repair": {nil, func(w *world, l []deadletter.Message) { w.book(deposit, overdraft); w.repairTo(l[0], edit) }, 15},
+			"repair, then duplicate": {nil, func(w *world, l []deadletter.Message) {
+				w.book(deposit)
+				w.repairTo(l[0], edit)
+				w.drain(ordersQueue)
+				w.book(overdraft)
+			}, 16},
+			"rejected repair, then another": {nil, func(w *world, l []deadletter.Message) {
+				w.repairTo(l[0], posting{For: "3", Account: "b", Cents: -1})
+				w.drain(ordersQueue)
+				w.book(deposit)
+				w.repairTo(l[1], edit)
+			}, 16},
+			"a later letter, then an earlier one": {nil, func(w *world, l []deadletter.Message) {
+				w.book(overdraft, deposit)
+				w.repairTo(w.newestDead(ordersQueue), edit)
+				w.drain(ordersQueue)
+				w.repairTo(l[0], posting{For: "3", Account: "a", Cents: -1})
+			}, 16},
+			"the conflict of a duplicate is repaired": {
+				func(w *world, l []deadletter.Message) { w.book(deposit); w.repairTo(l[0], edit) },
+				func(w *world, _ []deadletter.Message) {
+					w.book(overdraft)
+					w.produce(ordersQueue, portalCopy(w.newestDead(ordersQueue), posting{For: "3", Account: "a", Cents: -1}.message().Body))
+				}, 16,
+			},
+			"a repair is redelivered": {
+				func(w *world, l []deadletter.Message) { w.book(deposit); w.repairTo(l[0], edit) },
+				func(w *world, l []deadletter.Message) {
+					if w.repairTo(l[0], edit); w.newestDead(ordersQueue).Reason == message.ReceiptConflict {
+						w.t.Error("it conflicts with its own receipt")
+					}
+				}, 16,
+			},
+		} {
+			t.Run(name+"/"+order, func(t *testing.T) {
+				inStandaloneWorld(t, func(t *testing.T, w *world) {
+					service := w.libraryWorker("worker-1", oneeffect.Config{})
+					oneeffect.Project(service, postings, applyPosting)
+					stop := w.run(service, nil)
+					w.book(overdraft, overdraft)
+					letters := w.wantDead("orders", deadletter.Safe, deadletter.Safe)
+					if test.before != nil {
+						test.before(w, letters)
+						w.drain(ordersQueue)
+					}
+					stop()
+
+					service = w.libraryWorker("worker-2", oneeffect.Config{TypeFrom: `"posting"`})
+					states := oneeffect.Project(service, postings, applyPosting)
+					w.run(service, nil)
+					test.after(w, letters)
+					w.drain(ordersQueue)
+					wantBalance(t, states, test.want)
+				})
+			})
+		}
+	}
+}
