@@ -30,7 +30,8 @@ func (a *attempt) findFormer(ctx context.Context) error {
 		// A resend that had no former claim may have finished the task since. Or the create of a stopped
 		// worker has landed after this task started under its present id.
 		present, err := a.Claims.ReadPrimary(ctx, t.ExecutionID)
-		same := present != nil && present.Fingerprint == t.Fingerprint && message.SameDigits(present.Digits, t.digits())
+		corrects := t.Repair != nil // so its payload does not identify the task
+		same := present != nil && (corrects || present.Fingerprint == t.Fingerprint && message.SameDigits(present.Digits, t.digits()))
 		if err != nil || same && (present.Status == claim.StatusCompleted || onlyCreated(stored)) {
 			return err
 		}

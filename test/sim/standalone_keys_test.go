@@ -48,6 +48,26 @@ func TestTypeFrom_AdoptionRepeatsNoEffect(t *testing.T) {
 	})
 }
 
+func TestTypeFrom_CorrectionRepeatsNoTaskThatAResendHasCompleted(t *testing.T) { // W8
+	inStandaloneWorld(t, func(t *testing.T, w *world) {
+		_, stop := w.standaloneWorker("worker-1", ordersQueue, "-type=customer.create")
+		rejected := w.rejectedOrder(ordersQueue, foreign(standalone.FormatJSON, "1", "7"))
+		corrected := foreign(standalone.FormatJSON, "1", "7")
+		corrected.Body = edited(rejected)
+		w.produce(ordersQueue, corrected)
+		conflict := w.newestDead(ordersQueue)
+		stop()
+
+		w.standaloneWorker("worker-2", ordersQueue, "-type=customer.create", "-type-from=none")
+		w.produce(ordersQueue, foreign(standalone.FormatJSON, "2", "7"))
+		w.drain(ordersQueue)
+		w.resubmit(ordersQueue, rejected, deadletter.ReplayOptions{Body: edited(rejected)})
+		w.resubmit(ordersQueue, conflict, deadletter.ReplayOptions{NewKey: true})
+		w.drain(ordersQueue)
+		w.wantLedger("/customers", 2, 1)
+	})
+}
+
 func TestTypeFrom_AdoptionRepeatsNoProjection(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		book := func(subject string, p posting) {
