@@ -267,10 +267,6 @@ func (a *acquisition) obstacle(c *Claim) *Waiting {
 	if step != "" {
 		what = fmt.Sprintf("step %q", step)
 	}
-	advice := "run a worker with the previous handler"
-	if !a.req.Source.HasReconciler {
-		advice += "; with sessions, or a subscription without a retry queue, also stop the other workers, which hold the message"
-	}
 	change, after := "changed", what+" may have been applied, so a call could repeat the effect"
 	switch {
 	case c.Workflow != nil:
@@ -280,7 +276,7 @@ func (a *acquisition) obstacle(c *Claim) *Waiting {
 	case a.req.Plan.Workflow:
 		change = "became a workflow"
 	}
-	return &Waiting{Reason: WaitHandlerChanged, Description: "the handler " + change + " after " + after + ": " + advice}
+	return &Waiting{Reason: WaitHandlerChanged, Description: "the handler " + change + " after " + after + ": run a worker with the previous handler, and stop the others, which may receive the message instead"}
 }
 
 // HandlerWait limits how long a message of an existing queue waits for its previous
