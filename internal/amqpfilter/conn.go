@@ -9,11 +9,11 @@ package amqpfilter
 import "net"
 
 // Wrap filters an AMQP connection above TLS or WebSocket. Only one goroutine may read, and only one
-// may write. stranded may be nil.
-func Wrap(c net.Conn, stranded Stranded) net.Conn {
+// may write. observer may be nil.
+func Wrap(c net.Conn, observer Observer) net.Conn {
 	filtered := &conn{Conn: c, in: stream{rewrite: escapeTransfer, inbound: true}, out: stream{rewrite: restoreTransfer}}
-	if stranded != nil {
-		r := newReleases(stranded)
+	if observer != nil {
+		r := newReleases(observer)
 		filtered.in.observe, filtered.out.observe = r.received, r.sent
 	}
 	return filtered

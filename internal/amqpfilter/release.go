@@ -1,6 +1,8 @@
 package amqpfilter
 
 import (
+	"maps"
+	"slices"
 	"sync"
 
 	av "oneeffect/internal/amqpvalue"
@@ -9,9 +11,14 @@ import (
 // The SDK releases a message that arrives between two receive calls, and ignores the result. If the
 // broker rejects the release, the message stays locked, and only the frames show which one it is.
 
-// Stranded receives the entity and the delivery tag of a message whose release the broker has
-// rejected, or has not confirmed before closing the link. It must not block.
-type Stranded func(entity string, tag [16]byte)
+// Observer learns what the SDK does not report about a receiving link. Its methods must not block.
+type Observer interface {
+	// Stranded names a message whose release the broker has rejected, or has not confirmed before
+	// closing the link.
+	Stranded(entity string, tag [16]byte)
+	// Closed names the unsettled messages of a link that the broker closes, before the SDK knows.
+	Closed(entity string, tags [][16]byte)
+}
 
 // Outcomes, and the positions of fields, from sections 2.7 and 3 of AMQP 1.0.
 const (
@@ -28,7 +35,7 @@ const maxCredit = 5000
 
 // releases follows both directions of a connection. It changes no frame.
 type releases struct {
-	stranded Stranded
+	observer Observer
 
 	mu            sync.Mutex
 	local, remote map[uint16]*receiver // by the channel of each peer; the SDK has one receiving link per session
@@ -40,8 +47,8 @@ type receiver struct {
 	released map[uint32][16]byte // those whose release has no response yet
 }
 
-func newReleases(stranded Stranded) *releases {
-	return &releases{stranded: stranded, local: map[uint16]*receiver{}, remote: map[uint16]*receiver{}}
+func newReleases(observer Observer) *releases {
+	return &releases{observer: observer, local: map[uint16]*receiver{}, remote: map[uint16]*receiver{}}
 }
 
 // sent takes a performative to the broker.
@@ -96,21 +103,25 @@ func (r *releases) received(channel uint16, kind uint64, fields performativeFiel
 				continue
 			}
 			if delete(link.released, id); outcomeOf(fields) == outcomeRejected {
-				r.stranded(link.entity, tag)
+				r.observer.Stranded(link.entity, tag)
 			}
 		}
 	}
 }
 
-// closed reports the releases that will get no response. link may be nil.
+// closed reports the releases that will get no response, and the unsettled messages. link may be nil.
 func (r *releases) closed(link *receiver) {
 	if link == nil {
 		return
 	}
 	for _, tag := range link.released {
-		r.stranded(link.entity, tag)
+		r.observer.Stranded(link.entity, tag)
+	}
+	if len(link.tags) > 0 {
+		r.observer.Closed(link.entity, slices.Collect(maps.Values(link.tags)))
 	}
 	clear(link.released)
+	clear(link.tags)
 }
 
 // entityOf returns the address of a source. It returns "" for a Service Bus session, which has a

@@ -9,6 +9,17 @@ import (
 	av "oneeffect/internal/amqpvalue"
 )
 
+// reports lists what an Observer is told.
+type reports []string
+
+func (r *reports) Stranded(entity string, tag [16]byte) {
+	*r = append(*r, fmt.Sprint(entity, " ", tag[0]))
+}
+
+func (r *reports) Closed(entity string, tags [][16]byte) {
+	*r = append(*r, fmt.Sprint(entity, " closed with ", len(tags), " from ", tags[0][0]))
+}
+
 func TestReleases_ReportsOnlyReleasesThatFail(t *testing.T) {
 	const accepted, local, remote = 0x24, 1, 9
 	number := func(n int) av.Value { return binary.BigEndian.AppendUint32([]byte{av.Uint}, uint32(n)) }
@@ -20,13 +31,13 @@ func TestReleases_ReportsOnlyReleasesThatFail(t *testing.T) {
 		closes []byte
 		want   []string
 	}{
-		"detach":  {null, frameOf(remote, detach, nil, number(0)), []string{"tasks 1", "tasks 3", "tasks 4"}},
-		"end":     {null, frameOf(remote, end, nil), []string{"tasks 1", "tasks 3", "tasks 4"}},
-		"close":   {null, frameOf(0, closeConnection, nil), []string{"tasks 1", "tasks 3", "tasks 4"}},
+		"detach":  {null, frameOf(remote, detach, nil, number(0)), []string{"tasks 1", "tasks 3", "tasks 4", "tasks closed with 1 from 5"}},
+		"end":     {null, frameOf(remote, end, nil), []string{"tasks 1", "tasks 3", "tasks 4", "tasks closed with 1 from 5"}},
+		"close":   {null, frameOf(0, closeConnection, nil), []string{"tasks 1", "tasks 3", "tasks 4", "tasks closed with 1 from 5"}},
 		"session": {mapOf(str("com.microsoft:session-filter"), null), frameOf(remote, detach, nil, number(0)), nil},
 	} {
-		var got []string
-		r := newReleases(func(entity string, tag [16]byte) { got = append(got, fmt.Sprint(entity, " ", tag[0])) })
+		var got reports
+		r := newReleases(&got)
 		in, out := stream{rewrite: escapeTransfer, inbound: true, observe: r.received}, stream{rewrite: restoreTransfer, observe: r.sent}
 		deliver := func(id int) {
 			in.filter(frameOf(remote, transfer, ordinary(t), number(0), number(id), av.Variable(av.Binary8, append([]byte{byte(id)}, make([]byte, 15)...))))
@@ -47,13 +58,14 @@ func TestReleases_ReportsOnlyReleasesThatFail(t *testing.T) {
 		respond(0, null, outcomeReleased)
 		respond(1, null, outcomeRejected)
 		respond(0, number(3), outcomeRejected)
+		deliver(5)
 		in.filter(test.closes)
 		if !slices.Equal(got, test.want) {
 			t.Errorf("%s: reported %q, want %q", name, got, test.want)
 		}
 
 		for id := range 2 * maxCredit {
-			deliver(5 + id)
+			deliver(6 + id)
 		}
 		if n := len(r.local[local].tags); n > maxCredit {
 			t.Errorf("%s: %d tags are kept", name, n)

@@ -111,7 +111,7 @@ func FuzzStream(f *testing.F) {
 	f.Add(frameOf(1, end, nil, slices.Concat(unhex("00 531d"), listOf(str("com.microsoft:timeout")))), uint8(3))
 	f.Fuzz(func(t *testing.T, frames []byte, chunk uint8) {
 		in := slices.Concat(protocolHeader, frames)
-		r := newReleases(func(string, [16]byte) {})
+		r := newReleases(new(reports))
 		r.local[1] = &receiver{entity: "tasks", tags: map[uint32][16]byte{}, released: map[uint32][16]byte{0: {}}}
 		r.remote[1] = r.local[1]
 		for _, whole := range []stream{{rewrite: escapeTransfer, inbound: true, observe: r.received}, {rewrite: restoreTransfer, observe: r.sent}} {

@@ -54,7 +54,7 @@ type Options struct {
 	// do so too, so it only serves to explain a failure. Dial sets it.
 	Throttled func()
 
-	stranded amqpfilter.Stranded // set by Dial
+	stranded amqpfilter.Observer // set by Dial
 
 	// These are optional. The trace context is propagated even without them.
 	Log        *slog.Logger
@@ -97,8 +97,8 @@ func Dial(o Options) (*Client, error) {
 	log := cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	throttled := new(atomic.Int64)
 	o.Throttled = func() { throttled.Add(1) }
-	stranded := &strandedMessages{tokens: make(map[string]chan [16]byte)}
-	o.stranded = stranded.add
+	stranded := &strandedMessages{tokens: make(map[string]chan [16]byte), closed: make(map[string][][16]byte)}
+	o.stranded = stranded
 	sdk, err := newSDKClient(o, log, new(atomic.Int32))
 	if err != nil {
 		return nil, fmt.Errorf("prepare Service Bus client: %w", err)

@@ -179,7 +179,12 @@ func (r *receiveLoop) receiveOnce(ctx, work context.Context, free int) (started 
 		r.late = messages
 		return 0, context.Cause(ctx)
 	}
-	r.dispatch(work, messages)
+	closed := len(messages) > 0 && r.Client.stranded.linkClosed(r.entity, messages[0])
+	if r.dispatch(work, messages); closed {
+		r.link.sdk.messages.discard(ctx)
+		r.markDetached()
+		err = errDeadLink
+	}
 	return len(messages), err
 }
 

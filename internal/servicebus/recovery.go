@@ -251,6 +251,15 @@ func (l *sdkLink[T]) retire(ctx context.Context) {
 	l.current = nil
 }
 
+// discard retires the current instance, whose link has closed.
+func (l *sdkLink[T]) discard(ctx context.Context) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.current != nil {
+		l.retire(ctx)
+	}
+}
+
 // retireFailed retires the current instance if its last call has failed.
 func (l *sdkLink[T]) retireFailed(ctx context.Context) {
 	l.mu.Lock()

@@ -221,7 +221,7 @@ func TestReceiver_IdleDayLogsAndLeaksNothing(t *testing.T) { // S8
 	})
 }
 
-// The SDK cancels the calls on a management link that it closes because receiving has failed.
+// The SDK cancels the calls on a management link that it closes because another call has failed.
 func TestManage_RepeatsOnlyACallThatTheSDKCancels(t *testing.T) {
 	for name, byCaller := range map[string]bool{"by the SDK": false, "by the caller": true} {
 		t.Run(name, func(t *testing.T) {
@@ -233,7 +233,7 @@ func TestManage_RepeatsOnlyACallThatTheSDKCancels(t *testing.T) {
 				defer cancel()
 				var links []*azservicebus.Receiver
 				err = r.manage(ctx, useSettle, func(sdk *azservicebus.Receiver) error {
-					if links = append(links, sdk); len(links) > 1 {
+					if links = append(links, sdk); len(links) > 2 {
 						return nil
 					}
 					if byCaller {
@@ -244,10 +244,31 @@ func TestManage_RepeatsOnlyACallThatTheSDKCancels(t *testing.T) {
 				if byCaller && (!errors.Is(err, context.Canceled) || r.separate.Load()) {
 					t.Errorf("%v; on a separate link: %v", err, r.separate.Load())
 				}
-				if !byCaller && (err != nil || len(links) != 2 || links[0] == links[1]) {
+				if !byCaller && (err != nil || len(links) != 3 || links[0] == links[1]) {
 					t.Errorf("%v after calls on %v, want success on a second link", err, links)
 				}
 			})
 		})
 	}
+}
+
+// The SDK returns the messages that it has, and no error. On the same receiver, the next call would
+// race with their settlements to open a link, and the loser's link would keep its credit.
+func TestRecovery_NoticesADetachThatFollowsMessages(t *testing.T) { // S1 S14
+	inBubble(t, func(t *testing.T, w *world) {
+		ids := []string{"a", "b", "c"}
+		for _, id := range ids {
+			w.send("tasks", id)
+		}
+		w.arm(control.Rule{Do: "detach", Condition: "amqp:link:detach-forced", Nth: len(ids), Match: control.Match{Operation: "deliver"}})
+		r := w.receiver()
+		r.Slots = 8
+		stop := w.run(r, func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() })
+		for _, id := range ids {
+			w.settled(id)
+		}
+		stop()
+		w.loggedTimes(1, "not receiving")
+		w.loggedTimes(0, "not settled")
+	})
 }

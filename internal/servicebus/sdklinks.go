@@ -129,15 +129,19 @@ func orDeadLink(messages []*azservicebus.ReceivedMessage, err error) ([]*azservi
 
 // manage makes a call that needs only a lock token.
 func (r *sdkReceiver) manage(ctx context.Context, u use, f func(*azservicebus.Receiver) error) error {
+	// When any call fails, the SDK closes the receiver's management link, and cancels the other calls on it.
+	closed := func(err error) bool { return errors.Is(err, context.Canceled) && ctx.Err() == nil }
 	if !r.separate.Load() {
 		err := r.messages.call(ctx, useShared, f)
-		// When receiving fails, the SDK closes the management link too, and cancels its calls.
-		if closed := errors.Is(err, context.Canceled) && ctx.Err() == nil; !closed && !u.failed(err) {
+		if !closed(err) && !u.failed(err) {
 			return err
 		}
 		if r.separate.Store(true); ctx.Err() != nil {
 			return err
 		}
+	}
+	if err := r.locks.call(ctx, u, f); !closed(err) {
+		return err
 	}
 	return r.locks.call(ctx, u, f)
 }

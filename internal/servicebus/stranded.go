@@ -25,6 +25,7 @@ import (
 type strandedMessages struct {
 	mu     sync.Mutex
 	tokens map[string]chan [16]byte // by entity, in lower case
+	closed map[string][][16]byte    // likewise: the unsettled messages of the link that closed last
 }
 
 func (s *strandedMessages) of(entity string) chan [16]byte {
@@ -37,15 +38,36 @@ func (s *strandedMessages) of(entity string) chan [16]byte {
 	return s.tokens[entity]
 }
 
-// add takes a delivery tag, which is the lock token in the byte order of a .NET Guid.
-func (s *strandedMessages) add(entity string, tag [16]byte) {
-	slices.Reverse(tag[:4])
-	slices.Reverse(tag[4:6])
-	slices.Reverse(tag[6:8])
+// reordered converts between a lock token and its delivery tag, which has the byte order of a .NET Guid.
+func reordered(id [16]byte) [16]byte {
+	slices.Reverse(id[:4])
+	slices.Reverse(id[4:6])
+	slices.Reverse(id[6:8])
+	return id
+}
+
+// Stranded implements amqpfilter.Observer.
+func (s *strandedMessages) Stranded(entity string, tag [16]byte) {
 	select {
-	case s.of(entity) <- tag:
+	case s.of(entity) <- reordered(tag):
 	default: // its lock expires
 	}
+}
+
+// Closed implements amqpfilter.Observer.
+func (s *strandedMessages) Closed(entity string, tags [][16]byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed[strings.ToLower(entity)] = tags
+}
+
+// linkClosed reports whether the link of a message has closed. A receive call that has messages does not
+// report that. The next call and a settlement would then each open a link, and the SDK would forget one
+// of them with its credit.
+func (s *strandedMessages) linkClosed(entity string, m *azservicebus.ReceivedMessage) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Contains(s.closed[strings.ToLower(entity)], reordered(m.LockToken))
 }
 
 // maxReturning limits the links on which a receiver abandons stranded messages.
