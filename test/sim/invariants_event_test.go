@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"testing"
 	"time"
 
 	"oneeffect/emulator/control"
@@ -26,11 +27,12 @@ type eventsSeen struct {
 	run         map[string]int             // by key: the earliest run that the message can have
 	held        map[string]map[string]bool // execution and client → keys of its unsettled deliveries
 	lastRetry   map[string]uint64          // execution and client → its newest task message
+	unreleased  map[string]bool            // client and key: the broker has rejected the release of this delivery
 }
 
 func newEventsSeen() eventsSeen {
 	return eventsSeen{
-		asserted: map[string]bool{}, duringPause: map[string]bool{}, run: map[string]int{}, held: map[string]map[string]bool{},
+		asserted: map[string]bool{}, duringPause: map[string]bool{}, run: map[string]int{}, held: map[string]map[string]bool{}, unreleased: map[string]bool{},
 		resent: map[string]bool{}, delivered: map[string]uint64{}, seen: map[string]time.Time{}, lastSent: map[string]map[string]uint64{}, failures: map[string]bool{},
 		tasks: map[string]int{}, sent: map[string]bool{}, scheduled: map[string]bool{}, forged: map[string]bool{}, lastRetry: map[string]uint64{},
 	}
@@ -56,6 +58,7 @@ func (i *inspection) message(e *control.Event) {
 	switch e.Kind {
 	case "delivered":
 		i.deliveredAgain(e, id)
+		delete(i.events.unreleased, e.Client+" "+e.Key)
 		if _, again := i.events.delivered[handle(e)]; !again {
 			i.events.delivered[handle(e)] = e.Seq
 		}
@@ -65,6 +68,8 @@ func (i *inspection) message(e *control.Event) {
 		if i.h.plan.carriesTasks(e.Entity) {
 			i.taskDelivered(e, id)
 		}
+	case "throttled":
+		i.requestFailed(e)
 	case "enqueued", "scheduled":
 		i.sent(e, id)
 	case "dead-lettered":
@@ -76,6 +81,13 @@ func (i *inspection) message(e *control.Event) {
 		}
 	case "settled":
 		i.settled(e, id)
+	}
+}
+
+// requestFailed notes a failed release, after which the receiver abandons the message (S1).
+func (i *inspection) requestFailed(e *control.Event) {
+	if e.Operation == "release" {
+		i.events.unreleased[e.Client+" "+e.Key] = true
 	}
 }
 
@@ -194,7 +206,7 @@ func (i *inspection) settled(e *control.Event, id string) {
 			i.violate("C7", "%s accepts %s, which has another payload, as a message of %s", e.Client, e.Key, id)
 		}
 	case i.h.plan.carriesTasks(e.Entity) && isWorker(e.Client) && e.Disposition == "abandoned":
-		if !i.gone(e.Client) {
+		if !i.gone(e.Client) && !i.events.unreleased[e.Client+" "+e.Key] {
 			i.violate("W3", "%s abandons %s, which uses up a delivery, although it is not stopping", e.Client, e.Key)
 		}
 	case e.Entity == subscription && isOrchestrator(e.Client) && e.Disposition == "completed":
@@ -246,5 +258,25 @@ func (i *inspection) request(e *control.Event) {
 	}
 	if e.Key == "~paused" && e.Operation == "read" && e.Status == 200 {
 		i.pauseRead(e.Client)
+	}
+}
+
+// Histories rarely have a failed release, because the message must arrive between two receive calls.
+func TestAbandon_IsAllowedOnlyAfterAFailedRelease(t *testing.T) { // W3
+	for events, want := range map[string]int{
+		"delivered settled":                             1,
+		"delivered throttled:release settled":           0,
+		"delivered throttled:complete settled":          1,
+		"delivered throttled:release delivered settled": 1,
+	} {
+		i := newInspection(newHistory(planOf(1)))
+		for event := range strings.FieldsSeq(events) {
+			e := &control.Event{Client: "worker-1", Entity: "tasks", Key: "a", Disposition: "abandoned"}
+			e.Kind, e.Operation, _ = strings.Cut(event, ":")
+			i.message(e)
+		}
+		if len(i.violations) != want {
+			t.Errorf("%s: %v, want %d violations", events, i.violations, want)
+		}
 	}
 }

@@ -106,6 +106,7 @@ func (i *inspection) inspect() {
 		case m.event.Kind == "rule-reached":
 			i.disturbed(m.event.Client, m.event.Operation)
 			i.pauseUnread(m.event.Client)
+			i.requestFailed(m.event)
 		case m.event.Kind == "peer-gone":
 			i.writeAbandoned(m.event)
 		case m.event.Service == "vendor":
