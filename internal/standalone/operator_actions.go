@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +58,7 @@ func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.Repl
 			err = o.requireRepairs(ctx, r.Message)
 		}
 		if err == nil {
-			err = o.predictRepair(ctx, r.Message, m)
+			err = cmp.Or(o.checkRetyped(ctx, r.Message, m), o.predictRepair(ctx, r.Message, m))
 		}
 		if err == nil && a.DryRun {
 			err = o.predictSend(ctx, m)

@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -50,6 +51,40 @@ func (o *Operator) reserveRepair(ctx context.Context, m deadletter.Message, repa
 	return nil
 }
 
+var errRetyped = errors.New("it was rejected before -type-from was set, and the new body has another type, so a resend could be applied too: replay it unchanged, and repair it if it returns")
+
+// checkRetyped refuses a new type for an event whose dead letter names only its former key. A worker
+// sees only the new body, so it could not find the receipt of a resend (R13).
+func (o *Operator) checkRetyped(ctx context.Context, m deadletter.Message, repaired delivery.Dead) error {
+	refs := m.Receipts()
+	if repaired.NewBody == nil || len(refs) == 0 || m.Reason == message.ReceiptConflict { // a resend would conflict too
+		return nil
+	}
+	for _, w := range o.Fleet.Current(o.Source.Entity()) {
+		c, err := NewConsumer(Options{Format: w.Format, Key: cmp.Or(w.Key, ".messageId"), Type: w.Type, TypeFrom: w.TypeFrom}, slices.Clone(w.Types))
+		if err != nil || c.typeFrom == nil {
+			continue
+		}
+		original := delivery.Delivery{Metadata: m.Metadata, MessageID: m.MessageID, CorrelationID: m.CorrelationID, Body: m.Body}
+		before, err := c.read(ctx, original)
+		if err != nil || strings.HasPrefix(refs[len(refs)-1].Key, scopePrefix(before.messageType)) {
+			continue
+		}
+		if after, err := c.read(ctx, deliveryOf(repaired)); err == nil && after.messageType != before.messageType {
+			return errRetyped
+		}
+	}
+	return nil
+}
+
+// deliveryOf returns a repair as a worker receives it, without its claim's id.
+func deliveryOf(repaired delivery.Dead) delivery.Delivery {
+	d := delivery.Delivery{Metadata: repaired.Metadata, MessageID: repaired.MessageID, CorrelationID: repaired.CorrelationID, Body: repaired.NewBody}
+	d.BodyIsText, d.Properties = true, maps.Clone(d.Properties) // it is sent as UTF-8
+	delete(d.Properties, delivery.PropertyClaim)
+	return d
+}
+
 // predictRepair returns an error if every registered worker of the source would reject a new
 // body for its key or type. It cannot know the result of a KeyFunc.
 func (o *Operator) predictRepair(ctx context.Context, m deadletter.Message, repaired delivery.Dead) error {
@@ -57,9 +92,7 @@ func (o *Operator) predictRepair(ctx context.Context, m deadletter.Message, repa
 	if repaired.NewBody == nil || repaired.RepairedClaim() == "" || len(workers) == 0 {
 		return nil
 	}
-	d := delivery.Delivery{Metadata: repaired.Metadata, MessageID: repaired.MessageID, CorrelationID: repaired.CorrelationID, Body: repaired.NewBody}
-	d.BodyIsText, d.Properties = true, maps.Clone(d.Properties) // it is sent as UTF-8
-	delete(d.Properties, delivery.PropertyClaim)
+	d := deliveryOf(repaired)
 	for _, w := range workers {
 		c, err := NewConsumer(Options{Format: w.Format, Key: w.Key, Type: w.Type, TypeFrom: w.TypeFrom, Consumer: w.Consumer}, slices.Clone(w.Types))
 		if err != nil || w.KeyFunc {

@@ -94,6 +94,11 @@ var receiptMutants = []mutant{
 		"../test/sim.TestTypeFrom_AppliesOneFormOfARejectedEvent",
 	},
 	{
+		"R13", "a repair gives another type to an event that has only a former key", "standalone/operator_repair.go",
+		`return errRetyped`, `return nil`,
+		"../test/sim.TestTypeFrom_RepairWithAnotherTypeAppliesOneForm",
+	},
+	{
 		"R13", "a repair is applied without a mark", "receipt/repair.go",
 		`case free && c.form.samePlace(e.Ref()):`, `case free && !c.form.samePlace(e.Ref()):
 			return rec.Record(ctx, e, d)

@@ -1,11 +1,15 @@
 package sim
 
 import (
+	"errors"
+	"strings"
 	"testing"
+	"time"
 
 	"oneeffect"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/message"
+	"oneeffect/internal/standalone"
 )
 
 // An event is rejected twice, and then its workers get -type-from. The letters have its former key.
@@ -74,4 +78,59 @@ func TestTypeFrom_AppliesOneFormOfARejectedEvent(t *testing.T) { // R12 R13
 			})
 		}
 	}
+}
+
+// A worker derives the present key of the original from the repair, which is wrong if the type differs.
+func TestTypeFrom_RepairWithAnotherTypeAppliesOneForm(t *testing.T) { // R13
+	overdraft, deposit, edit := posting{For: "1", Account: "a", Cents: -5}, posting{For: "9", Account: "a", Cents: 20}, posting{For: "1", Account: "a", Cents: 4}
+	for name, test := range map[string]struct {
+		since  []posting
+		repair posting
+		advice bool // the repair is refused, and the advice is followed
+		want   int64
+	}{
+		"a resend was applied":      {[]posting{deposit, overdraft}, edit, true, 15},
+		"no resend":                 {nil, edit, true, 4},
+		"the repair keeps its type": {[]posting{deposit}, posting{For: "1", Account: "a", Cents: -4}, false, 16},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inStandaloneWorld(t, func(t *testing.T, w *world) {
+				service := w.libraryWorker("worker-1", oneeffect.Config{})
+				oneeffect.Project(service, postings, applyPosting)
+				stop := w.run(service, nil)
+				w.book(overdraft)
+				stop()
+				service = w.libraryWorker("worker-2", oneeffect.Config{TypeFrom: `if .body.cents < 0 then "debit" else "credit" end`})
+				states := oneeffect.Project(service, postings, applyPosting)
+				w.run(service, nil)
+				w.book(test.since...)
+				time.Sleep(time.Minute)
+
+				err := w.replayDead(test.repair.message().Body)
+				if refused := err != nil && strings.Contains(err.Error(), "replay it unchanged"); refused != test.advice {
+					t.Errorf("the repair: %v", err)
+				} else if refused {
+					w.Must(w.replayDead(nil))
+					w.Must(w.replayDead(test.repair.message().Body))
+				}
+				wantBalance(t, states, test.want)
+			})
+		})
+	}
+}
+
+// replayDead replays the first dead letter as taskctl does, if there is one, and returns why it could not.
+func (w *world) replayDead(body []byte) (refused error) {
+	fleet, err := w.db.Fleet(w.t.Context())
+	w.Must(err)
+	op := standalone.Operator{Source: ordersQueue, Name: "operator", Bus: w.bus, Claims: w.db.Claims(), Records: w.db.Finder(), Fleet: fleet, Timeout: time.Minute}
+	page, _, err := op.Page(w.t.Context(), deadletter.Filter{}, "", 1)
+	if len(page) == 0 {
+		return err
+	}
+	a := standalone.Action{Report: func(r standalone.Result, _ deadletter.Progress) { refused = r.Err }}
+	a.IDs = []string{page[0].ID}
+	_, err = op.Replay(w.t.Context(), a, deadletter.ReplayOptions{Body: body})
+	w.drain(ordersQueue)
+	return errors.Join(refused, err)
 }
