@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -16,23 +17,37 @@ import (
 // A worker with only projections has no format version that could exclude c3542ac.
 func TestRepair_ReleaseSuppressesAReplacedEvent(t *testing.T) {
 	begin(t)
+	testReplacedEvent(t, second, second.bin("balance"), "")
+}
+
+// The repair of an event from before -type-from leaves a mark under both of its keys.
+func TestRepair_ReleaseFollowsAMarkToThePresentKey(t *testing.T) {
+	begin(t)
+	examples := third.build(t, "examples", "./examples/orders", "./examples/balance")
+	testReplacedEvent(t, third, filepath.Join(examples, "balance"), "deposit", "-type-from=none")
+}
+
+// testReplacedEvent repairs an event with a Subject, and sends it to a release with and without that Subject.
+func testReplacedEvent(t *testing.T, release version, balance, subject string, flags ...string) {
 	s := newSystem(t)
 	s.startEmulator(current, "-config="+tempFile(t, "config.json", queues))
-	s.taskctl(second, "setup")
-	s.spawn(second.bin("balance"), "-queue=transactions")
+	s.taskctl(release, "setup")
+	s.spawn(balance, append(flags, "-queue=transactions")...)
 	s.send("transactions", "", `{"id":"t0","account":"a","cents":100}`)
 	s.awaitEmpty("transactions")
 
 	const body = `{"id":"t1","account":"a","cents":5}`
-	original, err := receipt.WithContent(receipt.Event{Entity: "a", Key: " t1"}, jsontext.Value(body)) // the key follows an empty type
+	original, err := receipt.WithContent(receipt.Event{Entity: "a", Key: subject + " t1"}, jsontext.Value(body)) // the key follows the type
 	must(t, err)
 	db, err := cosmos.Open(cosmos.Options{Endpoint: "http://" + s.emulator.Cosmos, Database: "oneeffect", Key: emulator.EmulatorKey})
 	must(t, err)
 	defer db.Close()
 	recorder := receipt.Recorder{Store: db.Receipts(standalone.Projection{Container: "balances", PartitionKeyPath: "/account"}.Layout()), Timeout: time.Minute}
-	_, err = recorder.Repair(t.Context(), original.Ref(), receipt.Event{Entity: "b", Key: original.Key, Effect: receipt.Replace([]byte("5"))}, receipt.Delivery{})
+	repair := receipt.Event{Entity: "b", Key: " t1", Effect: receipt.Replace([]byte("5")), PresentKey: func(string) string { return " t1" }}
+	_, err = recorder.Repair(t.Context(), original.Ref(), repair, receipt.Delivery{})
 	must(t, err)
 
+	s.send("transactions", subject, body)
 	s.send("transactions", "", body)
 	s.awaitEmpty("transactions")
 	if dead := s.deadLetters("transactions"); len(dead) > 0 || s.balance("a") != 100 {
