@@ -85,7 +85,7 @@ func rejectedInDoubt(c *claim.Claim) bool {
 const doNotAssert = "; do not assert while it may still finish, because an assertion abandons it and calls again"
 
 func handlerAdvice(c *claim.Claim) string {
-	const restore = "the handler has changed: deploy the previous one and replay, or "
+	const restore = "the handler has changed: deploy the previous one on every worker and replay, or "
 	switch {
 	case c.Pending.Accepted != nil:
 		return restore + "resolve the operation once it has succeeded" + doNotAssert

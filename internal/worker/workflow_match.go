@@ -71,9 +71,9 @@ func (f *flow) changed(format string, args ...any) journal.Decision {
 // fails the task if an operator is waiting for a replay, or if no such worker has come.
 func (f *flow) awaitOtherCode() journal.Decision {
 	current, now := f.lease.Claim(), f.delivery.BrokerNow()
-	description := f.mismatch + ": run a worker with the previous code"
+	description := f.mismatch + ": run a worker with the previous code and stop the others"
 	if patch := f.unaskedPatch(); patch != "" {
-		description = fmt.Sprintf("%s: the task has passed patch %q, which this function lacks, so run a worker with the code that has it", f.mismatch, patch)
+		description = fmt.Sprintf("%s: the task has passed patch %q, which this function lacks, so run a worker with the code that has it and stop the others", f.mismatch, patch)
 	} else if len(f.handler.Steps) == 0 { // a workflow that declares its steps cannot ask for a patch
 		description += ", or guard the change with Patched"
 	}
