@@ -18,8 +18,8 @@
 //	S2   A lock is renewed from the time of receipt, by the monotonic clock. Losing it
 //	     does not interrupt the handler: the redelivery finds the recorded outcome.
 //	S3   Lock renewal stops before a message is settled. Settlement continues after the
-//	     work is cancelled, and has a timeout. A failure is counted and logged, and
-//	     redelivery repairs it.
+//	     work is cancelled, and has a timeout. One whose link closes is repeated like a
+//	     throttled one (S9). A failure is counted and logged, and redelivery repairs it.
 //	S4   A scheduled retry message is sent before the original is completed, so a crash
 //	     in between leaves two messages, never none. It uses no delivery count, and is
 //	     not created if the lock has expired. It carries the number of consecutive

@@ -2,6 +2,7 @@ package servicebus
 
 import (
 	"context"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -233,10 +234,27 @@ func TestSettle_SurvivesLostResponse(t *testing.T) { // S3
 	})
 }
 
+// A throttled settlement continues by lock token, and the renewal before that loses its link.
+func TestSettle_IsRepeatedWhenItsLinkCloses(t *testing.T) { // S3 S9
+	inBubble(t, func(t *testing.T, w *world) {
+		defer w.run(w.receiver(), complete)()
+		// The SDK ignores a detach until its deadline, and reports a lost connection when it has no retry left.
+		for i, rule := range []control.Rule{{Do: "detach", Condition: "amqp:link:detach-forced", Times: 1}, {Do: "drop", Times: 5}} {
+			w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "complete"}, Times: 1})
+			rule.Match.Operation = "renew-lock"
+			w.arm(rule)
+			w.send("tasks", strconv.Itoa(i))
+			if e := w.settled(strconv.Itoa(i)); e.Delivery != 1 {
+				t.Errorf("settled: %+v", e)
+			}
+		}
+	})
+}
+
 func TestSettle_TimesOut(t *testing.T) { // S3
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "complete"}, Times: 2})
-		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "renew-lock"}, Times: 1})
+		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "renew-lock"}, Times: 2})
 		stop := w.run(w.receiver(), complete)
 		defer stop()
 		w.send("tasks", "one")

@@ -40,8 +40,8 @@ func (r *receiveLoop) settle(ctx context.Context, d *lockedMessage, action deliv
 	if busy(err) {
 		r.slowDown(ctx, err)
 	}
-	if mayBeThrottled(err) {
-		err = r.outlastThrottling(ctx, d, action, s, err)
+	if maySucceedLater(err) {
+		err = r.repeatSettlement(ctx, d, action, s, err)
 	}
 	return action, err
 }
@@ -50,26 +50,31 @@ func (r *receiveLoop) settle(ctx context.Context, d *lockedMessage, action deliv
 // The SDK retries a throttled settlement until its context ends, and then reports only that.
 var errUnconfirmed = errors.New("the broker may be throttling it")
 
-func mayBeThrottled(err error) bool { return busy(err) || errors.Is(err, errUnconfirmed) }
+// maySucceedLater reports whether a settlement may have been throttled, or its link has closed. The SDK
+// cancels every call on a management link when one of them fails.
+func maySucceedLater(err error) bool {
+	closed := deadLink(err) || codeOf(err) == azservicebus.CodeConnectionLost || errors.Is(err, context.Canceled)
+	return busy(err) || errors.Is(err, errUnconfirmed) || closed && errors.Is(err, message.ErrUnknown)
+}
 
 var settleBackoff = backoff.Policy{Min: throttledWait, Max: 4 * throttledWait, Late: 0.5}
 
-// outlastThrottling repeats a throttled settlement for one lock duration, or until shutdown (S9). The
+// repeatSettlement repeats a settlement for one lock duration, or until shutdown (S3, S9). The
 // message keeps its slot. Otherwise new deliveries could spend every credit, and none be settled.
 // A session's message is left to its next receiver, which gets it first.
-func (r *receiveLoop) outlastThrottling(ctx context.Context, d *lockedMessage, action delivery.Action, s delivery.Settlement, err error) error {
+func (r *receiveLoop) repeatSettlement(ctx context.Context, d *lockedMessage, action delivery.Action, s delivery.Settlement, err error) error {
 	if action == delivery.ScheduleRetry {
 		action = delivery.Complete
 	}
 	d.slot.Reoccupy()
-	for retries, start := 0, time.Now(); mayBeThrottled(err) && d.session == nil && time.Since(start) < d.Lock; retries++ {
+	for retries, start := 0, time.Now(); maySucceedLater(err) && d.session == nil && time.Since(start) < d.Lock; retries++ {
 		select {
 		case <-r.stopping:
 			return err
 		case <-time.After(settleBackoff.Delay(retries)):
 		}
 		again := r.sendSettlement(ctx, d, action, s)
-		if errors.Is(again, errLockLost) && errors.Is(err, errUnconfirmed) {
+		if errors.Is(again, errLockLost) && !busy(err) {
 			return err // the earlier attempt may have settled the message
 		}
 		err = again
@@ -157,10 +162,16 @@ func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.T
 // SDK repair a dead link at once, which settling would do only after seconds.
 func (r *receiveLoop) settleByToken(ctx context.Context, l *link, d *lockedMessage, action delivery.Action, s delivery.Settlement) error {
 	token := &azservicebus.ReceivedMessage{LockToken: d.sdk.LockToken}
-	if err := l.sdk.RenewMessageLock(ctx, token, nil); err != nil {
+	first, cancel := message.Within(ctx, r.SettleTimeout/2)
+	defer cancel()
+	err := l.sdk.RenewMessageLock(first, token, nil)
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil { // the SDK does not end a request whose link closes
+		err = l.sdk.RenewMessageLock(ctx, token, nil)
+	}
+	if err != nil {
 		return translate("renew lock before "+action.String(), err)
 	}
-	err := d.settleOn(ctx, r.SettleTimeout, l.sdk, token, action, s)
+	err = d.settleOn(ctx, r.SettleTimeout, l.sdk, token, action, s)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%w; %w", err, errUnconfirmed)
 	}
