@@ -36,11 +36,11 @@ func init() {
 			s.count(st.Kind)
 		})},
 		epilogue: func(s *simulation) {
-			s.discardByVerdict()
-			for _, d := range s.deadLettersLeft() { // a safe one whose call may have succeeded must be selected by its failure
-				s.discard(fmt.Sprintf(`{"verdict":"safe","reason":%q}`, d.Reason))
+			left := s.discardAll()
+			if len(left) > 0 && s.plan.has("credits") { // locks can expire during a throttled removal, and the API advises to repeat it
+				time.Sleep(lastingThrottle)
+				left = s.discardAll()
 			}
-			left := s.deadLettersLeft()
 			s.expect(checkDiscard, len(left) == 0, "%d dead letters are left after discarding all", len(left))
 		},
 	})
@@ -79,6 +79,15 @@ func (s *simulation) discardByVerdict() {
 	for _, verdict := range []string{"outcome unknown", "horizon expired", "handler changed", "inert"} {
 		s.discard(fmt.Sprintf(`{"verdict":%q}`, verdict))
 	}
+}
+
+// discardAll discards every selection once, and returns the dead letters that remain.
+func (s *simulation) discardAll() []delivery.Dead {
+	s.discardByVerdict()
+	for _, d := range s.deadLettersLeft() { // a safe one whose call may have succeeded must be selected by its failure
+		s.discard(fmt.Sprintf(`{"verdict":"safe","reason":%q}`, d.Reason))
+	}
+	return s.deadLettersLeft()
 }
 
 func (s *simulation) deadLettersLeft() []delivery.Dead {
