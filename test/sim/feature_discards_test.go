@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -36,11 +37,12 @@ func init() {
 			s.count(st.Kind)
 		})},
 		epilogue: func(s *simulation) {
-			left := s.discardAll()
-			if len(left) > 0 && s.plan.has("credits") { // locks can expire during a throttled removal, and the API advises to repeat it
+			// Locks can expire during a throttled removal. Only a failure that the API reports earns a second pass.
+			if failed := s.discardAll(); failed && s.plan.has("credits") {
 				time.Sleep(lastingThrottle)
-				left = s.discardAll()
+				s.discardAll()
 			}
+			left := s.deadLettersLeft()
 			s.expect(checkDiscard, len(left) == 0, "%d dead letters are left after discarding all", len(left))
 		},
 	})
@@ -69,25 +71,36 @@ func init() {
 	})
 }
 
-func (s *simulation) discard(filter string) {
-	s.note(discards, "", filter, s.callAPI(http.MethodPost, "/v1/dead-letters/discard", `{"reason":"given up","filter":`+filter+`}`, ""))
+// discard returns whether the API reported a failure, of the request or of one dead letter.
+func (s *simulation) discard(filter string) (failed bool) {
+	status, body := s.exchange(http.MethodPost, "/v1/dead-letters/discard", `{"reason":"given up","filter":`+filter+`}`, "")
+	s.note(discards, "", filter, status)
+	if status != http.StatusOK {
+		return true
+	}
+	var response deadletter.BulkResponse
+	if err := json.Unmarshal(body, &response); err != nil {
+		s.reportProblem(err.Error())
+	}
+	return response.Failed > 0
 }
 
 // discardByVerdict also selects the dead letters that may have had an effect.
-func (s *simulation) discardByVerdict() {
-	s.discard(`{}`)
+func (s *simulation) discardByVerdict() (failed bool) {
+	failed = s.discard(`{}`)
 	for _, verdict := range []string{"outcome unknown", "horizon expired", "handler changed", "inert"} {
-		s.discard(fmt.Sprintf(`{"verdict":%q}`, verdict))
+		failed = s.discard(fmt.Sprintf(`{"verdict":%q}`, verdict)) || failed
 	}
+	return failed
 }
 
-// discardAll discards every selection once, and returns the dead letters that remain.
-func (s *simulation) discardAll() []delivery.Dead {
-	s.discardByVerdict()
+// discardAll discards every selection once.
+func (s *simulation) discardAll() (failed bool) {
+	failed = s.discardByVerdict()
 	for _, d := range s.deadLettersLeft() { // a safe one whose call may have succeeded must be selected by its failure
-		s.discard(fmt.Sprintf(`{"verdict":"safe","reason":%q}`, d.Reason))
+		failed = s.discard(fmt.Sprintf(`{"verdict":"safe","reason":%q}`, d.Reason)) || failed
 	}
-	return s.deadLettersLeft()
+	return failed
 }
 
 func (s *simulation) deadLettersLeft() []delivery.Dead {
