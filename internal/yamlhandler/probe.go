@@ -54,7 +54,7 @@ func (h *caller) checkHealth(ctx context.Context, x *exchange) handler.Outcome {
 	case r.successful():
 		return httpcall.Succeeded.Outcome("")
 	}
-	return httpcall.UnknownRetry.Outcome(r.description)
+	return r.Failed(httpcall.UnknownRetry, r.description)
 }
 
 // connect opens and closes a connection to the origin, without sending a request.
