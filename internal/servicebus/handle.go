@@ -102,6 +102,10 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 			d.slot.Park(ctx, yieldRest) // in case no other receiver accepts it
 			d.released = true
 			return s, delivery.Leave, nil
+		case s.Yield && current.InPlace && d.Count <= len(releaseRests):
+			r.yield.stepAside(releaseRests[max(d.Count, 1)-1])
+			d.slot.Park(ctx, yieldBatch) // until the link has no credit
+			return s, delivery.Abandon, nil
 		case s.InPlace:
 		case r.retryQueue() == "" && !r.RetryInPlace:
 			d.slot.Park(ctx, min(s.Delay, 2*d.Lock))

@@ -21,6 +21,11 @@ const (
 	yieldRest = 1500 * time.Millisecond
 )
 
+// releaseRests are the rests after a receiver has abandoned a message that would wait in place, by
+// its delivery count. A message returns if the other receivers were busy throughout the rest. The SDK
+// cannot give a message back without spending a delivery, so a later delivery waits in place.
+var releaseRests = [...]time.Duration{yieldRest, 30 * time.Second}
+
 // yielder lets a receiver give up its place among those that wait for messages. Service Bus
 // promises no rotation, so a receiver that always has credit might get every task, although it
 // cannot run them. Credit cannot be withdrawn, so the receiver replaces its link.
@@ -67,6 +72,16 @@ func (y *yielder) request(gaveAway bool) {
 	}
 }
 
+// stepAside makes the receiver rest for at least d from now, however often it has yielded.
+func (y *yielder) stepAside(d time.Duration) {
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	y.restUntil, y.requested = message.Latest(y.restUntil, time.Now().Add(d)), true
+	if y.interrupt != nil {
+		y.interrupt()
+	}
+}
+
 // due reports whether the receiver must yield before a receive call, which a later request interrupts.
 func (y *yielder) due(interrupt context.CancelFunc) bool {
 	y.mu.Lock()
@@ -78,10 +93,13 @@ func (y *yielder) due(interrupt context.CancelFunc) bool {
 
 // rest waits until the receiver may request messages again, or until ctx is cancelled.
 func (y *yielder) rest(ctx context.Context) {
-	y.mu.Lock()
-	wait := time.Until(y.restUntil)
-	y.mu.Unlock()
-	if wait > 0 {
-		_ = message.Pause(ctx, wait) // the caller checks ctx
+	for ctx.Err() == nil {
+		y.mu.Lock()
+		wait := time.Until(y.restUntil)
+		y.mu.Unlock()
+		if wait <= 0 {
+			return
+		}
+		_ = message.Pause(ctx, wait) // the loop checks ctx
 	}
 }

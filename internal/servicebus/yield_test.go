@@ -2,6 +2,7 @@ package servicebus
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -40,15 +41,39 @@ func TestYield_ReleasesASessionWithoutSpendingADelivery(t *testing.T) {
 	})
 }
 
-func TestYield_SpendsNoDeliveryOfASubscription(t *testing.T) {
+func TestYield_SpendsTwoDeliveriesAtMost(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var yields atomic.Int32
 		r := w.subscriber()
 		r.RetryInPlace = true
 		w.send(r.Topic, "m")
 		defer w.run(r, yielding(&yields))()
-		if time.Sleep(time.Minute); yields.Load() != 1 {
-			t.Errorf("%d deliveries, want one that waits in place", yields.Load())
+		if time.Sleep(30 * time.Minute); yields.Load() != 2+1 {
+			t.Errorf("%d deliveries, want two releases and a wait in place", yields.Load())
 		}
 	})
+}
+
+func TestYield_LeavesABacklogToABusyReceiver(t *testing.T) {
+	const backlog = 200
+	for _, call := range []time.Duration{0, time.Second, 10 * time.Second} {
+		inBubble(t, func(t *testing.T, w *world) {
+			var yields, done atomic.Int32
+			broken, other := w.subscriber(), w.subscriber()
+			broken.RetryInPlace, other.RetryInPlace, other.Client = true, true, w.dial("other")
+			broken.Slots, other.Slots = 8, 8
+			for n := range backlog {
+				w.send(broken.Topic, fmt.Sprint("m", n))
+			}
+			defer w.run(broken, yielding(&yields))()
+			defer w.run(other, func(context.Context, delivery.Delivery) delivery.Settlement {
+				time.Sleep(call)
+				done.Add(1)
+				return delivery.Done()
+			})()
+			if time.Sleep(10*time.Second + call*backlog/8); done.Load() != backlog {
+				t.Errorf("calls of %v: the other receiver has completed %d of %d, after %d yields", call, done.Load(), backlog, yields.Load())
+			}
+		})
+	}
 }

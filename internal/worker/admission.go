@@ -101,7 +101,7 @@ func (a *attempt) heldBack(ctx context.Context, step handler.Step) (o journal.Ob
 	a.permit.SetDeadline(a.deadline(&current))
 	if wait := a.permit.Before(ctx, step); wait > 0 {
 		o = skipped("the task type is paused or rate-limited, or a downstream that the task needs is unavailable")
-		o.After, a.yields = wait, a.permit.FailsAlone()
+		o.After = wait
 		return o, true
 	}
 	// A task may wait seconds for the fleet's limit, and only a write shows a cancel. A non-idempotent call has its own.
@@ -119,7 +119,7 @@ func (a *attempt) overRate(ctx context.Context) string {
 	if a.permit == nil || a.permit.Start(ctx) {
 		return ""
 	}
-	return "the task type is at the fleet's rate limit"
+	return "the task type is at the fleet's rate limit, or was held back while it waited for that"
 }
 
 func (a *attempt) returnPermit() {

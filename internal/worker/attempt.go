@@ -32,7 +32,6 @@ type attempt struct {
 	fenced   int64            // the fence under which a write was rejected, or 0
 
 	permitReturned bool
-	yields         bool // admission has held a step back that other workers can run
 }
 
 func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task) *attempt {

@@ -36,7 +36,7 @@ func (a *attempt) publishAndSettle(ctx context.Context, state claim.State, err e
 	if s.Action == delivery.ScheduleRetry && state.Claim.HasWaited() {
 		s.NotAfter = a.task.NotAfter
 	}
-	s.Yield = a.yields && s.Action == delivery.ScheduleRetry
+	s.Yield = s.Action == delivery.ScheduleRetry && a.permit != nil && a.permit.FailsAlone()
 	a.measureDelivery(ctx, state, s, err)
 	a.logDelivery(ctx, state, s, err)
 	final := state.Kind == claim.Completed || state.Kind == claim.Failed

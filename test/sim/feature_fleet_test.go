@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"oneeffect/emulator/control"
 	"oneeffect/internal/service/workersvc"
 )
 
@@ -22,6 +23,7 @@ const (
 	checkHealth     = "HEALTH"     // a worker's first non-idempotent call follows its own successful health check
 	checkCredential = "CREDENTIAL" // a worker with a wrong credential does not stop the others
 	checkHoarded    = "HOARDED"    // nor does it keep every message from them
+	checkHeld       = "HELD"       // nor those that would wait in place
 	checkRetryAfter = "RETRYAFTER" // every worker waits for a Retry-After that one has received
 )
 
@@ -35,6 +37,7 @@ const (
 	longestTrial = 5 * time.Minute
 	opensAfter   = 3 // failures of a non-idempotent step; an idempotent one takes up to five
 	maxFleet     = 20
+	maxReleases  = 2 // deliveries that a worker spends to leave a message to the others
 )
 
 // endpoints returns a feature's own steps: an idempotent one, and non-idempotent ones with and without a health check.
@@ -56,11 +59,12 @@ func init() {
 		check:    (*simulation).checkTrials,
 	})
 	register(feature{
-		name: wrongCredential, chance: 0.08, steady: true, causes: tasksFail, stage: stageTasks, checks: []string{checkCredential, checkHoarded},
+		name: wrongCredential, chance: 0.08, steady: true, causes: tasksFail, stage: stageTasks, checks: []string{checkCredential, checkHoarded, checkHeld},
 		generate: (*choice).breakCredential, worker: (*simulation).pollByDefault,
 		check: func(s *simulation) {
 			s.checkCredential()
 			s.checkHoarded()
+			s.checkHeld()
 		},
 	})
 	register(feature{
@@ -300,6 +304,48 @@ func (s *simulation) checkHoarded() {
 				s.expect(checkHoarded, len(series) <= most || e.At.Sub(from) < longest, "%s defers %d messages from %s to %s, and no other worker gets one", e.Client, len(series), clockTime(series[0]), clockTime(e.At))
 			}
 		}
+	}
+}
+
+// failsAloneSince returns when a process with the wrong credential first failed after it had seen
+// its shared breaker removed by another worker's success, or the zero time.
+func (s *simulation) failsAloneSince(worker string, o vendorOutage) time.Time {
+	const known = defaultPoll + second
+	shared, visits := s.sharedAt(wrongCredential, "open"), s.vendor.visited(func(v visit) bool { return v.step.name == o.Step })
+	if shared.IsZero() || !s.h.lives[worker].started.Before(shared) {
+		return time.Time{}
+	}
+	worked := slices.IndexFunc(visits, func(v visit) bool { return v.kind == visitCall && v.did != isDown && v.sent.After(shared.Add(known)) })
+	for _, v := range visits {
+		if worked >= 0 && v.worker == worker && v.did == isDown && v.sent.After(visits[worked].responded.Add(known)) {
+			return v.responded
+		}
+	}
+	return time.Time{}
+}
+
+// checkHeld checks that the broken worker holds no message of a subscription for longer than one deferral.
+func (s *simulation) checkHeld() {
+	const longestDeferral = 5*time.Minute + 10*second
+	o, from, until := s.ownOutage(wrongCredential)
+	until = earliest(s.sharingWorks(wrongCredential, from, until), s.calm(wrongCredential, from, until))
+	for n, e := range s.h.events {
+		if e.Kind != "delivered" || !isWorker(e.Client) || slotOf(e.Client) != o.Slot || !s.plan.carriesTasks(e.Entity) ||
+			s.plan.Tasks[e.CorrelationID] != wrongCredential || e.Delivery > maxReleases || s.plan.has(sessions) {
+			continue
+		}
+		alone := s.failsAloneSince(e.Client, o)
+		due := alone.Add(longestDeferral)
+		if e.At.After(alone) {
+			due = e.At.Add(10 * second)
+		}
+		if alone.IsZero() || !due.Before(until) || !s.h.lives[e.Client].spans(e.At, due) || s.slotsFill(wrongCredential, e.At, due).Before(due) {
+			continue
+		}
+		settled := slices.ContainsFunc(s.h.events[n:], func(later control.Event) bool {
+			return later.Kind == "settled" && handle(&later) == handle(&e) && !later.At.After(due)
+		})
+		s.expect(checkHeld, settled, "%s gets %s at %s and still holds it at %s, although only its own calls fail", e.Client, e.CorrelationID, clockTime(e.At), clockTime(due))
 	}
 }
 

@@ -27,6 +27,7 @@ type eventsSeen struct {
 	run         map[string]int             // by key: the earliest run that the message can have
 	held        map[string]map[string]bool // execution and client → keys of its unsettled deliveries
 	lastRetry   map[string]uint64          // execution and client → its newest task message
+	count       map[string]int             // by handle: the delivery count of its last delivery
 	unreleased  map[string]bool            // client and key: the broker has rejected the release of this delivery
 }
 
@@ -34,7 +35,7 @@ func newEventsSeen() eventsSeen {
 	return eventsSeen{
 		asserted: map[string]bool{}, duringPause: map[string]bool{}, run: map[string]int{}, held: map[string]map[string]bool{}, unreleased: map[string]bool{},
 		resent: map[string]bool{}, delivered: map[string]uint64{}, seen: map[string]time.Time{}, lastSent: map[string]map[string]uint64{}, failures: map[string]bool{},
-		tasks: map[string]int{}, sent: map[string]bool{}, scheduled: map[string]bool{}, forged: map[string]bool{}, lastRetry: map[string]uint64{},
+		tasks: map[string]int{}, sent: map[string]bool{}, scheduled: map[string]bool{}, forged: map[string]bool{}, lastRetry: map[string]uint64{}, count: map[string]int{},
 	}
 }
 
@@ -59,6 +60,7 @@ func (i *inspection) message(e *control.Event) {
 	case "delivered":
 		i.deliveredAgain(e, id)
 		delete(i.events.unreleased, e.Client+" "+e.Key)
+		i.events.count[handle(e)] = e.Delivery
 		if _, again := i.events.delivered[handle(e)]; !again {
 			i.events.delivered[handle(e)] = e.Seq
 		}
@@ -206,7 +208,7 @@ func (i *inspection) settled(e *control.Event, id string) {
 			i.violate("C7", "%s accepts %s, which has another payload, as a message of %s", e.Client, e.Key, id)
 		}
 	case i.h.plan.carriesTasks(e.Entity) && isWorker(e.Client) && e.Disposition == "abandoned":
-		if !i.gone(e.Client) && !i.events.unreleased[e.Client+" "+e.Key] {
+		if !i.gone(e.Client) && !i.events.unreleased[e.Client+" "+e.Key] && !i.mayRelease(e) {
 			i.violate("W3", "%s abandons %s, which uses up a delivery, although it is not stopping", e.Client, e.Key)
 		}
 	case e.Entity == subscription && isOrchestrator(e.Client) && e.Disposition == "completed":
@@ -222,6 +224,11 @@ func (i *inspection) settled(e *control.Event, id string) {
 	case e.Entity == reservations && isProjector(e.Client):
 		i.stockSettled(e)
 	}
+}
+
+// mayRelease reports whether a worker may abandon a message, which would wait in place, so that another gets it.
+func (i *inspection) mayRelease(e *control.Event) bool {
+	return i.h.plan.has(noRetryQueue) && !i.h.plan.has(sessions) && i.events.count[handle(e)] <= maxReleases
 }
 
 // mayDrop reports whether a worker may complete a message and send nothing.
