@@ -109,7 +109,7 @@ func (a *app) showWorkers(report registry.Report) error {
 		if w.MaxFormat != 0 {
 			maxFormat = strconv.Itoa(w.MaxFormat)
 		}
-		row := []string{w.Source, w.ID, state, w.Program(), cmp.Or(w.Library, "-"), maxFormat, formatTime(w.LastSeen), w.Format, w.Key, w.RetryQueue, strings.Join(w.Runs(), ", ")}
+		row := []string{w.Source, w.ID, state, w.Program(), formatTime(w.LastSeen), w.Format, w.Key, w.RetryQueue, strings.Join(w.Runs(), ", "), cmp.Or(w.Library, "-"), maxFormat}
 		for i, cell := range row {
 			row[i] = truncate(plain(cell), 120)
 		}
@@ -124,5 +124,5 @@ func (a *app) showWorkers(report registry.Report) error {
 	if len(rows) == 0 && a.Output != command.JSON {
 		fmt.Fprintln(a.Stderr, "No worker has registered in the last 30 days. Workers of c3542ac and earlier do not register.")
 	}
-	return a.Print(report, []string{"SOURCE", "WORKER", "STATE", "VERSION", "LIBRARY", "MAX DB FORMAT", "LAST SEEN", "FORMAT", "KEY", "RETRY QUEUE", "TYPES"}, rows)
+	return a.Print(report, []string{"SOURCE", "WORKER", "STATE", "VERSION", "LAST SEEN", "FORMAT", "KEY", "RETRY QUEUE", "TYPES", "LIBRARY", "MAX DB FORMAT"}, rows)
 }
