@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/fleetrate"
 	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
@@ -157,11 +158,49 @@ type flakyStore struct{ up atomic.Bool }
 
 func (*flakyStore) Report(context.Context, string, []typestate.Report) error { return nil }
 
-func (s *flakyStore) Share(context.Context, func([]typestate.Outage, time.Time) []typestate.Outage) (typestate.Shared, error) {
+func (s *flakyStore) Share(context.Context, func(typestate.Shared) []typestate.Outage) (typestate.Shared, error) {
 	if !s.up.Load() {
 		return typestate.Shared{}, message.ErrTransient
 	}
 	return typestate.Shared{}, nil
+}
+
+// memoryRates stores one schedule.
+type memoryRates struct{ schedule fleetrate.Schedule }
+
+func (m *memoryRates) UpdateSchedule(_ context.Context, _ string, change func(*fleetrate.Schedule, time.Time) bool) error {
+	change(&m.schedule, time.Now().Truncate(time.Second))
+	return nil
+}
+
+func TestPermit_StartsNoCallIfTheBreakerOpensWhileItWaitsForTheFleetRate(t *testing.T) {
+	for _, opens := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			h := &handler.Handler{Steps: steps[1:], Limits: message.Limits{FleetRate: message.Rate{Calls: 1, Period: time.Second}}}
+			c, err := New(Options{Handlers: map[string]*handler.Handler{"t": h}, Slots: 8, Rates: &memoryRates{}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			stop, _ := c.Start(t.Context())
+			defer stop()
+			p := admit(t, c, 1)
+			if p == nil || p.Before(t.Context(), steps[1]) > 0 {
+				t.Fatal("the task was held back")
+			}
+			defer p.Done()
+			time.Sleep(500 * time.Millisecond) // a slow write, during which the reserved call expires
+			if opens {
+				time.AfterFunc(100*time.Millisecond, func() {
+					c.mu.Lock()
+					defer c.mu.Unlock()
+					c.types[0].breakers[0].trip(time.Now())
+				})
+			}
+			if started := p.Start(t.Context()); started == opens {
+				t.Errorf("the breaker opens: %v; the call starts: %v", opens, started)
+			}
+		})
+	}
 }
 
 func TestStart_AdmitsOncePausesAreKnown(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/admission"
+	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
 )
 
@@ -197,6 +198,36 @@ func TestFleet_KeepsItsOwnStateIfSharingFails(t *testing.T) {
 		dead := len(w.deadLetters())
 		if w.wantEffects(0, 40-dead); dead >= 40 {
 			t.Error("no breaker held the tasks back")
+		}
+	})
+}
+
+func TestFleet_FollowsAPauseWhileItCannotStoreItsBreaker(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.must(w.conns.Cosmos.Types().SetPause(t.Context(), typestate.Pause{Type: "other", Paused: true})) // creates the item
+		w.emulators.Arm(control.Rule{
+			Match: control.Match{Service: "cosmos", Key: "~paused", Operation: "replace", Client: "worker"}, Do: "answer", Status: http.StatusServiceUnavailable,
+		})
+		w.failFor(time.Hour, http.StatusGatewayTimeout)
+		w.submit("flaky", "f", 10)
+		w.worker(healthy + idempotent)
+		time.Sleep(10 * time.Second)
+		w.must(w.conns.Cosmos.Types().SetPause(t.Context(), typestate.Pause{Type: "healthy", Paused: true}))
+		time.Sleep(20 * time.Second)
+		w.submit("healthy", "h", 1)
+		w.wantEffects(time.Minute, 0)
+	})
+}
+
+func TestHealthCheck_ReportsARejectedCredential(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.failFor(time.Hour, http.StatusUnauthorized)
+		w.submit("flaky", "f", 1)
+		w.worker(checked)
+		time.Sleep(10 * time.Second)
+		states, err := w.conns.Cosmos.Types().States(t.Context())
+		if w.must(err); len(states.Reports) != 1 || states.Reports[0].Cause != message.FailureUnauthorized {
+			t.Errorf("reports = %+v, want one with the cause %s", states.Reports, message.FailureUnauthorized)
 		}
 	})
 }

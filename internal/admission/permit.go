@@ -22,7 +22,8 @@ type permit struct {
 	counted bool               // towards the concurrency limit
 	wake    context.CancelFunc // ends the wait in the queue
 	probes  []*breaker         // to probe before this task is risked
-	epoch   int                // of the breaker when the current call started
+	step    handler.Step       // of the current call
+	epoch   int                // of the breaker when that call started
 	started time.Time          // of that call
 
 	deadline  time.Time // in the task's message, or its claim
@@ -88,6 +89,7 @@ func (p *permit) overdue(pause typestate.Pause, allowance time.Duration) bool {
 
 // Before paces a request, or returns how long the task must wait instead.
 func (p *permit) Before(ctx context.Context, step handler.Step) time.Duration {
+	p.step = step
 	if wait := p.seekTrial(ctx, step); wait > 0 {
 		return wait
 	}

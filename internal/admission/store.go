@@ -28,9 +28,9 @@ const (
 
 // Store shares the state of task types between processes.
 type Store interface {
-	// Share returns the pauses and the outages, in one read. If change returns other outages, it
-	// stores them by a conditional write, and calls change again after a conflict.
-	Share(ctx context.Context, change func(outages []typestate.Outage, now time.Time) []typestate.Outage) (typestate.Shared, error)
+	// Share passes the pauses and the outages to change, after one read. If change returns other outages,
+	// it stores them by a conditional write, and calls change again after a conflict.
+	Share(ctx context.Context, change func(typestate.Shared) []typestate.Outage) (typestate.Shared, error)
 	// Report replaces the reports of one worker.
 	Report(ctx context.Context, worker string, reports []typestate.Report) error
 }
@@ -120,8 +120,8 @@ func (c *Controller) storeLast(ctx context.Context, report func(context.Context)
 	_ = report(ctx) // the reports expire
 }
 
-// share stores the worker's news and the result of edit, and then applies the stored pauses and
-// outages. edit runs with c.mu held, and again after a conflict.
+// share applies the stored pauses and outages, and stores the worker's changes and those of
+// edit. edit runs with c.mu held, and again after a conflict.
 func (c *Controller) share(ctx context.Context, edit func(*outageList)) error {
 	select {
 	case c.storing <- struct{}{}:
@@ -130,10 +130,12 @@ func (c *Controller) share(ctx context.Context, edit func(*outageList)) error {
 		return ctx.Err()
 	}
 	var stored []func()
-	shared, err := c.options.Store.Share(untraced(ctx), func(outages []typestate.Outage, now time.Time) []typestate.Outage {
+	shared, err := c.options.Store.Share(untraced(ctx), func(read typestate.Shared) []typestate.Outage {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		list := &outageList{c: c, now: now, entries: slices.DeleteFunc(outages, func(o typestate.Outage) bool { return !now.Before(o.Until) })}
+		read.Outages = slices.DeleteFunc(read.Outages, func(o typestate.Outage) bool { return !read.Now.Before(o.Until) })
+		c.apply(ctx, read) // now, because the write may be slow or fail
+		list := &outageList{c: c, now: read.Now, entries: read.Outages}
 		stored = nil
 		for _, t := range c.types {
 			stored = append(stored, list.merge(t, time.Now())...)
