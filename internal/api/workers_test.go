@@ -3,9 +3,11 @@ package api_test
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
+	"oneeffect/internal/claim"
 	"oneeffect/internal/registry"
 	"oneeffect/test/fixture/apitest"
 )
@@ -46,5 +48,22 @@ func TestWorkers_NameTheTypesThatWaitWithoutAWorker(t *testing.T) {
 		env.Post("/v1/executions/letter/replay", `{"reason":"fixed","assertNothingApplied":true}`, http.StatusOK, "")
 		expect(time.Minute, "[]") // the replay is recent, although the execution is not
 		expect(time.Minute, "[letter.print]")
+	})
+}
+
+func TestWaiting_AdvisesADeploymentOnlyWhileNoLiveWorkerHasTheHandler(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		const advice = "no handler here: deploy one"
+		env.CreateRunning("a", 1)
+		env.PutClaim("a", func(c *claim.Claim) {
+			c.Fence, c.Pending.Unrecorded, c.Released, c.Waiting = 0, 0, true, &claim.Waiting{Reason: claim.WaitNoHandler, Description: advice}
+		})
+		before := env.View("a")
+		setup := registry.Setup{Service: registry.ServiceWorker, Queue: "tasks", Format: registry.FormatTask, Types: []string{before.Type}}
+		env.Fixture.Must(env.Fixture.OpenCosmos("worker").Registrar(setup, "worker", "v1").Renew(t.Context()))
+		time.Sleep(15 * time.Second)
+		if after := env.View("a").Waiting.Description; before.Waiting.Description != advice || !strings.HasPrefix(after, "a live worker has the handler") {
+			t.Errorf("without a worker: %q; with one: %q", before.Waiting.Description, after)
+		}
 	})
 }
