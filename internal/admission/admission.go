@@ -98,9 +98,9 @@ type Controller struct {
 	byName      map[string]*taskType
 	loaded      chan struct{} // closed after the first read of the pauses
 
-	process string        // random, because the workers of one host have the same default id
-	news    chan struct{} // has a value while an outage must be stored
-	storing chan struct{} // has a value during a request for the outages, so that responses apply in order
+	process  string        // random, because the workers of one host have the same default id
+	unstored chan struct{} // has a value while an outage must be stored
+	storing  chan struct{} // has a value during a request for the outages, so that responses apply in order
 
 	yield atomic.Bool // see Yields
 
@@ -118,7 +118,7 @@ func New(o Options) (*Controller, error) {
 		o.Meter = noop.Meter{}
 	}
 	c := &Controller{options: o, byName: make(map[string]*taskType), loaded: make(chan struct{}), known: o.Store == nil || o.IgnorePauses}
-	c.process, c.news, c.storing = rand.Text()[:12], make(chan struct{}, 1), make(chan struct{}, 1)
+	c.process, c.unstored, c.storing = rand.Text()[:12], make(chan struct{}, 1), make(chan struct{}, 1)
 	for _, name := range slices.Sorted(maps.Keys(o.Handlers)) {
 		t := newTaskType(c, name, o.Handlers[name])
 		c.types, c.byName[name] = append(c.types, t), t

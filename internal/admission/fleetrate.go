@@ -11,18 +11,18 @@ import (
 )
 
 const (
-	// maxTicketWait is the longest that a task waits for the fleet's rate limit with its claim held.
-	maxTicketWait = 5 * time.Second
+	// maxTokenWait is the longest that a task waits for the fleet's rate limit with its claim held.
+	maxTokenWait = 5 * time.Second
 	// gather lets the tasks that arrive together share the first reservation.
 	gather = 10 * time.Millisecond
-	// returnEarly is how long before its turn a task that the fleet's limit has deferred returns.
+	// returnEarly is how long before its expected call a task that the fleet's limit has deferred returns.
 	returnEarly = 10 * time.Second
 )
 
 // fleetLimit is the state of a type's fleet-wide rate limit. It is zero if the type has none.
 type fleetLimit struct {
-	tickets  *fleetrate.Tickets
-	claimed  []*permit     // tasks that wait for a ticket with their claim held, in order
+	tokens   *fleetrate.Tokens
+	claimed  []*permit     // tasks that wait for a token with their claim held, in order
 	demanded chan struct{} // has a value when a task has started to wait
 }
 
@@ -30,38 +30,38 @@ func newFleetLimit(rate message.Rate) fleetLimit {
 	if rate.Calls == 0 {
 		return fleetLimit{}
 	}
-	return fleetLimit{tickets: fleetrate.New(rate), demanded: make(chan struct{}, 1)}
+	return fleetLimit{tokens: fleetrate.New(rate), demanded: make(chan struct{}, 1)}
 }
 
-// ticketWait returns how long it is until a task can be promised a ticket. Without a ticket, it
+// tokenWait returns how long it is until a task can be assigned a token. Without a token, it
 // returns false. The caller holds c.mu.
-func (f *fleetLimit) ticketWait(now time.Time) (wait time.Duration, ok bool) {
-	if f.tickets == nil {
+func (f *fleetLimit) tokenWait(now time.Time) (wait time.Duration, ok bool) {
+	if f.tokens == nil {
 		return 0, true
 	}
-	return f.tickets.Wait(now)
+	return f.tokens.Wait(now)
 }
 
-func (f *fleetLimit) promise(now time.Time, p *permit) {
-	if f.tickets != nil {
-		f.tickets.Promise()
-		p.promisedAt = now
+func (f *fleetLimit) assign(now time.Time, p *permit) {
+	if f.tokens != nil {
+		f.tokens.Assign()
+		p.assignedAt = now
 	}
 }
 
-// serveClaimed promises tickets to the tasks that hold a claim. The caller holds c.mu.
+// serveClaimed assigns tokens to the tasks that hold a claim. The caller holds c.mu.
 func (f *fleetLimit) serveClaimed(now time.Time) {
 	for len(f.claimed) > 0 {
-		if wait, ok := f.ticketWait(now); wait > 0 || !ok {
+		if wait, ok := f.tokenWait(now); wait > 0 || !ok {
 			return
 		}
-		f.promise(now, f.claimed[0])
+		f.assign(now, f.claimed[0])
 		f.claimed[0].wake()
 		f.claimed = slices.Delete(f.claimed, 0, 1)
 	}
 }
 
-// reserve keeps the type supplied with tickets until ctx is cancelled. It makes no request
+// reserve keeps the type supplied with tokens until ctx is cancelled. It makes no request
 // while no task waits.
 func (t *taskType) reserve(ctx context.Context) {
 	for failing := false; ctx.Err() == nil; {
@@ -74,14 +74,14 @@ func (t *taskType) reserve(ctx context.Context) {
 		var request *fleetrate.Request
 		var wait time.Duration
 		if d.Waiting > 0 {
-			request, wait = t.tickets.Plan(now, d)
+			request, wait = t.tokens.Plan(now, d)
 		}
 		t.c.mu.Unlock()
 		switch {
 		case request != nil:
 			request.Send(untraced(ctx), t.c.options.Rates, t.name)
 			t.c.mu.Lock()
-			err := t.tickets.Finish(request, time.Now())
+			err := t.tokens.Finish(request, time.Now())
 			t.serveQueue()
 			t.c.mu.Unlock()
 			if err != nil && !failing && ctx.Err() == nil {
@@ -101,44 +101,44 @@ func (t *taskType) reserve(ctx context.Context) {
 	}
 }
 
-// untilTurn returns how long to defer a task that makes the given number of calls. Tasks return one
+// untilReturn returns how long to defer a task that makes the given number of calls. Tasks return one
 // by one at the pace of the limit, so that it does not go unused. The caller holds c.mu.
-func (f *fleetLimit) untilTurn(now time.Time, calls int) time.Duration {
-	turn, ok := f.tickets.Turn(now, calls, maxDeferral+returnEarly)
+func (f *fleetLimit) untilReturn(now time.Time, calls int) time.Duration {
+	at, ok := f.tokens.ScheduleReturn(now, calls, maxDeferral+returnEarly)
 	if !ok {
 		return spread(maxDeferral)
 	}
-	return max(turn.Sub(now)-returnEarly, minDeferral)
+	return max(at.Sub(now)-returnEarly, minDeferral)
 }
 
-// awaitPromise waits for the promise of a ticket, unless p has one. It returns zero, or how
+// awaitToken waits until a token is assigned to p. It returns zero, or how
 // long the task must wait instead.
-func (p *permit) awaitPromise(ctx context.Context) time.Duration {
+func (p *permit) awaitToken(ctx context.Context) time.Duration {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	if !p.promisedAt.IsZero() {
+	if !p.assignedAt.IsZero() {
 		return 0
 	}
-	if _, held := p.tickets.Wait(time.Now()); held || time.Until(p.tickets.Free()) <= maxTicketWait {
+	if _, held := p.tokens.Wait(time.Now()); held || time.Until(p.tokens.Free()) <= maxTokenWait {
 		ctx, p.wake = context.WithCancel(ctx)
 		defer p.wake()
 		p.claimed = append(p.claimed, p)
 		p.serveQueue()
 		p.c.mu.Unlock()
-		_ = message.Pause(ctx, maxTicketWait) // promisedAt shows why it ended
+		_ = message.Pause(ctx, maxTokenWait) // assignedAt shows why it ended
 		p.c.mu.Lock()
 		p.claimed = slices.DeleteFunc(p.claimed, func(other *permit) bool { return other == p })
 	}
-	if !p.promisedAt.IsZero() {
+	if !p.assignedAt.IsZero() {
 		return 0
 	}
-	return min(max(time.Until(p.tickets.Free())-returnEarly, minDeferral), maxDeferral)
+	return min(max(time.Until(p.tokens.Free())-returnEarly, minDeferral), maxDeferral)
 }
 
 // Start takes the request's share of the fleet's rate limit, and reports whether it may be sent.
-// If the promised ticket has lapsed meanwhile, it waits for another.
+// If the assigned token has expired meanwhile, it waits for another.
 func (p *permit) Start(ctx context.Context) bool {
-	if p.tickets == nil {
+	if p.tokens == nil {
 		return true
 	}
 	for first, began := true, time.Now(); ; first = false {
@@ -148,18 +148,18 @@ func (p *permit) Start(ctx context.Context) bool {
 		p.c.mu.Lock()
 		now := time.Now()
 		if first {
-			p.tickets.Ready(now.Sub(p.promisedAt))
+			p.tokens.Ready(now.Sub(p.assignedAt))
 		}
-		taken, wait := p.tickets.Take(now)
+		taken, wait := p.tokens.Take(now)
 		if taken || wait == 0 {
-			p.promisedAt, p.started = time.Time{}, now
+			p.assignedAt, p.started = time.Time{}, now
 			p.serveQueue()
 		}
 		p.c.mu.Unlock()
 		switch {
 		case taken:
 			return true
-		case time.Since(began)+wait > maxTicketWait, wait > 0 && message.Pause(ctx, wait) != nil, wait == 0 && p.awaitPromise(ctx) > 0:
+		case time.Since(began)+wait > maxTokenWait, wait > 0 && message.Pause(ctx, wait) != nil, wait == 0 && p.awaitToken(ctx) > 0:
 			return false
 		}
 	}

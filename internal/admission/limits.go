@@ -69,10 +69,10 @@ func (l *limiter) start(now time.Time, p *permit) bool {
 	if l.running >= l.concurrency(now) || l.startWait(now) > 0 {
 		return false
 	}
-	if wait, ok := l.ticketWait(now); wait > 0 || !ok || len(l.claimed) > 0 {
+	if wait, ok := l.tokenWait(now); wait > 0 || !ok || len(l.claimed) > 0 {
 		return false
 	}
-	l.promise(now, p)
+	l.assign(now, p)
 	l.starts.take(now)
 	l.running++
 	p.counted = true
@@ -116,12 +116,12 @@ func (t *taskType) acquire(ctx context.Context, p *permit, d delivery.Delivery) 
 	t.serveQueue()
 	t.c.mu.Unlock()
 	wait := maxQueueWait
-	if d.InPlace && t.tickets != nil { // it would wait in this process anyway, and here it keeps its place
+	if d.InPlace && t.tokens != nil { // it would wait in this process anyway, and here it keeps its place
 		wait = maxDeferral
 	}
 	elapsed := d.Slot.Wait(ctx, wait)
 	t.c.mu.Lock()
-	if wait, held := t.ticketWait(time.Now()); elapsed && held && wait > 0 && len(t.queue) > 0 && t.queue[0] == p { // or the ticket would lapse
+	if wait, held := t.tokenWait(time.Now()); elapsed && held && wait > 0 && len(t.queue) > 0 && t.queue[0] == p { // or the token would expire
 		t.c.mu.Unlock()
 		d.Slot.Wait(ctx, wait+time.Second)
 		t.c.mu.Lock()
@@ -153,8 +153,8 @@ func (t *taskType) serveQueue() {
 		return
 	}
 	signal(t.demanded)
-	if ticket, _ := t.ticketWait(now); ticket > 0 {
-		wait = min(cmp.Or(wait, ticket), ticket)
+	if token, _ := t.tokenWait(now); token > 0 {
+		wait = min(cmp.Or(wait, token), token)
 	}
 	if wait > 0 {
 		t.timer = time.AfterFunc(wait, func() {

@@ -34,15 +34,15 @@ type permit struct {
 	requests int       // made so far
 	unused   time.Time // the end of a reservation in the call pacer that no request followed
 
-	promisedAt time.Time // zero unless it has the promise of a ticket of the fleet's rate limit
+	assignedAt time.Time // zero unless it has been assigned a token of the fleet's rate limit
 }
 
 // enter waits for the limits and makes p the trial of any open breaker.
 func (p *permit) enter(ctx context.Context, d delivery.Delivery) hold {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	if p.seenAt = time.Now(); p.tickets != nil {
-		p.tickets.SetClock(d.BrokerNow(), p.seenAt)
+	if p.seenAt = time.Now(); p.tokens != nil {
+		p.tokens.SetClock(d.BrokerNow(), p.seenAt)
 	}
 	// A short Retry-After is waited out in the queue, so that tasks keep their order.
 	if h := p.hold(p.seenAt, p.task, p.needed); h.reason != "" && (h.reason != ReasonThrottled || h.left > maxQueueWait/2) {
@@ -94,11 +94,11 @@ func (p *permit) Before(ctx context.Context, step handler.Step) time.Duration {
 		return wait
 	}
 	wait := p.check(step)
-	if wait > 0 || p.calls.interval == 0 && p.tickets == nil {
+	if wait > 0 || p.calls.interval == 0 && p.tokens == nil {
 		return wait
 	}
-	if wait = p.pace(ctx); wait == 0 && p.tickets != nil {
-		wait = p.awaitPromise(ctx)
+	if wait = p.pace(ctx); wait == 0 && p.tokens != nil {
+		wait = p.awaitToken(ctx)
 	}
 	if wait > 0 {
 		return wait
@@ -176,8 +176,8 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	if o.Cause != handler.NotSent {
 		p.requests, p.unused = p.requests+1, time.Time{}
 	}
-	if o.Cause != handler.NotSent && p.tickets != nil {
-		p.tickets.Called(now.Sub(p.started))
+	if o.Cause != handler.NotSent && p.tokens != nil {
+		p.tokens.Called(now.Sub(p.started))
 	}
 	defer p.weigh(b, o, poll, now)
 	throttled := p.observeThrottle(now, b, step.Name, o, step.Idempotent || poll || o.Cause == handler.NotSent)
@@ -215,7 +215,7 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	return (o.Class != "" || o.Retry != handler.Final) && b.excuses(o.Class)
 }
 
-// weigh compares an outcome with the shared outages, and has any news stored. The caller holds c.mu.
+// weigh compares an outcome with the shared outages, and has any change stored. The caller holds c.mu.
 func (p *permit) weigh(b *breaker, o handler.Outcome, poll bool, now time.Time) {
 	works := o.Class == ""
 	if works && (o.Cause == handler.NotSent || o.Kind == handler.Unknown) {
@@ -259,9 +259,9 @@ func (p *permit) Done() {
 		p.counted = false
 		p.starts.refund(p.calls.interval * time.Duration(max(p.planned-p.requests, 0)))
 	}
-	if !p.promisedAt.IsZero() {
-		p.tickets.Withdraw()
-		p.promisedAt = time.Time{}
+	if !p.assignedAt.IsZero() {
+		p.tokens.Withdraw()
+		p.assignedAt = time.Time{}
 	}
 	if !p.unused.IsZero() && p.unused.Equal(p.calls.next) { // a later reservation would overlap
 		p.calls.refund(p.calls.interval)

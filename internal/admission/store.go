@@ -45,7 +45,7 @@ func (c *Controller) Start(ctx context.Context) (stop func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var polling sync.WaitGroup
 	for _, t := range c.types {
-		if t.tickets != nil {
+		if t.tokens != nil {
 			polling.Go(func() { t.reserve(ctx) })
 		}
 	}
@@ -55,7 +55,7 @@ func (c *Controller) Start(ctx context.Context) (stop func(), err error) {
 	}
 	if c.options.Store != nil && !c.options.IgnorePauses {
 		polling.Go(func() {
-			c.poll(ctx, "read paused types", func(ctx context.Context) error { return c.share(ctx, func(*outageList) {}) }, c.news)
+			c.poll(ctx, "read paused types", func(ctx context.Context) error { return c.share(ctx, func(*outageList) {}) }, c.unstored)
 		})
 		first, cancel := context.WithTimeout(ctx, startWait)
 		defer cancel()
@@ -93,7 +93,7 @@ func (c *Controller) poll(ctx context.Context, operation string, do func(context
 }
 
 // shareSoon ends the wait for the next poll.
-func (c *Controller) shareSoon() { signal(c.news) }
+func (c *Controller) shareSoon() { signal(c.unstored) }
 
 // signal gives a channel with a buffer of one a value, unless it has one or is nil.
 func signal(c chan<- struct{}) {
@@ -103,7 +103,7 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// storeLast stores the news of a worker that is stopping, and withdraws its open breakers. A
+// storeLast stores the last changes of a worker that is stopping, and withdraws its open breakers. A
 // healthy worker has neither.
 func (c *Controller) storeLast(ctx context.Context, report func(context.Context) error) {
 	if c.options.Store == nil {
@@ -111,7 +111,7 @@ func (c *Controller) storeLast(ctx context.Context, report func(context.Context)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startWait)
 	defer cancel()
-	if len(c.news) > 0 && !c.options.IgnorePauses {
+	if len(c.unstored) > 0 && !c.options.IgnorePauses {
 		_ = c.share(ctx, func(*outageList) {}) // the other workers learn it from their own calls
 	}
 	c.mu.Lock()

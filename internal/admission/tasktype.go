@@ -72,7 +72,7 @@ func newTaskType(c *Controller, name string, h *handler.Handler) *taskType {
 		}
 	}
 	t.limiter = newLimiter(h.Limits, max(len(t.always), 1)) // a Go workflow may make one call and then sleep
-	if t.tickets != nil {                                   // a ticket would lapse while its task waits for a slot
+	if t.tokens != nil {                                    // a token would expire while its task waits for a slot
 		t.limit = min(t.limit, c.options.Slots)
 	}
 	return t
@@ -144,8 +144,8 @@ func (t *taskType) deferral(h hold, count int) time.Duration {
 		t.nextReturn = now.Add(min(max(t.nextReturn.Sub(now), 0)+pausedSpacing, maxDeferral))
 		return spread(min(max(2*minDeferral, now.Sub(h.since)/10, t.nextReturn.Sub(now)), maxDeferral))
 	}
-	if h.reason == ReasonLimited && t.tickets != nil {
-		return t.untilTurn(now, t.planned)
+	if h.reason == ReasonLimited && t.tokens != nil {
+		return t.untilReturn(now, t.planned)
 	}
 	delay := backoff.Policy{Min: minDeferral, Max: maxDeferral, Factor: 3}.Delay(count)
 	if !h.since.IsZero() {

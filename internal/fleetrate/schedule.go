@@ -1,10 +1,10 @@
 // Package fleetrate limits the calls of one task type across all workers.
 //
-// The times at which calls may start are evenly spaced, and each is a ticket. A worker reserves
-// free tickets in a stored Schedule, by one conditional write, and at most once a second. No
-// ticket is given out twice or given back, so the limit holds however workers start, stop or die.
+// The times at which calls may start are evenly spaced, and each is a token. A worker reserves
+// free tokens in a stored Schedule, by one conditional write, and at most once a second. No
+// token is given out twice or given back, so the limit holds however workers start, stop or die.
 //
-// A ticket may be used up to a tenth of the period late. That permits 1.1 n + 1 calls in a period,
+// A token may be used up to a tenth of the period late. That permits 1.1 n + 1 calls in a period,
 // and leaves another tenth for the error of the clock, which is that of Service Bus.
 package fleetrate
 
@@ -26,14 +26,14 @@ const (
 type Schedule struct {
 	From     time.Time `json:"from"`
 	Interval int64     `json:"intervalNanoseconds"`
-	Reserved []byte    `json:"reserved"` // bit i is set if the ticket at From + i × Interval is reserved
+	Reserved []byte    `json:"reserved"` // bit i is set if the token at From + i × Interval is reserved
 
-	Turn time.Time `json:"turn,omitzero"` // up to when deferred tasks return at the pace of the limit
+	NextReturn time.Time `json:"nextReturn,omitzero"` // up to when deferred tasks return at the pace of the limit
 }
 
 func (s *Schedule) at(i int) time.Time { return s.From.Add(time.Duration(int64(i) * s.Interval)) }
 
-// free returns the first ticket that is not reserved and not before t.
+// free returns the first token that is not reserved and not before t.
 func (s *Schedule) free(t time.Time) int {
 	i := max(int((int64(t.Sub(s.From))+s.Interval-1)/s.Interval), 0)
 	for i/8 < len(s.Reserved) && s.Reserved[i/8]&(1<<(i%8)) != 0 {
@@ -42,7 +42,7 @@ func (s *Schedule) free(t time.Time) int {
 	return i
 }
 
-// advance drops the tickets before now, and adapts the schedule to the interval.
+// advance drops the tokens before now, and adapts the schedule to the interval.
 func (s *Schedule) advance(now time.Time, interval time.Duration) {
 	var last time.Time
 	if n := len(s.Reserved); n > 0 {
@@ -59,30 +59,30 @@ func (s *Schedule) advance(now time.Time, interval time.Duration) {
 	}
 }
 
-// book adds the turns that a worker has given out, which end at until. Other workers have given out
+// book adds the return times that a worker has given out, which end at until. Other workers have given out
 // the same ones meanwhile. Those tasks return together and then wait in their workers, so the next
-// turn moves by a part of the time that they need.
+// one moves by a part of the time that they need.
 func (s *Schedule) book(now, until time.Time, booked time.Duration) {
 	waiting := min(booked/2, maxWaiting*time.Duration(s.Interval))
-	s.Turn = message.Latest(until, message.Latest(s.Turn, now).Add(waiting))
+	s.NextReturn = message.Latest(until, message.Latest(s.NextReturn, now).Add(waiting))
 }
 
 // order is what a worker wants to reserve.
 type order struct {
 	count       int
 	from, until time.Time
-	gap         time.Duration // the least average time between two tickets
+	gap         time.Duration // the least average time between two tokens
 	slack       time.Duration // by which one gap may be shorter, after a longer one
 }
 
-// reserve takes the earliest free tickets that fit the order.
-func (s *Schedule) reserve(o order) (tickets []time.Time) {
-	for due, i := o.from, s.free(o.from); len(tickets) < o.count && !s.at(i).After(o.until); {
+// reserve takes the earliest free tokens that fit the order.
+func (s *Schedule) reserve(o order) (tokens []time.Time) {
+	for due, i := o.from, s.free(o.from); len(tokens) < o.count && !s.at(i).After(o.until); {
 		s.Reserved = append(s.Reserved, make([]byte, max(i/8+1-len(s.Reserved), 0))...)
 		s.Reserved[i/8] |= 1 << (i % 8)
-		tickets = append(tickets, s.at(i))
+		tokens = append(tokens, s.at(i))
 		due = message.Latest(due, s.at(i).Add(-o.slack)).Add(o.gap)
 		i = s.free(message.Latest(due, s.at(i)))
 	}
-	return tickets
+	return tokens
 }

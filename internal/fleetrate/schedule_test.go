@@ -9,19 +9,19 @@ import (
 
 var epoch = time.Unix(1e9, 0)
 
-// take changes the schedule as a worker does: only if it gets tickets.
+// take changes the schedule as a worker does: only if it gets tokens.
 func take(s *Schedule, interval time.Duration, o order) []time.Time {
 	next := *s
 	next.Reserved = slices.Clone(s.Reserved)
 	next.advance(o.from, interval)
-	tickets := next.reserve(o)
-	if len(tickets) > 0 {
+	tokens := next.reserve(o)
+	if len(tokens) > 0 {
 		*s = next
 	}
-	return tickets
+	return tokens
 }
 
-func TestSchedule_SpacesTicketsWhateverIsRequested(t *testing.T) {
+func TestSchedule_SpacesTokensWhateverIsRequested(t *testing.T) {
 	for seed := range uint64(300) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		interval := minInterval * time.Duration(1+random.IntN(1000)) * []time.Duration{1, 20, 2000}[random.IntN(3)]
@@ -32,37 +32,37 @@ func TestSchedule_SpacesTicketsWhateverIsRequested(t *testing.T) {
 			now = now.Add(time.Duration(random.ExpFloat64() * float64(time.Second)))
 			o := order{count: 1 + random.IntN(50), from: now.Add(time.Duration(random.IntN(500)) * time.Millisecond), gap: interval * time.Duration(random.IntN(30)) / 10}
 			o.until = o.from.Add(lookAhead)
-			tickets := take(&s, interval*time.Duration(1+random.IntN(10)/9), o) // some workers have half the limit
-			if len(tickets) > o.count || slices.ContainsFunc(tickets, o.from.After) || slices.ContainsFunc(tickets, o.until.Before) {
-				t.Fatalf("seed %d: got %v for %+v", seed, tickets, o)
+			tokens := take(&s, interval*time.Duration(1+random.IntN(10)/9), o) // some workers have half the limit
+			if len(tokens) > o.count || slices.ContainsFunc(tokens, o.from.After) || slices.ContainsFunc(tokens, o.until.Before) {
+				t.Fatalf("seed %d: got %v for %+v", seed, tokens, o)
 			}
-			if all = append(all, tickets...); len(s.Reserved) > 5000 {
+			if all = append(all, tokens...); len(s.Reserved) > 5000 {
 				t.Fatalf("seed %d: the schedule has %d bytes", seed, len(s.Reserved))
 			}
 		}
 		slices.SortFunc(all, time.Time.Compare)
 		for i := 1; i < len(all); i++ {
 			if gap := all[i].Sub(all[i-1]); gap < interval {
-				t.Fatalf("seed %d: two tickets are %v apart, want %v", seed, gap, interval)
+				t.Fatalf("seed %d: two tokens are %v apart, want %v", seed, gap, interval)
 			}
 		}
 	}
 }
 
-func TestSchedule_LeavesSkippedTicketsToOthers(t *testing.T) {
+func TestSchedule_LeavesSkippedTokensToOthers(t *testing.T) {
 	var s Schedule
 	var all []time.Time
 	for range 4 {
 		all = append(all, take(&s, 50*time.Millisecond, order{count: 100, from: epoch, until: epoch.Add(time.Second - 1), gap: 200 * time.Millisecond})...)
 	}
 	if len(all) != 20 {
-		t.Errorf("four workers of 5 calls a second got %d of 20 tickets", len(all))
+		t.Errorf("four workers of 5 calls a second got %d of 20 tokens", len(all))
 	}
 }
 
 func TestSchedule_RestartsAfterAWrongClock(t *testing.T) {
 	s := Schedule{From: epoch.Add(time.Hour), Interval: int64(time.Second), Reserved: []byte{1}}
-	if tickets := take(&s, time.Second, order{count: 1, from: epoch, until: epoch.Add(lookAhead)}); len(tickets) != 1 {
-		t.Errorf("tickets are %v", tickets)
+	if tokens := take(&s, time.Second, order{count: 1, from: epoch, until: epoch.Add(lookAhead)}); len(tokens) != 1 {
+		t.Errorf("tokens are %v", tokens)
 	}
 }

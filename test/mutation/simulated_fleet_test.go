@@ -6,11 +6,11 @@ var fleetMutants = []promiseMutant{
 		original: `return p.reserveTrials(ctx)`, replacement: `return hold{}`,
 	}, "fleet"},
 	{mutant{
-		invariants: only + "RATE", description: "a task's later request takes no ticket", file: "admission/fleetrate.go",
-		original: `	if p.tickets == nil {
+		invariants: only + "RATE", description: "a task's later request takes no token", file: "admission/fleetrate.go",
+		original: `	if p.tokens == nil {
 		return true
 	}
-	for first`, replacement: `	if p.tickets == nil || p.requests > 0 {
+	for first`, replacement: `	if p.tokens == nil || p.requests > 0 {
 		return true
 	}
 	for first`,

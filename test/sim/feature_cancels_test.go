@@ -87,14 +87,14 @@ func (s *simulation) checkCancelled(task string) {
 		until = until.Add(leaseTime)
 	}
 	s.checked.exercise(checkCancel)
-	waited := "" // a call that was authorised before the cancel, and waited in the middleware or for its ticket
+	waited := "" // a call that was authorised before the cancel, and waited in the middleware or for its token
 	for _, w := range stateOf[unrulyMiddleware](s).history(task, waitsEarly) {
 		if !w.at.After(at) {
 			waited = w.step
 		}
 	}
 	for _, request := range s.vendor.requests(task) {
-		if s.plan.typeOf(task).FleetRate.Calls > 0 && waited == "" && request.at.After(at) && request.at.Sub(at) <= ticketLead {
+		if s.plan.typeOf(task).FleetRate.Calls > 0 && waited == "" && request.at.After(at) && request.at.Sub(at) <= tokenLead {
 			waited = request.step
 		}
 		early := !request.at.After(at) || request.delayedSend()

@@ -18,8 +18,8 @@ const (
 // lastReservation is how much of the schedule a worker may leave unused when its part of a backlog ends.
 const lastReservation = 2 * second
 
-// ticketLead is how long before its turn under a fleet rate a call may be authorised.
-const ticketLead = 1250 * time.Millisecond
+// tokenLead is how long before its token under a fleet rate a call may be authorised.
+const tokenLead = 1250 * time.Millisecond
 
 // rate is a number of calls per period.
 type rate struct {

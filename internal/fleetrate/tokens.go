@@ -17,13 +17,13 @@ const (
 	// lookAhead reaches past a worker's next write. It is no longer, because what a worker has
 	// reserved is lost when it stops.
 	lookAhead = round + round/4
-	// growth is how many times more a worker reserves after a round in which no ticket has lapsed.
+	// growth is how many times more a worker reserves after a round in which no token has expired.
 	growth = 8
 	// minInterval keeps a schedule below 10 KB.
 	minInterval = 50 * time.Microsecond
-	// maxLate limits how late a ticket of a long period may be used.
+	// maxLate limits how late a token of a long period may be used.
 	maxLate = 10 * time.Second
-	// maxLead limits how long before its ticket a task starts.
+	// maxLead limits how long before its token a task starts.
 	maxLead = time.Second
 	// maxDisagreement is how far the clock of Cosmos DB may seem to be from that of Service Bus.
 	maxDisagreement = 2 * time.Second
@@ -39,103 +39,103 @@ type Store interface {
 	UpdateSchedule(ctx context.Context, taskType string, change func(s *Schedule, now time.Time) bool) error
 }
 
-// Tickets are one worker's reserved calls of one task type. A task starts when it is promised
-// a ticket, and takes one when it makes its request. The caller serialises all methods.
-type Tickets struct {
+// Tokens are one worker's reserved calls of one task type. A task starts when it is assigned
+// a token, and takes one when it makes its request. The caller serialises all methods.
+type Tokens struct {
 	interval, late time.Duration
 
 	held     []time.Time   // sorted, by this process's clock
-	promised int           // the first of held
-	lead     time.Duration // from a promise until the request is ready
+	assigned int           // the first of held
+	lead     time.Duration // from an assignment until the request is ready
 	callTook time.Duration // zero until the first response
 
-	turn   time.Time     // of the next task that is deferred
-	booked time.Duration // by Turn since the last write
+	nextReturn time.Time     // of the next task that is deferred
+	booked     time.Duration // by ScheduleReturn since the last write
 
 	offset   time.Duration // the broker's clock minus this process's
 	offsetAt time.Time
 
 	// These size the next reservation.
-	used, lapsed int       // in the last round
-	last         time.Time // the latest ticket that it has reserved
-	writeTook    time.Duration
-	writtenAt    time.Time
-	free         time.Time // when the fleet's next unreserved ticket was last known to be
+	used, expired int       // in the last round
+	last          time.Time // the latest token that it has reserved
+	writeTook     time.Duration
+	writtenAt     time.Time
+	free          time.Time // when the fleet's next unreserved token was last known to be
 }
 
-// New returns the tickets of a limit.
-func New(rate message.Rate) *Tickets {
+// New returns the tokens of a limit.
+func New(rate message.Rate) *Tokens {
 	interval := min(float64(rate.Period)/rate.Calls, float64(message.TaskLifetime))
-	return &Tickets{interval: max(time.Duration(interval), minInterval), late: min(rate.Period/10, maxLate), free: time.Now()}
+	return &Tokens{interval: max(time.Duration(interval), minInterval), late: min(rate.Period/10, maxLate), free: time.Now()}
 }
 
-// Turn returns when a task that cannot wait in this process should be back. It reserves no ticket.
+// ScheduleReturn returns when a task that cannot wait in this process should be back. It reserves no token.
 // ok is false if the tasks that were deferred earlier fill the time up to limit.
-func (t *Tickets) Turn(now time.Time, calls int, limit time.Duration) (turn time.Time, ok bool) {
-	turn = message.Latest(message.Latest(t.turn, t.free), now)
-	if turn.Sub(now) > limit {
-		return turn, false
+func (t *Tokens) ScheduleReturn(now time.Time, calls int, limit time.Duration) (at time.Time, ok bool) {
+	at = message.Latest(message.Latest(t.nextReturn, t.free), now)
+	if at.Sub(now) > limit {
+		return at, false
 	}
 	length := t.interval * time.Duration(calls)
-	t.turn, t.booked = turn.Add(length), t.booked+length
-	return turn, true
+	t.nextReturn, t.booked = at.Add(length), t.booked+length
+	return at, true
 }
 
-// Free returns when the fleet's next unreserved ticket was last known to be.
-func (t *Tickets) Free() time.Time { return t.free }
+// Free returns when the fleet's next unreserved token was last known to be.
+func (t *Tokens) Free() time.Time { return t.free }
 
 // SetClock takes an estimate of the broker's time. Estimates are late by their message's transit
 // time, so the most advanced recent one counts.
-func (t *Tickets) SetClock(broker, now time.Time) {
+func (t *Tokens) SetClock(broker, now time.Time) {
 	if offset := broker.Sub(now); offset > t.offset || now.Sub(t.offsetAt) > clockLife {
 		t.offset, t.offsetAt = offset, now
 	}
 }
 
-func (t *Tickets) dropLapsed(now time.Time) {
+func (t *Tokens) dropExpired(now time.Time) {
 	for len(t.held) > 0 && now.Sub(t.held[0]) > t.late {
-		t.held, t.promised = t.held[1:], max(t.promised-1, 0)
-		t.lapsed++
+		t.held, t.assigned = t.held[1:], max(t.assigned-1, 0)
+		t.expired++
 	}
 }
 
-// Wait returns how long it is until Promise may be called. ok is false if every ticket is promised.
-func (t *Tickets) Wait(now time.Time) (wait time.Duration, ok bool) {
-	if t.dropLapsed(now); t.promised == len(t.held) {
+// Wait returns how long it is until Assign may be called. ok is false if every token is assigned.
+func (t *Tokens) Wait(now time.Time) (wait time.Duration, ok bool) {
+	if t.dropExpired(now); t.assigned == len(t.held) {
 		return 0, false
 	}
-	return max(t.held[t.promised].Sub(now)-t.lead, 0), true
+	return max(t.held[t.assigned].Sub(now)-t.lead, 0), true
 }
 
-// Promise sets a ticket aside for a task.
-func (t *Tickets) Promise() { t.promised++ }
+// Assign sets a token aside for a task.
+func (t *Tokens) Assign() { t.assigned++ }
 
-// Withdraw reverses a promise to a task that made no request.
-func (t *Tickets) Withdraw() { t.promised = max(t.promised-1, 0) }
+// Withdraw reverses an assignment to a task that made no request.
+func (t *Tokens) Withdraw() { t.assigned = max(t.assigned-1, 0) }
 
-// Ready records how long a task took from its promise until it could make its request.
-func (t *Tickets) Ready(took time.Duration) { t.lead = (t.lead + min(took, maxLead)) / 2 }
+// Ready records how long a task took from its assignment until it could make its request.
+func (t *Tokens) Ready(took time.Duration) { t.lead = (t.lead + min(took, maxLead)) / 2 }
 
 // Called records how long a request took.
-func (t *Tickets) Called(took time.Duration) {
+func (t *Tokens) Called(took time.Duration) {
 	took = max(took, time.Microsecond)
 	t.callTook = (3*cmp.Or(t.callTook, took) + took) / 4
 }
 
-// Take uses a ticket if one is due. Otherwise it returns the wait for the next, or zero if none is held.
-func (t *Tickets) Take(now time.Time) (taken bool, wait time.Duration) {
-	if t.dropLapsed(now); len(t.held) == 0 {
+// Take uses a token if one is due. Otherwise it returns the wait for the next, or zero if none is held.
+func (t *Tokens) Take(now time.Time) (taken bool, wait time.Duration) {
+	if t.dropExpired(now); len(t.held) == 0 {
 		return false, 0
 	}
 	if wait = t.held[0].Sub(now); wait > 0 {
 		return false, wait
 	}
-	t.held, t.promised = t.held[1:], max(t.promised-1, 0)
+	t.held, t.assigned = t.held[1:], max(t.assigned-1, 0)
 	t.used++
 	return true, 0
 }
 
-// Demand counts the tasks that need a ticket.
+// Demand counts the tasks that need a token.
 type Demand struct {
 	Waiting int           // all of them
 	Ready   int           // those that wait for nothing else
@@ -144,20 +144,20 @@ type Demand struct {
 	Pace    time.Duration // the worker's own least time between two calls, if it has one
 }
 
-// Request is one attempt to reserve tickets.
+// Request is one attempt to reserve tokens.
 type Request struct {
 	order                          // from is by this process's clock, and until is unset
 	interval, offset, delay, ahead time.Duration
-	turn                           time.Time
+	nextReturn                     time.Time
 	booked                         time.Duration
 
-	tickets         []time.Time
+	tokens          []time.Time
 	free, writtenAt time.Time
 	err             error
 }
 
 // Plan returns the next request, or how long to wait before Plan is called again.
-func (t *Tickets) Plan(now time.Time, d Demand) (r *Request, wait time.Duration) {
+func (t *Tokens) Plan(now time.Time, d Demand) (r *Request, wait time.Duration) {
 	// A round also has a read and a write, and a slow one often conflicts.
 	ahead := lookAhead + 3*t.writeTook
 	// Tasks with a claim go ahead of those that other workers have not started.
@@ -168,24 +168,24 @@ func (t *Tickets) Plan(now time.Time, d Demand) (r *Request, wait time.Duration)
 	if wait = max(t.writtenAt.Add(round).Sub(now), t.free.Sub(now)-ahead); wait > 0 {
 		return nil, min(wait, round)
 	}
-	t.dropLapsed(now)
-	if d.Waiting <= len(t.held)-t.promised && t.used == 0 {
+	t.dropExpired(now)
+	if d.Waiting <= len(t.held)-t.assigned && t.used == 0 {
 		return nil, round / 4
 	}
-	// A ticket that lapses is lost to the fleet. So they come no faster than the worker can make
+	// A token that expires is lost to the fleet. So they come no faster than the worker can make
 	// calls, and it reserves more only while it uses them up and has a backlog.
 	gap := max(d.Pace, (t.lead+t.callTook)*11/10/time.Duration(d.Slots))
 	count := max(t.used, d.Ready, 1)
 	if overtakes {
 		count = d.Claimed
-	} else if t.lapsed == 0 && t.used > 0 && t.callTook > 0 && 2*d.Waiting >= d.Slots {
+	} else if t.expired == 0 && t.used > 0 && t.callTook > 0 && 2*d.Waiting >= d.Slots {
 		count *= growth
 	}
 	o := order{count: count, gap: gap, slack: min(t.interval, t.late/2)}
 	if gap > t.interval {
 		o.from = t.last.Add(gap - o.slack)
 	}
-	return &Request{order: o, interval: t.interval, offset: t.offset, delay: t.lead + t.writeTook, ahead: ahead, turn: t.turn, booked: t.booked}, 0
+	return &Request{order: o, interval: t.interval, offset: t.offset, delay: t.lead + t.writeTook, ahead: ahead, nextReturn: t.nextReturn, booked: t.booked}, 0
 }
 
 // Send makes the request. It needs no lock.
@@ -203,20 +203,20 @@ func (r *Request) Send(ctx context.Context, store Store, taskType string) {
 		o, earliest := r.order, broker.Add(r.delay)
 		o.from, o.until = broker.Add(max(r.from.Sub(now), r.delay)), earliest.Add(r.ahead)
 		s.advance(earliest, r.interval)
-		for _, ticket := range s.reserve(o) {
-			r.tickets = append(r.tickets, local(ticket))
+		for _, token := range s.reserve(o) {
+			r.tokens = append(r.tokens, local(token))
 		}
 		if r.booked > 0 {
-			s.book(broker, broker.Add(r.turn.Sub(now)), r.booked)
+			s.book(broker, broker.Add(r.nextReturn.Sub(now)), r.booked)
 		}
-		r.turn = local(message.Latest(s.Turn, broker))
+		r.nextReturn = local(message.Latest(s.NextReturn, broker))
 		r.free, r.writtenAt = local(s.at(s.free(earliest))), now
-		return len(r.tickets) > 0
+		return len(r.tokens) > 0
 	})
 }
 
-// Finish adds the tickets of a request that has been sent, and returns its error.
-func (t *Tickets) Finish(r *Request, now time.Time) error {
+// Finish adds the tokens of a request that has been sent, and returns its error.
+func (t *Tokens) Finish(r *Request, now time.Time) error {
 	// The jitter keeps workers that have started together from colliding in every round.
 	t.writtenAt = now.Add(rand.N(round / 10))
 	if errors.Is(r.err, message.ErrConflict) {
@@ -225,13 +225,13 @@ func (t *Tickets) Finish(r *Request, now time.Time) error {
 	if r.err != nil {
 		return r.err
 	}
-	if t.free = r.free; len(r.tickets) == 0 {
+	if t.free = r.free; len(r.tokens) == 0 {
 		return nil
 	}
-	t.last, t.writeTook = r.tickets[len(r.tickets)-1], min(now.Sub(r.writtenAt), maxLead)
-	t.used, t.lapsed = 0, 0
-	t.turn, t.booked = message.Latest(t.turn, r.turn), t.booked-r.booked
-	t.held = append(t.held, r.tickets...)
+	t.last, t.writeTook = r.tokens[len(r.tokens)-1], min(now.Sub(r.writtenAt), maxLead)
+	t.used, t.expired = 0, 0
+	t.nextReturn, t.booked = message.Latest(t.nextReturn, r.nextReturn), t.booked-r.booked
+	t.held = append(t.held, r.tokens...)
 	slices.SortFunc(t.held, time.Time.Compare)
 	return nil
 }

@@ -31,11 +31,11 @@ func TestRequest_ReservesByTheTrueTime(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			time.Sleep(300 * time.Millisecond)
-			tickets, store := New(message.Rate{Calls: 1, Period: time.Second}), &slowStore{delay: c.delay}
-			tickets.SetClock(time.Now().Add(c.wrong), time.Now())
-			request, _ := tickets.Plan(time.Now(), Demand{Waiting: 1, Ready: 1, Slots: 1})
+			tokens, store := New(message.Rate{Calls: 1, Period: time.Second}), &slowStore{delay: c.delay}
+			tokens.SetClock(time.Now().Add(c.wrong), time.Now())
+			request, _ := tokens.Plan(time.Now(), Demand{Waiting: 1, Ready: 1, Slots: 1})
 			if request.Send(t.Context(), store, "t"); !store.schedule.From.Equal(time.Now()) {
-				t.Errorf("%s: the ticket is at %v, want %v", name, store.schedule.From, time.Now())
+				t.Errorf("%s: the token is at %v, want %v", name, store.schedule.From, time.Now())
 			}
 		})
 	}
