@@ -13,6 +13,7 @@ import (
 
 	"oneeffect/examples"
 	"oneeffect/infra"
+	"oneeffect/internal/process"
 	"oneeffect/internal/standalone"
 )
 
@@ -21,7 +22,8 @@ var templateFiles embed.FS
 
 // files returns everything but go.mod, by slash-separated path.
 func (p *project) files() (map[string][]byte, error) {
-	templates, err := template.New("").Funcs(template.FuncMap{"json": parameterString, "setting": setting}).ParseFS(templateFiles, "template/*")
+	functions := template.FuncMap{"json": parameterString, "setting": setting, "versionVariable": process.VersionVariable}
+	templates, err := template.New("").Funcs(functions).ParseFS(templateFiles, "template/*")
 	if err != nil {
 		return nil, err
 	}

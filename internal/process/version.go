@@ -16,6 +16,9 @@ const sourceVersion = "v0.4.0-dev"
 // version is set by the linker; see Dockerfile.
 var version string
 
+// VersionVariable returns the name by which the linker's -X flag sets the program's version.
+func VersionVariable() string { return reflect.TypeFor[Build]().PkgPath() + ".version" }
+
 // Build identifies the code of a process.
 type Build struct {
 	Version  string // of the program: as set by the linker, or else of its main module
