@@ -20,6 +20,10 @@ var fleetMutants = []promiseMutant{
 		original: `return min(b.shared.Trials[b.rank(task)].Sub(now), maxDeferral)`, replacement: `return min(b.shared.Until.Sub(now), maxDeferral)`,
 	}, "wrong-credential"},
 	{mutant{
+		invariants: only + "HELD", description: "a broken worker holds a message that waits in place", file: "servicebus/handle.go",
+		original: `d.Count <= len(releaseRests):`, replacement: `d.Count < 0:`,
+	}, "wrong-credential,no-retry-queue"},
+	{mutant{
 		invariants: only + "RETRYAFTER", description: "a shared Retry-After is not adopted", file: "admission/fleet.go",
 		original: `t.adoptedUntil = o.Until`, replacement: `t.adoptedUntil = now`,
 	}, "retry-after"},
