@@ -84,8 +84,14 @@ func (r *receiveLoop) currentDelivery(ctx context.Context, d *lockedMessage) (*a
 	}
 	s.wait = max(s.wait, sessionFirst)
 	m, err := r.nextInSession(ctx, s)
-	if err == nil && (m == nil || value(m.SequenceNumber) != value(d.sdk.SequenceNumber)) {
+	if err == nil && (m == nil || !sameMessage(m, d.sdk)) {
 		err = fmt.Errorf("%w: the session was accepted again, and did not deliver the same message", errLockLost)
 	}
 	return m, err
+}
+
+// sameMessage reports whether two deliveries are of one message. The sequence number does not show
+// that, because it restarts when an entity is created again or fails over.
+func sameMessage(a, b *azservicebus.ReceivedMessage) bool {
+	return value(a.SequenceNumber) == value(b.SequenceNumber) && idOf(a) == idOf(b) && value(a.EnqueuedTime).Equal(value(b.EnqueuedTime))
 }

@@ -69,3 +69,25 @@ func TestSession_IsNotReleasedWhileItsLockSuffices(t *testing.T) { // S14
 		}
 	})
 }
+
+// After a failover, the session's first message is a new one with the old one's sequence number.
+func TestSession_SettlesNoOtherMessageAfterAFailover(t *testing.T) { // S14
+	inBubble(t, func(t *testing.T, w *world) {
+		var j callLog
+		w.sendTo("a", "a1")
+		defer w.run(w.sessions(1), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
+			defer j.begin(d.MessageID)()
+			if d.MessageID == "a1" {
+				time.Sleep(3 * lock)
+			}
+			return delivery.Done()
+		})()
+		w.await("delivered", "a1", 0)
+		w.restart()
+		w.arm(control.Rule{Do: "detach", Condition: condBusy, Times: 1, Match: control.Match{Operation: "renew-session-lock"}})
+		w.sendTo("a", "a2")
+		w.settled("a2")
+		w.logged("session accepted again")
+		j.want(t, "a", "a1", "a2")
+	})
+}
