@@ -150,6 +150,7 @@ func WithVersion(version string) Option {
 // WithHealthCheck sets a read-only check of the downstream. Before its first [AtMostOnce]
 // call, and during an outage, the worker waits for it to return nil instead of risking a task.
 // Without one, the worker can probe only a host that [Task.HTTPClient] failed to reach.
+// Return the error of [CheckResponse], so that a 401 is reported as a rejected credential.
 func WithHealthCheck(check func(context.Context) error) Option {
 	return func(o *options) { o.health = check }
 }

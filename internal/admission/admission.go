@@ -38,6 +38,9 @@
 // breaker that is still open then tests the downstream alone, and stores nothing until it has
 // closed and opened again. That is how the fleet leaves a broken worker behind.
 //
+// A task that waits in place is out of the other workers' reach. So a worker whose own calls fail
+// releases one at intervals of up to a minute, and all of them once it fails alone.
+//
 // # Deferral and limits
 //
 // A deferred task returns after 2 s, or the length of the outage so far. The delay triples
@@ -84,6 +87,9 @@ type Options struct {
 	Rates  fleetrate.Store // required if a handler has a fleet-wide rate limit
 	Source string          // the queue or subscription, whose workers share their outages
 
+	// Peers counts the live workers of the source that have a type, and all of them. nil means that it has none.
+	Peers func(ctx context.Context, taskType string) (having, live int)
+
 	IgnorePauses bool // Store only receives reports
 
 	Log   *slog.Logger // optional
@@ -117,6 +123,9 @@ func New(o Options) (*Controller, error) {
 	if o.Meter == nil {
 		o.Meter = noop.Meter{}
 	}
+	if o.Peers == nil {
+		o.Peers = func(context.Context, string) (int, int) { return 0, 0 }
+	}
 	c := &Controller{options: o, byName: make(map[string]*taskType), loaded: make(chan struct{}), known: o.Store == nil || o.IgnorePauses}
 	c.process, c.unstored, c.storing = rand.Text()[:12], make(chan struct{}, 1), make(chan struct{}, 1)
 	for _, name := range slices.Sorted(maps.Keys(o.Handlers)) {
@@ -147,7 +156,12 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.De
 	}
 	s := delivery.RetryAfter(min(t.deferral(h, d.ConsecutiveFailures), task.NotAfter.Sub(d.BrokerNow())))
 	s.ConsecutiveFailures, s.Reason, s.Description = d.ConsecutiveFailures+1, h.reason, descriptions[h.reason]
-	s.Yield = h.reason == ReasonOpen && p.FailsAlone()
+	switch h.reason {
+	case ReasonOpen:
+		s = p.Postpone(ctx, s)
+	case ReasonPaused: // its short deferrals must not lengthen a backoff after the resume
+		s.ConsecutiveFailures = max(d.ConsecutiveFailures, 1)
+	}
 	observe.Count(ctx, c.instruments.deferrals, keyType.String(t.name), keyReason.String(h.reason))
 	return nil, s
 }

@@ -71,6 +71,7 @@ func (t *taskType) follow(now time.Time) {
 			t.rampAt = message.Latest(t.rampAt, now)
 			t.log(context.Background(), slog.LevelInfo, "adopted circuit breaker closed", b)
 		}
+		t.wakeOnChange(b)
 	}
 	switch o := t.outages[throttleKey]; {
 	case t.throttle.applies(o, now) && o.Only != t.c.process:
@@ -107,17 +108,6 @@ func (t *taskType) receive(shared typestate.Shared, now time.Time) {
 	}
 	t.follow(now)
 	t.serveQueue()
-}
-
-// Yields reports, once, that the worker should let others receive the next messages: it has
-// failed, and they may not. Otherwise Service Bus might never give one of them a task.
-func (c *Controller) Yields() bool { return c.yield.Load() && c.yield.Swap(false) }
-
-// FailsAlone reports whether a breaker of the type has stayed open after another worker's success.
-func (p *permit) FailsAlone() bool {
-	p.c.mu.Lock()
-	defer p.c.mu.Unlock()
-	return slices.ContainsFunc(p.breakers, func(b *breaker) bool { return b.alone && b.shared == nil })
 }
 
 // rank returns the rank of a trial by the task.

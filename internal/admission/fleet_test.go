@@ -322,6 +322,48 @@ func TestFleet_ReportsNoBreakerAfterRecoveryOrExit(t *testing.T) {
 	})
 }
 
+func TestHandOn_RareTypesReachTheirWorkersUnderTraffic(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const rounds = 20
+		w.replicas(0, 4, healthy)
+		w.replica("worker-4", idempotent)
+		w.replica("worker-5", strings.ReplaceAll(healthy, "type: healthy", "type: rare"))
+		time.Sleep(time.Second)
+		for n := range rounds {
+			w.submit("healthy", fmt.Sprint("h", n), 5)
+			w.submit("flaky", fmt.Sprint("f", n), 2)
+			w.submit("rare", fmt.Sprint("r", n), 1)
+			time.Sleep(time.Second)
+		}
+		time.Sleep(30 * time.Second)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if t.Logf("%d of %d", len(w.effects), 8*rounds); len(w.effects) < 8*rounds-6 { // any worker may get any hop
+			t.Error("too many tasks wait for a backoff")
+		}
+	})
+}
+
+func TestPause_LengthensNoLaterDeferral(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		types := w.conns.Cosmos.Types()
+		w.respond = func(http.ResponseWriter, *http.Request, string) int {
+			if time.Since(w.began) < 20*time.Second {
+				return http.StatusServiceUnavailable
+			}
+			time.Sleep(3 * time.Second) // other tasks return during the trial
+			return http.StatusOK
+		}
+		w.submit("flaky", "f", 40)
+		w.replicas(0, 2, healthy+idempotent)
+		time.Sleep(time.Second)
+		w.must(types.SetPause(t.Context(), typestate.Pause{Type: "flaky", Paused: true}))
+		time.Sleep(time.Minute)
+		w.must(types.SetPause(t.Context(), typestate.Pause{Type: "flaky"}))
+		w.wantEffects(90*time.Second, 40)
+	})
+}
+
 func TestHandOn_SingleTasksTakeAboutASecond(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.replica("worker-0", healthy)

@@ -31,6 +31,10 @@ type permit struct {
 	held      bool // the task may start none of the needed steps
 	risked    bool // it may apply earlier steps in order to test a later one
 
+	delivery delivery.Delivery
+	wakeHeld <-chan struct{} // phaseChanged when the task arrived
+	released bool            // it is left to another worker, and does not wait in place
+
 	requests int       // made so far
 	unused   time.Time // the end of a reservation in the call pacer that no request followed
 
@@ -41,6 +45,7 @@ type permit struct {
 func (p *permit) enter(ctx context.Context, d delivery.Delivery) hold {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
+	p.delivery, p.wakeHeld = d, p.phaseChanged
 	if p.seenAt = time.Now(); p.tokens != nil {
 		p.tokens.SetClock(d.BrokerNow(), p.seenAt)
 	}
@@ -91,6 +96,9 @@ func (p *permit) overdue(pause typestate.Pause, allowance time.Duration) bool {
 func (p *permit) Before(ctx context.Context, step handler.Step) time.Duration {
 	p.step = step
 	if wait := p.seekTrial(ctx, step); wait > 0 {
+		if p.delivery.InPlace && p.releases(ctx) {
+			return minDeferral // the claim records the wait, which would delay the other worker too
+		}
 		return wait
 	}
 	wait := p.check(step)

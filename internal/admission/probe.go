@@ -46,8 +46,8 @@ func (p *permit) checkHealth(ctx context.Context, b *breaker) hold {
 		p.c.mu.Lock()
 	} else {
 		b.checking = make(chan struct{})
-		cause := p.runProbe(ctx, b, "")
-		passed := cause == ""
+		cause, err := p.runProbe(ctx, b, "")
+		passed := err == nil
 		close(b.checking)
 		b.checking, b.unchecked = nil, !passed
 		if now := time.Now(); !passed && !b.open() && ctx.Err() == nil {
@@ -55,7 +55,7 @@ func (p *permit) checkHealth(ctx context.Context, b *breaker) hold {
 			b.trip(now)
 			b.postpone(now.Add(b.probeInterval(now)))
 			p.log(ctx, slog.LevelWarn, "circuit breaker opened", b, slog.String("cause", string(b.cause)),
-				slog.String("call", "none: the health check failed before the first call"))
+				slog.String("call", "none: the health check failed before the first call: "+err.Error()))
 			p.c.shareSoon()
 		}
 	}
@@ -71,7 +71,7 @@ func (p *permit) probe(ctx context.Context) hold {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	for _, b := range p.probes {
-		if p.runProbe(ctx, b, b.cause) == "" {
+		if _, err := p.runProbe(ctx, b, b.cause); err == nil {
 			b.unchecked = false
 			continue
 		}
@@ -83,9 +83,9 @@ func (p *permit) probe(ctx context.Context) hold {
 	return hold{}
 }
 
-// runProbe runs the step's probe, and returns the class of the fault that it found, or "". The
+// runProbe runs the step's probe, and returns any fault that it found, with its class. The
 // caller holds c.mu, which is released meanwhile.
-func (p *permit) runProbe(ctx context.Context, b *breaker, after message.FailureClass) message.FailureClass {
+func (p *permit) runProbe(ctx context.Context, b *breaker, after message.FailureClass) (message.FailureClass, error) {
 	probe := b.step.Probe
 	p.c.mu.Unlock()
 	defer p.c.mu.Lock()
@@ -93,12 +93,12 @@ func (p *permit) runProbe(ctx context.Context, b *breaker, after message.Failure
 	defer cancel()
 	err := probe(ctx, after)
 	if err == nil || errors.Is(err, message.ErrNoProbe) {
-		return ""
+		return "", nil
 	}
 	p.c.yield.Store(true)
 	p.log(ctx, slog.LevelInfo, "downstream probe failed", b, slog.Any("err", err))
 	if failed, ok := errors.AsType[*handler.ProbeError](err); ok && failed.Class != "" {
-		return failed.Class
+		return failed.Class, err
 	}
-	return message.FailureUnavailable
+	return message.FailureUnavailable, err
 }

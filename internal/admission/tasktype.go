@@ -56,12 +56,14 @@ type taskType struct {
 	throttle throttle
 	outages  map[outageKey]*outage // that the workers of this source share
 
+	phaseChanged chan struct{} // closed and replaced by wakeOnChange
+
 	seenAt time.Time // when a task last arrived
 	heldAt time.Time // when tasks were last held back
 }
 
 func newTaskType(c *Controller, name string, h *handler.Handler) *taskType {
-	t := &taskType{c: c, name: name, deadlineLength: h.DeadlineLength()}
+	t := &taskType{c: c, name: name, deadlineLength: h.DeadlineLength(), phaseChanged: make(chan struct{})}
 	for _, step := range h.Steps {
 		b := newBreaker(step, c.options.Slots)
 		if t.breakers = append(t.breakers, b); step.Compensates {

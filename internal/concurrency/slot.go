@@ -74,6 +74,11 @@ func (s *Slot) Wait(ctx context.Context, delay time.Duration) bool {
 
 // Park is Wait for a message whose handler is not running.
 func (s *Slot) Park(ctx context.Context, delay time.Duration) bool {
+	return s.ParkUntil(ctx, delay, nil)
+}
+
+// ParkUntil is Park, except that closing wake counts as the end of the delay.
+func (s *Slot) ParkUntil(ctx context.Context, delay time.Duration, wake <-chan struct{}) bool {
 	s.Limiter.Park(s.Size)
 	defer s.Limiter.Unpark(s.Size)
 	for end := time.Now().Add(delay); !s.LockExpired(); {
@@ -83,6 +88,9 @@ func (s *Slot) Park(ctx context.Context, delay time.Duration) bool {
 		}
 		select {
 		case <-time.After(min(left, s.Lock.Duration)):
+			continue
+		case <-wake:
+			end = time.Now()
 			continue
 		case <-s.Stopping:
 		case <-s.SessionLost:

@@ -10,20 +10,21 @@ import (
 // error, and the message's lock expires.
 type Settlement struct {
 	Action              Action
-	Delay               time.Duration // ScheduleRetry: from now
-	ConsecutiveFailures int           // ScheduleRetry: passed to the next delivery, for backoff
-	Hops                int           // ScheduleRetry: passed to the next delivery; consecutive workers that lacked the handler
-	NotAfter            time.Time     // ScheduleRetry: passed to every later delivery, if set
-	Yield               bool          // ScheduleRetry: another worker can run the task now
-	InPlace             bool          // ScheduleRetry: keep the message locked and call the handler again
-	Claim               string        // DeadLetter: if set, stored on the message
-	Failed              FailedRun     // DeadLetter: if set, stored on the message
-	Receipts            string        // DeadLetter: likewise; from ReceiptsWith
-	Run                 int           // DeadLetter: if set, replaces the run that the message requests
-	Type, Key           string        // DeadLetter: if set, stored on a message that has no claim to show them
-	Reason              string        // DeadLetter: a reason code
-	Description         string        // DeadLetter: free text
-	Private             bool          // DeadLetter: the description may repeat the payload
+	Delay               time.Duration   // ScheduleRetry: from now
+	ConsecutiveFailures int             // ScheduleRetry: passed to the next delivery, for backoff
+	Hops                int             // ScheduleRetry: passed to the next delivery; consecutive workers that lacked the handler
+	NotAfter            time.Time       // ScheduleRetry: passed to every later delivery, if set
+	Yield               bool            // ScheduleRetry: another worker can run the task now
+	Wake                <-chan struct{} // ScheduleRetry: if set, closing it ends a wait in place
+	InPlace             bool            // ScheduleRetry: keep the message locked and call the handler again
+	Claim               string          // DeadLetter: if set, stored on the message
+	Failed              FailedRun       // DeadLetter: if set, stored on the message
+	Receipts            string          // DeadLetter: likewise; from ReceiptsWith
+	Run                 int             // DeadLetter: if set, replaces the run that the message requests
+	Type, Key           string          // DeadLetter: if set, stored on a message that has no claim to show them
+	Reason              string          // DeadLetter: a reason code
+	Description         string          // DeadLetter: free text
+	Private             bool            // DeadLetter: the description may repeat the payload
 
 	// These two only inform the process's health.
 	Finished bool  // the delivery finished a task or applied an event
@@ -110,3 +111,11 @@ func Reject(reason, description string) Settlement {
 
 // LetExpire leaves the message locked until its lock expires.
 func LetExpire() Settlement { return Settlement{Action: Leave} }
+
+// MaxReleases is how many of a message's deliveries may end with Settlement.Yield in place of a wait
+// in place. The SDK cannot give a message back without spending one.
+const MaxReleases = 2
+
+// Releasable reports whether Settlement.Yield gives the message back if it would wait in place.
+// Closing a session spends no delivery.
+func (d Delivery) Releasable() bool { return d.InSession || d.Count <= MaxReleases }

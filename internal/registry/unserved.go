@@ -30,8 +30,16 @@ type Alarm struct {
 }
 
 // Serves reports whether a live worker reads the source and has the type, unless that is empty.
-func (f Fleet) Serves(source, taskType string) bool {
-	return slices.ContainsFunc(f.having(source, taskType), func(r Registration) bool { return r.Live(f.Now) })
+func (f Fleet) Serves(source, taskType string) bool { return f.CountLive(source, taskType) > 0 }
+
+// CountLive returns the number of workers that Serves looks for.
+func (f Fleet) CountLive(source, taskType string) (n int) {
+	for _, r := range f.having(source, taskType) {
+		if r.Live(f.Now) {
+			n += len(r.Workers)
+		}
+	}
+	return n
 }
 
 func (f Fleet) having(source, taskType string) []Registration {

@@ -102,7 +102,7 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 			d.slot.Park(ctx, yieldRest) // in case no other receiver accepts it
 			d.released = true
 			return s, delivery.Leave, nil
-		case s.Yield && current.InPlace && d.Count <= len(releaseRests):
+		case s.Yield && current.InPlace && current.Releasable():
 			r.yield.stepAside(releaseRests[max(d.Count, 1)-1])
 			d.slot.Park(ctx, yieldBatch) // until the link has no credit
 			return s, delivery.Abandon, nil
@@ -116,7 +116,7 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 		if !s.InPlace && !current.InPlace { // scheduling has failed: try again, and do not hold a sleeping workflow for days
 			s.Delay = min(s.Delay, longestFallback)
 		}
-		if !d.slot.Park(ctx, s.Delay) {
+		if !d.slot.ParkUntil(ctx, s.Delay, s.Wake) {
 			if d.slot.LockExpired() {
 				return s, delivery.Leave, errLockExpired
 			}

@@ -22,9 +22,8 @@ const (
 )
 
 // releaseRests are the rests after a receiver has abandoned a message that would wait in place, by
-// its delivery count. A message returns if the other receivers were busy throughout the rest. The SDK
-// cannot give a message back without spending a delivery, so a later delivery waits in place.
-var releaseRests = [...]time.Duration{yieldRest, 30 * time.Second}
+// its delivery count. A message returns if the other receivers were busy throughout the rest.
+var releaseRests = [delivery.MaxReleases]time.Duration{yieldRest, 30 * time.Second}
 
 // yielder lets a receiver give up its place among those that wait for messages. Service Bus
 // promises no rotation, so a receiver that always has credit might get every task, although it

@@ -34,8 +34,8 @@ type Permit interface {
 	// Start is called just before each request that Before has allowed, and may block briefly.
 	// If it returns false, the request is skipped, at no cost in attempts.
 	Start(ctx context.Context) bool
-	// FailsAlone reports whether the type's calls fail on this worker, and have succeeded on another.
-	FailsAlone() bool
+	// Postpone returns the delivery's retry, with Yield and Wake set. It may follow Done.
+	Postpone(ctx context.Context, s delivery.Settlement) delivery.Settlement
 	// Observe receives the outcome of each call. If it returns true for a failed
 	// idempotent call, the call is retried at no cost in attempts.
 	Observe(step handler.Step, o handler.Outcome) (free bool)
@@ -50,8 +50,10 @@ func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitte
 	expired := a.untilNotAfter() < 0
 	if a.handler == nil {
 		// A resent message is not retried, so it must reach the claim, which may show a lost result.
-		if !expired && !a.redundant() && a.Served != nil && a.Served(ctx, a.task.Type) {
-			return a.handOn(ctx), false
+		if !expired && !a.redundant() && a.Peers != nil {
+			if having, live := a.Peers(ctx, a.task.Type); having > 0 {
+				return a.handOn(ctx, hopLimit(having, live)), false
+			}
 		}
 		// The claim records that no handler exists, but a version 1 worker would treat such a
 		// claim as non-idempotent.

@@ -68,7 +68,8 @@ func (closedPermit) Pause() typestate.Pause                               { retu
 func (p closedPermit) Before(context.Context, handler.Step) time.Duration { return p.wait }
 func (closedPermit) Observe(handler.Step, handler.Outcome) bool           { return false }
 func (closedPermit) SetDeadline(time.Time)                                {}
-func (closedPermit) FailsAlone() bool                                     { return false }
 func (closedPermit) Start(context.Context) bool                           { return false }
 func (closedPermit) ObservePoll(handler.Step, handler.Outcome)            {}
 func (closedPermit) Done()                                                {}
+
+func (closedPermit) Postpone(_ context.Context, s delivery.Settlement) delivery.Settlement { return s }

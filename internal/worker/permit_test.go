@@ -31,7 +31,6 @@ func (g *fakeGate) Before(context.Context, handler.Step) time.Duration { return 
 func (g *fakeGate) Done()                                              { g.permits-- }
 func (g *fakeGate) Pause() typestate.Pause                             { return typestate.Pause{} }
 func (g *fakeGate) SetDeadline(time.Time)                              {}
-func (g *fakeGate) FailsAlone() bool                                   { return false }
 func (g *fakeGate) Start(context.Context) bool                         { return true }
 func (g *fakeGate) ObservePoll(handler.Step, handler.Outcome)          {}
 func (g *fakeGate) Observe(_ handler.Step, o handler.Outcome) bool {
@@ -64,3 +63,5 @@ func TestPermit_SpendsNoAttemptAndNeverRepeatsANonIdempotentCall(t *testing.T) {
 		}
 	})
 }
+
+func (g *fakeGate) Postpone(_ context.Context, s delivery.Settlement) delivery.Settlement { return s }

@@ -36,7 +36,9 @@ func (a *attempt) publishAndSettle(ctx context.Context, state claim.State, err e
 	if s.Action == delivery.ScheduleRetry && state.Claim.HasWaited() {
 		s.NotAfter = a.task.NotAfter
 	}
-	s.Yield = s.Action == delivery.ScheduleRetry && a.permit != nil && a.permit.FailsAlone()
+	if s.Action == delivery.ScheduleRetry && a.permit != nil {
+		s = a.permit.Postpone(ctx, s)
+	}
 	a.measureDelivery(ctx, state, s, err)
 	a.logDelivery(ctx, state, s, err)
 	final := state.Kind == claim.Completed || state.Kind == claim.Failed
@@ -127,12 +129,16 @@ var rejections = map[string]string{
 	message.IdempotencyKeyReused: "this execution id is already used for another task type or payload, which may have been applied; use a new id only for a separate task",
 }
 
-// maxHops limits the immediate retries between two backoffs. A worker that counts as live may
-// have crashed or may hold the type back, and every hop spends Service Bus credits.
-const maxHops = 5
+// hopLimit limits the immediate retries between two backoffs. A worker that counts as live may have
+// crashed or may hold the type back, and every hop spends Service Bus credits. Any worker may get the
+// next hop, so the limit grows with the share of those that lack the handler.
+func hopLimit(having, live int) int {
+	const least, most = 5, 30
+	return min(max(least*(live-having)/having, least), most)
+}
 
 // handOn leaves a task to a live worker that has its handler. It does not touch the claim.
-func (a *attempt) handOn(ctx context.Context) delivery.Settlement {
+func (a *attempt) handOn(ctx context.Context, maxHops int) delivery.Settlement {
 	description := fmt.Sprintf("no handler for task type %q here: the task waits for a live worker that has it", a.task.Type)
 	if a.delivery.Hops >= maxHops {
 		return a.postpone(ctx, message.UnknownTaskType, description)

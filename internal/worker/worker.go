@@ -29,8 +29,8 @@ type Worker struct {
 	// Format returns the database's format version, which may be stale if it is at least
 	// wanted. nil means the latest.
 	Format func(ctx context.Context, wanted int) (int, error)
-	// Served reports whether a live worker of the same queue has a handler of the type. nil means that none has.
-	Served func(ctx context.Context, taskType string) bool
+	// Peers counts the live workers of the same source that have a type, and all of them. nil means that none has it.
+	Peers func(ctx context.Context, taskType string) (having, live int)
 
 	BusyWait       time.Duration // how long a delivery waits for another worker's lease to expire
 	PublishTimeout time.Duration // budget of all tries to publish one event

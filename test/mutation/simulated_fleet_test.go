@@ -21,7 +21,7 @@ var fleetMutants = []promiseMutant{
 	}, "wrong-credential"},
 	{mutant{
 		invariants: only + "HELD", description: "a broken worker holds a message that waits in place", file: "servicebus/handle.go",
-		original: `d.Count <= len(releaseRests):`, replacement: `d.Count < 0:`,
+		original: `current.Releasable():`, replacement: `d.Count < 0:`,
 	}, "wrong-credential,no-retry-queue"},
 	{mutant{
 		invariants: only + "RETRYAFTER", description: "a shared Retry-After is not adopted", file: "admission/fleet.go",

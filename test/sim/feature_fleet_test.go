@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/message"
 	"oneeffect/internal/service/workersvc"
 )
 
@@ -243,8 +244,17 @@ func (s *simulation) checkHealth() {
 func (c *choice) breakCredential() {
 	c.plan.Workers = max(c.plan.Workers, 2)
 	s, from := oneOf(c, endpoints(wrongCredential)...), c.time(5*second, time.Minute)
-	c.takeAllDown(s, vendorOutage{Status: http.StatusUnauthorized, Slot: c.anyWorker(), Until: c.time(6*time.Minute, 12*time.Minute), HidesHealth: c.oneIn(2)})
-	c.ownType(oneOf(c, goLists, yamlLists), s, every(c.time(3*second, 12*second), 14, from)...)
+	broken, interval := c.anyWorker(), c.time(3*second, 12*second)
+	if c.oneIn(3) { // a burst arrives while the broken worker is the only one
+		interval = 0
+		for _, slot := range c.plan.processes()[:c.plan.Workers] {
+			if slot != broken {
+				c.add(step{At: from - 2*second, For: 15 * second, Kind: terminates, Target: slot})
+			}
+		}
+	}
+	c.takeAllDown(s, vendorOutage{Status: http.StatusUnauthorized, Slot: broken, Until: c.time(6*time.Minute, 12*time.Minute), HidesHealth: c.oneIn(2)})
+	c.ownType(oneOf(c, goLists, yamlLists), s, every(interval, 14, from)...)
 }
 
 // checkCredential checks that a healthy worker calls the vendor as soon as it gets a new task. It may
@@ -307,39 +317,21 @@ func (s *simulation) checkHoarded() {
 	}
 }
 
-// failsAloneSince returns when a process with the wrong credential first failed after it had seen
-// its shared breaker removed by another worker's success, or the zero time.
-func (s *simulation) failsAloneSince(worker string, o vendorOutage) time.Time {
-	const known = defaultPoll + second
-	shared, visits := s.sharedAt(wrongCredential, "open"), s.vendor.visited(func(v visit) bool { return v.step.name == o.Step })
-	if shared.IsZero() || !s.h.lives[worker].started.Before(shared) {
-		return time.Time{}
-	}
-	worked := slices.IndexFunc(visits, func(v visit) bool { return v.kind == visitCall && v.did != isDown && v.sent.After(shared.Add(known)) })
-	for _, v := range visits {
-		if worked >= 0 && v.worker == worker && v.did == isDown && v.sent.After(visits[worked].responded.Add(known)) {
-			return v.responded
-		}
-	}
-	return time.Time{}
-}
-
-// checkHeld checks that the broken worker holds no message of a subscription for longer than one deferral.
+// checkHeld checks that the broken worker holds no message of a subscription for long, even if the
+// others have nothing else with which to test the vendor.
 func (s *simulation) checkHeld() {
-	const longestDeferral = 5*time.Minute + 10*second
+	const longest = 2 * time.Minute
 	o, from, until := s.ownOutage(wrongCredential)
 	until = earliest(s.sharingWorks(wrongCredential, from, until), s.calm(wrongCredential, from, until))
+	shared := s.sharedAt(wrongCredential, "open")
 	for n, e := range s.h.events {
 		if e.Kind != "delivered" || !isWorker(e.Client) || slotOf(e.Client) != o.Slot || !s.plan.carriesTasks(e.Entity) ||
 			s.plan.Tasks[e.CorrelationID] != wrongCredential || e.Delivery > maxReleases || s.plan.has(sessions) {
 			continue
 		}
-		alone := s.failsAloneSince(e.Client, o)
-		due := alone.Add(longestDeferral)
-		if e.At.After(alone) {
-			due = e.At.Add(10 * second)
-		}
-		if alone.IsZero() || !due.Before(until) || !s.h.lives[e.Client].spans(e.At, due) || s.slotsFill(wrongCredential, e.At, due).Before(due) {
+		since := message.Latest(e.At, shared).Add(30 * second) // the others have started by then
+		due := since.Add(longest)
+		if shared.IsZero() || !due.Before(until) || !s.h.lives[e.Client].spans(shared, due) || s.unhindered(wrongCredential, since, due).Before(due) {
 			continue
 		}
 		settled := slices.ContainsFunc(s.h.events[n:], func(later control.Event) bool {

@@ -12,7 +12,7 @@ import (
 const peersRefresh = 2 * time.Second
 
 // peers knows the task types of the other workers of a source. It reads their registrations only
-// while tasks arrive for which this worker has no handler.
+// while tasks arrive that this worker cannot run.
 type peers struct {
 	read   func(context.Context) (registry.Fleet, error)
 	source string
@@ -27,13 +27,13 @@ func (s *Service) newPeers() *peers {
 	return &peers{read: s.conns.Cosmos.Fleet, source: s.setup().Source(), log: s.deps.Log, lock: make(chan struct{}, 1)}
 }
 
-// serve reports whether a live worker has the type. If Cosmos DB fails, the last result applies.
-func (p *peers) serve(ctx context.Context, taskType string) bool {
+// count returns how many live workers have the type, and how many there are. If Cosmos DB fails, the last result applies.
+func (p *peers) count(ctx context.Context, taskType string) (having, live int) {
 	select {
 	case p.lock <- struct{}{}:
 		defer func() { <-p.lock }()
 	case <-ctx.Done():
-		return false
+		return 0, 0
 	}
 	if time.Since(p.readAt) >= peersRefresh {
 		if fleet, err := p.read(ctx); err == nil {
@@ -43,5 +43,5 @@ func (p *peers) serve(ctx context.Context, taskType string) bool {
 		}
 		p.readAt = time.Now()
 	}
-	return p.fleet.Serves(p.source, taskType)
+	return p.fleet.CountLive(p.source, taskType), p.fleet.CountLive(p.source, "")
 }

@@ -34,6 +34,7 @@ import (
 // Service is a worker with its connections. It runs once.
 type Service struct {
 	standaloneParts
+	peers     *peers
 	cfg       Config
 	deps      process.Deps
 	conns     process.Connections
@@ -100,7 +101,8 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 	meter := s.deps.Telemetry.Metrics.Meter("oneeffect/worker")
 	options := admission.Options{Handlers: s.handlers, Slots: s.cfg.Slots, Poll: s.cfg.PausePoll, Worker: s.cfg.ID, Log: s.deps.Log, Meter: meter}
-	options.Source, options.Rates = s.setup().Source(), s.conns.Cosmos.Rates()
+	s.peers = s.newPeers()
+	options.Source, options.Rates, options.Peers = s.setup().Source(), s.conns.Cosmos.Rates(), s.peers.count
 	if s.cfg.PausePoll > 0 || s.consumer != nil && len(s.handlers) > 0 { // the search for overdue claims needs the reports
 		options.Store, options.IgnorePauses = s.conns.Cosmos.Types(), s.cfg.PausePoll == 0
 	}
@@ -185,7 +187,7 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 		Publish:    s.publish,
 		Admission:  s.admission,
 		Format:     s.conns.Cosmos.Format,
-		Served:     s.newPeers().serve,
+		Peers:      s.peers.count,
 		BusyWait:   t.BusyWait, PublishTimeout: t.PublishTimeout, CleanupTimeout: t.SettleTimeout, KeyMargin: t.KeyMargin,
 		Log:      s.deps.Log,
 		Counters: s.counters,

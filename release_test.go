@@ -1,0 +1,170 @@
+package oneeffect_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"oneeffect"
+	"oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/process"
+	"oneeffect/test/fixture"
+	"oneeffect/test/fixture/services"
+)
+
+// inPlaceWorld has workers on a subscription without a retry queue.
+type inPlaceWorld struct {
+	*fixture.Fixture
+	register func(w *oneeffect.Worker, call func(context.Context, intTask) (int, error), health oneeffect.Option)
+	workers  int
+
+	mu       sync.Mutex
+	effects  map[int]int
+	rejected map[int]bool
+}
+
+var inPlaceHandlers = map[string]func(*oneeffect.Worker, func(context.Context, intTask) (int, error), oneeffect.Option){
+	"idempotent": func(w *oneeffect.Worker, call func(context.Context, intTask) (int, error), _ oneeffect.Option) {
+		oneeffect.Handle(w, "t", idempotent, call)
+	},
+	"non-idempotent": func(w *oneeffect.Worker, call func(context.Context, intTask) (int, error), _ oneeffect.Option) {
+		oneeffect.Handle(w, "t", oneeffect.AtMostOnce(), call)
+	},
+	"health check": func(w *oneeffect.Worker, call func(context.Context, intTask) (int, error), health oneeffect.Option) {
+		oneeffect.Handle(w, "t", oneeffect.AtMostOnce(), call, health)
+	},
+	"workflow": func(w *oneeffect.Worker, call func(context.Context, intTask) (int, error), _ oneeffect.Option) {
+		oneeffect.HandleWorkflow(w, "t", func(wf *oneeffect.Workflow[int]) (int, error) {
+			return oneeffect.RunStep(wf, "a", oneeffect.AtMostOnce(), call)
+		})
+	},
+}
+
+func inPlace(t *testing.T, handler string, sessions bool, test func(*inPlaceWorld)) {
+	var o fixture.Options
+	o.ServiceBus.Namespace.Topics = []broker.TopicConfig{{Name: "in", Subscriptions: []broker.SubscriptionConfig{{Name: "s", RequiresSession: sessions}}}}
+	fixture.SetLock(&o.ServiceBus, time.Minute)
+	fixture.Run(t, o, func(_ *testing.T, f *fixture.Fixture) {
+		test(&inPlaceWorld{Fixture: f, register: inPlaceHandlers[handler], effects: map[int]int{}, rejected: map[int]bool{}})
+	})
+}
+
+// start starts a worker whose requests get the status.
+func (w *inPlaceWorld) start(status int) {
+	w.workers++
+	var at process.Settings
+	deps := services.Connect(w.Fixture, &at, fmt.Sprint("worker-", w.workers))
+	worker := oneeffect.NewWorker(oneeffect.Config{
+		ID: at.ID, Topic: "in", Subscription: "s", Format: oneeffect.FormatJSON, Key: ".messageId", Logger: w.Log.Logger(slog.LevelError),
+		ServiceBusConnectionString: at.ConnectionString, CosmosEndpoint: at.Endpoint, CosmosKey: at.CosmosKey,
+		ServiceBusDialer: deps.Dial, CosmosTransport: deps.CosmosTransport,
+	})
+	request := func(context.Context) error {
+		if time.Sleep(10 * time.Millisecond); status == http.StatusOK {
+			return nil
+		}
+		return oneeffect.FromStatus(status, nil, errors.New(http.StatusText(status)))
+	}
+	w.register(worker, func(ctx context.Context, t intTask) (int, error) {
+		err := request(ctx)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.rejected[t.Payload] = err != nil; err == nil {
+			w.effects[t.Payload]++
+		}
+		return 0, err
+	}, oneeffect.WithHealthCheck(request))
+	w.Go(worker.Run)
+}
+
+func (w *inPlaceWorld) produce(n int) {
+	sender, err := w.ServiceBusSDK("test").NewSender("in", nil)
+	w.Must(err)
+	for i := range n {
+		id := fmt.Sprint(i)
+		w.Must(sender.SendMessage(w.Context(), &azservicebus.Message{MessageID: &id, SessionID: &id, Subject: new("t"), Body: []byte(id)}, nil))
+	}
+	w.Must(sender.Close(w.Context()))
+}
+
+// settled counts the settlements with a disposition, and returns the highest delivery count.
+func (w *inPlaceWorld) settled(disposition string) (n, deliveries int) {
+	for _, e := range w.Hub.Events(0) {
+		if deliveries = max(deliveries, e.Delivery); e.Kind == "settled" && e.Disposition == disposition {
+			n++
+		}
+	}
+	return n, deliveries
+}
+
+func (w *inPlaceWorld) finished() int {
+	dead, _ := w.settled("dead-lettered")
+	completed, _ := w.settled("completed")
+	return dead + completed
+}
+
+func TestInPlace_BrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) { // worker/W3
+	const tasks = 30
+	for handler := range inPlaceHandlers {
+		for _, sessions := range []bool{false, true} {
+			for _, late := range []time.Duration{0, 15 * time.Second} {
+				t.Run(fmt.Sprintf("%s/sessions=%v/late=%v", handler, sessions, late), func(t *testing.T) {
+					t.Parallel()
+					inPlace(t, handler, sessions, func(w *inPlaceWorld) {
+						w.start(http.StatusUnauthorized)
+						if time.Sleep(time.Second); late > 0 {
+							w.produce(tasks)
+							time.Sleep(late)
+						}
+						w.start(http.StatusOK)
+						w.start(http.StatusOK)
+						if time.Sleep(time.Second); late == 0 {
+							w.produce(tasks)
+						}
+						limit := 2 * time.Minute
+						if handler == "workflow" { // its claim records a backoff, which the next worker follows too
+							limit += 5 * time.Minute
+						}
+						for end := time.Now().Add(limit); w.finished() < tasks && time.Now().Before(end); {
+							time.Sleep(10 * time.Second)
+						}
+						dead, deliveries := w.settled("dead-lettered")
+						w.mu.Lock()
+						defer w.mu.Unlock()
+						for n := range tasks {
+							if failed := w.rejected[n] && handler != "idempotent"; w.effects[n] != 1 && !failed {
+								t.Errorf("task %d has had %d effects", n, w.effects[n])
+							}
+						}
+						if dead+len(w.effects) != tasks || deliveries > 3 {
+							t.Errorf("%d dead letters, %d effects and up to %d deliveries", dead, len(w.effects), deliveries)
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
+func TestInPlace_OutageSpendsAtMostOneDelivery(t *testing.T) { // worker/W3
+	for workers, want := range map[int]int{1: 1, 3: 2} {
+		inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
+			for range workers {
+				w.start(http.StatusServiceUnavailable)
+			}
+			time.Sleep(time.Second)
+			w.produce(10)
+			time.Sleep(20 * time.Minute)
+			if dead, deliveries := w.settled("dead-lettered"); dead > 0 || deliveries > want {
+				t.Errorf("%d workers: %d dead letters and up to %d deliveries, want none and %d", workers, dead, deliveries, want)
+			}
+		})
+	}
+}
