@@ -143,6 +143,10 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.De
 	t := c.byName[task.Type]
 	p := &permit{taskType: t, ctx: ctx, task: task.ExecutionID, needed: t.neededBy(task), deadline: task.Deadline, brokerNow: d.BrokerClock()}
 	h := p.enter(ctx, d)
+	offered := (h.reason == "" || h.reason == ReasonOpen) && p.offers(ctx)
+	if offered {
+		h = hold{reason: ReasonOpen}
+	}
 	if h.reason == "" {
 		h = p.test(ctx, p.needed)
 	}
@@ -158,6 +162,7 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.De
 	s.ConsecutiveFailures, s.Reason, s.Description = d.ConsecutiveFailures+1, h.reason, descriptions[h.reason]
 	switch h.reason {
 	case ReasonOpen:
+		s.Yield = offered
 		s = p.Postpone(ctx, s)
 	case ReasonPaused: // its short deferrals must not lengthen a backoff after the resume
 		s.ConsecutiveFailures = max(d.ConsecutiveFailures, 1)

@@ -33,7 +33,6 @@ type permit struct {
 
 	delivery delivery.Delivery
 	wakeHeld <-chan struct{} // phaseChanged when the task arrived
-	released bool            // it is left to another worker, and does not wait in place
 
 	requests int       // made so far
 	unused   time.Time // the end of a reservation in the call pacer that no request followed

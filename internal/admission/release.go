@@ -15,7 +15,7 @@ func (c *Controller) Yields() bool { return c.yield.Load() && c.yield.Swap(false
 
 // Postpone adds to a retry whether another worker should get the task, and what ends a wait in place early.
 func (p *permit) Postpone(ctx context.Context, s delivery.Settlement) delivery.Settlement {
-	s.Yield = p.releases(ctx)
+	s.Yield = s.Yield || p.releases(ctx)
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	if s.Reason == ReasonOpen || slices.ContainsFunc(p.breakers, (*breaker).open) {
@@ -24,28 +24,32 @@ func (p *permit) Postpone(ctx context.Context, s delivery.Settlement) delivery.S
 	return s
 }
 
-// releases reports whether the task is left to another worker. All tasks are once that worker has
-// succeeded and this one has failed again. Until then, the others may have no task with which to
-// test the downstream, because all of them wait in place here. So they get one at intervals.
+// releases reports whether the task is left to another worker, because that one has succeeded and
+// this one has failed again.
 func (p *permit) releases(ctx context.Context) bool {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	p.follow(time.Now())
 	alone := slices.ContainsFunc(p.breakers, func(b *breaker) bool { return b.alone && b.shared == nil })
-	switch d := p.delivery; {
-	case !d.InPlace:
-		return alone
-	case p.released:
-		return true
-	case !d.Releasable(), !alone && (p.untested() == nil || d.Count > 1 && !d.InSession), !p.hasPeers(ctx):
+	return alone && (!p.delivery.InPlace || p.delivery.Releasable() && p.hasPeers(ctx))
+}
+
+// offers reports whether the task is left to another worker for its trial. The others may have no
+// task with which to test the downstream, because all of them wait in place here.
+func (p *permit) offers(ctx context.Context) bool {
+	if d := p.delivery; !d.InPlace || d.Count > 1 && !d.InSession {
 		return false
 	}
-	b := p.untested()
-	if now := time.Now(); b != nil {
+	p.c.mu.Lock()
+	defer p.c.mu.Unlock()
+	if p.untested() == nil || p.overdue(p.pause, 0) || !p.hasPeers(ctx) {
+		return false
+	}
+	b, now := p.untested(), time.Now() // again, because hasPeers has released the lock
+	if b != nil {
 		b.offerAt = now.Add(b.probeInterval(now))
 	}
-	p.released = alone || b != nil
-	return p.released
+	return b != nil
 }
 
 // untested returns a breaker that this worker's own failures keep open, and of which a worker that
