@@ -15,4 +15,6 @@
 //
 // Claim ids and fingerprints derive from the results, so a body that is accepted must
 // always give the same result. Damaged text is never repaired: two keys could become equal.
+//
+// [IndentJSON] and [EscapeControls] prepare such untrusted JSON for a terminal or a page.
 package content
