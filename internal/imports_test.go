@@ -322,7 +322,7 @@ var libraries = []struct {
 	{"go.yaml.in/yaml/v4", []string{"command", "internal/yamlhandler"}, "only handlers.yaml is YAML"},
 	{"golang.org/x/net/http", []string{"internal/yamlhandler", "internal/httpcall"}, "only downstream requests have declared headers and proxies"},
 	{"golang.org/x/net/html/charset", []string{"public API"}, "only the public API decodes responses for Go handlers"},
-	{"golang.org/x/text", []string{"adapter", "internal/content", "emulator/servicebus", "internal/cli", "internal/taskfile"}, "text is decoded where it enters"},
+	{"golang.org/x/text", []string{"adapter", "internal/content", "emulator/servicebus", "internal/cli", "internal/cli/command", "internal/taskfile"}, "text is decoded where it enters, and measured where it is printed"},
 	{"github.com/itchyny/gojq", []string{"internal/jq"}, "internal/jq sets the limits of every expression"},
 	{"github.com/coreos/go-oidc/v3", []string{"internal/auth"}, "only internal/auth validates tokens"},
 	{"github.com/go-jose/go-jose/v4", []string{"internal/auth"}, "only internal/auth validates tokens"},

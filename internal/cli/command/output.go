@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"strings"
-	"unicode/utf8"
 
+	"oneeffect/internal/content"
 	"oneeffect/internal/process"
 
 	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // ANSI colour codes.
@@ -59,16 +57,28 @@ func (f *Format) String() string { return cmp.Or(string(*f), string(Table)) }
 // Type returns the placeholder shown in the help.
 func (*Format) Type() string { return "table|json" }
 
-// Print writes rows as a table, or v as JSON.
+// Print writes rows as a table, or v as JSON. On a terminal the table fits the width, so put
+// the most useful columns first. Anywhere else each row is one line, which scripts rely on.
 func (a *App) Print(v any, header []string, rows [][]string) error {
 	if a.Output == JSON {
-		return a.PrintJSON(v, jsontext.WithIndent("  "))
+		text, err := IndentedJSON(v, "")
+		if err == nil {
+			_, err = a.Stdout.Write(append(text, '\n'))
+		}
+		return err
 	}
-	if len(header) > 0 {
-		rows = append([][]string{header}, rows...)
-	}
-	_, err := io.WriteString(a.Stdout, aligned(rows))
+	columns, _ := Terminal(a.Stdout)
+	_, err := io.WriteString(a.Stdout, formatTable(header, rows, columns))
 	return err
+}
+
+// PrintMore continues a table that Print started. Only a terminal gets the header again,
+// because these rows may need another layout.
+func (a *App) PrintMore(header []string, rows [][]string) error {
+	if columns, _ := Terminal(a.Stdout); columns == 0 || len(rows) == 0 {
+		header = nil
+	}
+	return a.Print(nil, header, rows)
 }
 
 // Summarize prints a line after a table. JSON output omits it.
@@ -78,56 +88,20 @@ func (a *App) Summarize(line string) {
 	}
 }
 
-// PrintJSON writes v, followed by a newline.
-func (a *App) PrintJSON(v any, o ...json.Options) error {
-	text, err := json.Marshal(v, append(o, json.Deterministic(true))...)
-	if err != nil {
-		return err
+// PrintJSON writes v on one line.
+func (a *App) PrintJSON(v any) error {
+	text, err := json.Marshal(v, json.Deterministic(true))
+	if err == nil {
+		_, err = a.Stdout.Write(append(content.EscapeControls(text), '\n'))
 	}
-	_, err = a.Stdout.Write(append(text, '\n'))
 	return err
 }
 
-// gap is the number of spaces between columns.
-const gap = 2
-
-// aligned formats rows as a table.
-func aligned(rows [][]string) string {
-	var widths []int
-	for _, row := range rows {
-		for i, cell := range row {
-			if i == len(widths) {
-				widths = append(widths, 0)
-			}
-			widths[i] = max(widths[i], width(cell))
-		}
+// IndentedJSON encodes v as Print does, with prefix before every line but the first.
+func IndentedJSON(v any, prefix string) ([]byte, error) {
+	text, err := json.Marshal(v, json.Deterministic(true))
+	if err != nil {
+		return nil, err
 	}
-	var b strings.Builder
-	for _, row := range rows {
-		var line strings.Builder
-		for i, cell := range row {
-			line.WriteString(cell)
-			line.WriteString(strings.Repeat(" ", widths[i]-width(cell)+gap))
-		}
-		b.WriteString(strings.TrimRight(line.String(), " "))
-		b.WriteByte('\n')
-	}
-	return b.String()
-}
-
-// width returns the display width of a cell, excluding colour codes.
-func width(cell string) int {
-	n := utf8.RuneCountInString(cell)
-	for rest := cell; ; {
-		start := strings.Index(rest, "\x1b[")
-		if start < 0 {
-			return n
-		}
-		length := strings.IndexByte(rest[start:], 'm') + 1
-		if length == 0 {
-			return n
-		}
-		n -= length
-		rest = rest[start+length:]
-	}
+	return content.IndentJSON(text, prefix), nil
 }
