@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"net/url"
 
+	"oneeffect/internal/api"
+
 	"github.com/go-json-experiment/json"
 )
 
@@ -19,6 +21,10 @@ type problem struct {
 }
 
 func (p *problem) Error() string { return p.Title + ": " + p.Detail }
+
+func missingRole(role api.Role) *problem {
+	return &problem{Status: http.StatusForbidden, Title: http.StatusText(http.StatusForbidden), Detail: fmt.Sprintf("this requires the role %q", role)}
+}
 
 // responseRecorder captures the API's response.
 type responseRecorder struct {
@@ -51,6 +57,9 @@ func (s *Server) call(r *http.Request, method, path string, header http.Header, 
 	req, err := http.NewRequestWithContext(r.Context(), method, path, bytes.NewReader(text))
 	if err != nil {
 		return "", fmt.Errorf("request %s: %w", path, err)
+	}
+	if !api.PrincipalOf(r.Context()).MaySend(req) { // authentication has checked only r
+		return "", missingRole(api.Needs(req))
 	}
 	req.Host, req.RemoteAddr = r.Host, r.RemoteAddr
 	maps.Copy(req.Header, header)

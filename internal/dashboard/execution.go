@@ -59,13 +59,6 @@ func (p executionPage) FormValue(action, field string) string {
 	return p.Form.Get(field)
 }
 
-// rejectedForm is a form that the API rejected. The zero value means none.
-type rejectedForm struct {
-	action  string
-	form    url.Values
-	problem *problem
-}
-
 // maxPayload is the number of payload bytes that a page shows.
 const maxPayload = 16 << 10
 
@@ -80,6 +73,9 @@ func (s *Server) execution(w http.ResponseWriter, r *http.Request, escaped strin
 
 // showExecution renders the current execution, with the error of a rejected form, if any.
 func (s *Server) showExecution(w http.ResponseWriter, r *http.Request, id string, status int, rejected rejectedForm) {
+	if s.showOnlyError(w, r, "/", rejected) {
+		return
+	}
 	data := executionPage{layout: s.layout(r, id, "/"), RejectedAction: rejected.action, Form: rejected.form}
 	data.LastEventID = s.Live.LastEventID()
 	etag, err := s.call(r, http.MethodGet, executionPath(id), nil, nil, &data.Execution)

@@ -44,6 +44,23 @@ func readForm(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
+// rejectedForm is a form that was rejected. The zero value means none.
+type rejectedForm struct {
+	action  string
+	form    url.Values
+	problem *problem
+}
+
+// showOnlyError shows a rejected form's error without its page if the user may not read that
+// page, and reports whether it did (P2).
+func (s *Server) showOnlyError(w http.ResponseWriter, r *http.Request, section string, rejected rejectedForm) bool {
+	if rejected.problem == nil || api.PrincipalOf(r.Context()).May(api.Read) {
+		return false
+	}
+	s.renderError(w, r, section, rejected.problem)
+	return true
+}
+
 func invalid(detail string) *problem {
 	return &problem{Status: http.StatusBadRequest, Title: "Invalid request", Detail: detail}
 }

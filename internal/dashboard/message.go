@@ -93,6 +93,9 @@ func (s *Server) readMessage(r *http.Request) (Source, deadletter.Message, error
 
 // showMessage renders the current message, with the error of a rejected form, if any.
 func (s *Server) showMessage(w http.ResponseWriter, r *http.Request, rejected rejectedForm) {
+	if s.showOnlyError(w, r, sourcesPath, rejected) {
+		return
+	}
 	source, m, err := s.readMessage(r)
 	if err != nil {
 		s.renderError(w, r, sourcesPath, err)

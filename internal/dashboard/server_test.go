@@ -239,6 +239,26 @@ func TestForms_AreHiddenWithoutOperateRole(t *testing.T) {
 	})
 }
 
+func TestForms_ShowNoTaskWithoutReadRole(t *testing.T) { // P2
+	withDashboard(t, func(t *testing.T, d *testDashboard) {
+		d.submit(`{"executionId":"82f3","type":"letter.print","payload":{"iban":"DE89"}}`)
+		d.fail("82f3", message.OutcomeUnknown)
+		for _, roles := range [][]api.Role{{api.Operate}, {api.Operate, api.Read}} {
+			d.caller = &api.Principal{Name: "ada", Roles: roles}
+			for _, action := range []string{"cancel", "replay", "repair", "resolve", "signal", "discard"} {
+				w := d.do(http.MethodPost, "/executions/82f3/"+action, url.Values{"value": {"{"}})
+				if page := w.Body.String(); w.Code/100 != 4 || w.Code == http.StatusForbidden || strings.Contains(page, "DE89") != d.caller.May(api.Read) {
+					t.Errorf("%s with %v: %d %s", action, roles, w.Code, page)
+				}
+			}
+		}
+		d.caller = &api.Principal{Name: "ada", Roles: []api.Role{api.Operate}}
+		if w := d.do(http.MethodGet, "/executions/82f3", nil); w.Code != http.StatusForbidden {
+			t.Errorf("the API was read without the role: %d", w.Code)
+		}
+	})
+}
+
 func TestPages_EscapeInputAndLoadOnlyOwnAssets(t *testing.T) { // P1
 	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		const hostile = `</script><script>alert(1)</script>\"'><img src=x onerror=alert(1)>`
