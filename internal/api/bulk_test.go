@@ -169,6 +169,49 @@ func TestBulk_DiscardsUnknownOutcomesOnlyIfSelected(t *testing.T) {
 	})
 }
 
+func TestBulk_RejectsTheIDOfAnotherMessage(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		list := func() []deadletter.Task {
+			return apitest.Decode[api.DeadLetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters", ""), http.StatusOK).DeadLetters
+		}
+		deadLettered(env, "a", message.DownstreamRejected, "")
+		noted := list()[0].ID
+		env.DLQ.Replace(nil)
+		deadLettered(env, "b", message.DownstreamRejected, "")
+		deadLettered(env, "c", message.OutcomeUnknown, "")
+		for _, action := range []string{"replay", "discard"} {
+			env.Post("/v1/dead-letters/"+action, fmt.Sprintf(`{"reason":"r","filter":{"ids":["2","%s"]}}`, noted), 409, "number 1 is another message")
+			env.Post("/v1/dead-letters/"+action, `{"reason":"r","filter":{"ids":["1-xyz"]}}`, 400, "is not the ID of a dead letter")
+			env.Post("/v1/dead-letters/"+action, `{"reason":"r","filter":{"ids":[]}}`, 200, `"done":0`)
+		}
+		both := []deadletter.ID{list()[0].ID, {Sequence: 2}}
+		wantBulk(env, "discard", deadletter.BulkRequest{Reason: "r", Filter: &deadletter.Filter{IDs: both}}, [4]int{2, 0, 0, 0})
+	})
+}
+
+// stalledQueue is a queue whose removals outlast their request.
+type stalledQueue struct{ *apitest.DeadLetterQueue }
+
+func (stalledQueue) Remove(ctx context.Context, sequences []int64) ([]int64, error) {
+	<-ctx.Done()
+	return sequences, ctx.Err()
+}
+
+func TestClear_SparesAMessageThatHasAnInheritedNumber(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		deadLettered(env, "a", message.DownstreamRejected, "")
+		deadLettered(env, "b", message.DownstreamRejected, "")
+		env.DeadLetters = stalledQueue{&env.DLQ}
+		env.Post("/v1/dead-letters/discard", `{"reason":"r","filter":{}}`, 200, "in the background")
+		env.DeadLetters, env.DLQ.Messages[0].MessageID = &env.DLQ, "another"
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := env.Clear(ctx); err != nil || len(env.DLQ.Messages) != 1 || env.DLQ.Messages[0].MessageID != "another" {
+			t.Errorf("left %+v, %v", env.DLQ.Messages, err)
+		}
+	})
+}
+
 func TestBulk_WarnsOfAnInvalidPayload(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		deadLettered(env, "a", message.InvalidPayload, "")

@@ -19,7 +19,7 @@ const (
 	deadLetterPageSize = 20
 	listTimeout        = 25 * time.Second // taskctl waits 30, and could not then name the cause
 	bulkTimeout        = 2 * time.Minute
-	bulkForm           = `{"reason":…, "filter":{"key":…, "type":…, "reason":…, "cause":…, "verdict":…, "since":…, "until":…, "unreadable":…, "sequences":[…]}, "dryRun":…, "limit":…, "from":…}`
+	bulkForm           = `{"reason":…, "filter":{"key":…, "type":…, "reason":…, "cause":…, "verdict":…, "since":…, "until":…, "unreadable":…, "ids":[…], "sequences":[…]}, "dryRun":…, "limit":…, "from":…}`
 )
 
 // DeadLetterPage is the response of GET /v1/dead-letters.
@@ -115,6 +115,8 @@ func checkFilter(f deadletter.Filter) error {
 		return problem{InvalidRequest, fmt.Sprintf("key has %d bytes: use at most %d", len(f.Key), maxKey)}
 	case len(f.Sequences) > deadletter.MaxBulk:
 		return problem{InvalidRequest, fmt.Sprintf("the filter has %d sequences: give at most %d", len(f.Sequences), deadletter.MaxBulk)}
+	case len(f.IDs) > deadletter.MaxBulk:
+		return problem{InvalidRequest, fmt.Sprintf("the filter has %d ids: give at most %d", len(f.IDs), deadletter.MaxBulk)}
 	}
 	return nil
 }

@@ -118,6 +118,12 @@ func asProblem(err error) (problem, bool) {
 	if empty, ok := errors.AsType[deadletter.EmptyFieldError](err); ok {
 		return problem{InvalidRequest, empty.Error()}, true
 	}
+	if invalid, ok := errors.AsType[deadletter.InvalidIDError](err); ok {
+		return problem{InvalidRequest, invalid.Error()}, true
+	}
+	if reused, ok := errors.AsType[deadletter.ReusedError](err); ok {
+		return problem{NotPossible, reused.Error()}, true
+	}
 	r, ok := errors.AsType[orchestrator.Rejection](err)
 	return problem{rejectionProblems[r.Kind], r.Detail}, ok
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"net"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -14,6 +15,13 @@ import (
 type result struct {
 	code        int
 	out, errOut string
+}
+
+var checkValue = regexp.MustCompile(`(^| |:)(\d+)-[0-9a-f]{4}\b`)
+
+// words returns all output with single spaces, and with the IDs of dead letters reduced to their numbers.
+func (r result) words() string {
+	return checkValue.ReplaceAllString(strings.Join(strings.Fields(r.out+r.errOut), " "), "$1$2")
 }
 
 func taskctl(t *testing.T, env process.Environment, args ...string) result {

@@ -7,6 +7,7 @@ import (
 
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/cosmos"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
@@ -74,7 +75,10 @@ func (s *standaloneCommand) explain(err error) error {
 	queue, isQueue := errors.AsType[standalone.QueueError](err)
 	_, isRemoval := errors.AsType[standalone.RemovalError](err)
 	_, unread := errors.AsType[standalone.UnreadError](err)
+	_, reused := errors.AsType[deadletter.ReusedError](err)
 	switch {
+	case reused:
+		return command.Failed(err, "list the dead letters again, and check the downstream for the message that you then choose")
 	case unread:
 		return command.Usage(err, "taskctl workers shows which queues are read")
 	case errors.Is(err, standalone.ErrNoTarget):

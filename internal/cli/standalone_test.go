@@ -139,7 +139,7 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		t.Helper()
 		for _, step := range steps {
 			got := taskctl(t, s.env, slices.Concat([]string{"standalone"}, source, strings.Fields(step.command))...)
-			if got.code != step.code || !strings.Contains(strings.Join(strings.Fields(got.out+got.errOut), " "), step.want) {
+			if got.code != step.code || !strings.Contains(got.words(), step.want) {
 				t.Fatalf("%s: got %+v, want exit %d and %q", step.command, got, step.code, step.want)
 			}
 		}

@@ -27,6 +27,7 @@ type Filter struct {
 	Until      time.Time `json:"until,omitzero"` // enqueued before
 	Unreadable bool      `json:"unreadable,omitzero"`
 	Sequences  []int64   `json:"sequences,omitzero"` // an empty list matches nothing
+	IDs        []ID      `json:"ids,omitzero"`       // likewise
 
 	// Executions are the IDs that Key stands for in the task queue, whose messages have no key.
 	Executions map[string]bool `json:"-"`
@@ -61,7 +62,18 @@ func (f Filter) Matches(d delivery.Dead, taskType string) bool {
 	return (f.Type == "" || f.Type == taskType) && (!f.Unreadable || taskType == "") &&
 		(f.Reason == "" || f.Reason == ReasonOf(d)) && (f.Cause == "" || f.Cause == causeOf(d.Description)) &&
 		!d.EnqueuedAt.Before(f.Since) && (f.Until.IsZero() || d.EnqueuedAt.Before(f.Until)) &&
-		(f.Sequences == nil || slices.Contains(f.Sequences, d.Sequence))
+		(f.Sequences == nil || slices.Contains(f.Sequences, d.Sequence)) &&
+		(f.IDs == nil || slices.ContainsFunc(f.IDs, func(id ID) bool { return id.Names(d) }))
+}
+
+// verifyIDs returns a ReusedError if one of the IDs has the sequence number of another message.
+func (f Filter) verifyIDs(d delivery.Dead) error {
+	for _, id := range f.IDs {
+		if err := id.Verify(d); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // MatchesKey checks the key of a message of an existing queue. The id of a CloudEvent or an
@@ -91,7 +103,7 @@ func (f Filter) Discards(v Verdict, needsCheck bool) bool {
 }
 
 // NamesFailure reports whether the filter names the dead letters or their reason.
-func (f Filter) NamesFailure() bool { return f.Reason != "" || f.Sequences != nil }
+func (f Filter) NamesFailure() bool { return f.Reason != "" || f.Sequences != nil || f.IDs != nil }
 
 // explicit reports whether the filter names the dead letters or their kind of failure.
 func (f Filter) explicit() bool { return f.Verdict != "" || f.NamesFailure() }

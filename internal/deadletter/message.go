@@ -18,7 +18,7 @@ import (
 // one moment. Package standalone finds the claim.
 type Message struct {
 	delivery.Dead
-	ID           string // by which an operator selects it
+	ID           string // its ID, after "retry:" if Entity is the retry queue
 	Entity       string // the queue or subscription that dead-lettered it
 	SourceFlags  string // taskctl's flags for its source, which advice quotes
 	Run          int    // the run that the message requested

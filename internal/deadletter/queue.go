@@ -69,7 +69,7 @@ const (
 // Selector picks dead letters of one kind in two stages.
 type Selector[T any] struct {
 	// Candidate checks what the message alone shows.
-	Candidate func(delivery.Dead) bool
+	Candidate func(delivery.Dead) (bool, error)
 	// Judge reads the records of candidates, and returns those that match, in order.
 	Judge func(context.Context, []delivery.Dead) ([]T, error)
 }
@@ -86,7 +86,11 @@ func (s Selector[T]) Select(ctx context.Context, q Queue, from int64, limit int)
 		for peeked += len(page); len(page) > 0 && len(selected) < limit; {
 			var candidates []delivery.Dead
 			for ; len(page) > 0 && len(selected)+len(candidates) < limit; page = page[1:] {
-				if next = page[0].Sequence + 1; s.Candidate(page[0]) {
+				candidate, err := s.Candidate(page[0])
+				if err != nil {
+					return nil, 0, err
+				}
+				if next = page[0].Sequence + 1; candidate {
 					candidates = append(candidates, page[0])
 				}
 			}

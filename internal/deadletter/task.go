@@ -13,6 +13,7 @@ import (
 // Task is a dead letter of the task queue as the API returns it.
 type Task struct {
 	Key           string           `json:"key,omitzero"` // of the execution
+	ID            ID               `json:"id"`
 	Sequence      int64            `json:"sequence"`
 	MessageID     string           `json:"messageId"`
 	Reason        string           `json:"reason"`

@@ -42,6 +42,7 @@ type BulkResponse struct {
 type BulkResult struct {
 	Key         string  `json:"key,omitzero"`
 	Sequence    int64   `json:"sequence"`
+	ID          ID      `json:"id"`
 	ExecutionID string  `json:"executionId,omitzero"`
 	Type        string  `json:"type,omitzero"`
 	Verdict     Verdict `json:"verdict"`
@@ -88,20 +89,22 @@ func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error
 		response.Total = len(tasks)
 	}
 	if next > 0 {
-		response.Next, response.Total = continuation(ctx, s, req, next, len(tasks))
+		if response.Next, response.Total, err = continuation(ctx, s, req, next, len(tasks)); err != nil {
+			return BulkResponse{}, err
+		}
 	}
 	var left []int64
 	results, _ := Bulk[Task]{DryRun: req.DryRun, Concurrency: MaxParallel, Plan: plan, Remove: func(done []Task) {
-		sequences := make([]int64, len(done))
+		ids := make([]ID, len(done))
 		for i, t := range done {
-			sequences[i] = t.Sequence
+			ids[i] = t.ID
 		}
-		left, err = s.Remove(ctx, sequences) // the source logs the cause
+		left, err = s.RemoveAll(ctx, ids) // the source logs the cause
 	}}.Run(tasks) // only After can stop a run
 	var counts Progress
 	for _, r := range results {
 		t := r.Item
-		result := BulkResult{Key: t.Key, Sequence: t.Sequence, ExecutionID: t.ExecutionID, Type: t.Type, Verdict: t.Verdict, Result: r.Outcome}
+		result := BulkResult{Key: t.Key, ID: t.ID, Sequence: t.Sequence, ExecutionID: t.ExecutionID, Type: t.Type, Verdict: t.Verdict, Result: r.Outcome}
 		switch _, remains := slices.BinarySearch(left, t.Sequence); {
 		case r.Outcome == Skipped:
 			result.Detail = r.Err.Error()
@@ -129,11 +132,15 @@ const countTime = 20 * time.Second
 
 // continuation returns the request for the dead letters from next on. It excludes the tasks that
 // this request replays and that fail again. total is 0 unless this is the first request.
-func continuation(ctx context.Context, q Queue, req BulkRequest, next int64, selected int) (_ *BulkRequest, total int) {
+func continuation(ctx context.Context, q Queue, req BulkRequest, next int64, selected int) (_ *BulkRequest, total int, err error) {
 	filter, until := *req.Filter, time.Now()
 	if req.From == 0 {
 		var rest Extent
-		if complete, _ := scanTasks(ctx, q, filter, next, countTime, func(d delivery.Dead, _ string) { rest.Add(d) }); complete {
+		complete, scanErr := scanTasks(ctx, q, filter, next, countTime, func(d delivery.Dead, _ string) { rest.Add(d) })
+		if _, reused := errors.AsType[ReusedError](scanErr); reused {
+			return nil, 0, scanErr
+		}
+		if complete {
 			total, until = selected+rest.Count, rest.Newest.Add(time.Millisecond) // by the clock of Service Bus
 		}
 	}
@@ -141,5 +148,5 @@ func continuation(ctx context.Context, q Queue, req BulkRequest, next int64, sel
 		filter.Until = until.UTC()
 	}
 	req.From, req.Filter = next, &filter
-	return &req, total
+	return &req, total, nil
 }

@@ -19,12 +19,14 @@ type Source interface {
 	Replay(context.Context, Task, execution.Operator) error
 	// Dismiss records a discard.
 	Dismiss(context.Context, Task, execution.Operator) error
+	// RemoveAll is Queue.Remove, which it may continue after ctx has expired.
+	RemoveAll(context.Context, []ID) (left []int64, err error)
 }
 
 // Select returns up to limit matching dead letters of the task queue, as Selector.Select does.
 func Select(ctx context.Context, s Source, f Filter, from int64, limit int) (selected []Task, next int64, err error) {
 	return Selector[Task]{
-		Candidate: func(d delivery.Dead) bool { return f.matchesTask(d, taskOf(d)) },
+		Candidate: func(d delivery.Dead) (bool, error) { return f.matchesTask(d, taskOf(d)), f.verifyIDs(d) },
 		Judge: func(ctx context.Context, page []delivery.Dead) ([]Task, error) {
 			tasks, err := judgeAll(ctx, s, page)
 			return slices.DeleteFunc(tasks, func(t Task) bool { return !f.MatchesVerdict(t.Verdict) }), err
@@ -52,6 +54,9 @@ func scanTasks(ctx context.Context, q Queue, f Filter, from int64, limit time.Du
 			return false, err
 		}
 		for _, d := range page {
+			if err := f.verifyIDs(d); err != nil {
+				return false, err
+			}
 			if t := taskOf(d); f.matchesTask(d, t) {
 				visit(d, t.Type)
 			}
@@ -77,7 +82,7 @@ func judgeAll(ctx context.Context, s Source, page []delivery.Dead) ([]Task, erro
 	tasks := make([]Task, len(page))
 	return tasks, concurrency.ForEach(len(page), MaxParallel, func(i int) (err error) {
 		t := taskOf(page[i])
-		t.Cause = causeOf(t.Description)
+		t.ID, t.Cause = IDOf(page[i]), causeOf(t.Description)
 		var r Record
 		if t.body == nil {
 			t.Preview = Preview(page[i].Body)

@@ -25,9 +25,9 @@ const (
 // clearing tracks the executions whose dead letters are obsolete. The zero value is ready.
 type clearing struct {
 	once      sync.Once
-	more      chan struct{} // signals a new entry in pending
-	removing  chan struct{} // held during a removal: two would lock each other's messages
-	inherited chan []int64  // dead letters that a bulk request had no time to remove
+	more      chan struct{}        // signals a new entry in pending
+	removing  chan struct{}        // held during a removal: two would lock each other's messages
+	inherited chan []deadletter.ID // dead letters that a bulk request had no time to remove
 
 	mu      sync.Mutex
 	pending map[string]handled
@@ -43,7 +43,7 @@ type handled struct {
 func (c *clearing) init() {
 	c.once.Do(func() {
 		c.pending, c.more, c.removing = map[string]handled{}, make(chan struct{}, 1), make(chan struct{}, 1)
-		c.inherited = make(chan []int64, maxInherited)
+		c.inherited = make(chan []deadletter.ID, maxInherited)
 	})
 }
 
@@ -61,9 +61,9 @@ func (c *clearing) add(e execution.Execution) {
 }
 
 // inherit leaves a removal to Clear, unless too many are waiting.
-func (c *clearing) inherit(sequences []int64) bool {
+func (c *clearing) inherit(ids []deadletter.ID) bool {
 	select {
-	case c.inherited <- sequences:
+	case c.inherited <- ids:
 		return true
 	default:
 		return false
@@ -105,8 +105,8 @@ func (o *Orchestrator) Clear(ctx context.Context) error {
 		select {
 		case <-c.more:
 		case <-retry:
-		case sequences := <-c.inherited:
-			o.removeInherited(ctx, sequences)
+		case ids := <-c.inherited:
+			o.removeInherited(ctx, ids)
 		case <-ctx.Done():
 			return nil
 		}
@@ -134,16 +134,20 @@ func (o *Orchestrator) Clear(ctx context.Context) error {
 	}
 }
 
-// removeInherited removes these dead letters and all other inherited ones in one pass.
-func (o *Orchestrator) removeInherited(ctx context.Context, sequences []int64) {
+// removeInherited removes these dead letters and all other inherited ones in one pass. Each attempt
+// looks them up again, because their numbers may belong to other messages by then.
+func (o *Orchestrator) removeInherited(ctx context.Context, ids []deadletter.ID) {
 	for range clearAttempts {
 		for len(o.clearing.inherited) > 0 {
-			sequences = slices.Concat(sequences, <-o.clearing.inherited)
+			ids = slices.Concat(ids, <-o.clearing.inherited)
 		}
-		slices.Sort(sequences)
-		left, err := o.removeDeadLetters(ctx, sequences)
-		o.Log.LogAttrs(ctx, levelOf(ctx, err), "dead letters removed", slog.Int("removed", len(sequences)-len(left)), slog.Int("left", len(left)), slog.Any("err", err))
-		if sequences = left; err == nil || message.Pause(ctx, clearRetry) != nil {
+		var left []int64
+		found, err := deadletter.Present(ctx, o.DeadLetters, ids)
+		if err == nil {
+			left, err = o.removeDeadLetters(ctx, found)
+		}
+		o.Log.LogAttrs(ctx, levelOf(ctx, err), "dead letters removed", slog.Int("removed", len(found)-len(left)), slog.Int("left", len(left)), slog.Any("err", err))
+		if err == nil || message.Pause(ctx, clearRetry) != nil {
 			return
 		}
 	}

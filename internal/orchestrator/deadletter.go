@@ -61,9 +61,13 @@ func (s taskSource) Dismiss(ctx context.Context, t deadletter.Task, by execution
 	return nil
 }
 
-func (s taskSource) Remove(ctx context.Context, sequences []int64) ([]int64, error) {
+func (s taskSource) RemoveAll(ctx context.Context, ids []deadletter.ID) ([]int64, error) {
+	sequences := make([]int64, len(ids))
+	for i, id := range ids {
+		sequences[i] = id.Sequence
+	}
 	left, err := s.o.removeDeadLetters(ctx, sequences)
-	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && s.o.clearing.inherit(left) {
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && s.o.clearing.inherit(ids) {
 		return left, deadletter.ErrRemovalContinues
 	}
 	if err != nil {

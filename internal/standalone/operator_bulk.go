@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -68,7 +69,7 @@ func (e RemovalError) Unwrap() error { return e.Err }
 // removalBatch is how many dead letters are removed together, at least.
 const removalBatch = 1000
 
-// bulkRun is one action in progress. It holds a page of messages and the sequence numbers of
+// bulkRun is one action in progress. It holds a page of messages and the IDs of
 // those that await their removal.
 type bulkRun struct {
 	Action
@@ -79,8 +80,8 @@ type bulkRun struct {
 
 	progress   deadletter.Progress
 	unreported []*Result
-	done       []int64 // applied and not yet removed
-	kept       int     // messages ahead that stay, and that each removal has to lock
+	done       map[int64]string // IDs by sequence number: applied and not yet removed
+	kept       int              // messages ahead that stay, and that each removal has to lock
 	notRemoved RemovalError
 }
 
@@ -91,6 +92,7 @@ func (b *bulkRun) run(ctx context.Context) (deadletter.Progress, error) {
 		return b.progress, err
 	}
 	defer r.warn()
+	b.done = map[int64]string{}
 	if len(b.IDs) > 0 {
 		err = b.runNamed(ctx, r)
 	} else {
@@ -112,7 +114,7 @@ func (b *bulkRun) runNamed(ctx context.Context, r *reader) error {
 		return err
 	}
 	for _, m := range named {
-		if b.oneRun && r.ids[m.ClaimID] && m.OfAnotherRun() {
+		if b.oneRun && r.claims[m.ClaimID] && m.OfAnotherRun() {
 			return SelectionError{ID: m.ClaimID, AnotherRun: true}
 		}
 		if b.IfVersion != "" && b.IfVersion != m.Version() {
@@ -198,7 +200,7 @@ func (b *bulkRun) apply(ctx context.Context, messages []deadletter.Message) erro
 		if r.Outcome != deadletter.Done {
 			b.kept++
 		} else if !b.DryRun {
-			b.done = append(b.done, r.Item.Sequence)
+			b.done[r.Item.Sequence] = r.Item.ID
 		}
 		// A discard waits for its removal, unless that would hold too many messages.
 		if b.unreported = append(b.unreported, r.Item); !b.onlyRemove || b.DryRun || len(b.unreported) > removalBatch+deadletter.MaxPage {
@@ -216,11 +218,12 @@ func (b *bulkRun) remove(ctx context.Context, q entityQueue) {
 	if len(b.done) == 0 {
 		return
 	}
-	left, err := b.o.remove(context.WithoutCancel(ctx), q, b.done)
-	b.done, b.notRemoved.Err = nil, cmp.Or(b.notRemoved.Err, err)
+	left, err := b.o.remove(context.WithoutCancel(ctx), q, slices.Sorted(maps.Keys(b.done)))
+	b.notRemoved.Err = cmp.Or(b.notRemoved.Err, err)
 	for _, sequence := range left {
-		b.notRemoved.IDs = append(b.notRemoved.IDs, q.id(sequence))
+		b.notRemoved.IDs = append(b.notRemoved.IDs, b.done[sequence])
 	}
+	clear(b.done)
 	outcome := "it was not removed"
 	if errors.Is(err, delivery.ErrRemovalUnconfirmed) {
 		outcome = "it may not have been removed"

@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -25,7 +26,7 @@ const searchTimeout = 30 * time.Second
 type Selection struct {
 	IDs    []string // of dead letters or claims; empty: all that match the filter
 	Filter deadletter.Filter
-	Only   map[string]bool // if set, limits the selection to these IDs, such as those of a dry run
+	Only   map[string]bool // if set, limits the selection to these IDs, such as those of a dry run; some may be gone
 	From   int64           // the first sequence number to read in each queue
 	Limit  int             // how many dead letters to read from each queue; 0: all
 }
@@ -49,7 +50,8 @@ func (e SelectionError) Is(target error) bool { return target == message.ErrNotF
 // Page returns up to limit matching dead letters. cursor is empty or the next of an earlier
 // call, and next is empty at the end. A page before the end may be short or empty.
 func (o *Operator) Page(ctx context.Context, f deadletter.Filter, cursor string, limit int) (page []deadletter.Message, next string, err error) {
-	prefix, from, ok := parseID(cursor)
+	start, ok := parseID(cursor)
+	prefix, from := start.prefix, start.Sequence
 	if !ok && cursor != "" {
 		return nil, "", SelectionError{ID: cursor}
 	}
@@ -63,14 +65,14 @@ func (o *Operator) Page(ctx context.Context, f deadletter.Filter, cursor string,
 		case q.prefix == "" && prefix != "":
 			continue
 		case len(page) >= limit:
-			return page, q.id(from), nil
+			return page, q.position(from), nil
 		}
 		selected, more, err := r.selector(q).Select(ctx, q, from, limit-len(page))
 		if err != nil {
 			return nil, "", err
 		}
 		if page, from = append(page, selected...), 0; more > 0 {
-			return page, q.id(more), nil
+			return page, q.position(more), nil
 		}
 	}
 	return page, "", nil
@@ -122,16 +124,47 @@ func (o *Operator) Groups(ctx context.Context, f deadletter.Filter) (deadletter.
 	return groups.Summary(), err
 }
 
-func (q entityQueue) id(sequence int64) string { return q.prefix + strconv.FormatInt(sequence, 10) }
+// queueID is the ID of a dead letter of either queue.
+type queueID struct {
+	prefix string
+	deadletter.ID
+}
 
-// parseID splits the ID of a dead letter. ok is false for any other text, such as a claim id.
-func parseID(id string) (prefix string, sequence int64, ok bool) {
-	number := strings.TrimPrefix(id, RetryPrefix)
-	n, err := strconv.ParseUint(number, 10, 63)
-	if err != nil {
-		return "", 0, false
+func (q entityQueue) id(d delivery.Dead) string { return q.prefix + deadletter.IDOf(d).String() }
+
+func (q entityQueue) position(sequence int64) string {
+	return q.prefix + strconv.FormatInt(sequence, 10)
+}
+
+// parseID reads the ID or the number of a dead letter. ok is false for any other text, such as a claim id.
+func parseID(text string) (_ queueID, ok bool) {
+	rest := strings.TrimPrefix(text, RetryPrefix)
+	id, err := deadletter.ParseID(rest)
+	return queueID{strings.TrimSuffix(text, rest), id}, err == nil
+}
+
+// idSet holds the IDs of dead letters by their position.
+type idSet map[string][]deadletter.ID
+
+// add reports whether text is the ID of a dead letter.
+func (s idSet) add(text string) bool {
+	id, ok := parseID(text)
+	if ok {
+		at := entityQueue{prefix: id.prefix}.position(id.Sequence)
+		s[at] = append(s[at], id.ID)
 	}
-	return strings.TrimSuffix(id, number), int64(n), true
+	return ok
+}
+
+// has returns a deadletter.ReusedError if an ID has the number of d, but names another message.
+func (s idSet) has(q entityQueue, d delivery.Dead) (bool, error) {
+	ids := s[q.position(d.Sequence)]
+	for _, id := range ids {
+		if err := id.Verify(d); err != nil {
+			return false, err
+		}
+	}
+	return len(ids) > 0, nil
 }
 
 // reader reads one Selection.
@@ -139,18 +172,25 @@ type reader struct {
 	Selection
 	o          *Operator
 	queues     []entityQueue
-	ids        map[string]bool
-	byClaim    bool // an ID is a claim id
+	ids, only  idSet
+	claims     map[string]bool // the other IDs
 	inspector  Inspector
 	searchErr  error // after one, the search is not tried again
 	receiptErr error // likewise
 }
 
 func (o *Operator) read(ctx context.Context, s Selection) (r *reader, err error) {
-	r = &reader{Selection: s, o: o, ids: map[string]bool{}, inspector: Inspector{Claims: o.Claims, Consumer: o.ConsumerName(), SourceFlags: o.sourceFlags()}}
+	r = &reader{
+		Selection: s, o: o, ids: idSet{}, only: idSet{}, claims: map[string]bool{},
+		inspector: Inspector{Claims: o.Claims, Consumer: o.ConsumerName(), SourceFlags: o.sourceFlags()},
+	}
 	for _, id := range s.IDs {
-		_, _, ok := parseID(id)
-		r.ids[id], r.byClaim = true, r.byClaim || !ok
+		if !r.ids.add(id) {
+			r.claims[id] = true
+		}
+	}
+	for id := range s.Only {
+		r.only.add(id)
 	}
 	r.queues, err = o.queues(ctx)
 	return r, err
@@ -158,13 +198,13 @@ func (o *Operator) read(ctx context.Context, s Selection) (r *reader, err error)
 
 // bounds returns the sequence numbers between which the selection lies in a queue.
 func (r *reader) bounds(q entityQueue) (from, through int64) {
-	if len(r.IDs) == 0 || r.byClaim {
+	if len(r.IDs) == 0 || len(r.claims) > 0 {
 		return r.From, math.MaxInt64
 	}
 	from, through = math.MaxInt64, -1
-	for _, id := range r.IDs {
-		if prefix, sequence, _ := parseID(id); prefix == q.prefix {
-			from, through = min(from, sequence), max(through, sequence)
+	for _, text := range r.IDs {
+		if id, _ := parseID(text); id.prefix == q.prefix {
+			from, through = min(from, id.Sequence), max(through, id.Sequence)
 		}
 	}
 	return max(from, r.From), through
@@ -188,13 +228,15 @@ func (r *reader) scan(ctx context.Context, q entityQueue, from, through int64, l
 			if !d.Foreign {
 				read++
 			}
-			switch {
+			switch candidate, err := r.candidate(q, d); {
+			case err != nil:
+				return err
 			case d.Sequence > through:
 				return visit(candidates, others)
 			case limit > 0 && read > limit:
 				r.o.warn("%s has more dead letters: continue with --from %d", q.entity, d.Sequence)
 				return visit(candidates, others)
-			case r.candidate(q, d):
+			case candidate:
 				candidates = append(candidates, d)
 			default:
 				others++
@@ -231,7 +273,8 @@ func (r *reader) each(ctx context.Context, visit func(deadletter.Message) error)
 func (r *reader) named(ctx context.Context) (selected []deadletter.Message, err error) {
 	found := map[string]bool{}
 	err = r.each(ctx, func(m deadletter.Message) error {
-		selected, found[m.ID], found[m.ClaimID] = append(selected, m), true, true
+		number, _, _ := strings.Cut(m.ID, "-")
+		selected, found[m.ID], found[number], found[m.ClaimID] = append(selected, m), true, true, true
 		return nil
 	})
 	if i := slices.IndexFunc(r.IDs, func(id string) bool { return id == "" || !found[id] }); err == nil && i >= 0 {
@@ -242,7 +285,7 @@ func (r *reader) named(ctx context.Context) (selected []deadletter.Message, err 
 
 func (r *reader) selector(q entityQueue) deadletter.Selector[deadletter.Message] {
 	return deadletter.Selector[deadletter.Message]{
-		Candidate: func(d delivery.Dead) bool { return r.candidate(q, d) },
+		Candidate: func(d delivery.Dead) (bool, error) { return r.candidate(q, d) },
 		Judge: func(ctx context.Context, page []delivery.Dead) ([]deadletter.Message, error) {
 			return r.judge(ctx, q, page)
 		},
@@ -250,10 +293,12 @@ func (r *reader) selector(q entityQueue) deadletter.Selector[deadletter.Message]
 }
 
 // candidate checks what the message alone shows, which saves reads and perhaps the search.
-func (r *reader) candidate(q entityQueue, d delivery.Dead) bool {
+func (r *reader) candidate(q entityQueue, d delivery.Dead) (bool, error) {
+	numbered, err := r.ids.has(q, d)
+	allowed, onlyErr := r.only.has(q, d)
 	claimID, recorded := d.Properties[delivery.PropertyClaim].(string)
-	named := len(r.IDs) == 0 || r.ids[q.id(d.Sequence)] || recorded && r.ids[claimID] || r.byClaim && !recorded
-	return !d.Foreign && named && (r.Only == nil || r.Only[q.id(d.Sequence)]) && r.Filter.Matches(d, r.Filter.Type) // only the claim has the type
+	named := len(r.IDs) == 0 || numbered || recorded && r.claims[claimID] || len(r.claims) > 0 && !recorded
+	return !d.Foreign && named && (r.Only == nil || allowed) && r.Filter.Matches(d, r.Filter.Type), cmp.Or(err, onlyErr) // only the claim has the type
 }
 
 // judge reads the claims of candidates, and returns those that are selected.
@@ -269,14 +314,14 @@ func (r *reader) judge(ctx context.Context, q entityQueue, page []delivery.Dead)
 	messages := make([]deadletter.Message, len(page))
 	err := concurrency.ForEach(len(page), deadletter.MaxParallel, func(i int) (err error) {
 		messages[i], err = r.inspector.Inspect(ctx, page[i], time.Now())
-		messages[i].ID, messages[i].Entity = q.id(page[i].Sequence), q.entity
+		messages[i].ID, messages[i].Entity = q.id(page[i]), q.entity
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(messages, func(m deadletter.Message) bool {
-		named := len(r.IDs) == 0 || r.ids[m.ID] || m.ClaimID != "" && r.ids[m.ClaimID]
+		named := len(r.IDs) == 0 || r.ids[q.position(m.Sequence)] != nil || m.ClaimID != "" && r.claims[m.ClaimID]
 		return !named || !r.Filter.Matches(m.Dead, m.Type()) || !r.Filter.MatchesKey(m.Key()) || !r.Filter.MatchesVerdict(m.Verdict)
 	}), nil
 }

@@ -195,13 +195,44 @@ func TestOperator_InterruptRemovesWhatWasReplayed(t *testing.T) {
 	})
 }
 
+func TestOperator_RejectsTheIDOfAnotherMessage(t *testing.T) {
+	var noted string
+	inShop(t, false, func(t *testing.T, s *shop) {
+		s.send("orders", order("a"))
+		m, err := s.op.Get(t.Context(), "1")
+		s.Must(err)
+		noted = m.ID
+		s.wantProgress(deadletter.Progress{Total: 1, Done: 1})(s.op.Discard(t.Context(), standalone.Action{Selection: standalone.Selection{IDs: []string{noted}}}))
+	})
+	inShop(t, false, func(t *testing.T, s *shop) { // the same queue, recreated
+		s.send("orders", order("b"), order("c"))
+		_, err := s.op.Get(t.Context(), noted)
+		errs := []error{err}
+		for _, selection := range []standalone.Selection{{IDs: []string{"2", noted}}, {Only: map[string]bool{"2": true, noted: true}}} {
+			_, replayErr := s.op.Replay(t.Context(), standalone.Action{Selection: selection}, fixed)
+			_, discardErr := s.op.Discard(t.Context(), standalone.Action{Selection: selection})
+			errs = append(errs, replayErr, discardErr)
+		}
+		for i, err := range errs {
+			if _, reused := errors.AsType[deadletter.ReusedError](err); !reused {
+				t.Errorf("action %d with %s: %v", i, noted, err)
+			}
+		}
+		if left := s.list(); len(left) != 2 {
+			t.Errorf("left %q, want both", left)
+		}
+	})
+}
+
 func TestOperator_ReportsWhatWasNotRemoved(t *testing.T) {
 	inShop(t, false, func(t *testing.T, s *shop) {
 		s.send("orders", order("a"), order("b"))
+		second, err := s.op.Get(t.Context(), "2")
+		s.Must(err)
 		s.Arm(control.Rule{Match: control.Match{Operation: "complete"}, Do: "answer", Condition: "com.microsoft:message-lock-lost"})
 		p, err := s.op.Discard(t.Context(), standalone.Action{Selection: standalone.Selection{IDs: []string{"2"}}})
 		removal, _ := errors.AsType[standalone.RemovalError](err)
-		if p.Failed != 1 || !slices.Equal(removal.IDs, []string{"2"}) || strings.Contains(err.Error(), "not applied") {
+		if p.Failed != 1 || !slices.Equal(removal.IDs, []string{second.ID}) || strings.Contains(err.Error(), "not applied") {
 			t.Errorf("%+v, %v", p, err)
 		}
 	})
