@@ -10,10 +10,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"oneeffect/internal/wire"
 )
 
 // Status is the state of an execution.
-type Status string
+type Status = wire.Status
 
 // The states of an execution.
 const (
@@ -46,16 +48,7 @@ func (s Submission) keyed() Submission {
 }
 
 // Summary is an execution in a list.
-type Summary struct {
-	Key         string    `json:"key,omitzero"` // the idempotency key of the submission, unless it was generated
-	ExecutionID string    `json:"executionId,omitzero"`
-	Type        string    `json:"type,omitzero"`
-	Status      Status    `json:"status,omitzero"`
-	Run         int       `json:"run,omitzero"`
-	CreatedAt   time.Time `json:"createdAt,omitzero"`
-	RunAt       time.Time `json:"runAt,omitzero"`
-	EndedAt     time.Time `json:"endedAt,omitzero"`
-}
+type Summary = wire.Summary
 
 // Execution is the record of a submitted task.
 type Execution struct {
@@ -75,18 +68,14 @@ type Execution struct {
 	FailedStep     string   `json:"failedStep,omitzero"`     // the step that a resolve applies to
 	RemainingSteps []string `json:"remainingSteps,omitzero"` // the steps that run after a resolve
 
+	Sent     []StepSent `json:"sent,omitzero"`     // of each step that was or may have been called, if it is recorded
+	Expected *Expected  `json:"expected,omitzero"` // of FailedStep or the awaited signal, if it is recorded
+
 	Response Response `json:"-"`
 }
 
 // Repair is a replacement of an execution's payload.
-type Repair struct {
-	Run    int             `json:"run,omitzero"` // the first with the new payload
-	At     time.Time       `json:"at,omitzero"`
-	By     string          `json:"by,omitzero"`
-	Reason string          `json:"reason,omitzero"`
-	Before json.RawMessage `json:"before,omitzero"`
-	After  json.RawMessage `json:"after,omitzero"`
-}
+type Repair = wire.Repair
 
 // Result is what a completed task returned.
 type Result struct {
@@ -96,11 +85,7 @@ type Result struct {
 }
 
 // Cause explains why an execution failed or is waiting.
-type Cause struct {
-	Reason      string    `json:"reason,omitzero"`
-	Description string    `json:"description,omitzero"`
-	Until       time.Time `json:"until,omitzero"` // the next attempt of a waiting execution, if known
-}
+type Cause = wire.Cause
 
 // Task is one child of a fan-out.
 type Task struct {
@@ -115,23 +100,22 @@ type Step struct {
 }
 
 // Attempt is one worker's attempt at a task.
-type Attempt struct {
-	Owner string    `json:"owner,omitzero"`
-	At    time.Time `json:"at,omitzero"`
-	End   string    `json:"end,omitzero"`
-	Wait  string    `json:"wait,omitzero"` // the sleep or wait for a signal in which it ended
-	Calls []Call    `json:"calls,omitzero"`
-}
+type Attempt = wire.Attempt
 
-// Call is one downstream call. Excerpt has up to 512 bytes of its error body.
-type Call struct {
-	Step    string `json:"step,omitzero"`
-	Kind    string `json:"kind,omitzero"` // empty, poll or lookup
-	Status  int    `json:"status,omitzero"`
-	Ms      int64  `json:"ms,omitzero"`
-	Error   string `json:"error,omitzero"`
-	Excerpt string `json:"excerpt,omitzero"`
-}
+// Call is one downstream call.
+type Call = wire.Call
+
+// Sent identifies a call to its downstream: the idempotency key, and where it was sent.
+type Sent = wire.Sent
+
+// StepSent is the newest call of a step.
+type StepSent = wire.StepSent
+
+// Expected has an example of the value that a resolve or a signal should have.
+type Expected = wire.Expected
+
+// ETag identifies a version of an execution.
+type ETag = wire.ETag
 
 // Eligibility reports whether a failed task can be replayed.
 type Eligibility struct {

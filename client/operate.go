@@ -5,11 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"net/url"
-)
 
-type action struct {
-	Reason string `json:"reason,omitzero"`
-}
+	"oneeffect/internal/wire"
+)
 
 // CancelOptions describes a cancellation.
 type CancelOptions struct {
@@ -33,32 +31,17 @@ type ReplayOptions struct {
 	IfMatch string `json:"-"`
 }
 
-// ResolveOptions describes a resolve. Reason and ResultRef are required.
-type ResolveOptions struct {
-	Reason    string          `json:"reason,omitzero"`
-	ResultRef string          `json:"resultRef,omitzero"`
-	Value     json.RawMessage `json:"value,omitzero"` // the step's result, for later steps that read it
-	Step      string          `json:"step,omitzero"`  // resolve only this step; see Execution.FailedStep
-	All       bool            `json:"all,omitzero"`   // you applied the remaining steps too: complete the execution
-}
+// ResolveOptions describes a resolve.
+type ResolveOptions = wire.ResolveOptions
 
 // TaskType is the state of a task type, with its last pause or resume.
-type TaskType struct {
-	Type     string    `json:"type,omitzero"`
-	Paused   bool      `json:"paused"`
-	By       string    `json:"by,omitzero"`
-	Reason   string    `json:"reason,omitzero"`
-	Warnings []string  `json:"warnings,omitzero"`
-	Breakers []Breaker `json:"breakers,omitzero"`
-}
+type TaskType = wire.TaskType
 
 // Breaker is a worker's report that it is holding back a task type.
-type Breaker struct {
-	Worker string `json:"worker,omitzero"`
-	Step   string `json:"step,omitzero"`
-	State  string `json:"state,omitzero"` // open or throttled
-	Cause  string `json:"cause,omitzero"`
-}
+type Breaker = wire.Breaker
+
+// Expiry is the earliest time at which a limit affects a task of a paused type.
+type Expiry = wire.Expiry
 
 // Cancel is [Client.CancelWith] with only a reason.
 func (c *Client) Cancel(ctx context.Context, id, reason string) (Execution, error) {
@@ -97,7 +80,7 @@ func (c *Client) ResolveWith(ctx context.Context, id string, o ResolveOptions) (
 
 // Discard removes the dead letter of a failed execution.
 func (c *Client) Discard(ctx context.Context, id, reason string) (Execution, error) {
-	return c.execution(ctx, request{path: executionPath(id) + "/discard", body: action{Reason: reason}})
+	return c.execution(ctx, request{path: executionPath(id) + "/discard", body: wire.Action{Reason: reason}})
 }
 
 // Types lists the task types.
@@ -111,10 +94,10 @@ func (c *Client) Types(ctx context.Context) ([]TaskType, error) {
 
 // Pause stops workers from starting tasks of a type.
 func (c *Client) Pause(ctx context.Context, taskType, reason string) (TaskType, error) {
-	return call[TaskType](ctx, c, request{path: "/v1/types/" + url.PathEscape(taskType) + "/pause", body: action{Reason: reason}})
+	return call[TaskType](ctx, c, request{path: "/v1/types/" + url.PathEscape(taskType) + "/pause", body: wire.Action{Reason: reason}})
 }
 
 // Resume ends a pause.
 func (c *Client) Resume(ctx context.Context, taskType, reason string) (TaskType, error) {
-	return call[TaskType](ctx, c, request{path: "/v1/types/" + url.PathEscape(taskType) + "/resume", body: action{Reason: reason}})
+	return call[TaskType](ctx, c, request{path: "/v1/types/" + url.PathEscape(taskType) + "/resume", body: wire.Action{Reason: reason}})
 }

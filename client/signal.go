@@ -7,7 +7,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
-	"time"
+
+	"oneeffect/internal/wire"
 )
 
 // Signal is a value for a workflow.
@@ -21,13 +22,7 @@ type Signal struct {
 }
 
 // SignalReceipt confirms that a signal is stored.
-type SignalReceipt struct {
-	ExecutionID string    `json:"executionId"`
-	Name        string    `json:"name"`
-	SignalID    string    `json:"signalId"`
-	AcceptedAt  time.Time `json:"acceptedAt"`
-	Repeated    bool      `json:"repeated"` // an earlier request with this key was accepted
-}
+type SignalReceipt = wire.SignalReceipt
 
 // Signal sends a signal to the workflow of a running execution, which need not be waiting
 // for it yet. Repeating a key succeeds without signalling again, even after the workflow has finished.

@@ -1,69 +1,21 @@
 package client
 
-import (
-	"encoding/json"
-	"time"
-)
+import "oneeffect/internal/wire"
 
 // Workflow is what a workflow, or a YAML handler with when or compensate, has done.
-type Workflow struct {
-	Entries      []WorkflowEntry `json:"entries,omitzero"` // in order
-	Pending      PendingEntry    `json:"pending,omitzero"`
-	Signals      []StoredSignal  `json:"signals,omitzero"`      // those that no wait has consumed
-	Compensating string          `json:"compensating,omitzero"` // the error that started the compensations
-}
+type Workflow = wire.Workflow
 
-// WorkflowEntry is a finished step, wait or patch. Its Outcome depends on its Kind:
-//
-//	step          applied, rejected or compensated
-//	read-only     done or rejected
-//	compensation  applied
-//	signal        received, timed out or ignored
-//	sleep, patch  done
-type WorkflowEntry struct {
-	Name      string          `json:"name,omitzero"`
-	Kind      string          `json:"kind,omitzero"`    // step, read-only, compensation, sleep, signal or patch
-	Outcome   string          `json:"outcome,omitzero"` // applied, compensated, rejected, done, received, timed out or ignored
-	At        time.Time       `json:"at,omitzero"`
-	ResultRef string          `json:"resultRef,omitzero"`
-	Value     json.RawMessage `json:"value,omitzero"` // of the step or signal
-	Rejection Rejection       `json:"rejection,omitzero"`
-	Problem   string          `json:"problem,omitzero"` // why a value is unusable, or a signal was ignored
-
-	Undoes        string         `json:"undoes,omitzero"`        // of a compensation: the step's name
-	CompensatedBy []string       `json:"compensatedBy,omitzero"` // of a step: its applied compensations
-	Resolution    StepResolution `json:"resolution,omitzero"`    // if an operator supplied the result
-	SentBy        string         `json:"sentBy,omitzero"`        // of a signal
-}
+// WorkflowEntry is a finished step, wait or patch.
+type WorkflowEntry = wire.WorkflowEntry
 
 // Rejection is the error that a workflow got from a step.
-type Rejection struct {
-	Status      int    `json:"status,omitzero"`
-	Description string `json:"description,omitzero"`
-	Excerpt     string `json:"excerpt,omitzero"` // the start of the error body
-}
+type Rejection = wire.Rejection
 
 // StepResolution records that an operator supplied the result of a step.
-type StepResolution struct {
-	By     string    `json:"by,omitzero"`
-	Reason string    `json:"reason,omitzero"`
-	At     time.Time `json:"at,omitzero"`
-}
+type StepResolution = wire.StepResolution
 
-// PendingEntry is the step or wait that a workflow has reached and not finished. When a sleep
-// is over or the signal has arrived, [Execution.Waiting] is "queued" until a worker continues.
-type PendingEntry struct {
-	Name   string    `json:"name,omitzero"`
-	Kind   string    `json:"kind,omitzero"`
-	State  string    `json:"state,omitzero"` // a step: started, accepted, unknown or not applied; a wait: waiting or stopped
-	Undoes string    `json:"undoes,omitzero"`
-	Until  time.Time `json:"until,omitzero"` // the end of a sleep, or the timeout of a wait for a signal
-}
+// PendingEntry is the step or wait that a workflow has reached and not finished.
+type PendingEntry = wire.PendingEntry
 
 // StoredSignal is a signal that no wait has consumed.
-type StoredSignal struct {
-	Name   string          `json:"name,omitzero"`
-	Value  json.RawMessage `json:"value,omitzero"`
-	SentAt time.Time       `json:"sentAt,omitzero"`
-	SentBy string          `json:"sentBy,omitzero"`
-}
+type StoredSignal = wire.StoredSignal

@@ -174,6 +174,8 @@ var architecture = []row{
 	{pkg: "internal/concurrency", layer: "shared types"},
 	{pkg: "internal/requestunits", layer: "shared types"},
 	{pkg: "internal/typestate", layer: "shared types"},
+	{pkg: "internal/wire", layer: "shared types"},
+	{pkg: "internal/shape", layer: "shared types"},
 	{pkg: "internal/registry", layer: "shared types"},
 	{pkg: "internal/amqpvalue", layer: "shared types"},
 

@@ -13,38 +13,13 @@ import (
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/wire"
 )
 
 const (
 	cancellationForm  = `{"type":…, "since":…, "until":…, "reason":…, "dryRun":…, "after":…}`
 	cancelConcurrency = 16
 )
-
-// Cancellation is the body of POST /v1/cancellations. It selects the running executions of
-// one type that were created from Since and before Until.
-type Cancellation struct {
-	Type   string    `json:"type"`
-	Since  time.Time `json:"since,omitzero"`
-	Until  time.Time `json:"until,omitzero"`
-	Reason string    `json:"reason,omitzero"`
-	DryRun bool      `json:"dryRun,omitzero"`
-	After  string    `json:"after,omitzero"` // where the last page ended
-}
-
-// CancellationPage reports one page of a bulk cancel.
-type CancellationPage struct {
-	DryRun  bool           `json:"dryRun"`
-	Until   time.Time      `json:"until"`
-	Results []CancelResult `json:"results"`
-	Next    *Cancellation  `json:"next,omitzero"` // the request that continues this one
-}
-
-// CancelResult is the outcome for one execution, as it was before the cancel.
-type CancelResult struct {
-	Execution execution.Summary  `json:"execution"`
-	Result    deadletter.Outcome `json:"result"`
-	Detail    string             `json:"detail,omitzero"`
-}
 
 // cancelAll queries Cosmos DB instead of the index, which holds only the newest executions.
 func (srv *Server) cancelAll(w http.ResponseWriter, r *http.Request) error {
@@ -61,14 +36,14 @@ func (srv *Server) cancelAll(w http.ResponseWriter, r *http.Request) error {
 	} else if err != nil {
 		return err
 	}
-	page := CancellationPage{DryRun: req.DryRun, Until: req.Until, Results: make([]CancelResult, len(running))}
+	page := wire.CancellationPage{DryRun: req.DryRun, Until: req.Until, Results: make([]wire.CancelResult, len(running))}
 	_ = concurrency.ForEach(len(running), cancelConcurrency, func(i int) error { // errors are results
-		page.Results[i] = CancelResult{Execution: running[i], Result: deadletter.Done}
+		page.Results[i] = wire.CancelResult{Execution: running[i].Summary, Result: string(deadletter.Done)}
 		if req.DryRun {
 			return nil
 		}
 		if err := srv.Orchestrator.CancelInBulk(ctx, running[i], by); err != nil {
-			page.Results[i].Result, page.Results[i].Detail = cancelOutcome(err), srv.problemFor(ctx, r.URL.Path, err).detail
+			page.Results[i].Result, page.Results[i].Detail = string(cancelOutcome(err)), srv.problemFor(ctx, r.URL.Path, err).detail
 		}
 		return nil
 	})
@@ -80,7 +55,7 @@ func (srv *Server) cancelAll(w http.ResponseWriter, r *http.Request) error {
 
 // cancellable returns the next page of the tasks that a bulk cancel covers. It lists their states in the
 // order in which a task passes through them, so that none escapes by moving on.
-func (srv *Server) cancellable(ctx context.Context, req Cancellation) (page []execution.Summary, next string, err error) {
+func (srv *Server) cancellable(ctx context.Context, req wire.Cancellation) (page []execution.Summary, next string, err error) {
 	inOutbox := func(lane execution.Lane) func(context.Context, string) ([]execution.Summary, string, error) {
 		return func(ctx context.Context, after string) ([]execution.Summary, string, error) {
 			found, next, err := srv.Orchestrator.UnstoppedIn(ctx, lane, req.Type, execution.Cursor(after))
@@ -134,7 +109,7 @@ func cancelOutcome(err error) deadletter.Outcome {
 	return deadletter.Failed
 }
 
-func readCancellation(r *http.Request) (req Cancellation, by execution.Operator, err error) {
+func readCancellation(r *http.Request) (req wire.Cancellation, by execution.Operator, err error) {
 	if err := readBody(r, &req, cancellationForm, true); err != nil {
 		return req, by, err
 	}

@@ -8,15 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-json-experiment/json"
+
 	"oneeffect/emulator/control"
-	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
-	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 	"oneeffect/test/fixture/apitest"
-
-	"github.com/go-json-experiment/json"
 )
 
 func TestCancelAll_ReachesEveryPageWithinItsTimes(t *testing.T) {
@@ -31,12 +30,12 @@ func TestCancelAll_ReachesEveryPageWithinItsTimes(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 
 		run := func(dryRun bool) (done int) {
-			for next := (&api.Cancellation{Type: "t", Since: since, DryRun: dryRun, Reason: "wrong file"}); next != nil; {
+			for next := (&wire.Cancellation{Type: "t", Since: since, DryRun: dryRun, Reason: "wrong file"}); next != nil; {
 				body, err := json.Marshal(next)
 				c.Must(err)
-				page := apitest.Decode[api.CancellationPage](t, env.Do(http.MethodPost, "/v1/cancellations", string(body)), http.StatusOK)
+				page := apitest.Decode[wire.CancellationPage](t, env.Do(http.MethodPost, "/v1/cancellations", string(body)), http.StatusOK)
 				for _, r := range page.Results {
-					if r.Result == deadletter.Done {
+					if r.Result == "done" {
 						done++
 					}
 				}
@@ -72,13 +71,13 @@ func TestCancelAll_RejectsAnIncompleteSelection(t *testing.T) {
 }
 
 // cancelType cancels every page of a type, and counts the results.
-func cancelType(env *apitest.Env, req api.Cancellation) map[deadletter.Outcome]int {
+func cancelType(env *apitest.Env, req wire.Cancellation) map[string]int {
 	env.T.Helper()
-	counts := map[deadletter.Outcome]int{}
+	counts := map[string]int{}
 	for next := &req; next != nil; {
 		body, err := json.Marshal(next)
 		env.Fixture.Must(err)
-		page := apitest.Decode[api.CancellationPage](env.T, env.Do(http.MethodPost, "/v1/cancellations", string(body)), http.StatusOK)
+		page := apitest.Decode[wire.CancellationPage](env.T, env.Do(http.MethodPost, "/v1/cancellations", string(body)), http.StatusOK)
 		for _, r := range page.Results {
 			counts[r.Result]++
 		}
@@ -96,11 +95,11 @@ func TestCancelAll_CoversChildrenThatDoNotExistYet(t *testing.T) { // E8
 		}
 		env.Fixture.Disarm("outage")
 		time.Sleep(time.Second)
-		req := api.Cancellation{Type: "t", Reason: "wrong mailing", Until: time.Now(), DryRun: true}
+		req := wire.Cancellation{Type: "t", Reason: "wrong mailing", Until: time.Now(), DryRun: true}
 		time.Sleep(time.Second)
 		planned := cancelType(env, req)
 		req.DryRun = false
-		if done := cancelType(env, req); planned[deadletter.Done] != 140 || !maps.Equal(done, planned) {
+		if done := cancelType(env, req); planned["done"] != 140 || !maps.Equal(done, planned) {
 			t.Errorf("planned %v, done %v, want 140", planned, done)
 		}
 		env.RelayFor(5 * time.Minute)
@@ -114,9 +113,9 @@ func TestCancelAll_CoversAChildThatWasStoredAfterItsEnd(t *testing.T) { // E8
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "create"}, Do: "answer", Status: http.StatusForbidden, Times: 1})
 		env.Post("/v1/executions", `{"executionId":"a","tasks":[{"type":"t"}]}`, http.StatusCreated, "")
-		req := api.Cancellation{Type: "t", Reason: "wrong mailing", Until: time.Now().Add(time.Second)}
+		req := wire.Cancellation{Type: "t", Reason: "wrong mailing", Until: time.Now().Add(time.Second)}
 		env.RelayFor(2 * time.Minute)
-		if done := cancelType(env, req); len(env.Sent()) != 1 || done[deadletter.Done] != 1 {
+		if done := cancelType(env, req); len(env.Sent()) != 1 || done["done"] != 1 {
 			t.Errorf("%d tasks were sent, and the results are %v", len(env.Sent()), done)
 		}
 	})
@@ -126,15 +125,15 @@ func TestCancelAll_RepeatFinishesAnInterruptedCancel(t *testing.T) { // E8
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		time.Sleep(time.Second)
-		req := api.Cancellation{Type: "t", Reason: "wrong mailing"}
+		req := wire.Cancellation{Type: "t", Reason: "wrong mailing"}
 		outage := env.Fixture.Arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "claims", Operation: "create"}, Do: "answer", Status: http.StatusForbidden})
 		for range 2 {
-			if done := cancelType(env, req); done[deadletter.Failed] != 1 {
+			if done := cancelType(env, req); done["failed"] != 1 {
 				t.Errorf("while the claim cannot be written: %v", done)
 			}
 		}
 		env.Fixture.Disarm(outage)
-		if done, again := cancelType(env, req), cancelType(env, req); done[deadletter.Done] != 1 || len(again) > 0 || env.Claim("82f3").Status != claim.StatusCancelled {
+		if done, again := cancelType(env, req), cancelType(env, req); done["done"] != 1 || len(again) > 0 || env.Claim("82f3").Status != claim.StatusCancelled {
 			t.Errorf("afterwards: %v, then %v", done, again)
 		}
 	})
@@ -146,7 +145,7 @@ func TestCancelAll_CoversWhatAReplicaDoesNotShowYet(t *testing.T) { // E8
 		c.Must(c.Hub.SetLag("executions", control.Lag{Duration: control.Duration(time.Minute)}))
 		c.Seed(accepting, "task-", 20)
 		time.Sleep(time.Second)
-		if done := cancelType(cancelling, api.Cancellation{Type: "t", Reason: "wrong file"}); done[deadletter.Done] != 20 {
+		if done := cancelType(cancelling, wire.Cancellation{Type: "t", Reason: "wrong file"}); done["done"] != 20 {
 			t.Errorf("results: %v, want 20 done", done)
 		}
 	})

@@ -12,6 +12,7 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/wire"
 	"oneeffect/test/fixture/apitest"
 )
 
@@ -100,7 +101,7 @@ func (f *steadyFeed) Changed(_ context.Context, since time.Time, after string, l
 		f.position = since
 	}
 	for ; len(page) < limit && time.Since(f.position) > f.idle; f.position = f.position.Add(f.interval) {
-		page = append(page, execution.Summary{ExecutionID: fmt.Sprint(f.position.UnixNano()), CreatedAt: f.position})
+		page = append(page, execution.Summary{Summary: wire.Summary{ExecutionID: fmt.Sprint(f.position.UnixNano()), CreatedAt: f.position}})
 	}
 	f.served += len(page)
 	return page, "next", len(page) < limit, nil

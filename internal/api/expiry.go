@@ -13,6 +13,7 @@ import (
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
+	"oneeffect/internal/wire"
 )
 
 const (
@@ -21,32 +22,25 @@ const (
 	expiryTTL    = 30 * time.Second
 )
 
-// Expiry is the earliest time at which a limit affects a task of a paused type.
-type Expiry struct {
-	Limit       string    `json:"limit"` // a key of expiryEffects
-	At          time.Time `json:"at"`
-	ExecutionID string    `json:"executionId"`
-}
-
 var expiryEffects = map[string]string{
 	"keyWindow":  "the idempotency key of execution %q expires at %s: resume before then, or it fails with an unknown outcome",
 	"messageTTL": "the message of execution %q may expire from %s: resume before then, or it is dead-lettered",
 	"notAfter":   "execution %q reaches its notAfter at %s: resume before then, or it never runs",
 }
 
-func (e Expiry) near() bool { return time.Until(e.At) < expiryNotice }
+func isNear(e wire.Expiry) bool { return time.Until(e.At) < expiryNotice }
 
-func (e Expiry) warning() string {
+func expiryWarning(e wire.Expiry) string {
 	return fmt.Sprintf(expiryEffects[e.Limit], e.ExecutionID, e.At.Format(time.RFC3339))
 }
 
-func (srv *Server) expiriesOf(ctx context.Context, p typestate.Pause) ([]Expiry, error) {
-	return srv.expiries.get(p.Type+p.At.String(), expiryTTL, func() ([]Expiry, error) { return srv.readExpiries(ctx, p.Type) })
+func (srv *Server) expiriesOf(ctx context.Context, p typestate.Pause) ([]wire.Expiry, error) {
+	return srv.expiries.get(p.Type+p.At.String(), expiryTTL, func() ([]wire.Expiry, error) { return srv.readExpiries(ctx, p.Type) })
 }
 
 // readExpiries examines the oldest running tasks of a type, among those in the index and
 // one page of an indexed query.
-func (srv *Server) readExpiries(ctx context.Context, taskType string) ([]Expiry, error) {
+func (srv *Server) readExpiries(ctx context.Context, taskType string) ([]wire.Expiry, error) {
 	filter := execution.Filter{Statuses: []execution.Status{execution.Running}, Types: []string{taskType}}
 	page, err := srv.older(ctx, filter, continuation{Below: nextSecond(time.Now())}, maxListPage)
 	if err != nil || len(page.Executions) == 0 {
@@ -59,17 +53,17 @@ func (srv *Server) readExpiries(ctx context.Context, taskType string) ([]Expiry,
 	}
 	slices.SortFunc(rows, func(a, b Row) int { return dueAt(a.Summary).Compare(dueAt(b.Summary)) })
 	rows = slices.CompactFunc(rows, func(a, b Row) bool { return a.ExecutionID == b.ExecutionID })
-	limits := make([][]Expiry, min(len(rows), expirySample))
+	limits := make([][]wire.Expiry, min(len(rows), expirySample))
 	err = concurrency.ForEach(len(limits), readConcurrency, func(i int) error {
 		c, err := srv.Orchestrator.ReadClaim(ctx, rows[i].ExecutionID)
 		limits[i] = srv.limitsOf(rows[i].Summary, c)
 		return err
 	})
 	all := slices.Concat(limits...)
-	slices.SortStableFunc(all, func(a, b Expiry) int { return a.At.Compare(b.At) })
-	var earliest []Expiry
+	slices.SortStableFunc(all, func(a, b wire.Expiry) int { return a.At.Compare(b.At) })
+	var earliest []wire.Expiry
 	for _, e := range all {
-		if !slices.ContainsFunc(earliest, func(other Expiry) bool { return other.Limit == e.Limit }) {
+		if !slices.ContainsFunc(earliest, func(other wire.Expiry) bool { return other.Limit == e.Limit }) {
 			earliest = append(earliest, e)
 		}
 	}
@@ -78,14 +72,14 @@ func (srv *Server) readExpiries(ctx context.Context, taskType string) ([]Expiry,
 
 // limitsOf returns when each limit affects one task. c is its claim, or nil. A workflow's
 // limits count from the end of its last wait.
-func (srv *Server) limitsOf(s execution.Summary, c *claim.Claim) []Expiry {
+func (srv *Server) limitsOf(s execution.Summary, c *claim.Claim) []wire.Expiry {
 	notAfter := c.LastsUntil(dueAt(s).Add(execution.TaskLifetime))
-	limits := []Expiry{{"notAfter", notAfter, s.ExecutionID}}
+	limits := []wire.Expiry{{Limit: "notAfter", At: notAfter, ExecutionID: s.ExecutionID}}
 	if srv.MessageTTL > 0 {
-		limits = append(limits, Expiry{"messageTTL", notAfter.Add(srv.MessageTTL - execution.TaskLifetime), s.ExecutionID})
+		limits = append(limits, wire.Expiry{Limit: "messageTTL", At: notAfter.Add(srv.MessageTTL - execution.TaskLifetime), ExecutionID: s.ExecutionID})
 	}
 	if c != nil && !c.AtMostOnce() && c.Effect() == journal.EffectUnknown && c.Pending.Accepted == nil {
-		limits = append(limits, Expiry{"keyWindow", c.KeyExpiresAt(), c.ID})
+		limits = append(limits, wire.Expiry{Limit: "keyWindow", At: c.KeyExpiresAt(), ExecutionID: c.ID})
 	}
 	return limits
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/internal/execution"
+	"oneeffect/internal/wire"
 )
 
 // maxIndexed limits the index. One entry is about half a KiB.
@@ -105,7 +106,7 @@ func (x *index) page(f execution.Filter, text string, older position, limit int)
 	defer x.mu.RUnlock()
 	end := len(x.entries)
 	if !older.CreatedAt.IsZero() {
-		end, _ = slices.BinarySearchFunc(x.entries, &execution.Summary{CreatedAt: older.CreatedAt, ExecutionID: older.ID}, byAge)
+		end, _ = slices.BinarySearchFunc(x.entries, &execution.Summary{Summary: wire.Summary{CreatedAt: older.CreatedAt, ExecutionID: older.ID}}, byAge)
 	}
 	page = make([]execution.Summary, 0, limit)
 	for i := end - 1; i >= 0 && len(page) < limit; i-- {

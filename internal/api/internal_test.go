@@ -8,6 +8,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/typestate"
+	"oneeffect/internal/wire"
 )
 
 func TestMergeMoments_StartsWithCreationDespiteClockSkew(t *testing.T) {
@@ -22,7 +23,7 @@ func TestBlockedByType_ExplainsAnOverdueRetry(t *testing.T) {
 	var o Server
 	o.typeCache.set("", time.Hour, typestate.States{Reports: []typestate.Report{{Type: "t", State: typestate.Open}}})
 	for due, want := range map[time.Duration]string{time.Hour: "retrying", -time.Second: WaitBreakerOpen} {
-		if got := o.blockedByType(t.Context(), "t", &Waiting{Reason: "retrying", Until: time.Now().Add(due)}); got.Reason != want {
+		if got := o.blockedByType(t.Context(), "t", &wire.Cause{Reason: "retrying", Until: time.Now().Add(due)}); got.Reason != want {
 			t.Errorf("due in %v: %+v, want %s", due, got, want)
 		}
 	}
@@ -32,7 +33,7 @@ func TestBlockedByType_ExplainsADeferredTask(t *testing.T) {
 	var o Server
 	o.typeCache.set("", time.Hour, typestate.States{Reports: []typestate.Report{{Type: "t", State: typestate.Deferring}}})
 	for taskType, want := range map[string]bool{"t": true, "other": false} {
-		if got := o.blockedByType(t.Context(), taskType, &Waiting{Reason: WaitQueued}); got.Reason != WaitQueued || strings.Contains(got.Description, "held back") != want {
+		if got := o.blockedByType(t.Context(), taskType, &wire.Cause{Reason: WaitQueued}); got.Reason != WaitQueued || strings.Contains(got.Description, "held back") != want {
 			t.Errorf("%s: %+v", taskType, got)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"oneeffect/internal/api"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/wire"
 	"oneeffect/test/fixture/apitest"
 )
 
@@ -182,10 +183,10 @@ func (m *millionFeed) Changed(_ context.Context, _ time.Time, after string, limi
 	}
 	var page []execution.Summary
 	for ; len(page) < limit && m.at < 1_000_000; m.at++ {
-		page = append(page, execution.Summary{
+		page = append(page, execution.Summary{Summary: wire.Summary{
 			ExecutionID: fmt.Sprintf("e-%d", m.at*7919%1_000_000), Type: "t", Status: execution.Completed, Run: 1,
 			CreatedAt: time.Now().Add(time.Duration(m.at*7919%1_000_000-1_000_000) * time.Millisecond),
-		})
+		}})
 	}
 	if len(page) == 0 {
 		if m.ends++; m.ends == 2 && m.read != nil {

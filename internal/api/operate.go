@@ -10,14 +10,11 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/wire"
 )
 
 // maxResultRef limits the reference that an operator adds to the history.
 const maxResultRef = 2048
-
-type reasonBody struct {
-	Reason string `json:"reason"`
-}
 
 const reasonForm = `{"reason":…}`
 
@@ -56,7 +53,7 @@ func operator(r *http.Request, reason string, required bool) (execution.Operator
 
 // cancel requires If-Match, so that an operator cancels only the version that they saw (orchestrator/E8).
 func (srv *Server) cancel(w http.ResponseWriter, r *http.Request) error {
-	var body reasonBody
+	var body wire.Action
 	op, err := readOperation(r, &body, reasonForm, &body.Reason, false)
 	if err != nil {
 		return err
@@ -72,7 +69,7 @@ func (srv *Server) cancel(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (srv *Server) discard(w http.ResponseWriter, r *http.Request) error {
-	var body reasonBody
+	var body wire.Action
 	op, err := readOperation(r, &body, reasonForm, &body.Reason, true)
 	if err != nil {
 		return err
@@ -105,16 +102,8 @@ func (srv *Server) replay(w http.ResponseWriter, r *http.Request) error {
 	return srv.respondChanged(w, r, stored)
 }
 
-type resolveRequest struct {
-	Reason    string         `json:"reason"`
-	ResultRef string         `json:"resultRef"`
-	Value     jsontext.Value `json:"value"`
-	All       bool           `json:"all"`
-	Step      string         `json:"step"`
-}
-
-func (b resolveRequest) parse(by execution.Operator) (claim.ResolveRequest, error) {
-	req := claim.ResolveRequest{Step: b.Step, All: b.All, Ref: b.ResultRef, Value: b.Value, By: by.Name, Reason: by.Reason}
+func parseResolve(b wire.ResolveOptions, by execution.Operator) (claim.ResolveRequest, error) {
+	req := claim.ResolveRequest{Step: b.Step, All: b.All, Ref: b.ResultRef, Value: []byte(b.Value), Force: b.Force, By: by.Name, Reason: by.Reason}
 	if req.Ref == "" || len(req.Ref) > maxResultRef {
 		return req, problem{InvalidRequest, fmt.Sprintf("the resultRef has %d bytes: use 1 to %d to identify the effect, such as its URL", len(req.Ref), maxResultRef)}
 	}
@@ -125,12 +114,12 @@ func (b resolveRequest) parse(by execution.Operator) (claim.ResolveRequest, erro
 }
 
 func (srv *Server) resolve(w http.ResponseWriter, r *http.Request) error {
-	var body resolveRequest
-	op, err := readOperation(r, &body, `{"reason":…, "resultRef":…, "value":…, "step":…, "all":…}`, &body.Reason, true)
+	var body wire.ResolveOptions
+	op, err := readOperation(r, &body, `{"reason":…, "resultRef":…, "value":…, "step":…, "all":…, "force":…}`, &body.Reason, true)
 	if err != nil {
 		return err
 	}
-	req, err := body.parse(op.by)
+	req, err := parseResolve(body, op.by)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/concurrency"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/wire"
 )
 
 // How long the details of a list row are cached.
@@ -23,11 +24,11 @@ type Row struct {
 
 // RowDetails are the fields that ?details=true adds, at one point read per row.
 type RowDetails struct {
-	DurationMillis int64    `json:"durationMs,omitzero"` // of a finished execution
-	Attempts       int      `json:"attempts,omitzero"`   // the claim keeps at most 32
-	Waiting        *Waiting `json:"waiting,omitzero"`
-	LastError      string   `json:"lastError,omitzero"`
-	Warning        string   `json:"warning,omitzero"`
+	DurationMillis int64       `json:"durationMs,omitzero"` // of a finished execution
+	Attempts       int         `json:"attempts,omitzero"`   // the claim keeps at most 32
+	Waiting        *wire.Cause `json:"waiting,omitzero"`
+	LastError      string      `json:"lastError,omitzero"`
+	Warning        string      `json:"warning,omitzero"`
 }
 
 func rowsOf(page []execution.Summary) []Row {

@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/orchestrator"
 	"oneeffect/internal/registry"
 	"oneeffect/internal/typestate"
+	"oneeffect/internal/wire"
 )
 
 // Views are the queries for lists and timelines. Every error wraps one of the message.Err values.
@@ -75,7 +76,7 @@ type Server struct {
 	waiters     waiters
 	rowDetails  cache[RowDetails]
 	olderRows   cache[[]Row]
-	expiries    cache[[]Expiry]
+	expiries    cache[[]wire.Expiry]
 	typeCache   cache[typestate.States]
 	formatCache cache[bool]
 	fleetCache  cache[registry.Fleet]

@@ -6,21 +6,11 @@ import (
 	"errors"
 	"net/http"
 	"strings"
-	"time"
 
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/wire"
 )
-
-// SignalReceipt is the response to a signal. It shows nothing of the execution, because the
-// caller may lack the role Read.
-type SignalReceipt struct {
-	ExecutionID string    `json:"executionId"`
-	Name        string    `json:"name"`
-	SignalID    string    `json:"signalId"`
-	AcceptedAt  time.Time `json:"acceptedAt"`
-	Repeated    bool      `json:"repeated"` // an earlier request with this key was accepted
-}
 
 func (srv *Server) signal(w http.ResponseWriter, r *http.Request) error {
 	id, err := executionID(r)
@@ -42,7 +32,7 @@ func (srv *Server) signal(w http.ResponseWriter, r *http.Request) error {
 	if created {
 		status = http.StatusAccepted
 	}
-	return writeJSON(w, status, SignalReceipt{ExecutionID: id, Name: s.Name, SignalID: s.ID, AcceptedAt: s.At, Repeated: !created})
+	return writeJSON(w, status, wire.SignalReceipt{ExecutionID: id, Name: s.Name, SignalID: s.ID, AcceptedAt: s.At, Repeated: !created})
 }
 
 // isSignal reports whether a request is for the signal route. Like the mux, it does not

@@ -79,7 +79,7 @@ func claimSummary(s claim.Stored) *diagram.Claim {
 		Starts: c.Starts, Answered: c.Pending.Failures, FirstCallAt: c.Pending.FirstCallAt, NotBefore: c.NotBefore,
 	}
 	if c.Workflow != nil {
-		v.Workflow = diagram.WorkflowOf(&c).WithoutValues()
+		v.Workflow = diagram.WithoutValues(diagram.WorkflowOf(&c))
 	}
 	if c.Result != nil {
 		v.ResultRef = c.Result.Ref

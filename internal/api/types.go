@@ -14,6 +14,7 @@ import (
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
+	"oneeffect/internal/wire"
 )
 
 // TypeStore holds the pauses and the workers' circuit breaker reports.
@@ -24,19 +25,6 @@ type TypeStore interface {
 
 // typeStatesTTL is how long the states are cached for explaining why a task waits.
 const typeStatesTTL = 2 * time.Second
-
-// TypeView is the state of a task type.
-type TypeView struct {
-	Type   string    `json:"type"`
-	Paused bool      `json:"paused"`
-	By     string    `json:"by,omitzero"` // of the last pause or resume
-	Reason string    `json:"reason,omitzero"`
-	At     time.Time `json:"at,omitzero"`
-
-	Breakers []typestate.Report `json:"breakers,omitempty"`
-	Expiries []Expiry           `json:"expiries,omitempty"` // of a paused type
-	Warnings []string           `json:"warnings,omitempty"`
-}
 
 // listTypes lists the types of recent executions, and all that are paused or reported.
 func (srv *Server) listTypes(w http.ResponseWriter, r *http.Request) error {
@@ -59,7 +47,7 @@ func (srv *Server) listTypes(w http.ResponseWriter, r *http.Request) error {
 			known[pause.Type] = pause
 		}
 	}
-	var views []TypeView
+	var views []wire.TaskType
 	stalled := srv.stalledTypes(r.Context(), recent)
 	for _, name := range slices.Sorted(maps.Keys(known)) {
 		v := srv.typeView(r.Context(), known[name], states)
@@ -68,7 +56,7 @@ func (srv *Server) listTypes(w http.ResponseWriter, r *http.Request) error {
 		}
 		views = append(views, v)
 	}
-	return writeJSON(w, http.StatusOK, map[string][]TypeView{"types": views})
+	return writeJSON(w, http.StatusOK, map[string][]wire.TaskType{"types": views})
 }
 
 // Limits on the claims that one list of types reads.
@@ -109,8 +97,8 @@ func (srv *Server) cachedTypeStates(ctx context.Context) (typestate.States, erro
 	return srv.typeCache.get("", typeStatesTTL, func() (typestate.States, error) { return srv.readTypeStates(ctx) })
 }
 
-func (srv *Server) typeView(ctx context.Context, p typestate.Pause, states typestate.States) TypeView {
-	v := TypeView{Type: p.Type, Paused: p.Paused, By: p.By, Reason: p.Reason, At: p.At, Breakers: breakersOf(states, p.Type)}
+func (srv *Server) typeView(ctx context.Context, p typestate.Pause, states typestate.States) wire.TaskType {
+	v := wire.TaskType{Type: p.Type, Paused: p.Paused, By: p.By, Reason: p.Reason, At: p.At, Breakers: breakersOf(states, p.Type)}
 	if !p.Paused {
 		return v
 	}
@@ -119,8 +107,8 @@ func (srv *Server) typeView(ctx context.Context, p typestate.Pause, states types
 		v.Warnings = append(v.Warnings, "could not read the waiting tasks from Cosmos DB to check when they expire")
 	}
 	for _, e := range v.Expiries {
-		if e.near() {
-			v.Warnings = append(v.Warnings, e.warning())
+		if isNear(e) {
+			v.Warnings = append(v.Warnings, expiryWarning(e))
 		}
 	}
 	if recent, _, _ := srv.index.page(execution.Filter{Types: []string{p.Type}}, "", position{}, 1); len(recent)+len(v.Expiries)+len(v.Breakers) == 0 {
@@ -129,10 +117,13 @@ func (srv *Server) typeView(ctx context.Context, p typestate.Pause, states types
 	return v
 }
 
-func breakersOf(states typestate.States, taskType string) []typestate.Report {
-	return slices.DeleteFunc(slices.Clone(states.Reports), func(r typestate.Report) bool {
-		return r.Type != taskType || r.State == typestate.Deferring
-	})
+func breakersOf(states typestate.States, taskType string) (open []wire.Breaker) {
+	for _, r := range states.Reports {
+		if r.Type == taskType && r.State != typestate.Deferring {
+			open = append(open, wire.Breaker{Worker: r.Worker, Type: r.Type, Step: r.Step, State: r.State, Cause: string(r.Cause), Since: r.Since, ExpiresAt: r.ExpiresAt})
+		}
+	}
+	return open
 }
 
 func (srv *Server) setPause(paused bool) handlerFunc {
@@ -164,7 +155,7 @@ func readPause(r *http.Request, paused bool) (typestate.Pause, error) {
 	if err := message.CheckHandlerName(p.Type); err != nil {
 		return p, problem{InvalidRequest, err.Error()}
 	}
-	var body reasonBody
+	var body wire.Action
 	if err := readBody(r, &body, reasonForm, false); err != nil {
 		return p, err
 	}
@@ -174,14 +165,14 @@ func readPause(r *http.Request, paused bool) (typestate.Pause, error) {
 }
 
 // blockedByType returns a pause or an open breaker as the reason for waiting, or else fallback.
-func (srv *Server) blockedByType(ctx context.Context, taskType string, fallback *Waiting) *Waiting {
+func (srv *Server) blockedByType(ctx context.Context, taskType string, fallback *wire.Cause) *wire.Cause {
 	states, err := srv.cachedTypeStates(ctx)
 	if err != nil {
 		return fallback // still true, if less specific
 	}
 	for _, p := range states.Pauses {
 		if p.Type == taskType && p.Paused {
-			return &Waiting{Reason: WaitPaused, Description: fmt.Sprintf("paused by %s: %s", p.By, p.Reason)}
+			return &wire.Cause{Reason: WaitPaused, Description: fmt.Sprintf("paused by %s: %s", p.By, p.Reason)}
 		}
 	}
 	due := fallback.Reason == WaitQueued || !fallback.Until.IsZero() && fallback.Until.Before(time.Now())
@@ -190,10 +181,10 @@ func (srv *Server) blockedByType(ctx context.Context, taskType string, fallback 
 		if open[0].State == typestate.Throttled {
 			why = "throttled: the downstream's Retry-After has not elapsed"
 		}
-		return &Waiting{Reason: WaitBreakerOpen, Description: fmt.Sprintf("worker %s is holding back this type (%s)", open[0].Worker, why)}
+		return &wire.Cause{Reason: WaitBreakerOpen, Description: fmt.Sprintf("worker %s is holding back this type (%s)", open[0].Worker, why)}
 	}
 	if fallback.Reason == WaitQueued && states.Defers(taskType) {
-		return &Waiting{Reason: WaitQueued, Description: fallback.Description + "; a limit, Retry-After, outage or pause has held back this type, so the task may be scheduled for a later try"}
+		return &wire.Cause{Reason: WaitQueued, Description: fallback.Description + "; a limit, Retry-After, outage or pause has held back this type, so the task may be scheduled for a later try"}
 	}
 	return fallback
 }

@@ -15,6 +15,7 @@ import (
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
+	"oneeffect/internal/wire"
 	"oneeffect/test/fixture/apitest"
 )
 
@@ -31,7 +32,7 @@ func TestTypes_PauseWarnsBeforeLimitsExpire(t *testing.T) {
 		}
 		for i, want := range []string{"idempotency key", "the message", "notAfter"} {
 			time.Sleep([]time.Duration{0, 13*24 + 1, 7 * 24}[i] * time.Hour)
-			v := apitest.Decode[map[string][]api.TypeView](t, env.Do(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]
+			v := apitest.Decode[map[string][]wire.TaskType](t, env.Do(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]
 			if len(v.Warnings) != i+1 || !strings.Contains(v.Warnings[i], want) || !v.Expiries[i].At.After(time.Now()) {
 				t.Errorf("%+v, want a warning about %s before it expires", v, want)
 			}
@@ -57,7 +58,7 @@ func TestTypes_PauseDoesNotWarnOfTheKeyOfAPolledOperation(t *testing.T) {
 			c.Released, c.Pending.Accepted = true, &journal.Operation{Operation: "https://a.example/1"}
 		})
 		env.Post("/v1/types/t/pause", `{"reason":"maintenance"}`, 200, `"paused":true`)
-		if v := apitest.Decode[map[string][]api.TypeView](t, env.Do(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]; len(v.Warnings) > 0 {
+		if v := apitest.Decode[map[string][]wire.TaskType](t, env.Do(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]; len(v.Warnings) > 0 {
 			t.Error(v.Warnings)
 		}
 	})
@@ -73,7 +74,7 @@ func TestTypes_ShowOpenBreakers(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := env.View("held").Waiting.Reason
-		for _, v := range apitest.Decode[map[string][]api.TypeView](t, env.Do(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"] {
+		for _, v := range apitest.Decode[map[string][]wire.TaskType](t, env.Do(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"] {
 			got += fmt.Sprintf(", %s %d", v.Type, len(v.Breakers))
 		}
 		if got != "breaker-open, letter.print 0, t 1" {
@@ -110,7 +111,7 @@ func TestTypes_WarnOfStalledTasks(t *testing.T) {
 				c.Attempts = []claim.Attempt{{Fence: c.Fence, Calls: []claim.CallRecord{{Error: "no token"}}}}
 			})
 			defer follow(env)()
-			v := apitest.Decode[map[string][]api.TypeView](t, env.Do(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]
+			v := apitest.Decode[map[string][]wire.TaskType](t, env.Do(http.MethodGet, "/v1/types", ""), http.StatusOK)["types"][0]
 			if got := strings.Join(v.Warnings, "; "); got != want {
 				t.Errorf("%s: warnings %q, want %q", reason, got, want)
 			}

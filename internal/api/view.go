@@ -18,6 +18,7 @@ import (
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/wire"
 )
 
 // readConcurrency limits the parallel Cosmos DB operations of one request.
@@ -28,36 +29,29 @@ type View struct {
 	execution.Execution
 	Result    *ResultView        `json:"result,omitzero"`
 	Effect    string             `json:"effect,omitzero"` // none, partial, compensated, unknown or applied
-	Waiting   *Waiting           `json:"waiting,omitzero"`
+	Waiting   *wire.Cause        `json:"waiting,omitzero"`
 	Attempts  []claim.Attempt    `json:"attempts,omitempty"`
 	LastError *claim.CallRecord  `json:"lastError,omitzero"`
 	Steps     journal.Steps      `json:"steps,omitempty"`
-	Workflow  *diagram.Workflow  `json:"workflow,omitzero"`
+	Workflow  *wire.Workflow     `json:"workflow,omitzero"`
 	Warnings  []string           `json:"warnings,omitempty"`
 	Replay    *deadletter.Advice `json:"replay,omitzero"` // of a FAILED task
 	Discarded bool               `json:"discarded,omitzero"`
-	Repairs   []RepairView       `json:"repairs,omitempty"`
+	Repairs   []wire.Repair      `json:"repairs,omitempty"`
 
 	FailedStep     string   `json:"failedStep,omitzero"`      // of a FAILED task: the step that a resolve applies to
 	RemainingSteps []string `json:"remainingSteps,omitempty"` // the steps that run after a resolve
 
 	WorkflowResolve *WorkflowResolve `json:"workflowResolve,omitzero"` // of a FAILED workflow
+
+	Sent     []wire.StepSent `json:"sent,omitempty"`
+	Expected *wire.Expected  `json:"expected,omitzero"`
 }
 
 // WorkflowResolve describes the resolve of a workflow.
 type WorkflowResolve struct {
 	NeedsValue   bool `json:"needsValue"`   // the workflow reads the result of the failed step
 	Compensating bool `json:"compensating"` // the execution can never complete, so "all" is rejected
-}
-
-// RepairView is a replacement of the payload.
-type RepairView struct {
-	Run    int            `json:"run"` // the first with the new payload
-	At     time.Time      `json:"at"`
-	By     string         `json:"by,omitzero"`
-	Reason string         `json:"reason"`
-	Before jsontext.Value `json:"before"`
-	After  jsontext.Value `json:"after"`
 }
 
 // ResultView is a result with its value.
@@ -73,7 +67,7 @@ func storedView(s execution.Stored) View {
 	e.KeyFromValues, e.ResolvingRun = false, 0 // they show as warnings and as advice
 	v := View{Execution: e, Discarded: e.Discarded()}
 	for _, r := range e.Repairs {
-		v.Repairs = append(v.Repairs, RepairView{r.Run, r.At, r.By, r.Reason, r.Before, r.After})
+		v.Repairs = append(v.Repairs, wire.Repair{Run: r.Run, At: r.At, By: r.By, Reason: r.Reason, Before: []byte(r.Before), After: []byte(r.After)})
 	}
 	if e.Result != nil {
 		v.Result, v.Effect = &ResultView{Result: *e.Result}, journal.EffectApplied
@@ -110,7 +104,7 @@ func (srv *Server) view(ctx context.Context, s execution.Stored) (View, error) {
 	v.Deadline = srv.deadlineOf(ctx, s, c)
 	switch e.Status {
 	case execution.Running:
-		v.Waiting = srv.waitingFor(ctx, execution.Summary{Type: e.Type, Run: e.Run, RunAt: e.RunAt}, stored, now)
+		v.Waiting = srv.waitingFor(ctx, execution.Summary{Summary: wire.Summary{Type: e.Type, Run: e.Run, RunAt: e.RunAt}}, stored, now)
 	case execution.Completed:
 		if c == nil || c.Result == nil {
 			v.warn("the result value is unavailable: the claim has expired or is not readable yet")
@@ -164,6 +158,7 @@ func (srv *Server) claimWithResult(ctx context.Context, e execution.Execution, n
 func (v *View) addClaim(c *claim.Claim) {
 	v.Execution = orchestrator.Extended(v.Execution, c)
 	v.Attempts, v.Steps, v.Workflow = workerAttempts(c), c.Steps, diagram.WorkflowOf(c)
+	v.Sent, v.Expected = c.Sent(), c.Expected()
 	v.warn(c.Warning)
 	if v.Status != execution.Running {
 		v.warnOfSignals(c)
@@ -269,13 +264,6 @@ func (srv *Server) childEffect(ctx context.Context, child execution.Child) (stri
 	return c.Effect(), nil
 }
 
-// Waiting explains why no worker is running a RUNNING task.
-type Waiting struct {
-	Reason      string    `json:"reason"` // a constant below, or one of claim.Wait…
-	Description string    `json:"description,omitzero"`
-	Until       time.Time `json:"until,omitzero"` // the next attempt, or the end of a workflow's wait, if known
-}
-
 // The reasons for waiting that a claim does not record.
 const (
 	WaitScheduled   = "scheduled"
@@ -284,11 +272,13 @@ const (
 	WaitBreakerOpen = "breaker-open"
 )
 
-func scheduledFor(runAt time.Time) *Waiting { return &Waiting{Reason: WaitScheduled, Until: runAt} }
+func scheduledFor(runAt time.Time) *wire.Cause {
+	return &wire.Cause{Reason: WaitScheduled, Until: runAt}
+}
 
 // waitingFor returns why a running execution waits, or nil if a worker has its task.
-func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *claim.Stored, now time.Time) *Waiting {
-	waiting := &Waiting{Reason: WaitQueued, Description: "no worker has started the task yet"}
+func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *claim.Stored, now time.Time) *wire.Cause {
+	waiting := &wire.Cause{Reason: WaitQueued, Description: "no worker has started the task yet"}
 	if stored == nil || stored.Claim.Fence == 0 && stored.Claim.Waiting == nil { // a signal may create the claim
 		if e.RunAt.After(now) {
 			return scheduledFor(e.RunAt)
@@ -300,7 +290,7 @@ func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *
 				return waiting // as for a scheduled task, a pause or breaker matters only once it is due
 			}
 		case recorded != nil:
-			waiting = &Waiting{Reason: recorded.Reason, Description: recorded.Description, Until: c.NotBefore}
+			waiting = &wire.Cause{Reason: recorded.Reason, Description: recorded.Description, Until: c.NotBefore}
 			if recorded.Reason == claim.WaitNoHandler && srv.readFleet(ctx).Serves(srv.Orchestrator.Queue, e.Type) {
 				waiting.Description = "a live worker has the handler now, and receives the task after its current backoff"
 			}

@@ -9,6 +9,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/journal"
+	"oneeffect/internal/wire"
 )
 
 // isSuspension reports whether a workflow has chosen the given reason for waiting.
@@ -18,15 +19,15 @@ func isSuspension(reason string) bool {
 
 // suspension explains the wait of a suspended workflow. Once the wait is over, the task is
 // queued like any other.
-func suspension(c *claim.Claim, now time.Time) *Waiting {
+func suspension(c *claim.Claim, now time.Time) *wire.Cause {
 	const notContinued = ", and no worker has continued the workflow yet"
 	switch w := c.WaitingFor(); {
 	case c.NeedsWakeUp():
-		return &Waiting{Reason: WaitQueued, Description: fmt.Sprintf("signal %q has arrived", c.Workflow.Wait.Name) + notContinued}
+		return &wire.Cause{Reason: WaitQueued, Description: fmt.Sprintf("signal %q has arrived", c.Workflow.Wait.Name) + notContinued}
 	case now.After(c.NotBefore):
-		return &Waiting{Reason: WaitQueued, Description: w.Description + " is over" + notContinued}
+		return &wire.Cause{Reason: WaitQueued, Description: w.Description + " is over" + notContinued}
 	default:
-		return &Waiting{Reason: w.Reason, Description: w.Description, Until: c.NotBefore}
+		return &wire.Cause{Reason: w.Reason, Description: w.Description, Until: c.NotBefore}
 	}
 }
 

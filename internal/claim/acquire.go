@@ -228,7 +228,7 @@ func (a *acquisition) start(old Claim) (Claim, State, bool) {
 	next.enterRun(max(old.Run, a.req.Run))
 	next.Starts++
 	next.LeaseSeconds = a.policy.leaseSeconds()
-	next.addAttempt(Attempt{Fence: next.Fence, Owner: next.Owner, At: a.now, Trace: a.req.Trace, Busy: seconds(a.req.Waited)})
+	next.addAttempt(Attempt{Fence: next.Fence, Owner: next.Owner, At: a.now, KeyRun: next.KeyRun, Trace: a.req.Trace, Busy: seconds(a.req.Waited)})
 	return next, State{Kind: Acquired, Claim: next}, true
 }
 

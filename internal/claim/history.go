@@ -2,22 +2,12 @@ package claim
 
 import (
 	"slices"
-	"time"
+
+	"oneeffect/internal/wire"
 )
 
-// Attempt is one acquisition of the claim. It is for display: no decision reads it.
-type Attempt struct {
-	Fence int64     `json:"fence"`
-	Owner string    `json:"owner"`
-	At    time.Time `json:"at"`                    // broker time
-	End   string    `json:"end"`                   // EndCompleted and so on; empty while it runs
-	Trace string    `json:"trace,omitzero"`        // W3C traceparent of the delivery, if it is sampled
-	Busy  int       `json:"busySeconds,omitzero"`  // how long the delivery waited for the previous lease to expire
-	Lease int       `json:"leaseSeconds,omitzero"` // its lease, if the next attempt's differs
-
-	Wait  string       `json:"wait,omitzero"` // the sleep or wait for a signal in which a workflow released the claim
-	Calls []CallRecord `json:"calls,omitzero"`
-}
+// Attempt is one acquisition of the claim. It is stored as the API shows it, and no decision reads it.
+type Attempt = wire.Attempt
 
 // The ways in which an attempt ends.
 const (
@@ -30,15 +20,7 @@ const (
 )
 
 // CallRecord describes one request to the downstream, for display.
-type CallRecord struct {
-	Step    string `json:"step,omitzero"`
-	Kind    string `json:"kind,omitzero"`   // KindCall, KindPoll or KindLookup
-	Status  int    `json:"status,omitzero"` // HTTP status, if there was a response
-	Millis  int64  `json:"ms"`
-	Effect  string `json:"effect"` // a handler.Kind, as text
-	Error   string `json:"error,omitzero"`
-	Excerpt string `json:"excerpt,omitzero"` // of the error body: never log or trace it
-}
+type CallRecord = wire.Call
 
 // The kinds of request.
 const (

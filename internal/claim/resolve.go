@@ -20,6 +20,7 @@ type ResolveRequest struct {
 	All   bool   // the later steps were applied too
 	Ref   string
 	Value jsontext.Value // may be nil
+	Force bool           // accept a value that sets no expected field
 
 	By, Reason string
 	Now        time.Time
@@ -125,7 +126,7 @@ func (c *Claim) resolvable(r ResolveRequest) (string, error) {
 		return "", cannotResolve("step %q was not applied, and the result reference is that of step %q: to correct that step's value, name it; if you have applied step %q yourself, use its own reference",
 			step.Name, meant.Step, step.Name)
 	}
-	return step.Name, nil
+	return step.Name, c.checkValue(step.Name, r)
 }
 
 // Repeats returns the earlier resolve that a request is about, or nil: that of the step
@@ -157,12 +158,15 @@ func resolveAgain(current Claim, step string, r ResolveRequest, p Policy) (Claim
 	case !current.Correctable(step):
 		return current, false, cannotResolve("the workflow has continued with the value of step %q, so it can no longer be corrected", step)
 	}
+	if err := current.checkValue(step, r); err != nil {
+		return current, false, err
+	}
 	return storeResolved(current, step, r, p), true, nil
 }
 
 func storeResolved(current Claim, step string, r ResolveRequest, p Policy) Claim {
 	next := current
-	next.Supply(step, message.StepResult{Ref: r.Ref, Value: r.Value}, r.Now)
+	next.supply(step, message.StepResult{Ref: r.Ref, Value: r.Value}, r.Now)
 	// No call of the next step was applied, so its key window starts now.
 	next.Pending.Unrecorded, next.Pending.FirstCallAt = 0, r.Now
 	next.retain(p)
@@ -172,10 +176,18 @@ func storeResolved(current Claim, step string, r ResolveRequest, p Policy) Claim
 	return next
 }
 
+// supply is Journal.Supply, and retains the call of a pending step.
+func (c *Claim) supply(step string, r message.StepResult, now time.Time) {
+	sent := c.PendingSent()
+	if c.Supply(step, r, now); sent.Step == step {
+		c.NoteSent(c.ID, step, sent.Sent)
+	}
+}
+
 func completeByOperator(current Claim, r Result, now time.Time, owner string, p Policy) Claim {
 	next := current
 	if step, pending := next.PendingStep(); pending && next.Workflow != nil {
-		next.Supply(step.Name, message.StepResult{}, now) // the result is the task's
+		next.supply(step.Name, message.StepResult{}, now) // the result is the task's
 	}
 	next.Status, next.Result, next.Failure, next.Pending.Accepted = StatusCompleted, &r, nil, nil
 	next.Fence, next.Owner = current.Fence+1, owner

@@ -6,12 +6,13 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/message"
-
-	"github.com/spf13/cobra"
+	"oneeffect/internal/wire"
 )
 
 func (a *app) claims() *cobra.Command {
@@ -123,10 +124,10 @@ func (a *app) showClaim(s claim.Stored) error {
 	}
 	workflow := diagram.WorkflowOf(&c)
 	err := a.Print(struct {
-		Claim      claim.Claim       `json:"claim"`
-		ETag       claim.ETag        `json:"etag"`
-		AgeSeconds int64             `json:"ageSeconds"`
-		Workflow   *diagram.Workflow `json:"workflow,omitzero"`
+		Claim      claim.Claim    `json:"claim"`
+		ETag       claim.ETag     `json:"etag"`
+		AgeSeconds int64          `json:"ageSeconds"`
+		Workflow   *wire.Workflow `json:"workflow,omitzero"`
 	}{c, s.ETag, int64(s.Age / time.Second), workflow}, nil, rows)
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
 // maxKey is the API's limit for an idempotency key, in bytes.
@@ -42,7 +43,7 @@ func checkID(id string) error {
 // record is an execution as the API returned it.
 type record struct {
 	execution.Execution
-	Workflow *diagram.Workflow
+	Workflow *wire.Workflow
 	status   client.Execution          // the fields that the API derives, such as the replay verdict
 	document map[string]jsontext.Value // every field and the ETag, for JSON output
 	etag     string

@@ -18,12 +18,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/go-json-experiment/json"
+
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/dashboard"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
-
-	"github.com/go-json-experiment/json"
+	"oneeffect/internal/wire"
 )
 
 // pipeListener is an in-memory listener, for virtual time.
@@ -147,7 +148,7 @@ func (s *watchTest) setStatus(status execution.Status, what string) {
 }
 
 func (s *watchTest) publish(id string) {
-	s.dashboard.Live.Publish([]execution.Summary{{ExecutionID: id, Status: execution.Completed}})
+	s.dashboard.Live.Publish([]execution.Summary{{Summary: wire.Summary{ExecutionID: id, Status: execution.Completed}}})
 }
 
 func (s *watchTest) requests() (reads int, streams []string) {

@@ -11,11 +11,12 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/diagram"
+	"oneeffect/internal/wire"
 )
 
-func (a *app) workflowOf(e client.Execution) (*diagram.Workflow, error) {
+func (a *app) workflowOf(e client.Execution) (*wire.Workflow, error) {
 	fields, err := decode[struct {
-		Workflow *diagram.Workflow `json:"workflow"`
+		Workflow *wire.Workflow `json:"workflow"`
 	}](a, e.Response.Body)
 	return fields.Workflow, err
 }
@@ -25,17 +26,17 @@ const maxWorkflowData = 80
 
 // printWorkflow prints the table of a workflow's steps, after the fields of its execution
 // or claim. w may be nil.
-func (a *app) printWorkflow(w *diagram.Workflow) error {
+func (a *app) printWorkflow(w *wire.Workflow) error {
 	if w == nil || a.Output == command.JSON {
 		return nil
 	}
-	fmt.Fprintf(a.Stdout, "\nworkflow: %s\n", w.Summary())
+	fmt.Fprintf(a.Stdout, "\nworkflow: %s\n", diagram.Summary(w))
 	if w.Compensating != "" {
 		fmt.Fprintf(a.Stdout, "compensations started because %s\n", truncate(plain(w.Compensating), 400))
 	}
 	paint := command.Painter(a.Stdout, a.Env)
 	var rows [][]string
-	for _, r := range w.Rows() {
+	for _, r := range diagram.Rows(w) {
 		number, at, outcome := "-", "", plain(r.Outcome)
 		if r.Number > 0 {
 			number = strconv.Itoa(r.Number)

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-json-experiment/json"
+
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
@@ -13,8 +15,7 @@ import (
 	"oneeffect/internal/execution"
 	"oneeffect/internal/handler"
 	"oneeffect/internal/journal"
-
-	"github.com/go-json-experiment/json"
+	"oneeffect/internal/wire"
 )
 
 func TestWorkflowTable_IsTheSameForExecutionAndClaim(t *testing.T) {
@@ -40,7 +41,7 @@ workflow: 1 step applied, 1 rejected
 	}
 	body, err := json.Marshal(api.View{
 		Execution: execution.Execution{ExecutionID: "82f3", Status: execution.Running},
-		Workflow:  diagram.WorkflowOf(&c), Waiting: &api.Waiting{Reason: claim.WaitSleeping, Until: until},
+		Workflow:  diagram.WorkflowOf(&c), Waiting: &wire.Cause{Reason: claim.WaitSleeping, Until: until},
 	})
 	if err != nil {
 		t.Fatal(err)

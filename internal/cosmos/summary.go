@@ -9,6 +9,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 
 	"oneeffect/internal/execution"
+	"oneeffect/internal/wire"
 )
 
 // summary holds the fields of an execution that a list needs.
@@ -53,10 +54,10 @@ func summaries(documents [][]byte) ([]execution.Summary, error) {
 		if s.IdleUntil > 0 {
 			idleUntil = time.Unix(s.IdleUntil, 0)
 		}
-		list = append(list, execution.Summary{
-			Key: s.Key, Caller: caller, ExecutionID: s.ExecutionID, Type: s.Type, Status: s.Status, Run: s.Run,
-			CreatedAt: s.CreatedAt, RunAt: s.RunAt, EndedAt: s.EndedAt, Reason: reason, ETag: s.ETag, IdleUntil: idleUntil,
-		})
+		list = append(list, execution.Summary{Caller: caller, IdleUntil: idleUntil, Summary: wire.Summary{
+			Key: s.Key, ExecutionID: s.ExecutionID, Type: s.Type, Status: s.Status, Run: s.Run,
+			CreatedAt: s.CreatedAt, RunAt: s.RunAt, EndedAt: s.EndedAt, Reason: reason, ETag: s.ETag,
+		}})
 	}
 	return list, nil
 }

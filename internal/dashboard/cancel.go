@@ -6,10 +6,10 @@ import (
 	"strconv"
 	"time"
 
-	"oneeffect/internal/api"
-	"oneeffect/internal/deadletter"
-
 	"github.com/go-json-experiment/json"
+
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/wire"
 )
 
 const cancellationsPath = "/cancellations"
@@ -48,14 +48,14 @@ func readCancel(form url.Values) (request bulkRequest, err error) {
 // cancelPages sends a bulk cancel to the API page by page, and reports each result.
 func (s *Server) cancelPages(r *http.Request, request bulkRequest, report func(result, int)) error {
 	f := request.Filter
-	for next := (&api.Cancellation{Type: f.Type, Since: f.Since, Until: f.Until, Reason: request.Reason, DryRun: request.Preview}); next != nil; {
-		var page api.CancellationPage
+	for next := (&wire.Cancellation{Type: f.Type, Since: f.Since, Until: f.Until, Reason: request.Reason, DryRun: request.Preview}); next != nil; {
+		var page wire.CancellationPage
 		if _, err := s.call(r, http.MethodPost, "/v1/cancellations", nil, next, &page); err != nil {
 			return err
 		}
 		for _, c := range page.Results {
 			row := taskRow(deadletter.Task{ExecutionID: c.Execution.ExecutionID, Key: c.Execution.Key, Type: c.Execution.Type, EnqueuedAt: c.Execution.CreatedAt})
-			report(result{letterRow: row, Outcome: c.Result, Detail: c.Detail}, request.Previewed)
+			report(result{letterRow: row, Outcome: deadletter.Outcome(c.Result), Detail: c.Detail}, request.Previewed)
 		}
 		next = page.Next
 	}

@@ -16,6 +16,7 @@ import (
 
 	"oneeffect/internal/dashboard"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/wire"
 )
 
 // subscriber records an event stream.
@@ -81,7 +82,7 @@ func streamURL(p *dashboard.Server) string { return fmt.Sprint("/live?after=", p
 func changed(ids ...string) []execution.Summary {
 	var page []execution.Summary
 	for _, id := range ids {
-		page = append(page, execution.Summary{ExecutionID: id, Type: "<b>", Status: execution.Running})
+		page = append(page, execution.Summary{Summary: wire.Summary{ExecutionID: id, Type: "<b>", Status: execution.Running}})
 	}
 	return page
 }

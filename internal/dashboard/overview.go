@@ -9,6 +9,7 @@ import (
 
 	"oneeffect/internal/api"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/wire"
 )
 
 const overviewPath = "/overview"
@@ -16,7 +17,7 @@ const overviewPath = "/overview"
 type overviewPage struct {
 	layout
 	Overview api.Overview
-	Types    []api.TypeView
+	Types    []wire.TaskType
 	Totals   api.Counts
 	ByType   []api.TypeCounts
 	Statuses []execution.Status
@@ -44,7 +45,7 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request) {
 		Period: cmp.Or(r.URL.Query().Get("period"), "1h"), Periods: []string{"5m", "1h", "24h", "168h"},
 	}
 	var list struct {
-		Types []api.TypeView `json:"types"`
+		Types []wire.TaskType `json:"types"`
 	}
 	err := s.get(r, "/v1/overview?period="+url.QueryEscape(data.Period), &data.Overview)
 	if err == nil {
@@ -88,7 +89,7 @@ func (s *Server) controlType(w http.ResponseWriter, r *http.Request, action stri
 		return
 	}
 	path := "/v1/types/" + url.PathEscape(r.PostForm.Get("type")) + "/" + action
-	if _, err := s.call(r, http.MethodPost, path, nil, map[string]string{"reason": r.PostForm.Get("reason")}, &api.TypeView{}); err != nil {
+	if _, err := s.call(r, http.MethodPost, path, nil, map[string]string{"reason": r.PostForm.Get("reason")}, &wire.TaskType{}); err != nil {
 		s.renderError(w, r, overviewPath, err)
 		return
 	}

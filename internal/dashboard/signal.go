@@ -7,10 +7,10 @@ import (
 	"net/url"
 	"strings"
 
-	"oneeffect/internal/api"
-	"oneeffect/internal/message"
-
 	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
 // SignalKey is the idempotency key of the signal form, so that submitting it twice signals
@@ -49,6 +49,6 @@ func (s *Server) sendSignal(r *http.Request, id string, form url.Values) error {
 	if key := form.Get("key"); key != "" {
 		header.Set("Idempotency-Key", key)
 	}
-	_, err := s.call(r, http.MethodPost, executionPath(id)+"/signals/"+name, header, value, &api.SignalReceipt{})
+	_, err := s.call(r, http.MethodPost, executionPath(id)+"/signals/"+name, header, value, &wire.SignalReceipt{})
 	return err
 }

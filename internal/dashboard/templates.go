@@ -9,8 +9,6 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // confirmations has the success message of each action on an execution.
@@ -31,10 +29,12 @@ var parsedTemplates = sync.OnceValues(func() (*template.Template, error) {
 })
 
 var templateFuncs = template.FuncMap{
-	"selection": selection,
-	"advice":    inBrowserTerms.Replace,
-	"dataStart": dataStart,
-	"pretty": func(value jsontext.Value) string {
+	"selection":       selection,
+	"advice":          inBrowserTerms.Replace,
+	"dataStart":       dataStart,
+	"awaitedSignal":   diagram.AwaitedSignal,
+	"workflowSummary": diagram.Summary,
+	"pretty": func(value []byte) string {
 		text, truncated := pretty(value)
 		if truncated {
 			text += "… (truncated)"
@@ -60,7 +60,7 @@ var templateFuncs = template.FuncMap{
 	},
 	"journalOf": func(c *claim.Claim) []diagram.Row {
 		if w := diagram.WorkflowOf(c); w != nil {
-			return w.Rows()
+			return diagram.Rows(w)
 		}
 		return nil
 	},

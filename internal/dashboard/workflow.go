@@ -15,7 +15,7 @@ type workflowTable struct {
 // WorkflowTable returns the rows of the execution's workflow.
 func (p executionPage) WorkflowTable() workflowTable {
 	w := p.Execution.Workflow
-	rows, folded := w.Rows(), len(w.Entries)-openRows
+	rows, folded := diagram.Rows(w), len(w.Entries)-openRows
 	if folded < openRows/3 {
 		return workflowTable{Latest: rows}
 	}

@@ -21,10 +21,10 @@ func (s *story) recorded(w who, m Moment) bool {
 		case s.newKey:
 			request = s.t.Type + " · new idempotency key"
 		}
-		if kind, _ := s.workflow().step(c.Step); kind == kindRead && c.Error == "" {
+		if kind, _ := kindOfStep(s.workflow(), c.Step); kind == kindRead && c.Error == "" {
 			c.Effect = "no effect"
 		}
-		reply := Arrow{Reply: true, Label: fmt.Sprintf("%s · %d ms%s", c.Effect, c.Millis, detail("", c.Error))}
+		reply := Arrow{Reply: true, Label: fmt.Sprintf("%s · %d ms%s", c.Effect, c.Ms, detail("", c.Error))}
 		if c.Status != 0 {
 			reply.Label = fmt.Sprintf("HTTP %d · %s", c.Status, reply.Label)
 		}

@@ -13,7 +13,7 @@ func TestCallsAreDrawnAndRepeatsFolded(t *testing.T) {
 	for i, status := range []int{503, 503, 503, 503, 429} {
 		line.Entries = append(line.Entries, diagram.Moment{
 			Source: diagram.FromClaim, Fence: int64(i + 1), End: claim.EndReleased,
-			Calls: []claim.CallRecord{{Step: "charge", Status: status, Millis: int64(i), Effect: "not applied"}},
+			Calls: []claim.CallRecord{{Step: "charge", Status: status, Ms: int64(i), Effect: "not applied"}},
 		})
 	}
 	line.Entries = append(line.Entries, diagram.Moment{Source: diagram.FromExecution, What: "discarded", By: "operator"})

@@ -1,63 +1,14 @@
 package diagram
 
 import (
+	"encoding/json"
 	"slices"
 	"time"
 
-	"github.com/go-json-experiment/json/jsontext"
-
 	"oneeffect/internal/claim"
 	"oneeffect/internal/journal"
+	"oneeffect/internal/wire"
 )
-
-// Workflow is the journal of a workflow, as the API, the dashboard and taskctl show it.
-type Workflow struct {
-	Entries      []Entry  `json:"entries"`
-	Pending      *Pending `json:"pending,omitzero"`
-	Signals      []Signal `json:"signals,omitempty"`     // those that no wait has consumed
-	Compensating string   `json:"compensating,omitzero"` // the error that started the compensations
-}
-
-// Entry is a finished step, wait or patch.
-type Entry struct {
-	Name      string         `json:"name"`
-	Kind      string         `json:"kind"`
-	Outcome   string         `json:"outcome"`
-	At        time.Time      `json:"at"`
-	ResultRef string         `json:"resultRef,omitzero"`
-	Value     jsontext.Value `json:"value,omitzero"` // of the step or signal
-	Rejection *Rejection     `json:"rejection,omitzero"`
-	Problem   string         `json:"problem,omitzero"` // why a value is unusable, or a signal was ignored
-
-	Undoes        string              `json:"undoes,omitzero"`         // of a compensation: the step's name
-	CompensatedBy []string            `json:"compensatedBy,omitempty"` // of a step: its applied compensations
-	Resolution    *journal.Resolution `json:"resolution,omitzero"`     // if an operator supplied the result
-	SentBy        string              `json:"sentBy,omitzero"`         // of a signal
-}
-
-// Rejection is the error that the workflow function got from a step.
-type Rejection struct {
-	Status      int    `json:"status,omitzero"`
-	Description string `json:"description"`
-	Excerpt     string `json:"excerpt,omitzero"` // of the error body: never log or trace it
-}
-
-// Pending is the step or wait that a workflow has reached and not finished.
-type Pending struct {
-	Name   string    `json:"name"`
-	Kind   string    `json:"kind"`
-	State  string    `json:"state"`
-	Undoes string    `json:"undoes,omitzero"`
-	Until  time.Time `json:"until,omitzero"` // the end of a sleep, or the timeout of a wait for a signal
-}
-
-// Signal is a signal that no wait has consumed.
-type Signal struct {
-	Name   string         `json:"name"`
-	Value  jsontext.Value `json:"value,omitzero"`
-	SentAt time.Time      `json:"sentAt"`
-	SentBy string         `json:"sentBy,omitzero"`
-}
 
 // The kinds of Entry and Pending.
 const (
@@ -102,11 +53,11 @@ var entryKinds = map[journal.Kind]struct{ kind, outcome string }{
 }
 
 // WorkflowOf returns the journal of a claim, or nil if it has neither a workflow nor signals.
-func WorkflowOf(c *claim.Claim) *Workflow {
+func WorkflowOf(c *claim.Claim) *wire.Workflow {
 	if c.Workflow == nil && len(c.Signals) == 0 {
 		return nil
 	}
-	w := &Workflow{}
+	w := &wire.Workflow{}
 	if c.Workflow != nil {
 		for i, stored := range c.Workflow.Entries {
 			e := entryOf(stored, c.Resolutions)
@@ -114,63 +65,63 @@ func WorkflowOf(c *claim.Claim) *Workflow {
 				s, _ := c.SignalAt(i, stored.Name)
 				e.Value, e.SentBy = jsonValue(s.Value), s.By
 			}
-			if undone := w.entryAt(stored.Undoes); undone != nil {
+			if undone := entryAt(w, stored.Undoes); undone != nil {
 				e.Undoes, undone.Outcome, undone.CompensatedBy = undone.Name, outcomeCompensated, append(undone.CompensatedBy, e.Name)
 			}
 			w.Entries = append(w.Entries, e)
 		}
-		w.Pending, w.Compensating = w.pendingOf(c), c.Workflow.Undoing
+		w.Pending, w.Compensating = pendingOf(w, c), c.Workflow.Undoing
 	}
 	for _, s := range c.Unconsumed() {
-		w.Signals = append(w.Signals, Signal{Name: s.Name, Value: jsonValue(s.Value), SentAt: s.At, SentBy: s.By})
+		w.Signals = append(w.Signals, wire.StoredSignal{Name: s.Name, Value: jsonValue(s.Value), SentAt: s.At, SentBy: s.By})
 	}
 	return w
 }
 
-func entryOf(stored journal.Entry, resolutions []journal.Resolution) Entry {
-	e := Entry{
+func entryOf(stored journal.Entry, resolutions []journal.Resolution) wire.WorkflowEntry {
+	e := wire.WorkflowEntry{
 		Name: stored.Name, Kind: entryKinds[stored.Kind].kind, Outcome: entryKinds[stored.Kind].outcome,
 		At: time.Unix(stored.At, 0).UTC(), ResultRef: stored.Ref, Value: jsonValue(stored.Value), Problem: stored.Problem,
 	}
 	if r := stored.Rejection; r != nil {
-		e.Outcome, e.Rejection = outcomeRejected, &Rejection{Status: r.Status, Description: r.Description, Excerpt: r.Detail}
+		e.Outcome, e.Rejection = outcomeRejected, wire.Rejection{Status: r.Status, Description: r.Description, Excerpt: r.Detail}
 	}
 	for _, r := range resolutions {
 		if stored.IsStep() && r.Step == stored.Name {
-			e.Resolution = &r
+			e.Resolution = r
 		}
 	}
 	return e
 }
 
-func jsonValue(text string) jsontext.Value {
+func jsonValue(text string) json.RawMessage {
 	if text == "" {
 		return nil
 	}
-	return jsontext.Value(text)
+	return json.RawMessage(text)
 }
 
 // entryAt returns the entry at a position, counted from 1, or nil.
-func (w *Workflow) entryAt(position int) *Entry {
+func entryAt(w *wire.Workflow, position int) *wire.WorkflowEntry {
 	if position < 1 || position > len(w.Entries) {
 		return nil
 	}
 	return &w.Entries[position-1]
 }
 
-func (w *Workflow) pendingOf(c *claim.Claim) *Pending {
+func pendingOf(w *wire.Workflow, c *claim.Claim) wire.PendingEntry {
 	step, pending := c.PendingStep()
 	switch wait := c.Workflow.Wait; {
 	case c.Status == claim.StatusCompleted: // a resolve of all steps leaves the pending one stored
-		return nil
+		return wire.PendingEntry{}
 	case wait != nil && c.Status == claim.StatusInProgress:
-		return &Pending{Name: wait.Name, Kind: entryKinds[wait.Kind].kind, State: stateWaiting, Until: wait.Until}
+		return wire.PendingEntry{Name: wait.Name, Kind: entryKinds[wait.Kind].kind, State: stateWaiting, Until: wait.Until}
 	case wait != nil:
-		return &Pending{Name: wait.Name, Kind: entryKinds[wait.Kind].kind, State: stateStopped, Until: wait.Until}
+		return wire.PendingEntry{Name: wait.Name, Kind: entryKinds[wait.Kind].kind, State: stateStopped, Until: wait.Until}
 	case !pending:
-		return nil
+		return wire.PendingEntry{}
 	}
-	p := &Pending{Name: step.Name, Kind: entryKinds[step.Kind].kind, State: stateNotApplied}
+	p := wire.PendingEntry{Name: step.Name, Kind: entryKinds[step.Kind].kind, State: stateNotApplied}
 	switch {
 	case c.Pending.Accepted != nil:
 		p.State = stateAccepted
@@ -179,15 +130,15 @@ func (w *Workflow) pendingOf(c *claim.Claim) *Pending {
 	case c.InDoubt():
 		p.State = stateUnknown
 	}
-	if undone := w.entryAt(step.Undoes); undone != nil {
+	if undone := entryAt(w, step.Undoes); undone != nil {
 		p.Undoes = undone.Name
 	}
 	return p
 }
 
 // WithoutValues returns the journal without results and signal values, for a timeline.
-func (w *Workflow) WithoutValues() *Workflow {
-	short := Workflow{Entries: slices.Clone(w.Entries), Pending: w.Pending, Compensating: w.Compensating}
+func WithoutValues(w *wire.Workflow) *wire.Workflow {
+	short := wire.Workflow{Entries: slices.Clone(w.Entries), Pending: w.Pending, Compensating: w.Compensating}
 	for i := range short.Entries {
 		short.Entries[i].Value = nil
 	}
@@ -195,8 +146,8 @@ func (w *Workflow) WithoutValues() *Workflow {
 }
 
 // AwaitedSignal returns the name of the signal that the workflow waits for, or "". w may be nil.
-func (w *Workflow) AwaitedSignal() string {
-	if w == nil || w.Pending == nil || w.Pending.Kind != kindSignal {
+func AwaitedSignal(w *wire.Workflow) string {
+	if w == nil || w.Pending.Kind != kindSignal {
 		return ""
 	}
 	return w.Pending.Name

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"oneeffect/internal/wire"
 )
 
 // Row is one line of the table of a workflow, in the dashboard and in taskctl. Its text is
@@ -19,13 +21,13 @@ type Row struct {
 }
 
 // Rows lists the entries, then what is pending, then the signals that are not consumed.
-func (w *Workflow) Rows() []Row {
+func Rows(w *wire.Workflow) []Row {
 	var rows []Row
 	for i, e := range w.Entries {
-		rows = append(rows, e.row(i+1))
+		rows = append(rows, entryRow(e, i+1))
 	}
-	if p := w.Pending; p != nil {
-		rows = append(rows, Row{Number: len(rows) + 1, Name: p.Name, Kind: p.Kind, Outcome: p.State, Mark: rowMarks[p.State], Note: p.note()})
+	if p := w.Pending; p.Kind != "" {
+		rows = append(rows, Row{Number: len(rows) + 1, Name: p.Name, Kind: p.Kind, Outcome: p.State, Mark: rowMarks[p.State], Note: pendingNote(p)})
 	}
 	for _, s := range w.Signals {
 		rows = append(rows, Row{Name: s.Name, Kind: kindSignal, Outcome: "not consumed", At: s.SentAt, Note: prefixed("sent by ", s.SentBy), Data: string(s.Value)})
@@ -39,13 +41,13 @@ var rowMarks = map[string]Mark{
 	stateStarted: Busy, stateAccepted: Busy, stateWaiting: Busy,
 }
 
-func (e Entry) row(number int) Row {
+func entryRow(e wire.WorkflowEntry, number int) Row {
 	row := Row{Number: number, Name: e.Name, Kind: e.Kind, Outcome: e.Outcome, At: e.At, Mark: rowMarks[e.Outcome], Data: string(e.Value)}
 	notes := []string{prefixed("undoes ", e.Undoes), prefixed("undone by ", strings.Join(e.CompensatedBy, ", ")), prefixed("sent by ", e.SentBy)}
-	if r := e.Resolution; r != nil {
+	if r := e.Resolution; r.Step != "" {
 		notes = append(notes, "resolved"+prefixed(" by ", r.By)+prefixed(": ", r.Reason))
 	}
-	if r := e.Rejection; r != nil {
+	if r := e.Rejection; e.Outcome == outcomeRejected {
 		if status := fmt.Sprint(r.Status); r.Status != 0 && !strings.Contains(r.Description, status) {
 			notes = append(notes, "HTTP "+status)
 		}
@@ -59,7 +61,7 @@ func (e Entry) row(number int) Row {
 	return row
 }
 
-func (p *Pending) note() string {
+func pendingNote(p wire.PendingEntry) string {
 	switch {
 	case p.State != stateWaiting:
 		return prefixed("undoes ", p.Undoes)
@@ -70,7 +72,7 @@ func (p *Pending) note() string {
 }
 
 // Summary counts the finished steps by outcome, and the signals that are not consumed.
-func (w *Workflow) Summary() string {
+func Summary(w *wire.Workflow) string {
 	steps := map[string]int{}
 	for _, e := range w.Entries {
 		if e.Kind != kindCompensation {

@@ -5,6 +5,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/wire"
 )
 
 // Timeline is what GET …/timeline answers: what stands, and how it came to that.
@@ -53,7 +54,7 @@ type Claim struct {
 	Outcome      string            `json:"outcome,omitzero"`
 
 	// Workflow has no values. If it is set, Keyed and KeylessStep describe only the pending step.
-	Workflow *Workflow `json:"workflow,omitzero"`
+	Workflow *wire.Workflow `json:"workflow,omitzero"`
 }
 
 // Dispatch is the task message of one run.

@@ -6,27 +6,28 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
 // workflow returns the task's journal, or nil if it is not a workflow. An attempt of a workflow
 // may end in any way without a call, so its end implies none (G1).
-func (s *story) workflow() *Workflow {
+func (s *story) workflow() *wire.Workflow {
 	if s.t.Claim == nil {
 		return nil
 	}
 	return s.t.Claim.Workflow
 }
 
-// step returns the kind of a step, and the step that it undoes. w may be nil.
-func (w *Workflow) step(name string) (kind, undoes string) {
+// kindOfStep returns the kind of a step, and the step that it undoes. w may be nil.
+func kindOfStep(w *wire.Workflow, name string) (kind, undoes string) {
 	if w == nil {
 		return kindStep, ""
 	}
 	isStep := func(kind string) bool { return kind == kindStep || kind == kindRead || kind == kindCompensation }
-	if i := slices.IndexFunc(w.Entries, func(e Entry) bool { return e.Name == name && isStep(e.Kind) }); i >= 0 {
+	if i := slices.IndexFunc(w.Entries, func(e wire.WorkflowEntry) bool { return e.Name == name && isStep(e.Kind) }); i >= 0 {
 		return w.Entries[i].Kind, w.Entries[i].Undoes
 	}
-	if p := w.Pending; p != nil && p.Name == name && isStep(p.Kind) {
+	if p := w.Pending; p.Name == name && isStep(p.Kind) {
 		return p.Kind, p.Undoes
 	}
 	return kindStep, ""
@@ -34,7 +35,7 @@ func (w *Workflow) step(name string) (kind, undoes string) {
 
 // stepLabel names a step in a request's label. It is empty for a handler without steps.
 func (s *story) stepLabel(name string) string {
-	switch kind, undoes := s.workflow().step(name); kind {
+	switch kind, undoes := kindOfStep(s.workflow(), name); kind {
 	case kindCompensation:
 		return detail("compensation", name) + ", undoes " + undoes
 	case kindRead:
@@ -51,9 +52,9 @@ func (s *story) omittedCalls(m Moment) {
 }
 
 // pendingCall draws the call that the holder of a workflow's claim may be making.
-func (s *story) pendingCall(w who, p *Pending) {
+func (s *story) pendingCall(w who, p wire.PendingEntry) {
 	switch {
-	case p == nil || p.State != stateStarted:
+	case p.State != stateStarted:
 	case s.t.Claim.CallStarted:
 		s.add(w, downstream, Arrow{Label: s.t.Type + s.stepLabel(p.Name) + " · call started"})
 	default:

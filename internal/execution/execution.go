@@ -10,10 +10,11 @@ import (
 
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
 // Status of an execution.
-type Status string
+type Status = wire.Status
 
 // The states.
 const (

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"oneeffect/internal/wire"
 )
 
 // IDForKey derives an execution ID from a caller and an idempotency key. Stored executions
@@ -48,10 +50,10 @@ func (e Execution) Caller() string {
 // Summary returns the execution as a list shows it.
 func (s Stored) Summary() Summary {
 	e := s.Execution
-	summary := Summary{
+	summary := Summary{IdleUntil: s.IdleUntil, Caller: e.Caller(), Summary: wire.Summary{
 		Key: e.Key, ExecutionID: e.ExecutionID, Type: e.Type, Status: e.Status, Run: e.Run, CreatedAt: e.CreatedAt,
-		RunAt: e.RunAt, EndedAt: e.EndedAt, ETag: s.ETag, IdleUntil: s.IdleUntil, Caller: e.Caller(),
-	}
+		RunAt: e.RunAt, EndedAt: e.EndedAt, ETag: s.ETag,
+	}}
 	if e.Failure != nil {
 		summary.Reason = e.Failure.Reason
 	}

@@ -3,10 +3,12 @@ package execution
 import (
 	"context"
 	"time"
+
+	"oneeffect/internal/wire"
 )
 
 // ETag identifies one version of an execution.
-type ETag string
+type ETag = wire.ETag
 
 // Stored is an execution as it was read.
 type Stored struct {
@@ -98,16 +100,7 @@ type Redispatched struct {
 
 // Summary is an execution in a list. Its size does not depend on the payload or history.
 type Summary struct {
-	Key         string    `json:"key,omitzero"`
-	ExecutionID string    `json:"executionId"`
-	Type        string    `json:"type"`
-	Status      Status    `json:"status"`
-	Run         int       `json:"run"`
-	CreatedAt   time.Time `json:"createdAt"`
-	RunAt       time.Time `json:"runAt,omitzero"`
-	EndedAt     time.Time `json:"endedAt,omitzero"`
-	Reason      string    `json:"reason,omitzero"` // of its failure
-	ETag        ETag      `json:"etag"`
+	wire.Summary
 
 	IdleUntil   time.Time `json:"-"` // as in Stored: its workflow is suspended until about then
 	Caller      string    `json:"-"`

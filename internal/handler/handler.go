@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"oneeffect/internal/message"
+	"oneeffect/internal/shape"
 )
 
 // Handler runs the tasks of one type.
@@ -73,6 +74,10 @@ type Step struct {
 	// Digest identifies the request (message.PlanDigest), or is empty. A task that may have
 	// made this call continues only on a worker with the same Name, Idempotent and Digest.
 	Digest string
+
+	Route Route
+	// Expects describes the value of the result, if later steps may read it.
+	Expects shape.Example
 
 	// HonoursContext promises that the functions below return as soon as their context is
 	// cancelled. Otherwise each runs in its own goroutine, so that it can be abandoned.

@@ -20,7 +20,7 @@ type Ask func(Request) Reply
 // Request is what a workflow function asks for.
 type Request struct {
 	Kind RequestKind
-	Step Step          // for AskStep and AskCompensate. Other kinds set only its Name
+	Step Step          // for AskStep and AskCompensate. Other kinds set only its Name, and AskSignal its Expects
 	Wait time.Duration // for AskSleep and AskSignal
 
 	// Read, if set, receives the result of a step or the value of a signal before Ask returns.

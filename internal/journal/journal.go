@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
 // Journal is the progress of one task. Its times are broker time. Its methods copy maps
@@ -81,13 +82,7 @@ type Failure struct {
 }
 
 // Resolution records that an operator supplied the result of a step.
-type Resolution struct {
-	Run    int       `json:"run"` // the failed run; the next one continues the task
-	Step   string    `json:"step"`
-	By     string    `json:"by,omitzero"`
-	Reason string    `json:"reason,omitzero"`
-	At     time.Time `json:"at"`
-}
+type Resolution = wire.StepResolution
 
 // Supersede records that the claim gets a new fence, so its holder can record nothing more.
 // A doubt carries over to the new fence.
@@ -144,11 +139,13 @@ func (j *Journal) Fail(f Failure) {
 }
 
 // Key returns the idempotency key of a step of the given task.
-func (j *Journal) Key(task, step string) string {
-	if j.KeyRun == 0 {
+func (j *Journal) Key(task, step string) string { return stepKey(task, step, j.KeyRun) }
+
+func stepKey(task, step string, keyRun int) string {
+	if keyRun == 0 {
 		return message.Key(task, keyName(step))
 	}
-	return message.Key(task, keyName(step)) + "/key/" + strconv.Itoa(j.KeyRun)
+	return message.Key(task, keyName(step)) + "/key/" + strconv.Itoa(keyRun)
 }
 
 // ResultOf returns the result of a finished step, or the zero value.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"oneeffect/internal/handler"
+	"oneeffect/internal/shape"
 )
 
 // Plan describes a handler's steps. It lets a worker detect that the handler has changed
@@ -33,14 +34,21 @@ type PlannedStep struct {
 	NeedsValue bool `json:"needsValue,omitzero"`
 	Listed     bool `json:"listed,omitzero"` // as in handler.Step; without these two, the stricter rules of a Go workflow apply
 	Last       bool `json:"last,omitzero"`
+
+	// For operators. Release 0.3.0 drops them when it writes the claim, so they are never stale.
+	Route   handler.Route `json:"route,omitzero"`
+	Expects Example       `json:"expects,omitzero"`
 }
+
+// Example describes the value that a handler reads.
+type Example = shape.Example
 
 // PlanOf returns the plan of a list of steps.
 func PlanOf(steps []handler.Step) Plan {
 	plan := Plan{Steps: make([]PlannedStep, len(steps)), Idempotent: true}
 	several := handler.SeveralNonIdempotent(steps)
 	for i, s := range steps {
-		plan.Steps[i] = PlannedStep{Name: s.Name, Digest: s.Digest, Lookup: s.Lookup != nil, AtMostOnce: several && !s.Idempotent}
+		plan.Steps[i] = PlannedStep{Name: s.Name, Digest: s.Digest, Lookup: s.Lookup != nil, AtMostOnce: several && !s.Idempotent, Route: s.Route, Expects: s.Expects}
 		if !s.Idempotent && plan.Idempotent {
 			plan.Idempotent, plan.NonIdempotent = false, s.Name
 		}

@@ -42,7 +42,7 @@ func (j *Journal) Supply(step string, r message.StepResult, now time.Time) {
 		e = j.Workflow.Entries[i]
 	} else {
 		pending, _ := j.PendingStep()
-		e = Entry{Name: step, Kind: pending.Kind, Undoes: pending.Undoes, KeepsPath: pending.Listed && !pending.NeedsValue}
+		e = Entry{Name: step, Kind: pending.Kind, Undoes: pending.Undoes, KeepsPath: pending.Listed && !pending.NeedsValue, Expects: pending.Expects}
 	}
 	if e.At, e.Ref, e.Value, e.Digest, e.Problem = now.Unix(), r.Ref, string(r.Value), "", ""; i < 0 {
 		j.Append(e)
@@ -67,6 +67,17 @@ func (j *Journal) Correctable(step string) bool {
 	default:
 		return w.Wait == nil && w.Undoing == "" && i == len(w.Entries)-1
 	}
+}
+
+// Expects returns the example of a step's value, or the zero value.
+func (j *Journal) Expects(step string) Example {
+	if i := j.entryOf(step); i >= 0 {
+		return j.Workflow.Entries[i].Expects
+	}
+	if i := j.Plan.index(step); i >= 0 {
+		return j.Plan.Steps[i].Expects
+	}
+	return Example{}
 }
 
 // entryOf returns the index of a workflow's entry for a step, or -1.

@@ -27,6 +27,8 @@ type Workflow struct {
 	Entries   []Entry   `json:"entries,omitzero"`
 	Wait      *Timer    `json:"wait,omitzero"` // pending in place of a step
 
+	Routes []UsedRoute `json:"routes,omitzero"`
+
 	// Later names the listed steps after the newest that has begun, for display.
 	Later []string `json:"later,omitempty"`
 
@@ -64,12 +66,15 @@ type Entry struct {
 	Ref       string             `json:"ref,omitzero"`
 	Value     string             `json:"value,omitzero"` // JSON as text, because Cosmos DB would rewrite its numbers
 	Rejection *handler.Rejection `json:"rejection,omitzero"`
+	Route     int                `json:"via,omitzero"` // a position in Workflow.Routes, from 1
 
 	// KeepsPath is set on a resolved step whose value cannot change which steps follow.
 	KeepsPath bool `json:"keepsPath,omitzero"`
 
 	// Problem says why an applied step lacks its value, or why a signal was ignored.
 	Problem string `json:"problem,omitzero"`
+	// Expects is set only while an operator may supply or correct the value.
+	Expects Example `json:"expects,omitzero"`
 }
 
 // Kind classifies an Entry or a pending step.
@@ -89,9 +94,10 @@ const (
 
 // Timer is a pending sleep, or a pending wait for a signal.
 type Timer struct {
-	Name  string    `json:"name"`
-	Kind  Kind      `json:"kind"` // KindSleep or KindSignal
-	Until time.Time `json:"until"`
+	Name    string    `json:"name"`
+	Kind    Kind      `json:"kind"` // KindSleep or KindSignal
+	Until   time.Time `json:"until"`
+	Expects Example   `json:"expects,omitzero"` // of a signal
 }
 
 // Applied reports whether the entry is a step that had an effect.

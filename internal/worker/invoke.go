@@ -69,7 +69,7 @@ func (a *attempt) invoke(ctx context.Context, step handler.Step, kind string, f 
 
 // recordRequest adds a request to the claim's history.
 func (a *attempt) recordRequest(ctx context.Context, step handler.Step, kind string, start time.Time, o handler.Outcome) {
-	record := claim.CallRecord{Step: step.Name, Kind: kind, Status: o.Status, Millis: time.Since(start).Milliseconds(), Effect: o.Kind.String()}
+	record := claim.CallRecord{Step: step.Name, Kind: kind, Status: o.Status, Ms: time.Since(start).Milliseconds(), Effect: o.Kind.String()}
 	if o.Kind == handler.NotApplied || o.Kind == handler.Unknown {
 		record.Error, record.Excerpt = message.Clip(o.Description, journal.MaxSummary), message.Clip(cmp.Or(o.Excerpt, o.Detail), message.MaxExcerpt)
 	}

@@ -151,8 +151,8 @@ func describe(object types.Object) []string {
 // shape formats a type without parameter names.
 func shape(t types.Type) string {
 	f, ok := t.(*types.Signature)
-	if !ok {
-		return t.String()
+	if !ok { // package client has an alias for each wire type, which describe checks field by field
+		return strings.ReplaceAll(t.String(), "oneeffect/internal/wire.", "oneeffect/client.")
 	}
 	list := func(tuple *types.Tuple) (all []string) {
 		for v := range tuple.Variables() {

@@ -1,0 +1,75 @@
+package claim
+
+import (
+	"slices"
+
+	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/wire"
+)
+
+// Sent lists the newest call of each step that was or may have been called under its present
+// key. It omits what the claim does not record, as after a write by release 0.3.0.
+func (c *Claim) Sent() (all []wire.StepSent) {
+	if c.Workflow != nil {
+		for _, e := range c.Workflow.Entries {
+			all = append(all, wire.StepSent{Step: e.Name, Sent: c.Workflow.SentBy(c.ID, e)})
+		}
+	}
+	for _, step := range c.Plan.Steps {
+		if _, finished := c.Steps[step.Name]; finished {
+			all = append(all, wire.StepSent{Step: step.Name, Sent: c.sentByFinished(step)})
+		}
+	}
+	return slices.DeleteFunc(append(all, c.PendingSent()), func(s wire.StepSent) bool { return s.Sent == wire.Sent{} })
+}
+
+// PendingSent returns the newest call of the pending step under its present key, if there may be one.
+func (c *Claim) PendingSent() wire.StepSent {
+	step, pending := c.PendingStep()
+	if !pending {
+		return wire.StepSent{}
+	}
+	recorded, declared := c.newestCall(step.Name, c.KeyRun), step.Route.With(c.Key(c.ID, step.Name))
+	// After an assertion, the handler may have changed since the recorded call.
+	outdated := recorded == (wire.Sent{}) || declared.KeyIn != "" && declared.Key != recorded.Key
+	if outdated && (c.InDoubt() || c.Pending.Accepted != nil) {
+		return wire.StepSent{Step: step.Name, Sent: declared, Unconfirmed: c.Pending.Accepted == nil}
+	}
+	return wire.StepSent{Step: step.Name, Sent: recorded}
+}
+
+// sentByFinished returns the call of a finished step of a fixed list.
+func (c *Claim) sentByFinished(step journal.PlannedStep) wire.Sent {
+	keyRun, known := c.keyRunOf(step.Name)
+	if !known {
+		return wire.Sent{}
+	}
+	recorded := c.newestCall(step.Name, keyRun)
+	if unrecorded := step.Lookup || len(c.Attempts) == maxAttemptsKept; recorded == (wire.Sent{}) && unrecorded && keyRun == c.KeyRun && !c.Resolved(step.Name) {
+		return step.Route.With(c.Key(c.ID, step.Name)) // the step cannot have changed since (C11)
+	}
+	return recorded
+}
+
+// keyRunOf returns the KeyRun under which a step has finished.
+func (c *Claim) keyRunOf(step string) (keyRun int, known bool) {
+	for _, a := range slices.Backward(c.Attempts) {
+		if slices.ContainsFunc(a.Calls, func(r CallRecord) bool { return r.Step == step && r.Effect == handler.Applied.String() }) {
+			return a.KeyRun, true
+		}
+	}
+	first := slices.IndexFunc(c.Resolutions, func(r journal.Resolution) bool { return r.Step == step })
+	return c.KeyRun, c.KeyRun == 0 || first >= 0 && c.Resolutions[first].Run >= c.KeyRun
+}
+
+func (c *Claim) newestCall(step string, keyRun int) wire.Sent {
+	for _, a := range slices.Backward(c.Attempts) {
+		for _, call := range slices.Backward(a.Calls) {
+			if a.KeyRun == keyRun && call.Step == step && call.Sent != (wire.Sent{}) {
+				return call.Sent
+			}
+		}
+	}
+	return wire.Sent{}
+}

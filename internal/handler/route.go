@@ -1,0 +1,69 @@
+package handler
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+
+	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
+)
+
+// KeyForm is how an idempotency key is written.
+type KeyForm string
+
+// The forms of a key.
+const (
+	Bare   KeyForm = "bare"
+	Quoted KeyForm = "quoted" // an RFC 8941 string, as in the IETF draft of Idempotency-Key
+	UUID   KeyForm = "uuid"   // derived from the key
+	Hashed KeyForm = "hashed" // the MessageID of a workflow's send
+)
+
+// Write must never change its results: retries depend on them. It returns "" for an unknown form.
+func (f KeyForm) Write(key string) string {
+	switch f {
+	case Bare:
+		return key
+	case Quoted:
+		return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(key) + `"`
+	case UUID:
+		b := sha256.Sum256([]byte("oneeffect:" + key))
+		b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // marked as version 4, which payment APIs require
+		return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:16])
+	case Hashed:
+		return message.DeriveID(key)
+	}
+	return ""
+}
+
+// Route is what is known about a step's call before it is made. A claim stores it, so that an
+// operator can look for a call whose worker has died. No decision reads it.
+type Route struct {
+	wire.Sent         // its Key is set only if Form cannot derive it
+	Form      KeyForm `json:"form,omitzero"`
+}
+
+// With returns the call that the route makes with a step's idempotency key.
+func (r Route) With(key string) wire.Sent {
+	if r.Form != "" {
+		r.Key = r.Form.Write(key)
+	}
+	return r.Sent
+}
+
+// Limits of a stored wire.Sent. The longest key that a worker derives fits.
+const (
+	maxSentKey  = 255
+	maxSentText = 160
+)
+
+// StorableSent returns s within the limits. It drops a key that does not fit, because a search
+// for its start may find nothing.
+func StorableSent(s wire.Sent) wire.Sent {
+	if len(s.Key) > maxSentKey || message.Line(s.Key) != s.Key {
+		s.Key, s.KeyIn = "", ""
+	}
+	s.KeyIn, s.Downstream = message.Clip(s.KeyIn, maxSentText), message.Clip(s.Downstream, maxSentText)
+	return s
+}

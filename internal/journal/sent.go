@@ -1,0 +1,45 @@
+package journal
+
+import (
+	"slices"
+
+	"oneeffect/internal/handler"
+	"oneeffect/internal/wire"
+)
+
+// UsedRoute is how finished steps of a workflow were called. Steps share it, because every
+// write pays for all entries.
+type UsedRoute struct {
+	handler.Route
+	KeyRun int `json:"keyRun,omitzero"` // Journal.KeyRun at the time
+}
+
+// NoteSent adds a call to the entry of a workflow's step. It does nothing for a fixed list.
+func (j *Journal) NoteSent(task, step string, sent wire.Sent) {
+	i := j.entryOf(step)
+	if i < 0 || sent == (wire.Sent{}) {
+		return
+	}
+	used := UsedRoute{Route: handler.Route{Sent: sent}, KeyRun: j.KeyRun}
+	for _, form := range []handler.KeyForm{handler.Bare, handler.UUID, handler.Hashed, handler.Quoted} {
+		if form.Write(j.Key(task, step)) == sent.Key {
+			used.Form, used.Key = form, ""
+			break
+		}
+	}
+	w := j.Edit()
+	if !slices.Contains(w.Routes, used) {
+		w.Routes = append(slices.Clip(w.Routes), used)
+	}
+	w.Entries = slices.Clone(w.Entries)
+	w.Entries[i].Route = slices.Index(w.Routes, used) + 1
+}
+
+// SentBy returns the call that NoteSent has added to an entry, or the zero value.
+func (w *Workflow) SentBy(task string, e Entry) wire.Sent {
+	if e.Route < 1 || e.Route > len(w.Routes) {
+		return wire.Sent{}
+	}
+	used := w.Routes[e.Route-1]
+	return used.With(stepKey(task, e.Name, used.KeyRun))
+}

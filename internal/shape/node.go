@@ -1,0 +1,83 @@
+package shape
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// Node is a part of an expected value. The zero value stands for any value.
+type Node struct {
+	fields []field // of an object
+	item   *Node   // of an array
+	sample string  // the JSON of anything else
+}
+
+type field struct {
+	name string
+	node *Node
+}
+
+// Field makes n an object, and returns its field with that name.
+func (n *Node) Field(name string) *Node {
+	i := slices.IndexFunc(n.fields, func(f field) bool { return f.name == name })
+	if i < 0 {
+		i, n.fields = len(n.fields), append(n.fields, field{name, &Node{}})
+	}
+	return n.fields[i].node
+}
+
+// Item makes n an array, unless it has fields, and returns its element.
+func (n *Node) Item() *Node {
+	if n.item == nil {
+		n.item = &Node{}
+	}
+	return n.item
+}
+
+// Example returns n within the limits. It omits the deepest levels first, and then the last
+// fields. It is the zero value if n stands for any value.
+func (n *Node) Example(caseSensitive bool) Example {
+	top := *n
+	for depth := MaxDepth; ; {
+		var b strings.Builder
+		switch top.write(&b, depth); {
+		case b.String() == "null":
+			return Example{}
+		case b.Len() <= MaxBytes:
+			return Example{JSON: b.String(), CaseSensitive: caseSensitive}
+		case depth > 1:
+			depth--
+		default:
+			top.fields = top.fields[:min(len(top.fields)-1, MaxBytes)]
+		}
+	}
+}
+
+// write stops soon after MaxBytes.
+func (n *Node) write(b *strings.Builder, depth int) {
+	switch {
+	case len(n.fields) > 0:
+		b.WriteByte('{')
+		for i := 0; i < len(n.fields) && depth > 0 && b.Len() <= MaxBytes; i++ {
+			if i > 0 {
+				b.WriteByte(',')
+			}
+			name, _ := jsontext.AppendQuote(nil, n.fields[i].name) // it replaces invalid UTF-8
+			b.Write(append(name, ':'))
+			n.fields[i].node.write(b, depth-1)
+		}
+		b.WriteByte('}')
+	case n.item != nil:
+		b.WriteByte('[')
+		if depth > 0 {
+			n.item.write(b, depth-1)
+		}
+		b.WriteByte(']')
+	case n.sample != "":
+		b.WriteString(n.sample)
+	default:
+		b.WriteString("null")
+	}
+}

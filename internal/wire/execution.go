@@ -1,0 +1,72 @@
+package wire
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// Status is the state of an execution.
+type Status string
+
+// Summary is an execution in a list.
+type Summary struct {
+	Key         string    `json:"key,omitzero"` // the idempotency key of the submission, unless it was generated
+	ExecutionID string    `json:"executionId"`
+	Type        string    `json:"type"`
+	Status      Status    `json:"status"`
+	Run         int       `json:"run"`
+	CreatedAt   time.Time `json:"createdAt"`
+	RunAt       time.Time `json:"runAt,omitzero"`
+	EndedAt     time.Time `json:"endedAt,omitzero"`
+
+	// Only a list sets these.
+	Reason string `json:"reason,omitzero"` // of its failure
+	ETag   ETag   `json:"etag"`
+}
+
+// ETag identifies a version of an execution.
+type ETag string
+
+// Repair is a replacement of an execution's payload.
+type Repair struct {
+	Run    int             `json:"run"` // the first with the new payload
+	At     time.Time       `json:"at"`
+	By     string          `json:"by,omitzero"`
+	Reason string          `json:"reason"`
+	Before json.RawMessage `json:"before"`
+	After  json.RawMessage `json:"after"`
+}
+
+// Cause explains why an execution failed or is waiting.
+type Cause struct {
+	Reason      string    `json:"reason"`
+	Description string    `json:"description,omitzero"`
+	Until       time.Time `json:"until,omitzero"` // the next attempt, or the end of a workflow's wait, if known
+}
+
+// Attempt is one worker's attempt at a task.
+type Attempt struct {
+	Fence  int64     `json:"fence"`
+	Owner  string    `json:"owner"`
+	At     time.Time `json:"at"`                    // broker time
+	End    string    `json:"end"`                   // empty while it runs
+	Trace  string    `json:"trace,omitzero"`        // W3C traceparent of the delivery, if it is sampled
+	Busy   int       `json:"busySeconds,omitzero"`  // how long the delivery waited for the previous lease to expire
+	Lease  int       `json:"leaseSeconds,omitzero"` // its lease, if the next attempt's differs
+	KeyRun int       `json:"keyRun,omitzero"`       // the run that chose its idempotency keys, if a replay or repair has
+
+	Wait  string `json:"wait,omitzero"` // the sleep or wait for a signal in which it ended
+	Calls []Call `json:"calls,omitzero"`
+}
+
+// Call is one request to the downstream.
+type Call struct {
+	Step    string `json:"step,omitzero"`
+	Kind    string `json:"kind,omitzero"`   // empty, poll or lookup
+	Status  int    `json:"status,omitzero"` // HTTP status, if there was a response
+	Ms      int64  `json:"ms"`
+	Effect  string `json:"effect"` // applied, accepted, not applied or unknown
+	Error   string `json:"error,omitzero"`
+	Excerpt string `json:"excerpt,omitzero"` // up to 512 bytes of the error body: never log or trace it
+	Sent           // empty for a poll or lookup, and if nothing was sent
+}

@@ -1,0 +1,46 @@
+package wire
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// Cancellation selects the running executions of one type by their time of submission.
+type Cancellation struct {
+	Type   string    `json:"type"`
+	Since  time.Time `json:"since,omitzero"` // submitted at or after
+	Until  time.Time `json:"until,omitzero"` // submitted before; now by default
+	Reason string    `json:"reason,omitzero"`
+	DryRun bool      `json:"dryRun,omitzero"`
+	After  string    `json:"after,omitzero"` // set only in CancellationPage.Next
+}
+
+// CancellationPage is the outcome for up to 200 executions. It may be empty although more follow.
+type CancellationPage struct {
+	DryRun  bool           `json:"dryRun"`
+	Until   time.Time      `json:"until"`
+	Results []CancelResult `json:"results"`
+	Next    *Cancellation  `json:"next,omitzero"`
+}
+
+// CancelResult is the outcome for one execution, as it was before the cancel.
+type CancelResult struct {
+	Execution Summary `json:"execution"`
+	Result    string  `json:"result"` // done, skipped or failed
+	Detail    string  `json:"detail,omitzero"`
+}
+
+// ResolveOptions describes a resolve. Reason and ResultRef are required.
+type ResolveOptions struct {
+	Reason    string          `json:"reason,omitzero"`
+	ResultRef string          `json:"resultRef,omitzero"`
+	Value     json.RawMessage `json:"value,omitzero"` // the step's result, for later steps that read it
+	Step      string          `json:"step,omitzero"`  // resolve only this step; see Execution.FailedStep
+	All       bool            `json:"all,omitzero"`   // you applied the remaining steps too: complete the execution
+	Force     bool            `json:"force,omitzero"` // accept a Value that sets no field of Execution.Expected
+}
+
+// Action is the body of an operator's request that has only a reason.
+type Action struct {
+	Reason string `json:"reason,omitzero"`
+}

@@ -1,0 +1,50 @@
+package wire
+
+import (
+	"slices"
+	"strings"
+)
+
+// Sent identifies a call to its downstream. An empty field was not recorded.
+type Sent struct {
+	// Key is the idempotency key as the downstream received it. A non-idempotent call usually has none.
+	Key string `json:"key,omitzero"`
+	// KeyIn is what carried Key: a header's name, "body field /NAME" or "MessageID". If it is
+	// empty, the handler was given Key and decided how to send it.
+	KeyIn string `json:"keyIn,omitzero"`
+	// Downstream is the method and URL without secrets or payload values, or a queue or topic.
+	Downstream string `json:"downstream,omitzero"`
+}
+
+// StepSent is the newest call of a step. Step is empty for a handler without steps.
+type StepSent struct {
+	Step string `json:"step,omitzero"`
+	Sent
+	// Unconfirmed reports that a worker stored this before a call of which it recorded nothing.
+	// The call may not have been made.
+	Unconfirmed bool `json:"unconfirmed,omitzero"`
+}
+
+// SentFor returns the call of a step.
+func SentFor(all []StepSent, step string) (StepSent, bool) {
+	if i := slices.IndexFunc(all, func(s StepSent) bool { return s.Step == step }); i >= 0 {
+		return all[i], true
+	}
+	return StepSent{}, false
+}
+
+// DescribeKey returns the key with what carried it, such as "Idempotency-Key: abc", or "".
+func DescribeKey(s Sent) string {
+	switch {
+	case s.Key == "":
+		return ""
+	case s.KeyIn == "":
+		return "key given to the handler: " + s.Key
+	}
+	return s.KeyIn + ": " + s.Key
+}
+
+// Describe returns DescribeKey and the downstream, as far as they are recorded.
+func Describe(s Sent) string {
+	return strings.Join(slices.DeleteFunc([]string{DescribeKey(s), s.Downstream}, func(part string) bool { return part == "" }), " at ")
+}

@@ -1,0 +1,34 @@
+package wire
+
+import "time"
+
+// TaskType is the state of a task type.
+type TaskType struct {
+	Type   string    `json:"type"`
+	Paused bool      `json:"paused"`
+	By     string    `json:"by,omitzero"` // of the last pause or resume
+	Reason string    `json:"reason,omitzero"`
+	At     time.Time `json:"at,omitzero"`
+
+	Breakers []Breaker `json:"breakers,omitempty"`
+	Expiries []Expiry  `json:"expiries,omitempty"` // of a paused type
+	Warnings []string  `json:"warnings,omitempty"`
+}
+
+// Breaker is a worker's report that it is holding back a task type.
+type Breaker struct {
+	Worker    string    `json:"worker"`
+	Type      string    `json:"type"`
+	Step      string    `json:"step,omitzero"`
+	State     string    `json:"state"` // open or throttled
+	Cause     string    `json:"cause,omitzero"`
+	Since     time.Time `json:"since,omitzero"`
+	ExpiresAt time.Time `json:"expiresAt"` // the report is ignored afterwards: its worker has gone
+}
+
+// Expiry is the earliest time at which a limit affects a task of a paused type.
+type Expiry struct {
+	Limit       string    `json:"limit"` // keyWindow, messageTTL or notAfter
+	At          time.Time `json:"at"`
+	ExecutionID string    `json:"executionId"`
+}

@@ -1,0 +1,84 @@
+package wire
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// Workflow is what a workflow, or a YAML handler with when or compensate, has done.
+type Workflow struct {
+	Entries      []WorkflowEntry `json:"entries"` // in order
+	Pending      PendingEntry    `json:"pending,omitzero"`
+	Signals      []StoredSignal  `json:"signals,omitempty"`     // those that no wait has consumed
+	Compensating string          `json:"compensating,omitzero"` // the error that started the compensations
+}
+
+// WorkflowEntry is a finished step, wait or patch. Its Outcome depends on its Kind:
+//
+//	step          applied, rejected or compensated
+//	read-only     done or rejected
+//	compensation  applied
+//	signal        received, timed out or ignored
+//	sleep, patch  done
+type WorkflowEntry struct {
+	Name      string          `json:"name"`
+	Kind      string          `json:"kind"`    // step, read-only, compensation, sleep, signal or patch
+	Outcome   string          `json:"outcome"` // applied, compensated, rejected, done, received, timed out or ignored
+	At        time.Time       `json:"at"`
+	ResultRef string          `json:"resultRef,omitzero"`
+	Value     json.RawMessage `json:"value,omitzero"` // of the step or signal
+	Rejection Rejection       `json:"rejection,omitzero"`
+	Problem   string          `json:"problem,omitzero"` // why a value is unusable, or a signal was ignored
+
+	Undoes        string         `json:"undoes,omitzero"`         // of a compensation: the step's name
+	CompensatedBy []string       `json:"compensatedBy,omitempty"` // of a step: its applied compensations
+	Resolution    StepResolution `json:"resolution,omitzero"`     // if an operator supplied the result
+	SentBy        string         `json:"sentBy,omitzero"`         // of a signal
+}
+
+// Rejection is the error that a workflow got from a step.
+type Rejection struct {
+	Status      int    `json:"status,omitzero"`
+	Description string `json:"description"`
+	Excerpt     string `json:"excerpt,omitzero"` // the start of the error body
+}
+
+// StepResolution records that an operator supplied the result of a step.
+type StepResolution struct {
+	Run    int       `json:"run"` // the failed run; the next one continues the task
+	Step   string    `json:"step"`
+	By     string    `json:"by,omitzero"`
+	Reason string    `json:"reason,omitzero"`
+	At     time.Time `json:"at"`
+}
+
+// PendingEntry is the step or wait that a workflow has reached and not finished. When a sleep
+// is over or the signal has arrived, the execution waits as "queued" until a worker continues.
+type PendingEntry struct {
+	Name   string    `json:"name"`
+	Kind   string    `json:"kind"`
+	State  string    `json:"state"` // a step: started, accepted, unknown or not applied; a wait: waiting or stopped
+	Undoes string    `json:"undoes,omitzero"`
+	Until  time.Time `json:"until,omitzero"` // the end of a sleep, or the timeout of a wait for a signal
+}
+
+// StoredSignal is a signal that no wait has consumed.
+type StoredSignal struct {
+	Name   string          `json:"name"`
+	Value  json.RawMessage `json:"value,omitzero"`
+	SentAt time.Time       `json:"sentAt"`
+	SentBy string          `json:"sentBy,omitzero"`
+}
+
+// SignalReceipt confirms that a signal is stored. It shows nothing of the execution, because the
+// caller may lack the role Read.
+type SignalReceipt struct {
+	ExecutionID string    `json:"executionId"`
+	Name        string    `json:"name"`
+	SignalID    string    `json:"signalId"`
+	AcceptedAt  time.Time `json:"acceptedAt"`
+	Repeated    bool      `json:"repeated"` // an earlier request with this key was accepted
+
+	// Warning is set if the workflow waits for this signal, and the value sets no field that it reads.
+	Warning string `json:"warning,omitzero"`
+}
