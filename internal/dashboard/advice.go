@@ -2,20 +2,25 @@ package dashboard
 
 import "strings"
 
-const assertionBox = "“I checked, and nothing was applied”"
+const (
+	assertion = "“It is not there”"
+	forceBox  = "select “Use this value anyway”"
+)
 
 // inBrowserTerms rewrites advice that names the API's fields or taskctl's flags, so that it names
 // the dashboard's controls. A phrase precedes any shorter one that starts at the same place.
 var inBrowserTerms = strings.NewReplacer(
-	"assertNothingApplied set to true", assertionBox+" selected",
-	"assertNothingApplied and newKey", assertionBox+" and a new idempotency key",
+	"assertNothingApplied set to true", assertion,
+	"assertNothingApplied and newKey", assertion,
+	"force the resolve", forceBox,
+	"force the signal", forceBox,
 	"with newKey", "with a new idempotency key",
 	"without newKey", "without a new idempotency key",
 	"resolve with all", "resolve it with “Every step was applied”",
 	`run "resolve ID --all"`, "resolve it with “Every step was applied”",
 
-	"omit --assert-not-applied", "clear "+assertionBox,
-	"--assert-not-applied", assertionBox,
+	"omit --assert-not-applied", "do not use "+assertion,
+	"--assert-not-applied", assertion,
 	"--new-key", "a new idempotency key",
 	"with --step", "in the field Step",
 	"use the ID of that run's dead letter", "open that run's dead letter",
@@ -26,7 +31,7 @@ var inBrowserTerms = strings.NewReplacer(
 	"by ID or --verdict", "one by one, or by filtering on the verdict",
 	"by ID or --failure", "one by one, or by filtering on their failure",
 	"by sequence number, verdict or failure reason", "alone, or by filtering on its verdict or failure",
-	"replay by id", "replay from its own page",
+	"replay by id", "replay of it alone",
 
 	"pass --retry-queue", "start the console with --retry-queue",
 	"repeat this command without --retry-queue", "start the console without --retry-queue",

@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -21,6 +22,14 @@ type problem struct {
 }
 
 func (p *problem) Error() string { return p.Title + ": " + p.Detail }
+
+// detailOf returns the text of an error without a problem's title.
+func detailOf(err error) string {
+	if p, ok := errors.AsType[*problem](err); ok {
+		return p.Detail
+	}
+	return err.Error()
+}
 
 func missingRole(role api.Role) *problem {
 	return &problem{Status: http.StatusForbidden, Title: http.StatusText(http.StatusForbidden), Detail: fmt.Sprintf("this requires the role %q", role)}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"oneeffect/internal/deadletter"
-	"oneeffect/internal/execution"
 	"oneeffect/internal/standalone"
 )
 
@@ -35,19 +34,13 @@ type letterRow struct {
 	Name, Link string
 }
 
-// HasReplayForm reports whether the row itself offers a replay. The linked page has every action.
-func (l letterRow) HasReplayForm() bool {
-	return l.ExecutionID != "" && (l.Verdict == deadletter.Safe || l.Unknown())
-}
-
-// Unknown reports whether a replay needs the operator's assertion.
-func (l letterRow) Unknown() bool {
-	return l.Verdict == deadletter.OutcomeUnknown && l.Status == execution.Failed
-}
+// HasReplayForm reports whether the row itself offers a replay. An assertion is made only on the
+// linked page, which shows what to look for.
+func (l letterRow) HasReplayForm() bool { return l.ExecutionID != "" && l.Verdict == deadletter.Safe }
 
 // Only selects this message alone.
 func (l letterRow) Only() deadletter.Filter {
-	return deadletter.Filter{Sequences: []int64{l.Sequence}}
+	return deadletter.Filter{IDs: []deadletter.ID{l.Task.ID}}
 }
 
 // letterTable is the data of the template "letter-table".

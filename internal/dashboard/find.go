@@ -7,9 +7,12 @@ import (
 	"slices"
 	"strings"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/concurrency"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/standalone"
+	"oneeffect/internal/typestate"
 )
 
 const findPath = "/find"
@@ -23,10 +26,22 @@ type findPage struct {
 // keyResult is what one source has under a key.
 type keyResult struct {
 	letterTable
-	Records []standalone.Found
-	Overdue bool // a claim is, and the key has no dead letter
+	Records []record
 	Problem string
 }
+
+// record is a receipt, or a claim with its task.
+type record struct {
+	standalone.Found
+	Task task
+}
+
+// The advice for a claim that has no dead letter.
+const (
+	adviceOverdue = "The task is overdue. Unless its message is still queued, send it again with the same type and payload."
+	adviceMissing = "It has no dead letter. If you have just replayed it, reload this page. Otherwise send the message again to recreate the dead letter."
+	adviceUnread  = "Its dead letters could not be read. Reload this page."
+)
 
 // find shows the claims, receipts and dead letters of a business key in every source.
 func (s *Server) find(w http.ResponseWriter, r *http.Request) {
@@ -48,6 +63,9 @@ func (s *Server) find(w http.ResponseWriter, r *http.Request) {
 			result = s.findIn(ctx, sources[i], trimmed)
 		}
 		result.layout = data.layout
+		for i := range result.Records {
+			result.Records[i].Task.CanOperate = data.CanOperate && result.Records[i].Task.address != nil
+		}
 		data.Results[i] = result
 		return nil
 	})
@@ -65,13 +83,35 @@ func (s *Server) findIn(ctx context.Context, source Source, key string) (result 
 		result.DeadLetters = append(result.DeadLetters, messageRow(source.Name, m))
 	}
 	states, _ := s.opts.Queues.States(ctx) // after an error, a paused task is shown as overdue
-	for _, r := range records {
-		if r.Claim != nil && !result.Overdue {
-			_, result.Overdue = r.Claim.Overdue(claim.Circumstances{Now: source.Fleet.Now, Types: states, DeadLettered: len(letters) > 0})
+	for _, found := range records {
+		r := record{Found: found}
+		if found.Claim != nil {
+			r.Task = claimTask(source, found.Claim, letters, states)
+			if err != nil && r.Task.Instead != "" {
+				r.Task.Instead = adviceUnread
+			}
 		}
+		result.Records = append(result.Records, r)
 	}
-	if result.Records, err = records, cmp.Or(source.Err, findErr, err); err != nil {
+	if err = cmp.Or(source.Err, findErr, err); err != nil {
 		result.Problem = err.Error()
 	}
 	return result
+}
+
+// claimTask describes a claim, with the actions of the dead letter of its last failure, if there is one.
+func claimTask(source Source, stored *claim.Stored, letters []deadletter.Message, states typestate.States) task {
+	own := slices.DeleteFunc(slices.Clone(letters), func(m deadletter.Message) bool {
+		return m.ClaimID != stored.Claim.ID || m.NeverRan() || m.Verdict == deadletter.AlreadyDone
+	})
+	if len(own) > 0 {
+		return messageTask(source, slices.MaxFunc(own, func(a, b deadletter.Message) int { return a.Run - b.Run }), rejectedForm{})
+	}
+	t := task{View: api.ViewOfClaim(&stored.Claim, source.Fleet.Now)}
+	if _, overdue := stored.Overdue(claim.Circumstances{Now: source.Fleet.Now, Types: states, DeadLettered: len(letters) > 0}); overdue {
+		t.Instead = adviceOverdue
+	} else if t.Failed() {
+		t.Instead = adviceMissing
+	}
+	return t
 }

@@ -1,84 +1,59 @@
 package dashboard
 
 import (
-	"encoding/hex"
+	"crypto/rand"
 	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/deadletter"
-	"oneeffect/internal/delivery"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/standalone"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 const messagePath = "/message"
 
-// How much of a body a page shows, in bytes. The download has all of it.
-const (
-	maxShownText   = 64 << 10
-	maxShownBinary = 1 << 10
-	maxEditable    = 1 << 20
-)
-
 // messagePage is the page of one dead letter of an existing queue.
 type messagePage struct {
 	layout
-	Source       string
-	Message      deadletter.Message
-	Body         shownBody
-	Properties   []standalone.Property
-	Permits      deadletter.Permits
-	Editable     string // the body, if it can be repaired
-	CannotRepair string
-	CannotSend   string // why no action can send the message
-	Rejected     string // the action that was rejected
-	form         url.Values
-}
-
-type shownBody struct {
-	Text              string
-	Binary, Truncated bool
-}
-
-func showBody(dead delivery.Dead) shownBody {
-	text, readable := standalone.ReadableBody(dead)
-	switch {
-	case !readable:
-		return shownBody{hex.Dump(dead.Body[:min(len(dead.Body), maxShownBinary)]), true, len(dead.Body) > maxShownBinary}
-	case len(text) > maxShownText:
-		return shownBody{Text: strings.ToValidUTF8(text[:maxShownText], ""), Truncated: true}
-	case len(text) <= maxPayload:
-		text, _ = pretty(jsontext.Value(text))
-	}
-	return shownBody{Text: text}
+	Source     string
+	Task       task
+	Message    deadletter.Message
+	Properties []standalone.Property
 }
 
 func messageAddress(action, source, id string) string {
 	return strings.TrimSuffix(messagePath+"/"+action, "/") + "?" + url.Values{"source": {source}, "id": {id}}.Encode()
 }
 
-// Address is where an action on this message is requested.
-func (p messagePage) Address(action string) string {
-	return messageAddress(action, p.Source, p.Message.ID)
-}
-
-// FormValue returns what the user entered in a rejected form, so that it need not be retyped.
-func (p messagePage) FormValue(action, field string) string {
-	if p.Rejected != action {
-		return ""
+// messageTask describes a dead letter. What happened is its own failure, which may not be that of its claim.
+func messageTask(source Source, m deadletter.Message, rejected rejectedForm) task {
+	v := api.View{Execution: execution.Execution{Type: m.Type()}, Effect: journal.EffectNone}
+	switch {
+	case m.Claim != nil:
+		v = api.ViewOfClaim(m.Claim, source.Fleet.Now)
+	case m.Verdict.NeedsCheck():
+		v.Effect = journal.EffectUnknown
+	case m.Verdict == deadletter.AlreadyDone:
+		v.Effect = journal.EffectApplied
 	}
-	return p.form.Get(field)
-}
-
-// formFields are what every form on the page has.
-type formFields struct{ Version, Nonce, Reason string }
-
-// Fields returns those of an action's form.
-func (p messagePage) Fields(action string) formFields {
-	return formFields{p.Message.Version(), p.Nonce(), p.FormValue(action, "reason")}
+	if m.Claim != nil && m.NeverRan() {
+		v.Warnings = append(v.Warnings, "this message has not run: what has been applied belongs to an earlier message with its key")
+		v.LastError, v.FailedStep = nil, ""
+	}
+	if v.Failure == nil || v.Failure.Reason != m.Reason || m.OfAnotherRun() {
+		v.Failure = &execution.Failure{Reason: deadletter.ReasonOf(m.Dead), Description: m.Description}
+	}
+	v.Status, v.Waiting, v.Discarded = execution.Failed, nil, false
+	return task{
+		View: v, Body: showBody(m.Dead, messageAddress("body", source.Name, m.ID)), Offers: messageOffers(source, m),
+		address:  func(action string) string { return messageAddress(action, source.Name, m.ID) },
+		hidden:   func() []field { return []field{{"version", m.Version()}, {"nonce", rand.Text()}} },
+		rejected: rejected,
+	}
 }
 
 // readMessage returns the dead letter that the address of r names.
@@ -102,26 +77,11 @@ func (s *Server) showMessage(w http.ResponseWriter, r *http.Request, rejected re
 		return
 	}
 	data := messagePage{
-		layout: s.layout(r, messageRow(source.Name, m).Name, sourcesPath), Source: source.Name, Message: m, Body: showBody(m.Dead),
-		Properties: standalone.Properties(m.Dead), Permits: m.Permits(), Rejected: rejected.action, form: rejected.form,
+		layout: s.layout(r, messageRow(source.Name, m).Name, sourcesPath), Source: source.Name,
+		Task: messageTask(source, m, rejected), Message: m, Properties: standalone.Properties(m.Dead),
 	}
-	text, readable := standalone.ReadableBody(m.Dead)
-	unsendable := source.CheckReplay(standalone.Action{}, deadletter.ReplayOptions{})
-	switch err := m.Repairable(); {
-	case unsendable != nil:
-		data.CannotSend, data.Permits.Replay = s.problemOf(r, queueProblem(unsendable)).Detail, false
-	case err != nil:
-		data.CannotRepair = err.Error()
-	case !readable || len(text) > maxEditable:
-		data.CannotRepair = "a form cannot hold a binary or very large body"
-	default:
-		data.Editable = text
-	}
-	status := http.StatusOK
-	if data.Problem = rejected.problem; data.Problem != nil {
-		status = data.Problem.Status
-	}
-	s.render(w, r, status, "message.html", data)
+	data.Problem, data.Task.CanOperate = rejected.problem, data.CanOperate
+	s.render(w, r, rejected.status(), "message.html", data)
 }
 
 // downloadBody sends the body as it is in the queue, as a file that no browser renders.

@@ -12,6 +12,8 @@ import (
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
+
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 // messageConfirmations has the success message of each action on a dead letter of an existing queue.
@@ -64,8 +66,7 @@ func (s *Server) changeMessage(r *http.Request, name string, a *action) error {
 		_, err = source.Discard(ctx, one)
 	case "resolve":
 		var request claim.ResolveRequest
-		if request, err = readResolve(form); err == nil {
-			request.By = source.Operator.Name
+		if request, err = resolveRequest(form, source.Operator.Name); err == nil {
 			_, err = source.Resolve(ctx, one, request)
 		}
 	default:
@@ -93,14 +94,12 @@ func editedBody(text string, m deadletter.Message) []byte {
 	return append([]byte{}, text...) // nil would mean no repair
 }
 
-func readResolve(form url.Values) (claim.ResolveRequest, error) {
-	r := claim.ResolveRequest{Ref: form.Get("resultRef"), All: form.Get("all") == "yes", Reason: form.Get("reason"), Now: time.Now().UTC()}
-	if !r.All {
-		r.Step = form.Get("step")
-	}
-	var problem *problem
-	if r.Value, problem = resolveValue(form); problem != nil {
-		return r, problem
+// resolveRequest reads the resolve form, and applies the checks that the API has for an execution.
+func resolveRequest(form url.Values, by string) (claim.ResolveRequest, error) {
+	o, err := readResolve(form)
+	r := claim.ResolveRequest{Step: o.Step, All: o.All, Ref: o.ResultRef, Value: jsontext.Value(o.Value), Force: o.Force, By: by, Reason: o.Reason, Now: time.Now().UTC()}
+	if err != nil {
+		return r, err
 	}
 	if r.Ref == "" || len(r.Ref) > message.MaxRef {
 		return r, invalid(fmt.Sprintf("enter a result reference of at most %d bytes", message.MaxRef))

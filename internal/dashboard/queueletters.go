@@ -89,6 +89,7 @@ func (s *Server) logAction(r *http.Request, name string, source Source, id strin
 // queueProblem shows the operator an error of Service Bus or Cosmos DB, which they reach with their own rights.
 func queueProblem(err error) error {
 	_, isProblem := errors.AsType[*problem](err)
+	_, reused := errors.AsType[deadletter.ReusedError](err)
 	switch {
 	case err == nil, isProblem:
 		return err
@@ -96,7 +97,7 @@ func queueProblem(err error) error {
 		return &problem{Status: http.StatusNotFound, Title: "Not found", Detail: err.Error()}
 	case errors.Is(err, standalone.ErrNoTarget):
 		return &problem{Status: http.StatusConflict, Title: "No retry queue", Detail: err.Error() + ": " + standalone.UseRetryQueue}
-	case errors.Is(err, standalone.ErrChanged):
+	case reused, errors.Is(err, standalone.ErrChanged):
 		return &problem{Status: http.StatusConflict, Title: "Changed", Detail: err.Error()}
 	}
 	return &problem{Status: http.StatusBadGateway, Title: "Failed", Detail: err.Error()}

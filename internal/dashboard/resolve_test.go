@@ -70,7 +70,7 @@ func TestResolveForm_DescribesAWorkflow(t *testing.T) {
 	withDashboard(t, func(t *testing.T, d *testDashboard) {
 		for id, test := range map[string]struct{ undoing, want, absent string }{
 			"step":         {"", "The workflow then continues.", "is completed"},
-			"compensation": {"declined", "the execution fails again.", `name="all"`},
+			"compensation": {"declined", "the task fails again.", `name="all"`},
 		} {
 			d.submit(`{"executionId":"` + id + `","type":"order","payload":{}}`)
 			d.fail(id, message.OutcomeUnknown)
@@ -97,7 +97,7 @@ func TestReplayForm_IsOfferedForAnInertVerdictThatTheAPIAccepts(t *testing.T) {
 		}}); err != nil {
 			t.Fatal(err)
 		}
-		if page := d.do(http.MethodGet, "/executions/a", nil).Body.String(); !strings.Contains(page, "<strong>inert</strong>") || !strings.Contains(page, `id="replay"`) {
+		if page := d.do(http.MethodGet, "/executions/a", nil).Body.String(); !strings.Contains(page, "<dd>inert</dd>") || !strings.Contains(page, `id="replay"`) {
 			t.Errorf("want the verdict inert and a replay form in %s", page)
 		}
 		if w := d.do(http.MethodPost, "/executions/a/replay", url.Values{"reason": {"added a compensation"}}); w.Code != http.StatusSeeOther {

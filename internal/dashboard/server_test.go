@@ -14,6 +14,7 @@ import (
 	"oneeffect/internal/dashboard"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/test/fixture/apitest"
 
@@ -75,7 +76,12 @@ func (d *testDashboard) submit(body string) {
 // fail delivers a failure event for an execution.
 func (d *testDashboard) fail(id, reason string) {
 	d.T.Helper()
-	event := message.Event{Failed: &message.Failed{ExecutionID: id, Run: 1, Fence: 1, Reason: reason, Description: "the call failed", Outcome: "unknown"}}
+	d.failWith(id, journal.Failure{Reason: reason, Description: "the call failed", Outcome: journal.EffectUnknown})
+}
+
+func (d *testDashboard) failWith(id string, f journal.Failure) {
+	d.T.Helper()
+	event := message.Event{Failed: &message.Failed{ExecutionID: id, Run: 1, Fence: 1, Reason: f.Reason, Description: f.Description, Outcome: f.Outcome}}
 	m, err := event.Message(time.Now())
 	if err != nil {
 		d.T.Fatal(err)
@@ -167,16 +173,15 @@ func TestForms_GoThroughTheAPI(t *testing.T) { // P2
 func TestReplayForm_IsConditionalOnTheVersionShown(t *testing.T) { // P2
 	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"82f3","type":"letter.print","payload":{}}`)
-		b.fail("82f3", message.OutcomeUnknown)
+		b.fail("82f3", message.DownstreamRejected)
 		task := message.Task{ExecutionID: "82f3", Run: 1, Type: "letter.print", Payload: jsontext.Value(`{}`), Deadline: time.Now(), NotAfter: time.Now()}
 		m, err := task.Message("82f3", time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.DLQ.Messages = []delivery.Dead{{Sequence: 1, MessageID: m.ID, Body: m.Body, Reason: message.OutcomeUnknown}}
-		time.Sleep(30 * time.Minute)
+		b.DLQ.Messages = []delivery.Dead{{Sequence: 1, MessageID: m.ID, Body: m.Body, Reason: message.DownstreamRejected}}
 		form := func() url.Values {
-			sent := url.Values{"reason": {"x"}, "assertNothingApplied": {"yes"}}
+			sent := url.Values{"reason": {"x"}}
 			for _, hidden := range regexp.MustCompile(`type="hidden" name="([^"]*)" value="([^"]*)"`).FindAllStringSubmatch(b.do(http.MethodGet, "/dead-letters", nil).Body.String(), -1) {
 				sent.Set(hidden[1], html.UnescapeString(hidden[2]))
 			}

@@ -1,30 +1,38 @@
 package dashboard_test
 
 import (
-	"net/http"
-	"net/url"
-	"regexp"
-	"strings"
+	"html"
 	"testing"
+
+	"oneeffect/internal/claim"
+	"oneeffect/test/fixture/apitest"
 )
 
-func TestSignalForm_SignalsOnceIfSubmittedTwice(t *testing.T) {
+func TestSignalForm_ChecksTheValueAndSignalsOnce(t *testing.T) {
 	withDashboard(t, func(t *testing.T, d *testDashboard) {
-		d.submit(`{"executionId":"order-7","type":"order","payload":{}}`)
-		key := regexp.MustCompile(`name="key" value="([^"]+)"`).FindStringSubmatch(d.do(http.MethodGet, "/executions/order-7", nil).Body.String())[1]
-		for _, test := range []struct{ name, value, want string }{
-			{"../cancel", "", "the signal name contains"},
-			{"approval", "{ok", `value="{ok"`},
-			{"approval", `{"ok": true}`, "?done=signal"},
-			{"approval", `{"ok": true}`, "?done=signal"},
-			{"approval", "", "with another value"},
+		const anyway = `name="force"`
+		d.submit(`{"executionId":"order-7","type":"t","payload":{"a":1}}`)
+		d.PutClaim("order-7", func(c *claim.Claim) {
+			apitest.AwaitsApproval(c)
+			c.Workflow.Wait.Expects.JSON = `{"approved":false}`
+		})
+		page := d.page("order-7")
+		d.expect(page, html.EscapeString(`{"approved":false}`)+"</textarea>", "!"+anyway)
+		form := fill(page, "signal")
+		for _, test := range []struct {
+			name, value, force string
+			want               []string
+		}{
+			{"../cancel", "", "", []string{"the signal name contains", "!" + anyway}},
+			{"approval", "{ok", "", []string{">{ok</textarea>", "!" + anyway}},
+			{"approval", `{"approve": true}`, "", []string{"sets none of the expected fields", "Use this value anyway”", anyway}},
+			{"approval", `{"approve": true}`, "yes", []string{"?done=signal"}},
+			{"approval", `{"approve": true}`, "yes", []string{"?done=signal"}},
+			{"approval", `{"approved": true}`, "", []string{"with another value"}},
 		} {
-			w := d.do(http.MethodPost, "/executions/order-7/signal", url.Values{"key": {key}, "name": {test.name}, "value": {test.value}})
-			if !strings.Contains(w.Body.String()+w.Header().Get("Location"), test.want) {
-				t.Errorf("%+v: %d %s", test, w.Code, w.Body)
-			}
+			d.expect(d.post("/executions/order-7/signal", form, "name", test.name, "value", test.value, "force", test.force), test.want...)
 		}
-		if c, err := d.Claims.Read(t.Context(), "order-7"); err != nil || c == nil || len(c.Signals) != 1 || c.Signals[0].Value != `{"ok":true}` {
+		if c, err := d.Claims.Read(t.Context(), "order-7"); err != nil || c == nil || len(c.Signals) != 1 || c.Signals[0].Value != `{"approve":true}` {
 			t.Errorf("claim %+v, %v", c, err)
 		}
 	})

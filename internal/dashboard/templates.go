@@ -5,10 +5,12 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
-	"oneeffect/internal/claim"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/wire"
 )
 
 // confirmations has the success message of each action on an execution.
@@ -29,11 +31,13 @@ var parsedTemplates = sync.OnceValues(func() (*template.Template, error) {
 })
 
 var templateFuncs = template.FuncMap{
-	"selection":       selection,
-	"advice":          inBrowserTerms.Replace,
-	"dataStart":       dataStart,
-	"awaitedSignal":   diagram.AwaitedSignal,
-	"workflowSummary": diagram.Summary,
+	"selection":    selection,
+	"advice":       inBrowserTerms.Replace,
+	"dataStart":    dataStart,
+	"describeSent": wire.Describe,
+	"join":         strings.Join,
+	"sentence":     sentence,
+	"arrowClass":   arrowClass,
 	"pretty": func(value []byte) string {
 		text, truncated := pretty(value)
 		if truncated {
@@ -47,28 +51,38 @@ var templateFuncs = template.FuncMap{
 		}
 		return (time.Duration(millis) * time.Millisecond).String()
 	},
-	"formatTime": func(t time.Time) string {
+	"formatTime":  timeAs(time.DateTime),
+	"clock":       timeAs("15:04:05.000"),
+	"rfc3339":     func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },
+	"statusClass": func(s execution.Status) string { return strings.ToLower(string(s)) },
+}
+
+// timeAs formats a time in UTC, and the zero time as "".
+func timeAs(layout string) func(time.Time) string {
+	return func(t time.Time) string {
 		if t.IsZero() {
 			return ""
 		}
-		return t.UTC().Format("2006-01-02 15:04:05")
-	},
-	"rfc3339":     func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },
-	"statusClass": func(s execution.Status) string { return strings.ToLower(string(s)) },
-	"claimClass": func(s claim.Status) string {
-		return strings.ToLower(strings.Replace(string(s), string(claim.StatusInProgress), string(execution.Running), 1))
-	},
-	"journalOf": func(c *claim.Claim) []diagram.Row {
-		if w := diagram.WorkflowOf(c); w != nil {
-			return diagram.Rows(w)
-		}
-		return nil
-	},
-	"describeArrow": func(d diagram.Diagram, a diagram.Arrow) string {
-		text := diagram.Sentence(d, a)
-		if !a.At.IsZero() {
-			text = a.At.UTC().Format("15:04:05.000") + " " + text
-		}
-		return text
-	},
+		return t.UTC().Format(layout)
+	}
+}
+
+// sentence capitalises and ends a text that is written as a Go error.
+func sentence(text string) string {
+	first, size := utf8.DecodeRuneInString(text)
+	return string(unicode.ToUpper(first)) + strings.TrimSuffix(text[size:], ".") + "."
+}
+
+// arrowClass returns the classes that the SVG gives an arrow, for the list that replaces it in a narrow window.
+func arrowClass(a diagram.Arrow) string {
+	class := "mark-" + string(a.Mark)
+	switch {
+	case a.Number == 0:
+		return class + " remark"
+	case a.Inferred:
+		return class + " inferred"
+	case a.Reply:
+		return class + " reply"
+	}
+	return class
 }

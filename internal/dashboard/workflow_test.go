@@ -29,8 +29,8 @@ func TestExecution_ShowsALongWorkflowAsText(t *testing.T) {
 		})
 		page := d.do(http.MethodGet, "/executions/order-7", nil).Body.String()
 		for text, want := range map[string]int{
-			"<img src=x": 0, "Last error": 0, "Next attempt": 0, "an idempotency key": 0, "Waiting for signal approval</strong>. Times out: ": 1, `<th scope="row">`: 201, "The first 169 entries": 1,
-			"198 steps applied, 1 rejected, 1 signal not consumed": 1, "HTTP 422 · &lt;img": 1, `required value="approval"`: 1,
+			"<img src=x": 0, "Last error": 0, "Next attempt": 0, "an idempotency key": 0, "Waiting for the signal “approval”": 1, "Times out at ": 1, `<span class="status mark-`: 200, ">not consumed<": 1, "The first 193 entries": 1,
+			"So far: 198 steps.": 1, "partial": 0, "HTTP 422 · &lt;img": 1, `required value="approval"`: 1,
 		} {
 			if got := strings.Count(page, text); got != want {
 				t.Errorf("%q appears %d times, want %d", text, got, want)

@@ -174,7 +174,7 @@ func TestConsole_Incident(t *testing.T) {
 		b.says("main [role=status]", confirmation)
 	}
 	find("4999")
-	b.says(".claim", "shipment/4999")
+	b.says(".applied", "shipment/4999")
 	find("5004")
 	b.shoot("console-find")
 	b.follow("#letters tbody a")
@@ -186,13 +186,10 @@ func TestConsole_Incident(t *testing.T) {
 
 	find("5007")
 	b.follow("#letters tbody a")
-	b.says("h1", "outcome unknown")
+	b.says(".applied", "may or may not have been applied")
 	b.says("#body", "5007")
-	b.do(chromedp.Click(chromedp.CSS("#replay summary")))
-	b.fill("#replay input[name=reason]", "again")
-	b.follow("#replay button")
-	b.says(".problem", "“I checked, and nothing was applied”")
-	b.do(chromedp.Click(chromedp.CSS("#resolve summary")))
+	b.says("#assert", "may still take effect")
+	b.says("#assert button:disabled", "It is not there")
 	b.shoot("console-unknown")
 	b.fill("#resolve input[name=resultRef]", "shipment/5007")
 	act("#resolve", "Resolved as applied")
@@ -211,7 +208,7 @@ func TestConsole_Incident(t *testing.T) {
 
 	for id := range want {
 		b.do(chromedp.Navigate(fmt.Sprint(home, "find?key=", id)))
-		b.reloadUntil(".claim .status", "COMPLETED")
+		b.reloadUntil(".found .status", "COMPLETED")
 	}
 	b = open(t, home+"workers")
 	b.says("main", "order.ship")

@@ -54,7 +54,7 @@ func TestIncident(t *testing.T) {
 	b.says("#groups td.text", "400")
 	b.shoot("groups")
 	b.follow("#letters tbody a")
-	b.says("#last-error", "onerror=window.ran=1")
+	b.says(".happened .error", "onerror=window.ran=1")
 	b.shoot("failure")
 
 	s.ask(http.MethodDelete, s.control+"/control/rules/broken", "")

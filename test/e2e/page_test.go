@@ -55,6 +55,12 @@ func TestDemoDiagram(t *testing.T) {
 	}
 	b.legible("the demo")
 	b.shoot("demo")
+	b.size(400, 900)
+	// A narrow window shows every arrow whole, in text of at least 12 px.
+	if readable := evaluate[int](b, `[...document.querySelectorAll(".arrows li:not(.remark)")].filter(li => li.checkVisibility() && li.clientWidth > 300 &&
+		li.scrollWidth <= li.clientWidth && parseFloat(getComputedStyle(li).fontSize) >= 12).length`); readable != len(drawn) {
+		t.Errorf("%d arrows are readable at 400 px, want %d", readable, len(drawn))
+	}
 }
 
 func TestThePageIsLiveAndOperated(t *testing.T) {
@@ -134,15 +140,21 @@ func (s *system) refused() {
 	s.ask(http.MethodDelete, s.control+"/control/rules/unknown", "")
 	b := open(s.t, s.page+"/executions/letter-9")
 	b.until(`document.querySelector("h1 .status.failed")`)
-	reason := chromedp.CSS(`form[action$="/replay"] input[name="reason"]`)
-	b.do(chromedp.Click(chromedp.CSS("#replay summary")), chromedp.SendKeys(reason, "I think so"), chromedp.Click(chromedp.CSS(`form[action$="/replay"] button`)))
-	b.until(`document.querySelector("[role=alert]")?.innerText.includes("If it did, resolve the execution")`)
-	if kept := evaluate[string](b, `document.querySelector('form[action$="/replay"] input[name="reason"]').value`); kept != "I think so" {
+	b.says("#assert", "may still take effect")
+	b.says("#assert button:disabled", "It is not there")
+	if replays := evaluate[int](b, `document.querySelectorAll('form[action$="/replay"]').length`); replays != 0 {
+		s.t.Errorf("%d forms replay it", replays)
+	}
+	b.fill("#resolve input[name=resultRef]", "letters/9")
+	b.fill("#resolve input[name=reason]", "I think so")
+	b.do(chromedp.Click(chromedp.CSS("#resolve summary")))
+	b.fill("#resolve textarea", "{")
+	b.follow("#resolve button")
+	b.says("[role=alert]", "the value is not JSON")
+	if kept := evaluate[string](b, `document.querySelector("#resolve input[name=reason]").value`); kept != "I think so" {
 		s.t.Errorf("the reason that was written is gone: %q", kept)
 	}
 	b.shoot("refused")
-	b.do(chromedp.Click(chromedp.CSS(`form[action$="/replay"] input[type="checkbox"]`)), chromedp.Click(chromedp.CSS(`form[action$="/replay"] button`)))
-	b.until(`document.querySelector("[role=alert]")?.innerText.includes("may still take effect")`)
 	b.says("h1 .status", "FAILED")
 	s.submit(`{"executionId":"letter-8","type":"unknown.type","payload":{}}`)
 	c := open(s.t, s.page+"/executions/letter-8")
@@ -166,8 +178,8 @@ func (s *system) hostile() {
 	s.ask(http.MethodPost, s.page+"/v1/executions/hostile:1/resolve", `{"reason":"`+quoted+`","resultRef":"`+quoted+`"}`)
 	list.until(`document.querySelector('tr[data-id="hostile:1"] .status.completed')`)
 	one := open(s.t, s.page+"/executions/hostile:1")
-	if evaluate[bool](one, `document.querySelector("pre.payload").checkVisibility()`) {
-		s.t.Error("the payload is not folded")
+	if !evaluate[bool](one, `document.querySelector("pre.payload").checkVisibility()`) {
+		s.t.Error("the payload is hidden")
 	}
 	if payload := evaluate[string](one, `document.querySelector("pre.payload").textContent`); strings.Count(payload, "onerror=window.hacked=1") != 2 {
 		s.t.Errorf("the payload is not shown as it is: %s", payload)

@@ -30,9 +30,10 @@ func TestWorkflowPage(t *testing.T) {
 	s.await("/v1/executions/order-7", `"status":"FAILED"`)
 
 	b := open(t, s.page+"/executions/order-7")
-	b.says("#workflow p", "2 steps applied, 2 of them compensated, 1 rejected")
-	for _, text := range []string{"undone by undo-customer-1", "422 Unprocessable Entity", "undoes customer-0"} {
-		b.says("#workflow > .scroll", text)
+	b.says(".happened", "422 Unprocessable Entity")
+	b.says(".applied .answer", "every applied step was undone")
+	for _, text := range []string{"undone by undo-customer-1", "rejected", "undoes customer-0"} {
+		b.says(".applied .journal", text)
 	}
 	b.shoot("workflow")
 }

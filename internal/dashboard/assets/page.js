@@ -16,7 +16,7 @@
   // A reload would discard what the user is typing.
   function isEditing() {
     return document.activeElement?.closest("form") ||
-      [...document.querySelectorAll("form.act input:not([type=hidden])")].some((i) => i.value !== i.defaultValue && i.type !== "checkbox" || i.checked !== i.defaultChecked);
+      [...document.querySelectorAll("form.act :is(input:not([type=hidden]), textarea)")].some((i) => i.value !== i.defaultValue && i.type !== "checkbox" || i.checked !== i.defaultChecked);
   }
 
   function reload() {

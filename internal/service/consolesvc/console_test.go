@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/servicebus"
+	"oneeffect/internal/api"
 	"oneeffect/internal/embedded"
 	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
@@ -163,12 +164,16 @@ func TestConsole_AssertionNeedsTheClaimThatWasSeen(t *testing.T) {
 		const message, replay = "/message?source=orders&id=1", "/message/replay?source=orders&id=1"
 		c.send("orders", `{"id":"lost"}`, `{"id":"lost"}`)
 		page := c.request(message, nil)
-		c.expect(page, "assertNothingApplied", `id="resolve"`, `!id="repair"`, "Repair is not available")
-		c.expect(c.request(replay, fill(page, "replay")), "replay with “I checked", "!--assert")
-		c.expect(c.request(replay, fill(c.request(message, nil), "replay", "assertNothingApplied", "yes")), "may still take effect")
+		for _, page := range []string{page, c.request("/find?key=lost", nil)} {
+			c.expect(page, "What happened", "may or may not have been applied", "Look for this", "<button>It is there<", "<button disabled>It is not there<",
+				"!assertNothingApplied", `!id="replay"`, `!id="repair"`)
+		}
+		c.expect(page, "Repair is not available")
+		c.expect(c.request(replay, fill(page, "discard")), "replay with “It is not there”", "!--assert")
+		c.expect(c.request(replay, fill(c.request(message, nil), "discard", "assertNothingApplied", "yes")), "(409): its last call may still take effect")
 		time.Sleep(time.Minute)
 		duplicate := fill(c.request("/message?source=orders&id=2", nil), "discard")
-		asserted := fill(c.request(message, nil), "replay", "assertNothingApplied", "yes")
+		asserted := fill(c.request(message, nil), "assert")
 		c.expect(c.request(replay, asserted, "Sec-Fetch-Site", "cross-site"), "cross-origin")
 		c.fixed.Store(true)
 		var clicks sync.WaitGroup
@@ -178,6 +183,36 @@ func TestConsole_AssertionNeedsTheClaimThatWasSeen(t *testing.T) {
 		clicks.Wait()
 		c.expectEffects(1)
 		c.expect(c.request("/message/discard?source=orders&id=2", duplicate), "its claim has changed", "already done", `!id="replay"`)
+	})
+}
+
+func TestConsole_ShowsNoMessageWithoutReadRole(t *testing.T) {
+	withConsole(t, func(c *console) {
+		c.send("orders", `{"id":1,"iban":"DE89"}`)
+		c.expect(c.request("/message/discard?source=orders&id=1", url.Values{}), "enter a reason", "DE89")
+		pages, operator := c.pages, api.Principal{Name: "ada", Roles: []api.Role{api.Operate}}
+		c.pages = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			pages.ServeHTTP(w, r.WithContext(api.WithPrincipal(r.Context(), operator)))
+		})
+		for _, action := range []string{"replay", "repair", "resolve", "discard"} {
+			c.expect(c.request("/message/"+action+"?source=orders&id=1", url.Values{}), "enter a reason", "!DE89")
+		}
+	})
+}
+
+func TestConsole_BindsItsFormsToTheMessage(t *testing.T) {
+	withConsole(t, func(c *console) {
+		c.send("orders", `{"id":1}`)
+		page := c.request("/message?source=orders&id=1", nil)
+		id := regexp.MustCompile(`/message/discard\?id=(1-[0-9a-f]{4})&`).FindStringSubmatch(page)[1]
+		c.expect(c.request("/dead-letters?source=orders", nil), "/message?id="+id)
+		c.expect(c.request("/dead-letters/replay", url.Values{"source": {"orders"}, "filter": {"{}"}}), `name="ids" value="`+id+`"`)
+		other := "1-0000"
+		if id == other {
+			other = "1-0001"
+		}
+		c.expect(c.request("/message/discard?source=orders&id="+other, fill(page, "discard")), "(409)", "is another message")
+		c.expect(c.request("/dead-letters?source=orders", nil), "1 in total")
 	})
 }
 
@@ -249,7 +284,7 @@ func TestConsole_FollowsTheRegistrationOfAProjection(t *testing.T) {
 		c.expect(c.request("/find?key=e1", nil), "ProjectionFailed")
 		c.expect(c.request("/message/replay?id=1&"+source, fill(c.request("/message?id=1&"+source, nil), "replay")), "did=replay")
 		time.Sleep(10 * time.Second)
-		c.expect(c.request("/find?key=e1", nil), "Receipt of", "sku-1", "no dead letter")
+		c.expect(c.request("/find?key=e1", nil), "<dt>Receipt<", "sku-1", "no dead letter")
 	})
 }
 

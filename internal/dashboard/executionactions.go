@@ -1,0 +1,106 @@
+package dashboard
+
+import (
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"oneeffect/internal/api"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// submitAction forwards an execution's form to the API (P2).
+func (s *Server) submitAction(w http.ResponseWriter, r *http.Request, escaped, action string) {
+	id, err := url.PathUnescape(escaped)
+	if err != nil {
+		s.renderError(w, r, "/", invalid("the execution ID is not valid"))
+		return
+	}
+	if !readForm(w, r) {
+		return
+	}
+	done := action
+	if action == "signal" {
+		err = s.sendSignal(r, id, r.PostForm)
+	} else {
+		done, err = s.changeExecution(r, id, action, r.PostForm)
+	}
+	switch rejection, rejected := errors.AsType[*problem](err); {
+	case err == nil && r.PostForm.Get("back") == deadLettersPath:
+		http.Redirect(w, r, deadLettersPath+"?done="+url.QueryEscape(id), http.StatusSeeOther)
+	case err == nil:
+		http.Redirect(w, r, executionAddress(id)+"?done="+done, http.StatusSeeOther)
+	case rejected && rejection.Status != http.StatusNotFound:
+		s.showExecution(w, r, id, rejectedForm{action, r.PostForm, rejection})
+	default:
+		s.renderError(w, r, "/", err)
+	}
+}
+
+// changeExecution performs an action, and returns the name of its confirmation.
+func (s *Server) changeExecution(r *http.Request, id, action string, form url.Values) (done string, err error) {
+	route, reason := action, form.Get("reason")
+	var body any = wire.Action{Reason: reason}
+	switch action {
+	case "replay":
+		body = replayBody{Reason: reason, AssertNothingApplied: form.Get("assertNothingApplied") == "yes", NewKey: form.Get("newKey") == "yes"}
+	case "repair":
+		repair := replayBody{Reason: reason}
+		repair.Payload, err = readPayload(form)
+		route, body = "replay", repair
+	case "resolve":
+		body, err = readResolve(form)
+	}
+	if err != nil {
+		return "", err
+	}
+	header := http.Header{}
+	if etag := form.Get("etag"); etag != "" {
+		header.Set("If-Match", etag)
+	}
+	var changed execution.Execution
+	_, err = s.call(r, http.MethodPost, executionPath(id)+"/"+route, header, body, &changed)
+	if action == "resolve" && changed.Status != execution.Completed {
+		return "resolve-" + strings.ToLower(string(changed.Status)), err
+	}
+	return action, err
+}
+
+type replayBody struct {
+	Reason               string         `json:"reason"`
+	AssertNothingApplied bool           `json:"assertNothingApplied"`
+	NewKey               bool           `json:"newKey"`
+	Payload              jsontext.Value `json:"payload,omitzero"`
+}
+
+func (s *Server) sendSignal(r *http.Request, id string, form url.Values) error {
+	name, value := strings.TrimSpace(form.Get("name")), jsontext.Value(strings.TrimSpace(form.Get("value")))
+	if err := message.CheckSignal(name); err != nil {
+		return invalid(err.Error())
+	}
+	if len(value) == 0 {
+		value = jsontext.Value("null")
+	} else if !value.IsValid() {
+		return invalid(`the value is not JSON: enter it as in {"approved": true}, or leave it empty`)
+	}
+	if form.Get("force") != "yes" && api.PrincipalOf(r.Context()).May(api.Read) { // the API only warns
+		var v api.View
+		if err := s.get(r, executionPath(id), &v); err != nil {
+			return err
+		}
+		if err := wire.CheckSignal(v.Expected, name, value); err != nil {
+			return invalid(err.Error() + ", or force the signal")
+		}
+	}
+	header := http.Header{}
+	if key := form.Get("key"); key != "" {
+		header.Set("Idempotency-Key", key)
+	}
+	_, err := s.call(r, http.MethodPost, executionPath(id)+"/signals/"+name, header, value, &wire.SignalReceipt{})
+	return err
+}

@@ -1,0 +1,135 @@
+package dashboard
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"oneeffect/internal/diagram"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/wire"
+)
+
+const (
+	openRows   = 8   // earlier rows are folded, so that the actions stay near the top
+	maxNamed   = 4   // steps in a sentence
+	inlineData = 100 // characters; a longer value is folded
+)
+
+// stepRow is a step or wait, with what was sent for it.
+type stepRow struct {
+	diagram.Row
+	Sent wire.Sent
+}
+
+// stepTable lists what a task has done, split so that its end is in view.
+type stepTable struct {
+	Earlier, Latest []stepRow
+}
+
+// stepRows returns the journal of a workflow, or the steps of any other handler.
+func (t task) stepRows() (rows []stepRow) {
+	if t.Workflow != nil {
+		rows = t.journalRows()
+	}
+	return append(rows, t.declaredRows(rows)...)
+}
+
+// appliedSteps names or counts the steps that were applied and not undone.
+func (t task) appliedSteps() string {
+	var names []string
+	for _, row := range t.stepRows() {
+		if row.Outcome == "applied" && row.Kind != "compensation" {
+			names = append(names, "“"+row.Name+"”")
+		}
+	}
+	switch {
+	case len(names) == 0:
+		return ""
+	case len(names) == 1:
+		return "step " + names[0]
+	case len(names) > maxNamed:
+		return strconv.Itoa(len(names)) + " steps"
+	}
+	return "steps " + strings.Join(names, ", ")
+}
+
+// StepTable folds the earlier rows of a long task.
+func (t task) StepTable() stepTable {
+	rows := t.stepRows()
+	if folded := len(rows) - openRows; folded >= openRows/2 {
+		return stepTable{Earlier: rows[:folded], Latest: rows[folded:]}
+	}
+	return stepTable{Latest: rows}
+}
+
+func (t task) journalRows() (rows []stepRow) {
+	cause := cmp.Or(t.Cause(), &shownError{})
+	for i, row := range diagram.Rows(t.Workflow) {
+		shown := stepRow{Row: row}
+		if sent, ok := wire.SentFor(t.Sent, row.Name); ok && !slices.Contains(waitKinds, row.Kind) && row.Kind != "patch" {
+			shown.Sent = sent.Sent
+		}
+		if entries := t.Workflow.Entries; i < len(entries) {
+			if rejection := entries[i].Rejection.Description; rejection != "" && strings.Contains(cause.Text+cause.Call, rejection) {
+				shown.Note, shown.Data = "", "" // the page starts with this error
+			}
+		}
+		rows = append(rows, shown)
+	}
+	return rows
+}
+
+// waitKinds are the kinds of entry that only a Go function has.
+var waitKinds = []string{"sleep", "signal"}
+
+// declaredRows returns the steps that the journal's rows do not include: the finished ones, the
+// current one and, after a failure, those that have not run.
+func (t task) declaredRows(listed []stepRow) (rows []stepRow) {
+	var names []string
+	for _, sent := range t.Sent {
+		names = append(names, sent.Step)
+	}
+	names = slices.Concat(slices.DeleteFunc(slices.Sorted(maps.Keys(t.Steps)), func(name string) bool { return slices.Contains(names, name) }), names)
+	if t.FailedStep != "" && !slices.Contains(names, t.FailedStep) {
+		names = append(names, t.FailedStep)
+	}
+	for _, name := range names {
+		if !slices.ContainsFunc(listed, func(r stepRow) bool { return r.Name == name }) {
+			rows = append(rows, t.declaredRow(name))
+		}
+	}
+	for _, name := range t.RemainingSteps {
+		if !slices.Contains(names, name) {
+			rows = append(rows, stepRow{Row: diagram.Row{Name: name, Outcome: "not run"}})
+		}
+	}
+	return rows
+}
+
+func (t task) declaredRow(name string) stepRow {
+	sent, _ := wire.SentFor(t.Sent, name)
+	row := stepRow{Row: diagram.Row{Name: cmp.Or(name, t.Type)}, Sent: sent.Sent}
+	switch result, finished := t.Steps[name]; {
+	case finished || t.Effect == journal.EffectApplied:
+		row.Outcome, row.Mark, row.Note, row.Data = "applied", diagram.Success, result.Ref, string(result.Value)
+	case t.Effect != journal.EffectUnknown:
+		row.Outcome, row.Mark = "not applied", diagram.Expired
+	case t.Status == execution.Running:
+		row.Outcome, row.Mark = "started", diagram.Busy
+	default:
+		row.Outcome, row.Mark = "unknown", diagram.Failure
+	}
+	return row
+}
+
+// dataStart returns the start of a value that is too long for its row, or else "".
+func dataStart(data string) string {
+	if runes := []rune(data); len(runes) > inlineData {
+		return string(runes[:inlineData]) + "…"
+	}
+	return ""
+}

@@ -1,0 +1,220 @@
+package dashboard
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"oneeffect/internal/api"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/diagram"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
+)
+
+// task is the data of the template "task", which answers three questions for an execution and
+// for a message of an existing queue alike: what happened, what has been applied, what to do now.
+type task struct {
+	api.View
+	Body       *shownBody // nil if no message is at hand
+	Offers     offers
+	CanOperate bool
+	Instead    string // advice that replaces the usual one, because the task's message is missing
+
+	address  func(action string) string
+	hidden   func() []field // what every form of the task has
+	rejected rejectedForm
+}
+
+// failureHeadlines explain the dead-letter reasons.
+var failureHeadlines = map[string]string{
+	message.OutcomeUnknown:       "A call ended without a known result",
+	message.KeyWindowPassed:      "A call may have succeeded, and the downstream may have forgotten its key",
+	message.DownstreamRejected:   "The downstream rejected the request",
+	message.InvalidPayload:       "The request could not be built",
+	message.InvalidMessage:       "The message could not be read",
+	message.AttemptsExhausted:    "Every attempt failed",
+	message.DeadlinePassed:       "The task did not finish before its deadline",
+	message.TooOld:               "The task was too old to run",
+	message.MessageExpired:       "The message expired",
+	message.IdempotencyKeyReused: "Another payload has already used this key",
+	message.HandlerChanged:       "The handler changed after the task had started",
+	message.StepResolved:         "An operator resolved a step, and the later steps have not run",
+	message.WorkflowFailed:       "The workflow returned an error",
+	message.WorkflowStopped:      "The workflow broke a rule or a limit",
+	message.ClaimMissing:         "The record of the task's progress is lost",
+	message.UnknownTaskType:      "No worker had a handler for the message",
+}
+
+var waitHeadlines = map[string]string{
+	api.WaitQueued:           "Waiting for a worker",
+	api.WaitScheduled:        "Scheduled",
+	api.WaitPaused:           "Waiting, because its type is paused",
+	api.WaitBreakerOpen:      "Waiting for the downstream to recover",
+	claim.WaitRetrying:       "Waiting to retry",
+	claim.WaitPolling:        "Waiting for the downstream to finish",
+	claim.WaitLookup:         "Checking whether the call succeeded",
+	claim.WaitNoHandler:      "Waiting for a worker that has its handler",
+	claim.WaitHandlerChanged: "Waiting for a worker that has its previous handler",
+	claim.WaitDiscarded:      "Stopped",
+}
+
+// Failed reports whether the task has failed, or its message is a dead letter.
+func (t task) Failed() bool { return t.Status == execution.Failed }
+
+// Headline states what happened.
+func (t task) Headline() string {
+	switch {
+	case t.Status == execution.Completed:
+		return "The task completed"
+	case t.Status == execution.Cancelled:
+		return "An operator cancelled the task"
+	case t.Failed() && t.Failure != nil && len(t.Children) == 0:
+		return cmp.Or(failureHeadlines[t.Failure.Reason], "The task failed")
+	case t.Failed():
+		return "The task failed"
+	case t.Waiting == nil:
+		return "The task is running"
+	case t.Waiting.Reason == claim.WaitSignal:
+		return "Waiting for the signal “" + diagram.AwaitedSignal(t.Workflow) + "”"
+	case t.Waiting.Reason == claim.WaitSleeping && t.Workflow != nil:
+		return "Sleeping at “" + t.Workflow.Pending.Name + "”"
+	}
+	return cmp.Or(waitHeadlines[t.Waiting.Reason], "Waiting")
+}
+
+// shownError is a failure and the error of the last call, without what they have in common.
+type shownError struct{ Reason, Text, Call, Excerpt string }
+
+// Cause returns the error that explains the status, or nil.
+func (t task) Cause() *shownError {
+	var e shownError
+	if t.Failed() && t.Failure != nil {
+		e.Reason, e.Text = t.Failure.Reason, t.Failure.Description
+	} else if t.Workflow != nil {
+		e.Text = t.Workflow.Compensating
+	}
+	if call := t.LastError; call != nil {
+		if !strings.Contains(e.Text, call.Error) {
+			e.Call = call.Error
+		}
+		if !strings.Contains(e.Text+e.Call, strings.TrimSpace(call.Excerpt)) {
+			e.Excerpt = call.Excerpt
+		}
+	}
+	if e == (shownError{}) {
+		return nil
+	}
+	return &e
+}
+
+// WaitDescription returns what the headline and the error do not state about a wait.
+func (t task) WaitDescription() string {
+	w := t.Waiting
+	if w.Reason == claim.WaitSignal || w.Reason == claim.WaitSleeping || t.LastError != nil && strings.Contains(w.Description, t.LastError.Error) {
+		return ""
+	}
+	return w.Description
+}
+
+// Applied states what has been applied. An unfinished task is neither partial nor in doubt.
+func (t task) Applied() string {
+	running, steps := t.Status == execution.Running, t.appliedSteps()
+	switch {
+	case t.Effect == journal.EffectApplied:
+		return "Everything."
+	case t.Effect == journal.EffectCompensated:
+		return "Nothing remains: every applied step was undone."
+	case t.Effect == journal.EffectNone && running:
+		return "Nothing yet."
+	case t.Effect == journal.EffectNone:
+		return "Nothing."
+	case len(t.Children) > 0:
+		return "Each task below has its own result."
+	case t.Effect != journal.EffectUnknown && running:
+		return "So far: " + cmp.Or(steps, "nothing that remains") + "."
+	case t.Effect != journal.EffectUnknown:
+		return "Only " + cmp.Or(steps, "some of its steps") + "."
+	}
+	doubt := "A call may or may not have been applied."
+	if running {
+		doubt = "The result of the current call is not recorded yet."
+	} else if t.FailedStep != "" {
+		doubt = "Step “" + t.FailedStep + "” may or may not have been applied."
+	}
+	if steps == "" {
+		return doubt
+	}
+	return sentence(steps) + " " + doubt
+}
+
+// Doubted returns the call that the operator must look for. Its fields are empty unless recorded.
+func (t task) Doubted() wire.StepSent {
+	if t.FailedStep == "" && t.Workflow != nil {
+		return wire.StepSent{}
+	}
+	sent, _ := wire.SentFor(t.Sent, t.FailedStep)
+	return sent
+}
+
+// NeedsCheck reports whether the next action depends on what the operator finds at the downstream.
+func (t task) NeedsCheck() bool {
+	o := t.Offers
+	return o.Assert || o.Resolve && !o.Replay && t.Effect == journal.EffectUnknown
+}
+
+var waitAdvice = map[string]string{
+	api.WaitPaused:           "Resume the type when the reason for the pause is gone.",
+	claim.WaitSignal:         "Send the signal. Without it, the workflow continues when the wait times out.",
+	claim.WaitNoHandler:      "Start a worker that has a handler for this type.",
+	claim.WaitHandlerChanged: "Deploy the handler that started this task.",
+}
+
+// Advice states what to do, unless the task NeedsCheck.
+func (t task) Advice() string {
+	o := t.Offers
+	switch {
+	case t.Discarded:
+		return "Nothing. The dead letter was discarded."
+	case t.Instead != "":
+		return t.Instead
+	case t.Status == execution.Running && t.Waiting != nil && waitAdvice[t.Waiting.Reason] != "":
+		return waitAdvice[t.Waiting.Reason]
+	case t.Status == execution.Running:
+		return "Nothing. It continues by itself."
+	case t.Status == execution.Cancelled && t.Effect != journal.EffectNone:
+		return "A cancel undoes nothing. Check the downstream, and undo what you do not want."
+	case !t.Failed():
+		return "Nothing."
+	case len(t.Children) > 0:
+		return "Open each failed task."
+	case o.Repair && t.failedWith(message.DownstreamRejected, message.InvalidPayload, message.InvalidMessage):
+		return "If the payload is wrong, repair it. Otherwise fix the cause, and replay."
+	case t.onlyNeedsReplay():
+		return "Fix the cause, and replay. A replay does not repeat what has been applied."
+	}
+	return ""
+}
+
+// Why returns the server's advice, unless the page has already given it in its own words.
+func (t task) Why() string {
+	plainDoubt := t.Offers.Assert && t.Offers.Verdict == deadletter.OutcomeUnknown && !t.failedWith(message.ClaimMissing)
+	if t.Discarded || plainDoubt || t.onlyNeedsReplay() {
+		return ""
+	}
+	return t.Offers.Why
+}
+
+// onlyNeedsReplay reports whether the downstream is the cause, and a replay calls it again.
+func (t task) onlyNeedsReplay() bool {
+	stoppedAtCall := t.Workflow == nil || t.FailedStep != "" && t.Workflow.Compensating == ""
+	return t.Offers.Replay && t.Offers.Verdict == deadletter.Safe && t.Effect != journal.EffectUnknown && stoppedAtCall &&
+		t.failedWith(message.DownstreamRejected, message.AttemptsExhausted, message.DeadlinePassed)
+}
+
+func (t task) failedWith(reasons ...string) bool {
+	return t.Failure != nil && slices.Contains(reasons, t.Failure.Reason)
+}
