@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"reflect"
 	"strings"
 	"time"
 
@@ -54,10 +55,14 @@ order do not matter, so a rerun creates no duplicates, and equal lines are one e
 even in different files. To run such lines again, use a new --idempotency-key. With
 --key-column, that flag is a prefix: the keys are PREFIX/VALUE.
 
+Check a new file with --dry-run. A row that may not be a task, such as a total, stops
+the whole file until --skip-lines or --accept-lines names it.
+
 Earlier versions of taskctl identified a line by its text. If one submitted the file,
 do not reformat or reorder the fields of the lines that it accepted.`,
 		Example: `  taskctl submit customer.create '{"name":"Ada"}' --execution-id 82f3
   taskctl submit --tasks @welcome.json --watch
+  taskctl submit --file orders.csv --type order.ship --key-column orderId --dry-run
   taskctl submit --file orders.csv --type order.ship --key-column orderId --print-ids`,
 		ValidArgsFunction: func(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 			if len(args) > 0 {
@@ -79,8 +84,8 @@ do not reformat or reorder the fields of the lines that it accepted.`,
 				file.scope, file.runAt = key, runAt
 				return a.submitFile(c.Context(), file, c.InOrStdin())
 			}
-			if file != (fileOptions{}) {
-				return command.Usage(errors.New("--type, --key-column, --separator, --encoding and --print-ids require --file"), "for one task, run: taskctl submit TYPE PAYLOAD")
+			if !reflect.ValueOf(file).IsZero() {
+				return command.Usage(errors.New("--dry-run, --columns, --skip-lines, --accept-lines, --type, --key-column, --separator, --encoding and --print-ids require --file"), "for one task, run: taskctl submit TYPE PAYLOAD")
 			}
 			o, err := parseSubmission(args, tasks, c.InOrStdin())
 			if err != nil {
@@ -119,8 +124,13 @@ do not reformat or reorder the fields of the lines that it accepted.`,
 	c.Flags().StringVar(&file.Separator, "separator", "", `character between the columns of a CSV file, or "tab"; detected by default`)
 	c.Flags().StringVar(&file.Encoding, "encoding", "", "encoding of a --file that is not Unicode, such as windows-1252")
 	c.Flags().BoolVar(&file.printIDs, "print-ids", false, "print the line number, key and execution id of each accepted row of --file")
+	c.Flags().BoolVar(&file.dryRun, "dry-run", false, "show the columns, the count and the first and last tasks of --file, and submit nothing")
+	c.Flags().StringSliceVar(&file.Columns, "columns", nil, "column names for a CSV --file that has no header row, comma-separated")
+	c.Flags().Var(&file.Skip, "skip-lines", "lines of --file to leave out, such as 2,7-9")
+	c.Flags().Var(&file.Accept, "accept-lines", "doubtful lines of --file to read as they are, such as 4, or 1- for all")
 	_ = c.RegisterFlagCompletionFunc("type", a.completeTypes()) // fails only for an unknown flag
 	c.MarkFlagsMutuallyExclusive("file", "wait", "watch")
+	c.MarkFlagsMutuallyExclusive("dry-run", "print-ids")
 	c.MarkFlagsMutuallyExclusive("file", "tasks")
 	c.MarkFlagsMutuallyExclusive("file", "execution-id")
 	return c

@@ -25,6 +25,7 @@ type fileOptions struct {
 	scope    string // part of the derived keys, and the prefix of those from --key-column
 	runAt    time.Time
 	printIDs bool
+	dryRun   bool
 }
 
 // upload submits the rows of a file, one batch at a time.
@@ -37,11 +38,13 @@ type upload struct {
 	read, size int64 // size is 0 for a pipe
 
 	batch      []client.Submission
-	lines      []int
+	rows       []taskfile.Row // of the batch
 	batchBytes int
 }
 
 func (a *app) submitFile(ctx context.Context, o fileOptions, source io.Reader) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // ends the reading
 	u := &upload{fileOptions: o, app: a, progress: a.progress()}
 	u.report = newFileReport(a, u.progress, o.printIDs)
 	if o.path != "-" {
@@ -55,13 +58,25 @@ func (a *app) submitFile(ctx context.Context, o fileOptions, source io.Reader) e
 			u.size = info.Size()
 		}
 	}
-	for row, err := range taskfile.Rows(source, o.Options) {
-		if _, unreadable := errors.AsType[taskfile.ReadError](err); unreadable {
-			return u.report.finish(command.FileError(err))
-		} else if err != nil {
-			return command.Usage(errors.New(plain(err.Error())), "nothing was submitted; correct this and run the command again")
+	file, err := taskfile.Open(ctx, interruptible(ctx, source), o.Options)
+	if err != nil {
+		return fileError(err)
+	}
+	for _, note := range file.Notes {
+		fmt.Fprintln(a.Stderr, plain(note))
+	}
+	if o.dryRun {
+		return u.preview(file)
+	}
+	for row, err := range file.Rows() {
+		if err != nil {
+			return u.report.finish(fileError(err))
 		}
-		if u.add(row); len(u.batch) == batchLines || u.batchBytes >= maxPayload {
+		if s, ok := u.submission(row); ok {
+			u.batch, u.rows = append(u.batch, s), append(u.rows, row)
+			u.batchBytes += max(len(row.Text), len(s.Payload))
+		}
+		if len(u.batch) == batchLines || u.batchBytes >= maxPayload {
 			if err := u.flush(ctx); err != nil {
 				return u.report.finish(err)
 			}
@@ -70,24 +85,38 @@ func (a *app) submitFile(ctx context.Context, o fileOptions, source io.Reader) e
 	return u.report.finish(u.flush(ctx))
 }
 
-func (u *upload) add(row taskfile.Row) {
+// fileError adds an exit code and advice to an error that concerns a whole file.
+func fileError(err error) error {
+	if errors.Is(err, context.Canceled) {
+		return command.Failed(errors.New("interrupted"), "run the same command again; a line with unchanged values is not submitted twice")
+	}
+	if _, unreadable := errors.AsType[taskfile.ReadError](err); unreadable {
+		return command.FileError(err)
+	}
+	lines := strings.Split(err.Error(), "\n")
+	for i, line := range lines {
+		lines[i] = plain(line)
+	}
+	return command.Usage(errors.New(strings.Join(lines, "\n")), "nothing was submitted; correct this and run the command again")
+}
+
+// submission gives a row its key and start time, or reports why it is rejected.
+func (u *upload) submission(row taskfile.Row) (s client.Submission, ok bool) {
 	s, err := row.Submission, row.Err
 	switch u.read = row.Offset; {
 	case err != nil:
 	case u.KeyColumn != "" && u.scope != "":
 		s.IdempotencyKey = u.scope + "/" + s.IdempotencyKey
 	case s.ExecutionID == "" && s.IdempotencyKey == "":
-		s.IdempotencyKey, s.PreviousKeys, err = rowKeys(u.scope, row.Text, s)
+		s.IdempotencyKey, s.PreviousKeys, err = rowKeys(u.scope, row.Text, row.Identity())
 	}
 	if err != nil {
 		u.report.reject(row.Line, err)
-		return
 	}
 	if s.RunAt.IsZero() {
 		s.RunAt = u.runAt
 	}
-	u.batch, u.lines = append(u.batch, s), append(u.lines, row.Line)
-	u.batchBytes += max(len(row.Text), len(s.Payload))
+	return s, err == nil
 }
 
 // flush submits the batch, and retries throttled items as long as some get through.
@@ -103,7 +132,7 @@ func (u *upload) flush(ctx context.Context) error {
 			return command.Failed(errors.New("the orchestrator is older than this taskctl, and cannot check whether these lines were submitted before"), "finish upgrading the orchestrator, then run the same command again")
 		}
 		if busy == nil {
-			break
+			continue
 		}
 		if stalled++; len(u.batch) < len(results) {
 			stalled = 0
@@ -121,26 +150,45 @@ func (u *upload) flush(ctx context.Context) error {
 	return nil
 }
 
-// record counts the results. Items to retry stay in the batch, and busy is their error.
+// record counts the results. Items to submit again stay in the batch, and busy is the error of
+// those that were throttled.
 func (u *upload) record(results []client.BatchResult) (busy error) {
 	kept := 0
 	for i, r := range results {
+		s, row := u.batch[i], u.rows[i]
 		switch {
 		case r.Problem != nil && errors.Is(r.Problem, client.ErrUnavailable):
-			u.batch[kept], u.lines[kept], busy = u.batch[i], u.lines[i], r.Problem
+			u.batch[kept], u.rows[kept], busy = s, row, r.Problem
+			kept++
+		case r.Problem != nil && errors.Is(r.Problem, client.ErrKeyReused) && row.PayloadLF != nil:
+			// The row may exist with LF in its values. Its key is in use, so this creates nothing.
+			s.Payload, row.PayloadLF = row.PayloadLF, nil
+			u.batch[kept], u.rows[kept] = s, row
 			kept++
 		case rejectsPreviousKeys(r):
 			u.report.Rejected++
 		case r.Problem != nil:
-			u.report.reject(u.lines[i], r.Problem)
+			u.report.reject(row.Line, r.Problem)
 		default:
-			u.report.accept(u.lines[i], u.batch[i].IdempotencyKey, r)
+			u.report.accept(row.Line, s.IdempotencyKey, r)
 		}
 	}
-	u.batch, u.lines = u.batch[:kept], u.lines[:kept]
+	u.batch, u.rows = u.batch[:kept], u.rows[:kept]
 	return busy
 }
 
 func rejectsPreviousKeys(r client.BatchResult) bool {
 	return r.Problem != nil && strings.Contains(r.Problem.Error(), `unknown field "previousKeys"`)
+}
+
+// interruptible returns a reader that fails once ctx is cancelled, even while source is
+// waiting for a pipe or a terminal.
+func interruptible(ctx context.Context, source io.Reader) io.Reader {
+	r, w := io.Pipe()
+	context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
+	go func() {
+		_, err := io.Copy(w, source)
+		w.CloseWithError(err)
+	}()
+	return r
 }

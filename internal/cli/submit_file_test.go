@@ -40,13 +40,7 @@ func TestSubmit_FilesAndOperations(t *testing.T) {
 				}
 			}
 		}
-		write := func(text string) string {
-			path := filepath.Join(t.TempDir(), "input")
-			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			return path
-		}
+		write := func(text string) string { return taskFile(t, text) }
 		const good = `{"type":"job","payload":{"n":1}}` + "\r\n\r\n" + `{"type":"job","payload":{"n":2}}`
 		expect(command.ExitFailed, "2 created, 0 existing, 3 rejected|line 1:|line 2:|line 3: longer", "submit", "--file", write("\ufeff{\n{}\n"+strings.Repeat("x", 2*maxPayload)+"\n"+good))
 		wide, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(good)

@@ -66,12 +66,7 @@ func (r *fileReport) accept(line int, key string, result client.BatchResult) {
 	} else {
 		r.Existing++
 	}
-	if r.seen[row.ExecutionID] {
-		r.Identical++
-		r.note(line, "identical to an earlier line, so both are one execution: to run both, give them different keys")
-	} else if len(r.seen) < maxTrackedRows {
-		r.seen[row.ExecutionID] = true
-	}
+	r.noteIfIdentical(line, row.ExecutionID)
 	if result.PreviousKey != "" {
 		r.byText++
 	}
@@ -83,6 +78,16 @@ func (r *fileReport) accept(line int, key string, result client.BatchResult) {
 	} else if r.printIDs {
 		r.progress.clear()
 		fmt.Fprintf(r.app.Stdout, "%d\t%s\t%s\t%s\n", line, cmp.Or(plain(key), "-"), plain(row.ExecutionID), word)
+	}
+}
+
+// noteIfIdentical counts a row whose execution, named by id, is also that of an earlier row.
+func (r *fileReport) noteIfIdentical(line int, id string) {
+	if r.seen[id] {
+		r.Identical++
+		r.note(line, "identical to an earlier line, so both are one execution: to run both, give them different keys")
+	} else if len(r.seen) < maxTrackedRows {
+		r.seen[id] = true
 	}
 }
 
@@ -125,14 +130,18 @@ func (m *repeatedMessage) lines() string {
 	return strings.Join(names, ", ")
 }
 
-// finish prints the summary, and returns the command's error.
-func (r *fileReport) finish(err error) error {
+func (r *fileReport) printRepeats() {
 	r.progress.clear()
 	for _, m := range r.messages {
 		if m.count > 0 {
 			fmt.Fprintf(r.app.Stderr, "%d more like line %d, at line %s\n", m.count, m.first, m.lines())
 		}
 	}
+}
+
+// finish prints the summary, and returns the command's error.
+func (r *fileReport) finish(err error) error {
+	r.printRepeats()
 	if r.byText > 0 {
 		fmt.Fprintf(r.app.Stderr, "warning: an earlier taskctl submitted %d of these lines and identified them by their text; remove them or keep their text, because a reformatted one may run again\n", r.byText)
 	}

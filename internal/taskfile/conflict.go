@@ -40,7 +40,7 @@ func (c *conflicts) check(r Row) error {
 	if r.Err != nil || value == "" {
 		return nil
 	}
-	values, valid := c.hashValues(r.Submission)
+	values, valid := c.hashValues(r.Identity())
 	if !valid {
 		return nil // the API rejects the row
 	}

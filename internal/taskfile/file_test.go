@@ -2,8 +2,11 @@ package taskfile
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"io"
+	"iter"
 	"reflect"
 	"slices"
 	"strings"
@@ -20,9 +23,18 @@ import (
 	"golang.org/x/text/encoding/unicode/utf32"
 )
 
+// allRows returns the error of Open, or the file's rows.
+func allRows(r io.Reader, o Options) iter.Seq2[Row, error] {
+	f, err := Open(context.Background(), r, o)
+	if err != nil {
+		return func(yield func(Row, error) bool) { yield(Row{}, err) }
+	}
+	return f.Rows()
+}
+
 // rows returns each row as "TYPE KEY PAYLOAD" or "LINE: ERROR", and the file's error.
 func rows(text string, o Options) (got []string, err error) {
-	for row, err := range Rows(iotest.HalfReader(strings.NewReader(text)), o) {
+	for row, err := range allRows(iotest.HalfReader(strings.NewReader(text)), o) {
 		if err != nil {
 			return got, err
 		}
@@ -62,6 +74,11 @@ func TestRows_ReadsEverySpellingOfAFileAlike(t *testing.T) {
 		"empty rows":      "\n;;\nid;name;sum\n\n007;Zoë, Jr.;10.50\n ; ;\n8;Bo;\n;;\n\x1a",
 		"empty columns":   ";id;name;sum;;\n;007;Zoë, Jr.;10.50;;\n;8;Bo;;;\n",
 		"concatenated":    "id;name;sum\n007;Zoë, Jr.;10.50\n\ufeffid;name;sum\n8;Bo;\n",
+		"PowerShell":      "#TYPE System.Management.Automation.PSCustomObject\nid;name;sum\n007;Zoë, Jr.;10.50\n8;Bo;\n",
+		"title":           "Orders, March\nby Ada\n\nid;name;sum\n007;Zoë, Jr.;10.50\n8;Bo;\n",
+		"padded title":    "Orders,,\nid,name,sum\n007,\"Zoë, Jr.\",10.50\n8,Bo,\n",
+		"OData":           `{"@odata.context":"c","value":[` + first + "," + second + `],"nextLink":null}`,
+		"indented OData":  "{\n\"count\": 2,\n\"value\": [\n" + first + ",\n" + second + "\n]\n}\n",
 		"payload lines":   first + "\n\n" + second,
 		"payload array":   "[\n" + first + ",\n" + second + "\n]\n",
 		"one-line array":  "[" + first + "," + second + "]",
@@ -80,6 +97,9 @@ func TestRows_ReadsEverySpellingOfAFileAlike(t *testing.T) {
 			}
 		}
 	}
+	if got, err := rows("Orders\nref\nx\n", Options{Type: "t", KeyColumn: "ref"}); err != nil || !slices.Equal(got, []string{`t x {"ref":"x"}`}) {
+		t.Errorf("one column under a title: got %q, %v", got, err)
+	}
 	const text = "ID,name\n1,Zoë €\n"
 	for _, file := range []string{encoded(t, charmap.Windows1252, text), text} { // the second was saved again as UTF-8
 		if got, err := rows(file, Options{Type: "t", KeyColumn: "id", Encoding: "windows-1252"}); err != nil || !slices.Equal(got, []string{`t 1 {"ID":"1","name":"Zoë €"}`}) {
@@ -90,7 +110,14 @@ func TestRows_ReadsEverySpellingOfAFileAlike(t *testing.T) {
 
 func TestRows_KeepsValuesAsText(t *testing.T) {
 	for text, want := range map[string]string{
-		"a,b\n\"x\r\ny\",\" \"\"z\"\" \"\n": `{"a":"x\ny","b":" \"z\" "}`,
+		"a,b\n\"x\r\ny\",\" \"\"z\"\" \"\n": `{"a":"x\r\ny","b":" \"z\" "}`,
+		"a,b\r\n\"x\ny\",\"\r\r\n\"\r\n":    `{"a":"x\ny","b":"\r\r\n"}`,
+		"a,b\n\"x\n{}\ny\",1\n":             `{"a":"x\n{}\ny","b":"1"}`,
+		"a\n{}\n":                           `{"a":"{}"}`,
+		"#TYPE Order\na\nx\n":               `{"a":"x"}`,
+		"Orders\nref,qty\nx,2\n":            `{"qty":"2","ref":"x"}`,
+		`{"value":[1,2]}`:                   `{"value":[1,2]}`,
+		`{"id":1,"value":[{}]}`:             `{"id":1,"value":[{}]}`,
 		"a,b\n5\" nail,=1+1\n":              `{"a":"5\" nail","b":"=1+1"}`,
 		"a\n\"x, y\"\n":                     `{"a":"x, y"}`,
 		"a, net;b;c\n1;2;3\n":               `{"a, net":"1","b":"2","c":"3"}`,
@@ -116,8 +143,16 @@ func TestRows_RejectsAnAmbiguousFileBeforeItsFirstRow(t *testing.T) {
 		{"a,b\n1,2\n3,4,5\n", typed, "line 3 has 3 values"},
 		{"a,b\n1,2\nTotal\n", typed, "line 3 has 1 values"},
 		{"a,b\nx,2\nTotal,2\n,\n", typed, "line 3, the last row, looks like a total"},
-		{"Report\na;b\n1;2\n", typed, "remove titles"},
-		{"Report,,\na,b,c\n1,2,3\n", typed, "line 1 has only one name"},
+		{"Report\na;b\nx;y\n", typed, "remove titles"},
+		{"Report,,\na,b,c\nx,y,z\n", typed, "line 1 has only one name for 3 columns: pass --skip-lines 1"},
+		{"to\nHigh St, Bath\n12 Low St, York\n", typed, "as with --skip-lines 1"},
+		{"// exported\n[{\"a\":1}]\n", typed, "line 2 looks like the start of JSON"},
+		{"// exported\n[\n{\"a\":1,\"b\":2},\n{}]\n", typed, "line 2 looks like the start of JSON"},
+		{"name\nSmith, Jo\nDoe, Al\n", typed, "line 2 has 2 values"},
+		{"a,b\nx,1\nid,c,d\n1,2,3\n", typed, "line 3 has 3 values"},
+		{"a,b\n\"x\ny\nz\",1\n", Options{Type: "t", Skip: Lines{{3, 3}}}, "a part of the row on lines 2-4"},
+		{"x,1\n", Options{Type: "t", Columns: []string{"a", "a"}}, "--columns: two columns"},
+		{"{\"value\":[\n{},\n{\"a\":", typed, "line 3: invalid JSON"},
 		{"a,,c\n1,2,3\n", typed, "column 2, which has no name"},
 		{"a,a\n1,2\n", typed, `two columns are named "a"`},
 		{"Ada,10.5\nBo,3\n", typed, "looks like a value"},
@@ -137,7 +172,7 @@ func TestRows_RejectsAnAmbiguousFileBeforeItsFirstRow(t *testing.T) {
 			t.Errorf("%q: got %q, %v; want no row and %q", c.text, got, err, c.want)
 		}
 	}
-	for _, err := range Rows(iotest.ErrReader(errors.ErrUnsupported), typed) {
+	for _, err := range allRows(iotest.ErrReader(errors.ErrUnsupported), typed) {
 		if _, ok := errors.AsType[ReadError](err); !ok {
 			t.Errorf("a failed read gives %v", err)
 		}
@@ -165,6 +200,7 @@ func TestRows_RejectsABadRowAlone(t *testing.T) {
 		{`{"type":"u","payload":{"id":1}}`, keyed, "2: it names its own task type"},
 		{`{"payload":{"id":1},"idempotncyKey":"k"}`, Options{Type: "t"}, `2: unknown field "idempotncyKey"`},
 		{`{"payload":{"id":1},"executionId":"e"}`, keyed, "2: it has its own"},
+		{`{"@odata.context":"c","value":[{"id":1}]}`, Options{Type: "t"}, "2: it looks like one page of a list"},
 		{`{"id":" "}`, keyed, "2: its key"},
 		{`{"ID":1}`, keyed, "2: its payload has no"},
 		{`{"id":"1.23457E+18"}`, keyed, "rounded"},
@@ -177,12 +213,70 @@ func TestRows_RejectsABadRowAlone(t *testing.T) {
 	}
 }
 
+func TestOpen_NotesWhatItLeavesOut(t *testing.T) {
+	for text, want := range map[string]string{
+		"\nOrders\nid,n\nA1,2\n":                       `line 2: skipped as a title: "Orders"`,
+		`{"value":[{}],"@odata.nextLink":"https://x"}`: "one page of a longer list",
+	} {
+		if f, err := Open(t.Context(), strings.NewReader(text), Options{Type: "t"}); err != nil || len(f.Notes) != 1 || !strings.Contains(f.Notes[0], want) {
+			t.Errorf("%q: got %+v, %v; want %q", text, f, err, want)
+		}
+	}
+}
+
+func TestRows_ReadsAListLongerThanALine(t *testing.T) {
+	element := `{"a":"` + strings.Repeat("x", maxLine/2) + `"}`
+	if got, err := rows(`{"value":[`+element+","+element+","+element+"]}", Options{Type: "t"}); err != nil || len(got) != 3 || got[2] != "t  "+element {
+		t.Errorf("got %.80q, %v", got, err)
+	}
+}
+
+func TestRows_StopsWhenCancelled(t *testing.T) {
+	for _, text := range []string{"a\nx\ny\n", "[{},{}]", "{}\n{}\n"} {
+		ctx, cancel := context.WithCancel(t.Context())
+		f, err := Open(ctx, strings.NewReader(text), Options{Type: "t"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var errs []error
+		for _, err := range f.Rows() {
+			cancel()
+			errs = append(errs, err)
+		}
+		if cancel(); !slices.Equal(errs, []error{nil, context.Canceled}) {
+			t.Errorf("%q: got %v", text, errs)
+		}
+		if _, err := Open(ctx, strings.NewReader(text), Options{Type: "t"}); f.Format != "JSON Lines" && !errors.Is(err, context.Canceled) {
+			t.Errorf("%q: Open returns %v", text, err)
+		}
+	}
+}
+
+// The time per column stays the same as the line grows.
+func BenchmarkOpen_WideHeader(b *testing.B) {
+	for _, width := range []int{10_000, 100_000} {
+		var header strings.Builder
+		for i := range width {
+			fmt.Fprintf(&header, "name %d,", i)
+		}
+		b.Run(fmt.Sprint(width), func(b *testing.B) {
+			for b.Loop() {
+				if _, err := Open(b.Context(), strings.NewReader(header.String()), Options{Type: "t"}); err != nil {
+					b.Fatal(err)
+				}
+			}
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*width), "ns/column")
+		})
+	}
+}
+
 // A line's key derives from its submission, so each line that the releases accepted must
 // keep its meaning. A file error must come before any row.
 func FuzzRows(f *testing.F) {
 	for _, seed := range []string{
 		`{"type":"t","payload":null,"runAt":"2030-01-31T09:00:00+01:00"}`, `{"tasks":[{"type":"t","payload":[1.0]}],"previousKeys":["k"]}`,
-		"a;b\n1;\"2\"\n", "[{},1]", "{\n}",
+		"a;b\n1;\"2\"\n", "[{},1]", "{\n}", `{"value":[{}],"nextLink":"x"}`,
+		"#TYPE a.b\nTitle\nid,n\n--,--\n,kg\nA1,\"1\r\n\"\nA2,2\nSumme,3\n",
 	} {
 		f.Add([]byte(seed))
 	}
@@ -190,11 +284,12 @@ func FuzzRows(f *testing.F) {
 		if got, err := rows(string(text), Options{Type: "t"}); err != nil && len(got) > 0 {
 			t.Fatalf("%v follows %q", err, got)
 		}
+		_, _ = rows(string(text), Options{Type: "t", Columns: []string{"a", "b"}, Skip: Lines{{2, 2}}, Accept: Lines{{1, 9}}}) // must not panic
 		var released client.Submission
 		if json.Unmarshal(text, &released, json.RejectUnknownMembers(true)) != nil || released.Type == "" && len(released.Tasks) == 0 || bytes.ContainsAny(text, "\r\n") {
 			return
 		}
-		for row, err := range Rows(bytes.NewReader(text), Options{}) {
+		for row, err := range allRows(bytes.NewReader(text), Options{}) {
 			if err != nil || row.Err != nil || !reflect.DeepEqual(row.Submission, released) || !bytes.Equal(row.Text, bytes.TrimSpace(text)) {
 				t.Fatalf("got %+v, %v; want %+v", row, err, released)
 			}

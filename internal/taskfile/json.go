@@ -46,9 +46,11 @@ func (o Options) lineRows(r *bufio.Reader, yield func(Row) bool) error {
 }
 
 // jsonRows reads the elements of an array, or a sequence of indented objects as jq prints it.
-func (o Options) jsonRows(text []byte, yield func(Row) bool) error {
+// They start at the offset from.
+func (o Options) jsonRows(text []byte, from int64, yield func(Row) bool) error {
+	line, counted := lineOf(text, from), int64(0)
+	text = text[from:]
 	d := jsontext.NewDecoder(bytes.NewReader(text), lenient...)
-	line, counted := 1, int64(0)
 	lineAt := func(offset int64) int {
 		offset = max(offset, counted)
 		line, counted = line+bytes.Count(text[counted:offset], []byte("\n")), offset
@@ -68,7 +70,7 @@ func (o Options) jsonRows(text []byte, yield func(Row) bool) error {
 		} else if err != nil {
 			return err
 		}
-		row := Row{Line: lineAt(d.InputOffset() - int64(len(value))), Offset: d.InputOffset(), Err: errTooLong}
+		row := Row{Line: lineAt(d.InputOffset() - int64(len(value))), Offset: from + d.InputOffset(), Err: errTooLong}
 		if len(value) <= maxLine {
 			o.fill(&row, value)
 		}
@@ -84,6 +86,8 @@ func (o Options) jsonRows(text []byte, yield func(Row) bool) error {
 	}
 	return nil
 }
+
+func lineOf(text []byte, offset int64) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }
 
 // item is a submission as people write it.
 type item struct {
@@ -116,6 +120,9 @@ func (o Options) fill(row *Row, text []byte) {
 	var isPayload bool
 	if row.Submission, isPayload, row.Err = o.submission(text); !isPayload {
 		row.Text = bytes.Clone(text)
+	}
+	if row.Err == nil && isPayload && isPage(text) && !o.Accept.has(row.Line) {
+		row.Err = fmt.Errorf("it looks like one page of a list: submit each page as a file of its own or, if it is one task, pass --accept-lines %d", row.Line)
 	}
 	if row.Err == nil {
 		row.Err = o.setKey(&row.Submission)

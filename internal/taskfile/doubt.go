@@ -1,0 +1,173 @@
+package taskfile
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// maxDoubts limits the rows that one error names.
+const maxDoubts = 10
+
+// checkDoubts returns an error that names the rows that may not be tasks. Each rule needs
+// more evidence than one odd value, because a false alarm stops a correct file.
+func (s sheet) checkDoubts() error {
+	var sample []record
+	var lastLine int
+	err := s.eachRow(func(r record) (bool, error) {
+		if lastLine = r.line; len(sample) < sampleRows && !isDecoration(r.names()) {
+			sample = append(sample, r)
+		}
+		return true, nil
+	})
+	if err == nil {
+		err = s.doubtHeader(sample)
+	}
+	if err != nil {
+		return err
+	}
+	var doubts []error
+	above := tally{columns: make([]columnTally, s.width)}
+	err = s.eachRow(func(r record) (bool, error) {
+		values, kind := r.names()[:s.width], ""
+		switch {
+		case s.Accept.has(r.line):
+		case isDecoration(values):
+			kind = "a rule or a row count"
+		case len(sample) > 0 && r.line == sample[0].line && s.describesColumns(values, sample[1:]):
+			kind = "units or a second header"
+		case above.isTotal(values, r.line == lastLine):
+			kind, above.sinceTotal = "a total", 0
+		}
+		if kind == "" {
+			above.add(values)
+			return true, nil
+		}
+		where := fmt.Sprint("line ", r.line)
+		if r.line == lastLine {
+			where += ", the last row,"
+		}
+		doubts = append(doubts, fmt.Errorf("%s looks like %s, %s: pass --skip-lines %s to leave it out, or --accept-lines %d if it is a task", where, kind, r.excerpt(), r.lines(), r.line))
+		return len(doubts) < maxDoubts, nil
+	})
+	return errors.Join(append(doubts, err)...)
+}
+
+// rowCount matches the footer of sqlcmd or psql.
+var rowCount = regexp.MustCompile(`^\(\d+ rows?( affected)?\)$`)
+
+// isDecoration reports whether a row is a rule of dashes, or a count of the rows.
+func isDecoration(values []string) bool {
+	text := strings.Join(values, "")
+	isRule := strings.Trim(text, "-=_+:` ") == "" && slices.ContainsFunc(values, func(v string) bool { return len(v) > 1 })
+	return isRule || rowCount.MatchString(text)
+}
+
+var (
+	unit    = regexp.MustCompile(`^[\[(].+[\])]$|^(in )?(\p{Sc}|%|°[CF]|EUR|USD|GBP|CHF|JPY|[mk]?g|[mck]?m[23²³]?|m?[ls]|min|h|kWh|lbs?|pcs|Stk\.?|Stück)$`)
+	missing = regexp.MustCompile(`(?i)^(|-+|\?|n/?a|#n/a|nan|null|none|nil|unknown|tbd|\\N)$`)
+)
+
+// describesColumns reports whether the first row has words where the other rows have numbers.
+func (s sheet) describesColumns(first []string, rest []record) bool {
+	words, contrasts := 0, 0
+	for i, value := range first {
+		values := column(rest, i)
+		isUnit := unit.MatchString(value)
+		switch {
+		case hasDigit(value) && !isUnit:
+			return false
+		case isUnit && all(values, isAmount):
+			words, contrasts = words+1, contrasts+2
+		case !missing.MatchString(value) && all(values, isAmount):
+			words, contrasts = words+1, contrasts+1
+		case len(values) == len(rest) && (value == "" && i == 0 || all(values, hasDigit)):
+			contrasts++
+		}
+	}
+	return words > 0 && contrasts > 1
+}
+
+// totalWords label a total in the languages of common spreadsheets.
+var totalWords = strings.Fields(`total totals subtotal subtotals sum summe gesamt gesamtsumme gesamtergebnis zwischensumme insgesamt
+	totaal totale totalt totaux somme somma soma suma summa razem celkem összesen yhteensä toplam итого всего 合計 合计 总计 總計 小計 小计 합계`)
+
+// totalLabel reports whether text is the label of a total, and whether it has such a word.
+func totalLabel(text string) (is, contains bool) {
+	words := strings.FieldsFunc(strings.TrimPrefix(strings.ToLower(text), "grand "), func(r rune) bool { return r == ':' || unicode.IsSpace(r) })
+	contains = slices.ContainsFunc(words, func(w string) bool { return slices.Contains(totalWords, w) })
+	return contains && len(words) == 1, contains
+}
+
+// tally describes the rows so far.
+type tally struct {
+	rows, sinceTotal int
+	columns          []columnTally
+}
+
+type columnTally struct {
+	filled, withDigit, amounts int
+	sum, subtotal              float64
+}
+
+func (t *tally) add(values []string) {
+	for i, value := range values {
+		c := &t.columns[i]
+		if t.sinceTotal == 0 {
+			c.subtotal = 0
+		}
+		if value != "" {
+			c.filled++
+		}
+		if hasDigit(value) {
+			c.withDigit++
+		}
+		if n, ok := amount(value); ok {
+			c.amounts, c.sum, c.subtotal = c.amounts+1, c.sum+n, c.subtotal+n
+		}
+	}
+	t.rows, t.sinceTotal = t.rows+1, t.sinceTotal+1
+}
+
+// isTotal weighs a row's label, its sums, and the values that it alone lacks.
+func (t *tally) isTotal(values []string, isLast bool) bool {
+	var label string
+	var sums, gaps, textGaps, texts int
+	first := slices.IndexFunc(t.columns, func(c columnTally) bool { return c.filled > 0 })
+	// The row lacks the identifier that starts every row above.
+	unnamed := first >= 0 && (t.columns[first].filled == t.rows && values[first] == "" || t.columns[first].withDigit == t.rows && !hasDigit(values[first]))
+	for i, value := range values {
+		c := t.columns[i]
+		n, isNumber := amount(value)
+		lacks := value == "" && c.filled == t.rows && t.rows > 0
+		switch {
+		case lacks && c.amounts < c.filled:
+			gaps, textGaps = gaps+1, textGaps+1
+		case lacks:
+			gaps++
+		case isNumber && n != 0 && c.amounts > 1 && (math.Abs(n-c.sum) < cent || math.Abs(n-c.subtotal) < cent), strings.HasPrefix(value, "=SUM"):
+			sums++
+		case !isNumber && value != "":
+			if texts++; texts == 1 {
+				label = value
+			}
+		}
+	}
+	is, contains := totalLabel(label)
+	switch {
+	case is && isLast && label == filled(values)[0]:
+		return true
+	case contains:
+		return texts == 1 && (sums > 0 || gaps > 0 && (is || unnamed)) || sums > 0 && unnamed
+	case sums > 0:
+		return unnamed && texts <= 1
+	}
+	return unnamed && isLast && t.rows > 1 && textGaps > 0 && texts == 0 // such as an average
+}
+
+// cent is the rounding error that a displayed sum may have.
+const cent = 0.011

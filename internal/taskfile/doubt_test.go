@@ -1,0 +1,122 @@
+package taskfile
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var advisedFlag = regexp.MustCompile(`--(skip|accept)-lines ([\d-]+)`)
+
+// Each file has two tasks. The flags that the error names must work as it describes them.
+func TestOpen_RejectsADoubtfulRow(t *testing.T) {
+	for text, want := range map[string]string{
+		"id,who,net\nP1,Ada,7\nP2,Bo,8\n,,15\n":                   "line 4, the last row, looks like a total",
+		"id,who,net\nP1,Ada,7\nP2,Bo,8\n,,7.5\n":                  "line 4, the last row, looks like a total",
+		"id,who,net\nP1,Ada,7\nP2,Bo,8\n,,=SUM(C2:C3)\n":          "line 4, the last row, looks like a total",
+		"id;net\nP1;1.000,50 €\nP2;2,25 €\nYekun;1.002,75 €\n":    "line 4, the last row, looks like a total",
+		"who;net\nAda;7\nBo;8\nSumme:;99\n":                       "line 4, the last row, looks like a total",
+		"who,net\nAda,7\nBo,8\nTotal (net),15\n":                  "line 4, the last row, looks like a total",
+		"who\nAda\nBo\nGrand Total\n":                             "line 4, the last row, looks like a total",
+		"id,who,net\nP1,Ada,7\nSubtotal,,7\nP2,Bo,8\n":            "line 3 looks like a total",
+		"id,who\n--,------\nP1,Ada\nP2,Bo\n":                      "line 2 looks like a rule",
+		"id\nP1\nP2\n\n(2 rows affected)\n":                       "line 5, the last row, looks like a rule or a row count",
+		"id,who,weight\n,,kg\nP1,Ada,7\nP2,Bo,8\n":                "line 2 looks like units",
+		"who,area\n-,[m2]\nAda,7\nBo,8\n":                         "line 2 looks like units",
+		"id,net\nNummer,Betrag\nP1,7\nP2,8\n":                     "line 2 looks like units or a second header",
+		"Orders, March\norderId,who\nP1,Ada\nP2,Bo\n":             "line 1 looks like a title above the header on line 2",
+		"Open orders\n\norder_id\nP1\nP2\n":                       "line 1 looks like a title above the header on line 3",
+		"id,net\n\"order\nnumber\",\"net\namount\"\nP1,7\nP2,8\n": "--skip-lines 2-4",
+	} {
+		got, err := rows(text, Options{Type: "t"})
+		if err == nil || len(got) > 0 || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %q, %v; want %q", text, got, err, want)
+			continue
+		}
+		flags := advisedFlag.FindAllStringSubmatch(err.Error(), -1)
+		skip, accept := Options{Type: "t"}, Options{Type: "t"}
+		if len(flags) != 2 || skip.Skip.Set(flags[0][2]) != nil || accept.Accept.Set(flags[1][2]) != nil {
+			t.Fatalf("%q: the advice is %v", text, err)
+		}
+		if got, err := rows(text, skip); err != nil || len(got) != 2 {
+			t.Errorf("%q with %s: got %q, %v", text, flags[0][0], got, err)
+		}
+		if got, err := rows(text, accept); err != nil || len(got) != 3 {
+			t.Errorf("%q with %s: got %q, %v", text, flags[1][0], got, err)
+		}
+	}
+}
+
+func TestOpen_RejectsAListWithoutAHeader(t *testing.T) {
+	for _, text := range []string{
+		"P-9\nP-10\n", "P1\nP2\n", "P-1\n", "17\n18\n", "ada@example.com\nbo@example.com\n", "https://example.com/a\nhttps://example.com/b\n",
+		"3f2a9c1e-0b7d-4e55-a1c2-9d8e7f6a5b4c\nc81d4fae-7dec-41d0-a765-00a0c91e6bf6\n", "cus_9s6XKz\ncus_Nb41Qa\n",
+	} {
+		ids := strings.Fields(text)
+		if _, err := rows(text, Options{Type: "t"}); err == nil || !strings.Contains(err.Error(), "line 1: ") || !strings.Contains(err.Error(), "--columns") {
+			t.Errorf("%q: got %v", text, err)
+		}
+		if got, err := rows(text, Options{Type: "t", Columns: []string{"id"}}); err != nil || len(got) != len(ids) || got[0] != `t  {"id":"`+ids[0]+`"}` {
+			t.Errorf("%q with --columns: got %q, %v", text, got, err)
+		}
+		if got, err := rows(text, Options{Type: "t", Accept: Lines{{1, 1}}}); err != nil || len(got) != len(ids)-1 {
+			t.Errorf("%q with --accept-lines: got %q, %v", text, got, err)
+		}
+	}
+	if _, err := rows("P-1,P-2,P-3", Options{Type: "t"}); err == nil || !strings.Contains(err.Error(), "one task on each line") {
+		t.Errorf("a list on one line gives %v", err)
+	}
+}
+
+func TestOpen_RejectsAnObjectAroundAList(t *testing.T) {
+	const text = `{"orders":[{"id":1},{"id":2}]}`
+	if _, err := rows(text, Options{Type: "t"}); err == nil || !strings.Contains(err.Error(), "--accept-lines 1") {
+		t.Errorf("got %v", err)
+	}
+	for _, text := range []string{text, strings.Replace(text, "orders", "value", 1)} {
+		if got, err := rows(text, Options{Type: "t", Accept: Lines{{1, 1}}}); err != nil || !slices.Equal(got, []string{"t  " + text}) {
+			t.Errorf("with --accept-lines: got %q, %v", got, err)
+		}
+		if got, err := rows(text+"\n"+text, Options{Type: "t"}); err != nil || !slices.Equal(got, []string{"t  " + text, "t  " + text}) {
+			t.Errorf("as JSON Lines: got %q, %v", got, err)
+		}
+	}
+}
+
+func TestOpen_AcceptsOrdinaryOddities(t *testing.T) {
+	for _, text := range []string{
+		"id,who,note\n1,Ada,x\n2,Bo,y\n3,Cy,\n", // 1 + 2 = 3
+		"id,who,n\nP1,Ada,1\nP2,Bo,1\nP3,,2\n",
+		"who,n\nAda,1\nBo,1\nCy,2\n",
+		"firm,n\nAda,5\nTotal,7\nBo,1\n",
+		"firm,n\nAda,5\nBo,1\nTotal Care,7\n",
+		"id,scope,n\nP1,partial,5\nP2,partial,1\nP3,total,6\n",
+		"who,age,born\nAda,n/a,unknown\nBo,3,2020\nCy,4,2019\n",
+		"who,size\nAda,large\nBo,3\nCy,4\n",
+		"who,size\nAda,L\nBo,38\nCy,40\n",
+		"address1,address2,sha256\nFlat 2,B4,9f86d0\n",
+		"Q1_2030,id\n1234.56,P1\n",
+		"who,note\nAda,-\n-,-\n",
+		"ref,who\nP1,Ada\nP2,Bo\n,Cy\n",
+		"who\nAda\nBo\n",
+		"sku\nWIDGET\nP1\nP2\n",
+		"address1,address2\n",
+	} {
+		if got, err := rows(text, Options{Type: "t"}); err != nil || len(got) != strings.Count(text, "\n")-1 {
+			t.Errorf("%q: got %q, %v", text, got, err)
+		}
+	}
+}
+
+func TestLines_Set(t *testing.T) {
+	var l Lines
+	if err := l.Set("2, 7-9,20-"); err != nil || l.String() != "2,7-9,20-" || !l.has(8) || l.has(10) || !l.has(1<<30) {
+		t.Errorf("got %v, %v", l, err)
+	}
+	for _, text := range []string{"", "0", "-3", "9-7", "x", "1-x", "1,,2"} {
+		if l.Set(text) == nil {
+			t.Errorf("%q is accepted", text)
+		}
+	}
+}

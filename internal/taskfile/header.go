@@ -1,0 +1,142 @@
+package taskfile
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const (
+	maxTitleRows = 5
+	sampleRows   = 100 // are compared with the header and with the first row
+)
+
+// findTitle returns the rows above the header, or nil unless it is clear that they are a title:
+// they are narrower than the header, they are no table themselves, and the header is plainly one.
+func (o Options) findTitle(base table, separators string) (title []record) {
+	if len(o.Columns) > 0 {
+		return nil
+	}
+	widest := 0
+	for _, base.separator = range separators {
+		base.bareQuotes = true
+		rows := base.firstRecords(sampleRows)
+		above, split := 0, 0 // the width of the rows above, and how many have several values
+		for i, r := range rows[:min(len(rows), maxTitleRows+1)] {
+			width := len(filled(r.names()))
+			standsOut := width > above || width == above && o.namesKey(r)
+			if i > 0 && standsOut && width > widest && split <= 1 && o.isHeader(r, rows[i+1:]) {
+				title, widest = rows[:i], width
+			}
+			if o.namesKey(r) || o.KeyColumn == "" && slices.ContainsFunc(r.names(), usualName.MatchString) {
+				break
+			}
+			if above = max(above, width); width > 1 {
+				split++
+			}
+		}
+	}
+	return title
+}
+
+// usualName matches words that are common in a header and rare in data.
+var usualName = regexp.MustCompile(`(?i)(^|[ _])(id|key|name|e-?mail|type|status)$|[a-z](?-i:I[dD]|Name)$`)
+
+// isHeader reports whether there is evidence that r names the columns of rows.
+func (o Options) isHeader(r record, rows []record) bool {
+	if o.KeyColumn != "" {
+		return o.namesKey(r)
+	}
+	evidence := false
+	for i, name := range r.names() {
+		values := column(rows, i)
+		if likeData.MatchString(name) || resembles(name, values) {
+			return false
+		}
+		evidence = evidence || usualName.MatchString(name) || name != "" && !hasDigit(name) && all(values, likeData.MatchString)
+	}
+	return evidence
+}
+
+func (o Options) namesKey(r record) bool {
+	return o.KeyColumn != "" && slices.ContainsFunc(r.names(), func(name string) bool { return strings.EqualFold(name, o.KeyColumn) })
+}
+
+// checkHeader validates the names, and spells KeyColumn as they do.
+func (s *sheet) checkHeader() error {
+	names, where := filled(s.columns), fmt.Sprint("line ", s.header.line)
+	switch {
+	case len(s.Columns) > 0 && len(names) == 0:
+		return errors.New("--columns has no name: list the names, such as --columns orderId,amount")
+	case len(s.Columns) > 0:
+		where = "--columns"
+	case len(names) == 0: // the file is empty
+		return nil
+	case len(names) == 1 && len(s.columns) > 2:
+		return fmt.Errorf("%s has only one name for %d columns: %s", where, len(s.columns), s.headerAdvice())
+	}
+	seen := make(map[string]bool, len(names))
+	for _, name := range names {
+		if seen[name] {
+			return fmt.Errorf("%s: two columns are named %.64q: rename one, or %s", where, name, s.headerAdvice())
+		}
+		seen[name] = true
+	}
+	if s.KeyColumn == "" || seen[s.KeyColumn] {
+		return nil
+	}
+	i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(name, s.KeyColumn) })
+	if i < 0 {
+		return fmt.Errorf("--key-column %q is not among the columns of %s, %.40q: correct it, or %s", s.KeyColumn, where, names[:min(len(names), 20)], s.headerAdvice())
+	}
+	s.KeyColumn = names[i]
+	return nil
+}
+
+func (s sheet) headerAdvice() string {
+	if len(s.Columns) > 0 {
+		return "correct --columns"
+	}
+	return fmt.Sprintf("pass --skip-lines %s if that line is a title, or --columns NAME,… if the file has no header", s.header.lines())
+}
+
+// doubtHeader returns an error if the header may be a title, or the first task of a file without a header.
+func (s sheet) doubtHeader(sample []record) error {
+	if s.KeyColumn != "" || len(s.Columns) > 0 || s.Accept.has(s.header.line) { // the caller has confirmed it
+		return nil
+	}
+	if err := doubtJSON(s.text); err != nil && s.width == 1 {
+		return fmt.Errorf("%w; if the file is CSV, pass --accept-lines %d", err, s.header.line)
+	}
+	above := s.header
+	for i, r := range sample[:min(len(sample), maxTitleRows)] {
+		if slices.ContainsFunc(above.names(), usualName.MatchString) {
+			break
+		}
+		if id := slices.IndexFunc(r.names(), usualName.MatchString); id >= 0 && !slices.ContainsFunc(r.values, hasDigit) && all(column(sample[i+1:], id), hasDigit) {
+			return fmt.Errorf("line %d looks like a title above the header on line %d: pass --skip-lines %s to leave it out, or --accept-lines %[1]d if it is the header", s.header.line, r.line, Lines{{s.header.line, above.lastLine}})
+		}
+		above = r
+	}
+	onlyCodes := len(sample) == 0 && all(filled(s.columns), isCode)
+	for i, name := range s.columns {
+		if name != "" && (onlyCodes || likeData.MatchString(name) || resembles(name, column(sample, i))) {
+			return fmt.Errorf("line %d: %.64q looks like a value, not a column name: if the file has no header, put one task on each line and pass --columns NAME,…; if this is the header, pass --accept-lines %[1]d", s.header.line, name)
+		}
+	}
+	return nil
+}
+
+// jsonStart cannot match in a quoted value, which doubles its quotes.
+var jsonStart = regexp.MustCompile(`(?m)^(\[\s*)?\{\s*"[^"]`)
+
+// doubtJSON returns an error if text may be JSON below a comment or a title.
+func doubtJSON(text []byte) error {
+	at := jsonStart.FindIndex(text[:min(len(text), maxLine)])
+	if at == nil {
+		return nil
+	}
+	return fmt.Errorf("line %d looks like the start of JSON: leave out the text around that with --skip-lines", lineOf(text, int64(at[0])))
+}
