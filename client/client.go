@@ -151,7 +151,20 @@ func (c *Client) newRequest(ctx context.Context, r request) (req *http.Request, 
 		}
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
-	return req, nil
+	return req, checkHeader(req.Header)
+}
+
+// checkHeader rejects what net/http would, with an error that is not mistaken for an outage.
+// The error omits the value, which may be a token.
+func checkHeader(h http.Header) error {
+	for name, values := range h {
+		for _, c := range []byte(strings.Join(values, "")) {
+			if c < ' ' && c != '\t' || c == 0x7f {
+				return fmt.Errorf("%w: %s contains the control character %q", ErrInvalidHeader, name, c)
+			}
+		}
+	}
+	return nil
 }
 
 func (c *Client) send(ctx context.Context, r request) (Response, error) {

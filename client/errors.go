@@ -16,6 +16,7 @@ var (
 	ErrNotPossible = errors.New("action not possible in the current state")
 	ErrUnavailable = errors.New("orchestrator unavailable")
 
+	ErrInvalidHeader   = errors.New("invalid request header") // the request was not sent
 	ErrInvalidResponse = errors.New("invalid response from the orchestrator")
 )
 

@@ -92,6 +92,8 @@ func (a *app) apiError(err error) error {
 	switch {
 	case errors.Is(err, context.Canceled):
 		return command.Failed(errors.New("interrupted"), "run it again: check the current state first if it was a replay")
+	case errors.Is(err, client.ErrInvalidHeader):
+		return command.Usage(err, "remove that character from the key, the ETag or "+tokenVariable+"; nothing was sent")
 	case errors.Is(err, client.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
 		if cause, ok := errors.AsType[*url.Error](err); ok {
 			err = cause

@@ -151,7 +151,7 @@ func (a *app) awaitResult(ctx context.Context, id string) error {
 // adviseResubmit names the key under which to repeat a submission that may have been accepted.
 func adviseResubmit(err error, key string) error {
 	e, ok := errors.AsType[*command.Error](err)
-	if _, rejected := rejectionKind(err); !ok || key == "" || rejected && e.Code != command.ExitUnreachable {
+	if _, rejected := rejectionKind(err); !ok || key == "" || errors.Is(err, client.ErrInvalidHeader) || rejected && e.Code != command.ExitUnreachable {
 		return err
 	}
 	return &command.Error{Code: e.Code, Err: err, Next: "submit it again with --idempotency-key " + shellWord(key) + ", which creates it once, and never without it; " + e.Next}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"oneeffect"
+	"oneeffect/internal/cli/command"
 	"oneeffect/oneeffecttest"
 )
 
@@ -103,5 +104,12 @@ func TestSubmit_FileStopsAtAnOlderOrchestrator(t *testing.T) {
 func TestSubmit_FileWarnsOfAnEmptyKey(t *testing.T) {
 	if got := taskctl(t, nil, "submit", "--file", filepath.Join(t.TempDir(), "missing"), "--idempotency-key="); !strings.Contains(got.errOut, "--idempotency-key is empty") {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestSubmit_RejectsAKeyWithAControlCharacter(t *testing.T) {
+	got := taskctl(t, nil, "submit", "job", "{}", "--idempotency-key=order-1\r", "--orchestrator-url=http://"+unusedAddress(t))
+	if got.code != command.ExitUsage || !strings.Contains(got.errOut, `control character '\r'`) || !strings.Contains(got.errOut, "next: remove") {
+		t.Errorf("got %+v", got)
 	}
 }
