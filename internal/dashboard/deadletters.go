@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"oneeffect/internal/deadletter"
+	"oneeffect/internal/execution"
 	"oneeffect/internal/standalone"
 )
 
@@ -84,6 +85,12 @@ func (p deadLettersPage) Link(group deadletter.Filter) string {
 type bulkTarget struct {
 	Source string
 	Filter deadletter.Filter
+}
+
+// CanReplay is false if a bulk replay would skip the whole selection.
+func (t bulkTarget) CanReplay() bool {
+	needsAssertion := execution.UncertainReason(t.Filter.Reason) && t.Filter.Verdict == ""
+	return !needsAssertion && (t.Source != "" || !t.Filter.Unreadable)
 }
 
 // Within narrows a group to the current filter.

@@ -46,11 +46,13 @@ func (s *Server) showExecution(w http.ResponseWriter, r *http.Request, id string
 		s.renderError(w, r, "/", err)
 		return
 	}
-	if len(v.Children) > 0 { // its ETag changes with every child that finishes, which must not prevent its cancel
-		etag = "*"
+	body := showPayload(v.Payload, executionPath(id))
+	if len(v.Children) > 0 {
+		body = nil // each child has its own
+		etag = "*" // it changes with every child that finishes, which must not prevent a cancel
 	}
 	data.Task = task{
-		View: v, Body: showPayload(v.Payload, executionPath(id)), Offers: executionOffers(v, data.Timeline.Claim != nil), CanOperate: data.CanOperate,
+		View: v, Body: body, Offers: executionOffers(v, data.Timeline.Claim != nil), CanOperate: data.CanOperate,
 		address:  func(action string) string { return executionAddress(id) + "/" + action },
 		hidden:   func() []field { return []field{{"etag", etag}} },
 		rejected: rejected,

@@ -89,25 +89,41 @@ var waitKinds = []string{"sleep", "signal"}
 // declaredRows returns the steps that the journal's rows do not include: the finished ones, the
 // current one and, after a failure, those that have not run.
 func (t task) declaredRows(listed []stepRow) (rows []stepRow) {
-	var names []string
+	isNew := func(name string) bool {
+		same := func(r stepRow) bool { return r.Name == cmp.Or(name, t.Type) }
+		return !slices.ContainsFunc(listed, same) && !slices.ContainsFunc(rows, same)
+	}
+	names := t.finishedSteps()
 	for _, sent := range t.Sent {
 		names = append(names, sent.Step)
 	}
-	names = slices.Concat(slices.DeleteFunc(slices.Sorted(maps.Keys(t.Steps)), func(name string) bool { return slices.Contains(names, name) }), names)
-	if t.FailedStep != "" && !slices.Contains(names, t.FailedStep) {
+	if t.FailedStep != "" {
 		names = append(names, t.FailedStep)
 	}
 	for _, name := range names {
-		if !slices.ContainsFunc(listed, func(r stepRow) bool { return r.Name == name }) {
+		if isNew(name) {
 			rows = append(rows, t.declaredRow(name))
 		}
 	}
 	for _, name := range t.RemainingSteps {
-		if !slices.Contains(names, name) {
+		if isNew(name) {
 			rows = append(rows, stepRow{Row: diagram.Row{Name: name, Outcome: "not run"}})
 		}
 	}
 	return rows
+}
+
+// finishedSteps returns the names of Steps in the order of their calls.
+func (t task) finishedSteps() []string {
+	var called []string
+	for _, attempt := range t.Attempts {
+		for _, call := range attempt.Calls {
+			called = append(called, call.Step)
+		}
+	}
+	names := slices.Sorted(maps.Keys(t.Steps))
+	slices.SortStableFunc(names, func(a, b string) int { return slices.Index(called, a) - slices.Index(called, b) })
+	return names
 }
 
 func (t task) declaredRow(name string) stepRow {

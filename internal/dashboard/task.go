@@ -72,10 +72,10 @@ func (t task) Headline() string {
 		return "The task completed"
 	case t.Status == execution.Cancelled:
 		return "An operator cancelled the task"
-	case t.Failed() && t.Failure != nil && len(t.Children) == 0:
-		return cmp.Or(failureHeadlines[t.Failure.Reason], "The task failed")
+	case t.Failed() && len(t.Children) > 0:
+		return "At least one of its tasks failed"
 	case t.Failed():
-		return "The task failed"
+		return cmp.Or(failureHeadlines[cmp.Or(t.Failure, &execution.Failure{}).Reason], "The message was dead-lettered")
 	case t.Waiting == nil:
 		return "The task is running"
 	case t.Waiting.Reason == claim.WaitSignal:
@@ -141,14 +141,14 @@ func (t task) Applied() string {
 	}
 	doubt := "A call may or may not have been applied."
 	if running {
-		doubt = "The result of the current call is not recorded yet."
+		doubt = "The current call has no result yet."
 	} else if t.FailedStep != "" {
 		doubt = "Step “" + t.FailedStep + "” may or may not have been applied."
 	}
 	if steps == "" {
 		return doubt
 	}
-	return sentence(steps) + " " + doubt
+	return "Confirmed: " + steps + ". " + doubt
 }
 
 // Doubted returns the call that the operator must look for. Its fields are empty unless recorded.
@@ -181,6 +181,8 @@ func (t task) Advice() string {
 		return "Nothing. The dead letter was discarded."
 	case t.Instead != "":
 		return t.Instead
+	case slices.ContainsFunc(t.Children, func(c execution.Child) bool { return c.Status == execution.Failed }):
+		return "Open each failed task."
 	case t.Status == execution.Running && t.Waiting != nil && waitAdvice[t.Waiting.Reason] != "":
 		return waitAdvice[t.Waiting.Reason]
 	case t.Status == execution.Running:
@@ -189,8 +191,8 @@ func (t task) Advice() string {
 		return "A cancel undoes nothing. Check the downstream, and undo what you do not want."
 	case !t.Failed():
 		return "Nothing."
-	case len(t.Children) > 0:
-		return "Open each failed task."
+	case o.Verdict == deadletter.AlreadyDone && !o.Replay:
+		return "Discard this dead letter. Its work is done."
 	case o.Repair && t.failedWith(message.DownstreamRejected, message.InvalidPayload, message.InvalidMessage):
 		return "If the payload is wrong, repair it. Otherwise fix the cause, and replay."
 	case t.onlyNeedsReplay():

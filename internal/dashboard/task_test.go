@@ -116,7 +116,7 @@ func TestTask_NamesTheKeyToLookFor(t *testing.T) {
 		unknown := journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown}
 		d.failAt("a", unknown, nil)
 		page := answers(d.page("a"))
-		d.expect(page, "Step “reserve”. Step “charge” may or may not have been applied.", "Look for this key at this downstream.",
+		d.expect(page, "Confirmed: step “reserve”. Step “charge” may or may not have been applied.", "Look for this key at this downstream.",
 			"<dt>Request-Id</dt><dd><code>k-charge<", "<code>POST https://bank.example/charges<", "Idempotency-Key: k-reserve", ">not run<",
 			"<button>It is there<", "<button disabled>It is not there<", "!assertNothingApplied", "Ada",
 			"!fence", "!lease", "!owner", "!ETag", "!verdict", "!claim")
