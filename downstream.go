@@ -38,6 +38,7 @@ func (d *downstream) wrap(atMostOnce bool, m method) handler.Func {
 			}
 		}()
 		o = m(ctx, c, requests)
+		o.Sent = requests.Sent()
 		o.Description, o.Detail, o.Excerpt = requests.Redact(o.Description), requests.Redact(o.Detail), requests.Redact(o.Excerpt)
 		return o
 	}

@@ -14,6 +14,7 @@ import (
 	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/message"
+	"oneeffect/internal/shape"
 )
 
 // registration builds a handler from typed functions.
@@ -24,6 +25,8 @@ type registration struct {
 	stepwise bool    // created by HandleSteps
 	errs     []error // of the steps
 	funcs    []any   // of the steps, for Invoke; only it knows their type arguments
+
+	lastResult shape.Example // of the newest step; it is expected only once a later step can read it
 }
 
 func (w *Worker) register(taskType string, opts []Option) *registration {
@@ -62,6 +65,10 @@ func addStep[P, R any](r *registration, name string, idempotency Idempotency, fn
 		err = fmt.Errorf("step %s: %w", name, err)
 	}
 	r.Unquotes = isComposite(reflect.TypeFor[P]())
+	if n := len(r.Steps); n > 0 {
+		r.Steps[n-1].Expects = r.lastResult
+	}
+	r.lastResult = shape.Of[R]()
 	r.Steps, r.funcs, r.errs = append(r.Steps, step), append(r.funcs, fn), append(r.errs, err)
 }
 
@@ -74,6 +81,9 @@ func newStep[P, R any](r *registration, name string, idempotency Idempotency, fn
 	step := handler.Step{
 		Name: name, Idempotent: !idempotency.atMostOnce, KeyWindow: idempotency.window, Timeout: o.timeout, Digest: o.digest, ReadOnly: idempotency.readOnly,
 		Call: d.wrap(d.atMostOnce, callMethod(d, fn)), Probe: d.probe, HasHealthCheck: o.health != nil,
+	}
+	if idempotency.window > 0 {
+		step.Route.Form = handler.Bare
 	}
 	if typed {
 		step.Lookup = d.wrap(false, lookupMethod(d, lookup))

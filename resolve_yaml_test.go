@@ -50,7 +50,7 @@ func TestResolve_DoesNotDependOnHowAListIsDeclared(t *testing.T) { // C15
 					}
 				}
 				for _, wrong := range []json.RawMessage{nil, json.RawMessage(`{"Id":"ch_1"}`)} {
-					resolve(client.ResolveOptions{Step: "charge", ResultRef: "ch_1", Value: wrong}, client.Running)
+					resolve(client.ResolveOptions{Step: "charge", ResultRef: "ch_1", Value: wrong, Force: true}, client.Running)
 					if e := o.wantEnd(client.Failed, "partial", "mail"); !strings.Contains(e.Replay.Why, "resolve that step again") {
 						t.Errorf("advice: %s", e.Replay.Why)
 					}
@@ -79,7 +79,7 @@ func TestResolve_ValueThatChoseTheStepsIsNotCorrectedLater(t *testing.T) { // C1
 	oneeffecttest.Run(t, oneeffecttest.Options{Config: oneeffect.Config{HandlersYAML: []byte(yaml)}, Downstream: downstream}, func(t *testing.T, sys *oneeffecttest.System) {
 		o := &order{}
 		o.start(t, sys)
-		o.resolve(client.ResolveOptions{ResultRef: "ch_1", Value: json.RawMessage(`{"Id":"ch_1","Vip":true}`)}, client.Running, "gift", "pack", "mail")
+		o.resolve(client.ResolveOptions{ResultRef: "ch_1", Value: json.RawMessage(`{"Id":"ch_1","Vip":true}`), Force: true}, client.Running, "gift", "pack", "mail")
 		if e := o.wantEnd(client.Failed, "partial", "mail"); strings.Contains(e.Replay.Why, "resolve that step again") {
 			t.Errorf("advice: %s", e.Replay.Why)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
+	"oneeffect/internal/shape"
 )
 
 // Workflow is one run of a workflow function. Use it only on that function's goroutine.
@@ -127,7 +128,7 @@ func WaitForSignal[S, P any](wf *Workflow[P], name string, timeout time.Duration
 	if err := message.CheckSignal(name); err != nil {
 		wf.stop(name, err)
 	}
-	reply := wf.ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: name}, Wait: timeout, Read: intoSignal(&value)})
+	reply := wf.ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: name, Expects: shape.Of[S]()}, Wait: timeout, Read: intoSignal(&value)})
 	if reply.TimedOut {
 		return value, ErrSignalTimeout
 	}
@@ -171,6 +172,7 @@ func workflowStep[P, R any](wf *Workflow[P], name string, idempotency Idempotenc
 		wf.stop(name, err)
 	}
 	step.NeedsValue = reflect.TypeFor[R]() != reflect.TypeFor[struct{}]()
+	step.Expects = shape.Of[R]()
 	step.Call = withoutRepetition(step.Call, step.NeedsValue)
 	if step.Lookup != nil {
 		step.Lookup = withoutRepetition(step.Lookup, step.NeedsValue)

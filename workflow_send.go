@@ -36,8 +36,12 @@ func (wf *Workflow[P]) Send(name, queueOrTopic string, m *azservicebus.Message) 
 		return err // in a deferred function
 	}
 	own := ownID(m)
+	route := handler.Route{Sent: handler.StorableSent(handler.Sent{Key: own, KeyIn: "MessageID", Downstream: queueOrTopic})}
+	if own == "" {
+		route.Form = handler.Hashed
+	}
 	return stepError(name, wf.ask(handler.Request{Kind: handler.AskStep, Step: handler.Step{
-		Name: name, Idempotent: true, KeyWindow: sendWindow, Timeout: wf.registration.StepTimeout, Body: new(m.Body), Entity: queueOrTopic,
+		Name: name, Idempotent: true, KeyWindow: sendWindow, Timeout: wf.registration.StepTimeout, Body: new(m.Body), Entity: queueOrTopic, Route: route,
 		Digest: message.PlanDigest("send", queueOrTopic, own), // a repeat under another id would be a second message
 		Call: func(ctx context.Context, c handler.Call) handler.Outcome {
 			m := encoded

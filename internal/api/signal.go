@@ -9,7 +9,6 @@ import (
 
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
-	"oneeffect/internal/wire"
 )
 
 func (srv *Server) signal(w http.ResponseWriter, r *http.Request) error {
@@ -19,7 +18,7 @@ func (srv *Server) signal(w http.ResponseWriter, r *http.Request) error {
 	if err := cmp.Or(err, err2, err3); err != nil {
 		return err
 	}
-	s, created, err := srv.Orchestrator.Signal(r.Context(), id, orchestrator.SignalRequest{
+	receipt, err := srv.Orchestrator.Signal(r.Context(), id, orchestrator.SignalRequest{
 		Name: r.PathValue("name"), Value: bytes.TrimSpace(value), Key: unquoteKey(key), By: PrincipalOf(r.Context()).Name,
 	})
 	if errors.Is(err, message.ErrNotFound) {
@@ -29,10 +28,10 @@ func (srv *Server) signal(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	status := http.StatusOK
-	if created {
+	if !receipt.Repeated {
 		status = http.StatusAccepted
 	}
-	return writeJSON(w, status, wire.SignalReceipt{ExecutionID: id, Name: s.Name, SignalID: s.ID, AcceptedAt: s.At, Repeated: !created})
+	return writeJSON(w, status, receipt)
 }
 
 // isSignal reports whether a request is for the signal route. Like the mux, it does not

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -48,6 +49,22 @@ func (srv *Server) timeline(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, t)
 }
 
+// TimelineOfClaim returns the timeline of a task from an existing queue, which has no execution.
+func TimelineOfClaim(s claim.Stored) diagram.Timeline {
+	c := &s.Claim
+	t := diagram.Timeline{
+		ExecutionID: c.ID, Type: c.TaskType, Status: execution.Status(c.Status), Run: c.Run,
+		Claim: claimSummary(s), Entries: mergeMoments(nil, c.Attempts), Standalone: true,
+	}
+	if c.Status == claim.StatusInProgress {
+		t.Status = execution.Running
+	}
+	if c.Origin != nil {
+		t.Key, t.Type = c.Origin.Key, cmp.Or(c.TaskType, c.Origin.Type, "call")
+	}
+	return t
+}
+
 // unsentTasks returns an execution's outbox entries. A child's first one is stored with its parent.
 func (srv *Server) unsentTasks(ctx context.Context, e execution.Execution) ([]execution.Entry, error) {
 	entries, err := srv.Views.Outbox(ctx, e.ExecutionID)
@@ -76,7 +93,7 @@ func claimSummary(s claim.Stored) *diagram.Claim {
 	v := &diagram.Claim{
 		Status: c.Status, Run: c.Run, Fence: c.Fence, Owner: c.Owner, LeaseSeconds: c.LeaseSeconds, AgeSeconds: int64(s.Age / time.Second),
 		Keyed: c.Plan.Idempotent, KeylessStep: c.Plan.NonIdempotent, CallStarted: c.Pending.CallStarted, Released: c.Released,
-		Starts: c.Starts, Answered: c.Pending.Failures, FirstCallAt: c.Pending.FirstCallAt, NotBefore: c.NotBefore,
+		Starts: c.Starts, Answered: c.Pending.Failures, FirstCallAt: c.Pending.FirstCallAt, NotBefore: c.NotBefore, KeyRun: c.KeyRun, Sent: c.Sent(),
 	}
 	if c.Workflow != nil {
 		v.Workflow = diagram.WithoutValues(diagram.WorkflowOf(&c))
@@ -143,7 +160,7 @@ func precedes(a claim.Attempt, n execution.Note) bool {
 }
 
 func attemptMoment(a claim.Attempt) diagram.Moment {
-	return diagram.Moment{At: a.At, Source: diagram.FromClaim, What: "granted", Fence: a.Fence, Owner: a.Owner, End: a.End, BusySeconds: a.Busy, LeaseSeconds: a.Lease, Wait: a.Wait, Calls: a.Calls}
+	return diagram.Moment{At: a.At, Source: diagram.FromClaim, What: "granted", Fence: a.Fence, Owner: a.Owner, End: a.End, BusySeconds: a.Busy, LeaseSeconds: a.Lease, KeyRun: a.KeyRun, Wait: a.Wait, Calls: a.Calls}
 }
 
 // traceID returns the second field of a W3C traceparent.

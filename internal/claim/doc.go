@@ -69,4 +69,8 @@
 //	     last wrote, and the lease counts from then.
 //	C24  A message of an earlier run than its claim never sets the deadline of a later run, nor becomes
 //	     a dead letter of its own run. The task queue drops it. On an existing queue it joins the claim's run.
+//	C25  A step's key is shown only if a worker has recorded it, or stored its form before the
+//	     call. A key that a replay or repair has replaced is never shown for a later call.
+//	C26  Unless it is forced, a resolve never stores a non-empty object that sets no field of the
+//	     step's recorded example.
 package claim

@@ -29,13 +29,13 @@ const (
 	KindLookup = "lookup"
 )
 
-// maxAttemptsKept limits the history to the first attempt and the newest 31.
-const maxAttemptsKept = 32
+// MaxAttempts limits the history to the first attempt and the newest 31.
+const MaxAttempts = 32
 
 // AttemptNumber returns the position of the newest attempt in the history, from 1. Once the
 // history is full it returns the fence, which also counts the writes that ran no handler.
 func (c *Claim) AttemptNumber() int {
-	if len(c.Attempts) < maxAttemptsKept {
+	if len(c.Attempts) < MaxAttempts {
 		return len(c.Attempts)
 	}
 	return int(c.Fence)
@@ -47,8 +47,8 @@ const MaxWorkflowCalls = 8
 // addAttempt and endAttempt copy the history, because other copies of the claim share it.
 func (c *Claim) addAttempt(a Attempt) {
 	c.Attempts = append(slices.Clip(c.Attempts), a)
-	if len(c.Attempts) > maxAttemptsKept {
-		c.Attempts = append(c.Attempts[:1:1], c.Attempts[len(c.Attempts)-maxAttemptsKept+1:]...)
+	if len(c.Attempts) > MaxAttempts {
+		c.Attempts = append(c.Attempts[:1:1], c.Attempts[len(c.Attempts)-MaxAttempts+1:]...)
 	}
 }
 

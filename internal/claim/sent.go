@@ -9,7 +9,7 @@ import (
 )
 
 // Sent lists the newest call of each step that was or may have been called under its present
-// key. It omits what the claim does not record, as after a write by release 0.3.0.
+// key. It omits what the claim does not record (C25), as after a write by release 0.3.0.
 func (c *Claim) Sent() (all []wire.StepSent) {
 	if c.Workflow != nil {
 		for _, e := range c.Workflow.Entries {
@@ -46,7 +46,7 @@ func (c *Claim) sentByFinished(step journal.PlannedStep) wire.Sent {
 		return wire.Sent{}
 	}
 	recorded := c.newestCall(step.Name, keyRun)
-	if unrecorded := step.Lookup || len(c.Attempts) == maxAttemptsKept; recorded == (wire.Sent{}) && unrecorded && keyRun == c.KeyRun && !c.Resolved(step.Name) {
+	if unrecorded := step.Lookup || len(c.Attempts) == MaxAttempts; recorded == (wire.Sent{}) && unrecorded && keyRun == c.KeyRun && !c.Resolved(step.Name) {
 		return step.Route.With(c.Key(c.ID, step.Name)) // the step cannot have changed since (C11)
 	}
 	return recorded

@@ -192,7 +192,7 @@ func TestResolve_SuppliesTheValueThatCouldNotBeStored(t *testing.T) { // C15
 	if _, write, err := claim.Resolve(c, request, theirs, policy); write || err == nil {
 		t.Errorf("a usable result was replaced: %v", err)
 	}
-	c.MarkValue("it is too large")
+	c.MarkValue("it is too large", journal.Example{})
 	next, _, err := claim.Resolve(c, request, theirs, policy)
 	if want := []journal.Entry{{Name: "charge", At: request.Now.Unix(), Ref: "ch_1", Value: "7"}}; err != nil || !reflect.DeepEqual(next.Workflow.Entries, want) || !c.Workflow.LacksValue() {
 		t.Errorf("%+v became %+v, %v", c.Workflow.Entries, next.Workflow.Entries, err)

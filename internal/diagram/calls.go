@@ -1,26 +1,19 @@
 package diagram
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/wire"
 )
 
 // recorded draws the calls that an attempt recorded, and reports whether it has any.
 func (s *story) recorded(w who, m Moment) bool {
 	s.omittedCalls(m)
 	for _, c := range m.Calls {
-		request := s.call()
-		switch {
-		case c.Kind != "":
-			request = c.Kind + s.stepLabel(c.Step)
-		case c.Step != "":
-			request = s.t.Type + s.stepLabel(c.Step)
-		case s.newKey:
-			request = s.t.Type + " · new idempotency key"
-		}
 		if kind, _ := kindOfStep(s.workflow(), c.Step); kind == kindRead && c.Error == "" {
 			c.Effect = "no effect"
 		}
@@ -31,10 +24,38 @@ func (s *story) recorded(w who, m Moment) bool {
 		if c.Error != "" {
 			reply.Mark = Failure
 		}
-		s.add(w, downstream, Arrow{Label: request})
+		s.steps = append(s.steps, step{from: w, to: downstream, Arrow: Arrow{Label: cmp.Or(c.Kind, s.t.Type) + s.stepLabel(c.Step)}, key: wire.DescribeKey(c.Sent)})
 		s.add(downstream, w, reply)
 	}
 	return len(m.Calls) > 0
+}
+
+// possibleCall draws the call that an attempt may have made without recording it.
+func (s *story) possibleCall(w who, m Moment) {
+	sent := s.unrecorded(m)
+	call := Arrow{Label: s.t.Type + s.stepLabel(sent.Step), Inferred: true}
+	s.steps = append(s.steps, step{from: w, to: downstream, Arrow: call, key: wire.DescribeKey(sent.Sent), doubt: "possibly not sent"})
+}
+
+// unrecorded returns that call, if the claim identifies it: the attempt had the present keys, and
+// the handler has one step, or the attempt is the newest and its step has no record.
+func (s *story) unrecorded(m Moment) (none wire.StepSent) {
+	c := s.t.Claim
+	if c == nil || len(c.Sent) == 0 || m.KeyRun != c.KeyRun {
+		return none
+	}
+	newest := !slices.ContainsFunc(s.t.Entries, func(later Moment) bool { return later.Source == FromClaim && later.Fence > m.Fence })
+	if sent := c.Sent[len(c.Sent)-1]; sent.Step == "" && !s.replayedSince(m) || newest && sent.Unconfirmed {
+		return sent
+	}
+	return none
+}
+
+// replayedSince reports whether a run has started after an attempt. Only then can the handler write
+// the key of a call that was in doubt in another form (claim/C11).
+func (s *story) replayedSince(m Moment) bool {
+	attempts := slices.DeleteFunc(s.attempts(), func(e Moment) bool { return e.Fence < m.Fence || e.End == claim.EndResolved })
+	return slices.ContainsFunc(attempts[:max(len(attempts)-1, 0)], func(e Moment) bool { return strings.HasPrefix(e.End, claim.EndFailed) })
 }
 
 // fold replaces the attempts that repeat entry i with one remark, and returns their number.
@@ -54,9 +75,6 @@ func (s *story) fold(i int) int {
 func repeats(a, b Moment) bool {
 	return a.End == claim.EndReleased && b.End == claim.EndReleased && b.Fence == a.Fence+1 && len(a.Calls) > 0 &&
 		slices.EqualFunc(a.Calls, b.Calls, func(x, y claim.CallRecord) bool {
-			return x.Step == y.Step && x.Kind == y.Kind && x.Status == y.Status && x.Effect == y.Effect && x.Error == y.Error
+			return x.Step == y.Step && x.Kind == y.Kind && x.Status == y.Status && x.Effect == y.Effect && x.Error == y.Error && x.Sent == y.Sent
 		})
 }
-
-// changesKey reports whether a history entry is a replay under a new idempotency key.
-func changesKey(m Moment) bool { return strings.Contains(m.What, "under a new key") }

@@ -24,3 +24,24 @@ func TestCallsAreDrawnAndRepeatsFolded(t *testing.T) {
 		}
 	}
 }
+
+func TestOf_ShowsALongKeyWhole(t *testing.T) { // G1
+	line, key := drawn(), strings.Repeat("k", 255)
+	line.Type, line.Claim.Sent[0].Key = strings.Repeat("t", 200), key
+	d := diagram.Of(line)
+	for _, drawing := range []string{diagram.Text(d, 0), diagram.Text(d, 40), diagram.SVG(d)} {
+		if !strings.Contains(drawing, "Idempotency-Key: "+key+" ") {
+			t.Errorf("the key is cut:\n%s", drawing)
+		}
+	}
+}
+
+func TestOf_DrawsNoOrchestratorForAnExistingQueue(t *testing.T) { // G1
+	line := drawn()
+	line.Standalone = true
+	line.Entries = []diagram.Moment{grant(1, "failed: OutcomeUnknown"), {Source: diagram.FromClaim, Fence: 2, End: claim.EndResolved}}
+	text := diagram.Text(diagram.Of(line), 40)
+	if strings.Contains(text, "Orchestrator") || strings.Contains(text, "TaskFailed") || !strings.Contains(text, "Operator → Idempotency store: claim FAILED → COMPLETED") {
+		t.Error(text)
+	}
+}

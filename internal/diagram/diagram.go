@@ -8,7 +8,8 @@
 // arrow.
 //
 //	G1  Each arrow shows a recorded event or is marked as inferred. If an attempt
-//	    recorded no outcome, its call is drawn as possible.
+//	    recorded no outcome, its call is drawn as possible. A key is shown whole, and only if
+//	    the claim records it.
 //	G2  The diagram's size is limited for any history, and it reports what it omits.
 //	G3  Input from callers, downstreams and operators is rendered only as plain text, in
 //	    a terminal or a browser.

@@ -15,11 +15,16 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/wire"
 )
 
 var noon = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 
 func after(s float64) time.Time { return noon.Add(time.Duration(s * float64(time.Second))) }
+
+var sent = wire.Sent{Key: "82f3", KeyIn: "Idempotency-Key"}
+
+var applied = []claim.CallRecord{{Status: 201, Ms: 3, Effect: "applied", Sent: sent}}
 
 // drawn is the crash demo, as a timeline holds it.
 func drawn() diagram.Timeline {
@@ -27,12 +32,13 @@ func drawn() diagram.Timeline {
 		ExecutionID: "82f3", Type: "customer.create", Status: execution.Completed, Run: 1, TraceID: "0af7651916cd43dd8448eb211c80319c",
 		Claim: &diagram.Claim{
 			Status: claim.StatusCompleted, Run: 1, Fence: 2, Owner: "worker-2/b/2", LeaseSeconds: 300, Keyed: true, Starts: 2, ResultRef: "/customers/1",
+			Sent: []wire.StepSent{{Sent: sent}},
 		},
 		Dispatches: []diagram.Dispatch{{Run: 1, MessageID: "82f3", State: diagram.DispatchSent}},
 		Entries: []diagram.Moment{
 			{At: noon, Source: diagram.FromExecution, What: "created", By: "anonymous", To: execution.Running, Run: 1},
 			{At: after(0.25), Source: diagram.FromClaim, What: "granted", Fence: 1, Owner: "worker-1/a/1", End: claim.EndExpired},
-			{At: after(310), Source: diagram.FromClaim, What: "granted", Fence: 2, Owner: "worker-2/b/2", End: "completed"},
+			{At: after(310), Source: diagram.FromClaim, What: "granted", Fence: 2, Owner: "worker-2/b/2", End: "completed", Calls: applied},
 			{At: after(310.5), Source: diagram.FromExecution, What: "completed", From: execution.Running, To: execution.Completed, Run: 1, Fence: 2},
 			{At: after(311), Source: diagram.Seen, What: diagram.NoOp, To: execution.Completed, Run: 1},
 		},
@@ -66,17 +72,17 @@ func TestTheDrawingIsDrawnArrowByArrow(t *testing.T) { // G1
 		"0 Orchestrator>Orchestrator created by anonymous · RUNNING · 82f3 to be sent",
 		"1 Service Bus>worker-1 deliver taskExecutionId 82f3 · attempt 1",
 		"2 worker-1>Idempotency store claim 82f3 · IN_PROGRESS · lease 5 min",
-		"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3, possibly not sent  inferred",
+		"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3 · possibly not sent  inferred",
 		"4 Downstream system>worker-1 response (if any): not recorded  inferred",
 		"5 worker-1>worker-1 stopped before recording a result crash inferred",
-		"6 Service Bus>worker-2 lock expired · redeliver 82f3 expired",
+		"6 Service Bus>worker-2 deliver 82f3 again · lease expired expired",
 		"7 worker-2>Idempotency store read 82f3 → IN_PROGRESS, lease stale · take over, fence 2",
 		"0 Idempotency store>Idempotency store fenced: any write with fence 1 is rejected fenced inferred",
 		"8 worker-2>Downstream system customer.create · Idempotency-Key: 82f3",
-		"9 Downstream system>worker-2 applied · /customers/1",
+		"9 Downstream system>worker-2 HTTP 201 · applied · 3 ms",
 		"10 worker-2>Idempotency store mark COMPLETED · result /customers/1 success",
-		"11 worker-2>Service Bus TaskCompleted · complete message",
-		"12 Service Bus>Orchestrator completion for 82f3",
+		"11 worker-2>Service Bus TaskCompleted · complete message  inferred",
+		"12 Service Bus>Orchestrator completion for 82f3  inferred",
 		"13 Orchestrator>Cosmos DB transition RUNNING → COMPLETED (ETag) success",
 		"14 Cosmos DB>Orchestrator already COMPLETED → no-op, message settled duplicate",
 	})
@@ -102,40 +108,54 @@ func TestATextDiagramHasLifelinesWhereTheyFitAndLinesWhereNot(t *testing.T) {
 
 // What each end of a grant, and each note, adds.
 func TestEveryEndHasItsArrows(t *testing.T) { // G1
-	keyless := func(c *diagram.Claim) { c.Keyed = false }
+	keyless := func(c *diagram.Claim) { c.Keyed, c.Sent = false, nil }
 	for name, test := range map[string]struct {
 		claim   func(*diagram.Claim)
 		entries []diagram.Moment
 		want    []string
 	}{
 		"the lease stands": {func(c *diagram.Claim) { c.Status, c.AgeSeconds = claim.StatusInProgress, 10 }, []diagram.Moment{grant(1, "")},
-			[]string{"3 Idempotency store>Idempotency store lease held: other deliveries wait busy"}},
+			[]string{"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3 · possibly not sent  inferred", "4 Idempotency store>Idempotency store lease held: other deliveries wait busy"}},
 		"granted after it was busy": {nil, []diagram.Moment{grant(1, claim.EndExpired), waited(2, "completed")},
-			[]string{"6 Service Bus>worker-2 lock expired · redeliver 82f3 expired", "0 Idempotency store>Idempotency store busy: the lease was held for another 7 s, and nothing ran busy",
+			[]string{"6 Service Bus>worker-2 deliver 82f3 again · lease expired expired", "0 Idempotency store>Idempotency store busy: the lease was held for another 7 s, and nothing ran busy",
 				"7 worker-2>Idempotency store read 82f3 → IN_PROGRESS, lease stale · take over, fence 2", "0 Idempotency store>Idempotency store fenced: any write with fence 1 is rejected fenced inferred",
-				"8 worker-2>Downstream system customer.create · Idempotency-Key: 82f3", "9 Downstream system>worker-2 applied · /customers/1", "10 worker-2>Idempotency store mark COMPLETED · result /customers/1 success", "11 worker-2>Service Bus TaskCompleted · complete message"}},
+				"8 worker-2>Downstream system customer.create · Idempotency-Key: 82f3", "9 Downstream system>worker-2 HTTP 201 · applied · 3 ms", "10 worker-2>Idempotency store mark COMPLETED · result /customers/1 success", "11 worker-2>Service Bus TaskCompleted · complete message  inferred"}},
 		"granted at its time": {func(c *diagram.Claim) { c.Status, c.AgeSeconds = claim.StatusInProgress, 10 }, []diagram.Moment{grant(1, "released"), waited(2, "")},
 			[]string{"0 Idempotency store>Idempotency store busy: the next attempt was due in 7 s busy", "5 worker-2>Idempotency store read 82f3 → released · IN_PROGRESS, fence 2",
-				"6 Idempotency store>Idempotency store lease held: other deliveries wait busy"}},
+				"6 worker-2>Downstream system customer.create · Idempotency-Key: 82f3 · possibly not sent  inferred", "7 Idempotency store>Idempotency store lease held: other deliveries wait busy"}},
 		"the lease is stale": {func(c *diagram.Claim) { c.Status, c.AgeSeconds = claim.StatusInProgress, 400 }, []diagram.Moment{grant(1, "")},
-			[]string{"3 worker-1>worker-1 no update for 6 min, lease 5 min: the next delivery takes over crash inferred"}},
-		"a call without a key has begun": {func(c *diagram.Claim) { c.Status, c.Keyed, c.CallStarted = claim.StatusInProgress, false, true }, []diagram.Moment{grant(1, "")},
-			[]string{"3 worker-1>Downstream system customer.create · call started", "4 Idempotency store>Idempotency store lease held: other deliveries wait busy"}},
+			[]string{"4 worker-1>worker-1 no update for 6 min, lease 5 min: the next delivery takes over crash inferred"}},
+		"a call without a key has begun": {func(c *diagram.Claim) { keyless(c); c.Status, c.CallStarted = claim.StatusInProgress, true }, []diagram.Moment{grant(1, "")},
+			[]string{"3 worker-1>Downstream system customer.create · possibly not sent  inferred", "4 Idempotency store>Idempotency store lease held: other deliveries wait busy"}},
 		"released, and waited for": {func(c *diagram.Claim) { c.Status, c.Released, c.NotBefore = claim.StatusInProgress, true, after(30) }, []diagram.Moment{grant(1, "released")},
 			[]string{"3 worker-1>Idempotency store release 82f3 · for another attempt, not before 12:00:30"}},
 		"failed by its owner": {func(c *diagram.Claim) { c.Status, c.Fence = claim.StatusFailed, 1 }, []diagram.Moment{grant(1, "failed: DownstreamRejected")},
-			[]string{"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3", "4 Downstream system>worker-1 rejected: not applied failure", "5 worker-1>Idempotency store mark FAILED · DownstreamRejected failure", "6 worker-1>Service Bus TaskFailed · dead-letter message failure"}},
+			[]string{"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3 · possibly not sent  inferred", "4 worker-1>Idempotency store mark FAILED · DownstreamRejected failure", "5 worker-1>Service Bus TaskFailed · dead-letter message failure inferred"}},
 		"failed, and nobody knows": {func(c *diagram.Claim) { keyless(c); c.Status, c.Fence = claim.StatusFailed, 1 }, []diagram.Moment{grant(1, "failed: OutcomeUnknown")},
-			[]string{"3 worker-1>Downstream system customer.create · without a key", "4 Downstream system>worker-1 outcome unknown failure", "5 worker-1>Idempotency store mark FAILED · OutcomeUnknown failure", "6 worker-1>Service Bus TaskFailed · dead-letter message failure"}},
+			[]string{"3 worker-1>Downstream system customer.create · possibly not sent  inferred", "4 worker-1>Idempotency store mark FAILED · OutcomeUnknown failure", "5 worker-1>Service Bus TaskFailed · dead-letter message failure inferred"}},
 		"failed before any call": {func(c *diagram.Claim) { c.Status, c.Fence = claim.StatusFailed, 1 }, []diagram.Moment{grant(1, "failed: KeyWindowPassed")},
-			[]string{"2 worker-1>Idempotency store claim 82f3 · IN_PROGRESS · lease 5 min", "3 worker-1>Idempotency store mark FAILED · KeyWindowPassed failure", "4 worker-1>Service Bus TaskFailed · dead-letter message failure"}},
+			[]string{"2 worker-1>Idempotency store claim 82f3 · IN_PROGRESS · lease 5 min", "3 worker-1>Idempotency store mark FAILED · KeyWindowPassed failure", "4 worker-1>Service Bus TaskFailed · dead-letter message failure inferred"}},
 		"failed for another reason": {func(c *diagram.Claim) { c.Status, c.Fence = claim.StatusFailed, 1 }, []diagram.Moment{grant(1, "failed: AttemptsExhausted")},
-			[]string{"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3, possibly not sent  inferred", "4 Downstream system>worker-1 response (if any): not recorded  inferred", "5 worker-1>Idempotency store mark FAILED · AttemptsExhausted failure", "6 worker-1>Service Bus TaskFailed · dead-letter message failure"}},
+			[]string{"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3 · possibly not sent  inferred", "4 worker-1>Idempotency store mark FAILED · AttemptsExhausted failure", "5 worker-1>Service Bus TaskFailed · dead-letter message failure inferred"}},
 		"failed by who came next": {func(c *diagram.Claim) {
 			keyless(c)
 			c.Status, c.Owner, c.CallStarted = claim.StatusFailed, "worker-2/b/9", true
 		}, []diagram.Moment{grant(1, "failed: OutcomeUnknown")},
-			[]string{"3 worker-1>Downstream system customer.create · without a key, possibly not sent  inferred", "4 Downstream system>worker-1 response (if any): not recorded  inferred", "5 worker-1>worker-1 stopped before recording a result crash inferred", "6 worker-2>Idempotency store read IN_PROGRESS, abandoned → FAILED · OutcomeUnknown failure"}},
+			[]string{"3 worker-1>Downstream system customer.create · possibly not sent  inferred", "4 Downstream system>worker-1 response (if any): not recorded  inferred", "5 worker-1>worker-1 stopped before recording a result crash inferred", "6 worker-2>Idempotency store read IN_PROGRESS, abandoned → FAILED · OutcomeUnknown failure inferred"}},
+		"failed by another process, and resolved since": {func(c *diagram.Claim) { keyless(c); c.Fence, c.CallStarted = 3, true },
+			[]diagram.Moment{grant(1, "failed: OutcomeUnknown"), {Source: diagram.FromClaim, Fence: 3, End: "resolved"}},
+			[]string{"5 worker-1>worker-1 stopped before recording a result crash inferred", "6 Idempotency store>Idempotency store read IN_PROGRESS, abandoned → FAILED · OutcomeUnknown failure inferred", "7 Orchestrator>Idempotency store claim FAILED → COMPLETED · fence 3 decision"}},
+		"failed before a worker received it": {nil, []diagram.Moment{{Source: diagram.FromClaim, Fence: 1, End: "failed: TooOld"}},
+			[]string{"1 Orchestrator>Idempotency store claim FAILED, without any attempt · TooOld failure"}},
+		"cancelled after its worker died": {func(c *diagram.Claim) { c.Status, c.Owner = claim.StatusCancelled, "orchestrator/x/y" }, []diagram.Moment{grant(1, "cancelled")},
+			[]string{"3 worker-1>Downstream system customer.create · Idempotency-Key: 82f3 · possibly not sent  inferred", "4 Downstream system>worker-1 response (if any): not recorded  inferred",
+				"5 worker-1>worker-1 stopped before recording a result crash inferred", "6 Orchestrator>Idempotency store claim CANCELLED: no further call, and nothing is undone decision"}},
+		"completed by a worker that records no calls": {func(c *diagram.Claim) { c.Fence, c.Sent = 1, nil }, []diagram.Moment{{Source: diagram.FromClaim, Fence: 1, Owner: "old/a/1", End: "completed"}},
+			[]string{"3 old>Downstream system customer.create  inferred", "4 Downstream system>old applied · /customers/1  inferred", "5 old>Idempotency store mark COMPLETED · result /customers/1 success", "6 old>Service Bus TaskCompleted · complete message  inferred"}},
+		"lost its lease under an earlier key": {func(c *diagram.Claim) { c.KeyRun = 2 }, []diagram.Moment{grant(1, claim.EndExpired)},
+			[]string{"3 worker-1>Downstream system customer.create · possibly not sent  inferred", "4 Downstream system>worker-1 response (if any): not recorded  inferred", "5 worker-1>worker-1 stopped before recording a result crash inferred"}},
+		"writes between two attempts": {nil, []diagram.Moment{grant(1, "released"), grant(5, "released")},
+			[]string{"3 worker-1>Idempotency store release 82f3 · for another attempt", "4 Service Bus>worker-5 deliver 82f3 again", "5 worker-5>Idempotency store claim 82f3 · IN_PROGRESS, fence 5", "6 worker-5>Idempotency store release 82f3 · for another attempt"}},
 		"resolved by an operator": {nil, []diagram.Moment{grant(1, "completed"), {Source: diagram.FromClaim, Fence: 2, Owner: "orchestrator/x/y", End: "resolved"},
 			{At: after(9), Source: diagram.FromExecution, What: "resolved", By: "eve", From: execution.Failed, To: execution.Completed, Detail: "seen"}},
 			[]string{"7 Operator>Orchestrator resolved by eve · seen decision", "8 Orchestrator>Idempotency store claim FAILED → COMPLETED · fence 2 decision", "9 Orchestrator>Cosmos DB transition FAILED → COMPLETED (ETag) success"}},
@@ -146,13 +166,13 @@ func TestEveryEndHasItsArrows(t *testing.T) { // G1
 		"another result": {nil, []diagram.Moment{{At: noon, Source: diagram.Seen, What: diagram.Contradiction, To: execution.Completed}},
 			[]string{"1 Cosmos DB>Orchestrator COMPLETED with a different result: unchanged, event dead-lettered failure"}},
 		"known to have been refused": {nil, []diagram.Moment{grant(1, claim.EndExpired), grant(2, "completed"), refused(1, "TaskCompleted"), {At: noon, Source: diagram.Seen, What: diagram.NoOp, To: execution.Completed}},
-			[]string{"5 worker-1>worker-1 recorded no result before its lease expired expired", "6 Service Bus>worker-2 lock expired · redeliver 82f3 expired", "7 worker-2>Idempotency store read 82f3 → IN_PROGRESS, lease stale · take over, fence 2",
-				"8 worker-2>Downstream system customer.create · Idempotency-Key: 82f3", "9 Downstream system>worker-2 applied · /customers/1", "10 worker-2>Idempotency store mark COMPLETED · result /customers/1 success", "11 worker-2>Service Bus TaskCompleted · complete message",
+			[]string{"5 worker-1>worker-1 recorded no result before its lease expired expired", "6 Service Bus>worker-2 deliver 82f3 again · lease expired expired", "7 worker-2>Idempotency store read 82f3 → IN_PROGRESS, lease stale · take over, fence 2",
+				"8 worker-2>Downstream system customer.create · Idempotency-Key: 82f3", "9 Downstream system>worker-2 HTTP 201 · applied · 3 ms", "10 worker-2>Idempotency store mark COMPLETED · result /customers/1 success", "11 worker-2>Service Bus TaskCompleted · complete message  inferred",
 				"12 worker-1>Idempotency store write under fence 1 → rejected: claim taken over fenced", "13 worker-1>Service Bus TaskCompleted again · complete message duplicate", "14 Cosmos DB>Orchestrator already COMPLETED → no-op, message settled duplicate"}},
 		"refused, under a grant that is not kept": {nil, []diagram.Moment{refused(3, "TaskFailed")},
 			[]string{"1 a worker>Idempotency store write under fence 3 → rejected: claim taken over fenced", "2 a worker>Service Bus TaskFailed again · dead-letter message duplicate"}},
 		"recovered": {nil, []diagram.Moment{{At: noon, Source: diagram.FromExecution, What: "recovered", From: execution.Failed, To: execution.Completed}},
-			[]string{"1 Service Bus>Orchestrator completion for 82f3", "2 Orchestrator>Cosmos DB transition FAILED → COMPLETED (ETag): recovered from the claim success"}},
+			[]string{"1 Service Bus>Orchestrator completion for 82f3  inferred", "2 Orchestrator>Cosmos DB transition FAILED → COMPLETED (ETag): recovered from the claim success"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			line := drawn()
@@ -170,7 +190,11 @@ func TestEveryEndHasItsArrows(t *testing.T) { // G1
 }
 
 func grant(fence int64, end string) diagram.Moment {
-	return diagram.Moment{At: after(float64(fence)), Source: diagram.FromClaim, What: "granted", Fence: fence, Owner: fmt.Sprintf("worker-%d/a/%d", fence, fence), End: end}
+	m := diagram.Moment{At: after(float64(fence)), Source: diagram.FromClaim, What: "granted", Fence: fence, Owner: fmt.Sprintf("worker-%d/a/%d", fence, fence), End: end}
+	if end == claim.EndCompleted {
+		m.Calls = applied
+	}
+	return m
 }
 
 // refused is what is known of a worker that was refused a write.
@@ -249,7 +273,7 @@ const hostile = "<script>alert(1)</script>\x1b[2J\u202e\n\"'&\xff"
 func spoiled() diagram.Timeline {
 	line := drawn()
 	line.ExecutionID, line.Type, line.TraceID, line.Claim.ResultRef, line.Claim.Owner = hostile, hostile, hostile, hostile, hostile
-	line.Claim.Steps = map[string]string{hostile: hostile}
+	line.Claim.Sent = []wire.StepSent{{Sent: wire.Sent{Key: hostile, KeyIn: hostile}}}
 	for i := range line.Entries {
 		line.Entries[i].By, line.Entries[i].Detail, line.Entries[i].Owner = hostile, hostile, hostile+"/x/y"
 	}

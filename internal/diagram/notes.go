@@ -17,14 +17,14 @@ func (s *story) noted(i int, m Moment) {
 	case m.By != "":
 		s.decided(m)
 	case m.What == "completed" || m.What == "recovered":
-		s.add(broker, orchestrator, Arrow{At: m.At, Reply: true, Label: "completion for " + s.id})
+		s.event(m, "completion for "+s.id)
 		label := fmt.Sprintf("transition %s → %s (ETag)", m.From, m.To)
 		if m.What == "recovered" {
 			label += ": recovered from the claim"
 		}
 		s.add(orchestrator, store, Arrow{At: m.At, Label: label, Mark: Success})
 	case m.What == "failed" && m.To == execution.Failed:
-		s.add(broker, orchestrator, Arrow{At: m.At, Reply: true, Label: "failure of " + s.id + detail("", m.Detail)})
+		s.event(m, "failure of "+s.id+detail("", m.Detail))
 		s.add(orchestrator, store, Arrow{At: m.At, Label: fmt.Sprintf("transition %s → %s (ETag)", m.From, m.To), Mark: Failure})
 	case strings.HasPrefix(m.What, "part "):
 		s.add(orchestrator, store, Arrow{At: m.At, Label: m.What + detail("", m.Detail)})
@@ -33,6 +33,14 @@ func (s *story) noted(i int, m Moment) {
 	default: // seen, and kept, and nothing else
 		s.add(broker, orchestrator, Arrow{At: m.At, Reply: true, Label: m.What + detail("", m.Detail), Mark: Duplicate})
 		s.add(store, orchestrator, Arrow{At: m.At, Reply: true, Label: fmt.Sprintf("%s: state unchanged, message settled", s.standing(i)), Mark: Duplicate})
+	}
+}
+
+// event draws the worker's event that a note probably follows. The reconciler writes the same
+// note from the claim, and a parent's has no event.
+func (s *story) event(m Moment, label string) {
+	if s.t.Type != execution.TypeOrchestration {
+		s.add(broker, orchestrator, Arrow{At: m.At, Reply: true, Label: label, Inferred: true})
 	}
 }
 
@@ -65,7 +73,6 @@ func (s *story) decided(m Moment) {
 		s.add(operator, orchestrator, Arrow{At: m.At, Label: m.What + by(m) + detail("", m.Detail), Mark: Decision})
 	}
 	s.asked = false
-	s.newKey = s.newKey || changesKey(m)
 	if m.To == "" {
 		return // a discard changes no status
 	}

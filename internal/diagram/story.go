@@ -2,7 +2,6 @@ package diagram
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,7 +48,9 @@ var (
 type step struct {
 	from, to who
 	Arrow
-	remark bool // it has no number
+	key    string // follows the label, and is never shortened
+	doubt  string // follows the key
+	remark bool   // it has no number
 }
 
 // story is a picture in the making.
@@ -59,7 +60,6 @@ type story struct {
 	steps   []step
 	workers []who
 	before  *Moment // the grant before
-	newKey  bool    // a replay has changed the idempotency key
 	asked   bool    // the operator's arrow of what comes next is drawn
 }
 
@@ -105,7 +105,10 @@ func (s *story) diagram() Diagram {
 	if len(s.workers) == 0 {
 		s.workers = []who{{Worker, "Worker", ""}}
 	}
-	line = append(append(line, s.workers...), claims, downstream, orchestrator, store)
+	line = append(append(line, s.workers...), claims, downstream)
+	if !s.t.Standalone || slices.ContainsFunc(s.steps, func(e step) bool { return e.from == orchestrator }) {
+		line = append(line, orchestrator, store)
+	}
 	if slices.ContainsFunc(s.steps, func(e step) bool { return e.from == operator }) {
 		line = append([]who{operator}, line...)
 	}
@@ -118,7 +121,7 @@ func (s *story) diagram() Diagram {
 	number := 0
 	for _, e := range s.steps {
 		a := e.Arrow
-		a.From, a.To, a.Label = slices.Index(line, e.from), slices.Index(line, e.to), plain(a.Label, maxLabel)
+		a.From, a.To, a.Label = slices.Index(line, e.from), slices.Index(line, e.to), plain(a.Label, maxLabel)+detail("", plain(e.key, maxKey))+detail("", e.doubt)
 		if !e.remark {
 			number++
 			a.Number = number
@@ -129,6 +132,9 @@ func (s *story) diagram() Diagram {
 	return d
 }
 
+// maxKey exceeds every key that a worker records, with its header.
+const maxKey = 500
+
 // maxName bounds a lifeline's name, in characters.
 const maxName = 40
 
@@ -138,38 +144,44 @@ func (s *story) granted(i int, m Moment) {
 	switch {
 	case m.End == claim.EndResolved:
 		s.byOperator(i, "resolved")
-		s.add(orchestrator, claims, Arrow{At: m.At, Label: fmt.Sprintf("claim FAILED → COMPLETED · fence %d", m.Fence), Mark: Decision})
+		resolver := orchestrator
+		if s.t.Standalone {
+			resolver = operator
+		}
+		s.add(resolver, claims, Arrow{At: m.At, Label: fmt.Sprintf("claim FAILED → COMPLETED · fence %d", m.Fence), Mark: Decision})
 		s.before = &m
 		return
 	case m.End == claim.EndCancelled && s.before == nil && strings.HasPrefix(m.Owner, "orchestrator"):
 		s.add(orchestrator, claims, Arrow{At: m.At, Label: "claim CANCELLED to block late deliveries", Mark: Decision})
 		s.before = &m
 		return
+	case m.Owner == "" && strings.HasPrefix(m.End, claim.EndFailed): // the reconciler created the claim
+		s.add(orchestrator, claims, Arrow{At: m.At, Label: "claim FAILED, without any attempt · " + strings.TrimPrefix(m.End, claim.EndFailed), Mark: Failure})
+		s.before = &m
+		return
 	}
 	w := s.worker(m.Owner)
-	deliver := Arrow{At: m.At, Reply: true, Label: "deliver taskExecutionId " + s.id + " · attempt " + strconv.FormatInt(m.Fence, 10)}
+	deliver := Arrow{At: m.At, Reply: true, Label: "deliver taskExecutionId " + s.id + " · attempt 1"}
 	take := Arrow{At: m.At, Label: fmt.Sprintf("claim %s · IN_PROGRESS%s", s.id, s.lease(m))}
 	if b := s.before; b != nil {
-		switch {
+		deliver.Label = "deliver " + s.id + " again"
+		switch next := m.Fence == b.Fence+1; { // otherwise, writes between the two have changed the claim
 		case b.End == claim.EndExpired:
-			deliver.Label, deliver.Mark = "lock expired · redeliver "+s.id, Expired
+			deliver.Label, deliver.Mark = deliver.Label+" · lease expired", Expired
 			take.Label = fmt.Sprintf("read %s → IN_PROGRESS, lease stale · take over, fence %d", s.id, m.Fence)
-		case b.Wait != "":
+		case next && b.Wait != "":
 			deliver.Label = "deliver " + s.id + " · wake-up, " + duration(max(m.At.Sub(b.At), 0)) + " later"
 			take.Label = fmt.Sprintf("read %s → waiting · IN_PROGRESS, fence %d", s.id, m.Fence)
-		case b.End == claim.EndReleased:
-			deliver.Label = "deliver " + s.id + " again"
+		case next && b.End == claim.EndReleased:
 			take.Label = fmt.Sprintf("read %s → released · IN_PROGRESS, fence %d", s.id, m.Fence)
 		case strings.HasPrefix(b.End, claim.EndFailed):
 			deliver.Label = "deliver " + s.id + " · new run"
 			take.Label = fmt.Sprintf("read %s → FAILED in an earlier run · IN_PROGRESS, fence %d", s.id, m.Fence)
 		default:
-			deliver.Label = "deliver " + s.id + " again"
 			take.Label = fmt.Sprintf("claim %s · IN_PROGRESS, fence %d", s.id, m.Fence)
 		}
-		// One fence alone may be that of whoever failed the run before: it was no grant.
-		if left := m.Fence - b.Fence - 1; left > 1 {
-			s.remark(claims, time.Time{}, strconv.FormatInt(left, 10)+" attempts not retained")
+		if attempts := s.attempts(); len(attempts) >= claim.MaxAttempts && m.Fence == attempts[1].Fence && m.Fence > b.Fence+1 {
+			s.remark(claims, time.Time{}, "up to "+counted(int(m.Fence-b.Fence-1), "attempt")+" not retained")
 		}
 	}
 	s.add(broker, w, deliver)
@@ -178,8 +190,13 @@ func (s *story) granted(i int, m Moment) {
 	if b := s.before; b != nil && b.End == claim.EndExpired {
 		s.fenced(b.Fence)
 	}
-	s.ended(w, m, s.t.Claim != nil && s.last(i))
+	s.ended(w, i)
 	s.before = &m
+}
+
+// attempts returns the entries that come from the claim.
+func (s *story) attempts() []Moment {
+	return slices.DeleteFunc(slices.Clone(s.t.Entries), func(m Moment) bool { return m.Source != FromClaim })
 }
 
 func (s *story) lease(m Moment) string {
@@ -237,47 +254,85 @@ func (s *story) last(i int) bool {
 	return !slices.ContainsFunc(s.t.Entries[i+1:], func(m Moment) bool { return m.Source == FromClaim })
 }
 
-// ended draws what became of a grant. What an operator resolved since is the claim's
-// newest grant, so of those before it only their ends are known.
-func (s *story) ended(w who, m Moment, newest bool) {
-	reason, failed := strings.CutPrefix(m.End, claim.EndFailed)
+// ended draws how the attempt at entry i ended.
+func (s *story) ended(w who, i int) {
+	m, newest := s.t.Entries[i], s.t.Claim != nil && s.last(i)
 	recorded := s.recorded(w, m) || s.workflow() != nil
 	switch {
 	case m.End == claim.EndCompleted:
-		if !recorded {
-			s.called(w, true)
+		if !recorded { // release 0.1.0 records no calls
+			s.add(w, downstream, Arrow{Label: s.t.Type, Inferred: true})
+			s.add(downstream, w, Arrow{Reply: true, Inferred: true, Label: "applied" + detail("", s.resultOf(m))})
 		}
 		s.add(w, claims, Arrow{Label: "mark COMPLETED" + detail("result", s.resultOf(m)), Mark: Success})
-		s.add(w, broker, Arrow{Reply: true, Label: "TaskCompleted · complete message"})
+		s.settled(w, message.TypeCompleted, "complete message", Plain)
 	case m.End == claim.EndExpired:
-		s.called(w, false)
 		s.silent(w, m)
 	case m.Wait != "":
 		s.suspended(w, m, newest)
 	case m.End == claim.EndReleased:
 		s.add(w, claims, Arrow{Label: "release " + s.id + " · for another attempt" + s.until(newest)})
-	case failed && newest && s.t.Claim.Fence > m.Fence:
-		// Whoever found it failed it, under a fence that nobody was granted.
-		s.called(w, false)
-		s.silent(w, m)
-		s.add(s.finder(), claims, Arrow{Label: "read IN_PROGRESS, abandoned → FAILED · " + reason, Mark: Failure})
-	case failed:
-		if !recorded {
-			s.failedCall(w, reason)
-		}
-		s.add(w, claims, Arrow{Label: "mark FAILED · " + reason + s.effectOf(m), Mark: Failure})
-		s.add(w, broker, Arrow{Reply: true, Label: "TaskFailed · dead-letter message", Mark: Failure})
-	case m.End == claim.EndCancelled && recorded:
-		s.add(orchestrator, claims, Arrow{Label: "claim CANCELLED: no further call, and nothing is undone", Mark: Decision})
+	case strings.HasPrefix(m.End, claim.EndFailed):
+		s.failed(w, i, recorded)
 	case m.End == claim.EndCancelled:
-		s.add(orchestrator, claims, Arrow{Label: "claim CANCELLED: no call was made", Mark: Decision})
+		if s.nextFence(i) > m.Fence+1 { // the holder did not write it
+			s.silent(w, m)
+			w = s.finder(m)
+		}
+		s.add(w, claims, Arrow{Label: "claim CANCELLED: no further call, and nothing is undone", Mark: Decision})
 	case newest:
-		s.open(w)
+		s.open(w, m)
 	}
+}
+
+// settled draws what a worker does after it has finished a claim. Nothing records that.
+func (s *story) settled(w who, event, settlement string, mark Mark) {
+	if !s.t.Standalone {
+		settlement = event + " · " + settlement
+	}
+	s.add(w, broker, Arrow{Reply: true, Label: settlement, Mark: mark, Inferred: true})
+}
+
+// nextFence returns the fence of the attempt after entry i, or the one that it would get.
+func (s *story) nextFence(i int) int64 {
+	for _, later := range s.t.Entries[i+1:] {
+		if later.Source == FromClaim {
+			return later.Fence
+		}
+	}
+	if s.t.Claim == nil {
+		return s.t.Entries[i].Fence + 1
+	}
+	return s.t.Claim.Fence + 1
+}
+
+// failed draws an attempt that ended in a failure. If its worker did not write that, another
+// process did, under a fence that no attempt has.
+func (s *story) failed(w who, i int, recorded bool) {
+	m := s.t.Entries[i]
+	reason := strings.TrimPrefix(m.End, claim.EndFailed)
+	noted := func(fence int64) bool {
+		return slices.ContainsFunc(s.t.Entries, func(n Moment) bool { return n.Source == FromExecution && n.What == "failed" && n.Fence == fence })
+	}
+	own := s.nextFence(i) == m.Fence+1 || noted(m.Fence)
+	if rejected := len(m.Calls) > 0 && m.Calls[len(m.Calls)-1].Error != ""; !own && !rejected {
+		s.silent(w, m)
+		s.add(s.finder(m), claims, Arrow{Label: "read IN_PROGRESS, abandoned → FAILED · " + reason, Mark: Failure, Inferred: !noted(m.Fence + 1)})
+		return
+	}
+	if !recorded && reason != message.TooOld && reason != message.KeyWindowPassed {
+		s.possibleCall(w, m)
+	}
+	s.add(w, claims, Arrow{Label: "mark FAILED · " + reason + s.effectOf(m), Mark: Failure, Inferred: !own})
+	s.settled(w, message.TypeFailed, "dead-letter message", Failure)
 }
 
 // silent draws the end of a grant that its owner has not written.
 func (s *story) silent(w who, m Moment) {
+	if s.mayHaveCalled() {
+		s.possibleCall(w, m)
+		s.add(downstream, w, Arrow{Reply: true, Inferred: true, Label: "response (if any): not recorded"})
+	}
 	if s.refused(m.Fence) {
 		s.add(w, w, Arrow{Label: "recorded no result before its lease expired", Mark: Expired})
 		return
@@ -285,72 +340,30 @@ func (s *story) silent(w who, m Moment) {
 	s.add(w, w, Arrow{Label: "stopped before recording a result", Mark: Crash, Inferred: true})
 }
 
-// finder is who has written the claim's newest version without a grant: a worker, or
-// an orchestrator that looked after it.
-func (s *story) finder() who {
-	if strings.HasPrefix(s.t.Claim.Owner, "orchestrator") {
-		return orchestrator
-	}
-	return s.worker(s.t.Claim.Owner)
-}
-
-// called draws the call of a grant. sure: its answer is on record.
-func (s *story) called(w who, sure bool) {
-	c := s.t.Claim
-	if !sure && c != nil && c.Workflow == nil && !c.Keyed && c.KeylessStep == "" && !c.CallStarted && len(c.Steps) == 0 && c.Status == claim.StatusInProgress {
-		return // a call without a key is announced in the claim before it is made
-	}
-	if !sure {
-		s.add(w, downstream, Arrow{Label: s.call() + ", possibly not sent", Inferred: true})
-		s.add(downstream, w, Arrow{Reply: true, Inferred: true, Label: "response (if any): not recorded"})
-		return
-	}
-	s.add(w, downstream, Arrow{Label: s.call()})
-	reply := "applied"
-	if c != nil {
-		reply += detail("", c.ResultRef)
-		for _, name := range slices.Sorted(maps.Keys(c.Steps)) {
-			reply += " · " + name + " " + c.Steps[name]
-		}
-	}
-	s.add(downstream, w, Arrow{Reply: true, Label: reply})
-}
-
-// call is what a call says.
-func (s *story) call() string {
+// finder is who ended an attempt under the next fence. The claim names only its newest writer.
+func (s *story) finder(m Moment) who {
 	switch c := s.t.Claim; {
-	case c != nil && c.Workflow != nil:
-		return s.t.Type + " · the next step"
-	case c != nil && !c.Keyed:
-		return s.t.Type + " · without a key"
-	case c != nil && len(c.Steps) > 0:
-		return s.t.Type + " · Idempotency-Key: " + s.id + "/<step>"
-	}
-	return s.t.Type + " · Idempotency-Key: " + s.id
-}
-
-// failedCall draws the call of an owner that has written why it failed.
-func (s *story) failedCall(w who, reason string) {
-	switch reason {
-	case message.TooOld, message.KeyWindowPassed: // there is none, by now
-	case message.DownstreamRejected:
-		s.add(w, downstream, Arrow{Label: s.call()})
-		s.add(downstream, w, Arrow{Reply: true, Label: "rejected: not applied", Mark: Failure})
-	case message.OutcomeUnknown:
-		s.add(w, downstream, Arrow{Label: s.call()})
-		s.add(downstream, w, Arrow{Reply: true, Label: "outcome unknown", Mark: Failure})
+	case c == nil || c.Fence != m.Fence+1:
+		return claims
+	case strings.HasPrefix(c.Owner, "orchestrator"):
+		return orchestrator
 	default:
-		s.called(w, false)
+		return s.worker(c.Owner)
 	}
 }
 
-// open draws a grant that has not ended.
-func (s *story) open(w who) {
+// mayHaveCalled is false if the task's only step is non-idempotent, and its call has not been
+// announced in the claim.
+func (s *story) mayHaveCalled() bool {
 	c := s.t.Claim
-	if c.Workflow != nil {
-		s.pendingCall(w, c.Workflow.Pending)
-	} else if c.CallStarted || len(c.Steps) > 0 {
-		s.add(w, downstream, Arrow{Label: s.t.Type + " · call started"})
+	return c == nil || c.Workflow != nil || c.Keyed || c.KeylessStep != "" || c.CallStarted || c.Run > 1
+}
+
+// open draws an attempt that has not ended.
+func (s *story) open(w who, m Moment) {
+	c := s.t.Claim
+	if c.Workflow == nil && s.mayHaveCalled() || c.Workflow != nil && c.Workflow.Pending.State == stateStarted {
+		s.possibleCall(w, m)
 	}
 	if stale := c.AgeSeconds > int64(c.LeaseSeconds); stale {
 		s.add(w, w, Arrow{Label: fmt.Sprintf("no update for %s, lease %s: the next delivery takes over", seconds(c.AgeSeconds), seconds(int64(c.LeaseSeconds))), Mark: Crash, Inferred: true})

@@ -27,6 +27,9 @@ func SVG(d Diagram) string {
 		rows++
 	}
 	width, height := svgGutter+svgPitch*len(d.Lifelines), svgHead+svgRow*rows+40
+	for _, a := range d.Arrows { // a long key must not be cut off
+		width = max(width, svgGutter+int(float64(utf8.RuneCountInString(a.Label)+8)*svgLetter))
+	}
 	fmt.Fprintf(&b, `<svg class="diagram" xmlns="http://www.w3.org/2000/svg" role="img" aria-labelledby="diagram-title diagram-text" viewBox="0 0 %d %d" width="%d" height="%d">`, width, height, width, height)
 	fmt.Fprintf(&b, `<title id="diagram-title">Sequence diagram of %s</title><desc id="diagram-text">%d participants and %d steps. A text version follows the diagram.</desc>`, html.EscapeString(d.ExecutionID), len(d.Lifelines), len(d.Arrows))
 	b.WriteString(`<defs>` + head("open", `<path d="M1 1 8 5 1 9" class="tip-open"/>`) + head("full", `<path d="M1 1 9 5 1 9Z" class="tip-full"/>`) + `</defs>`)

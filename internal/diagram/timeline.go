@@ -18,10 +18,10 @@ type Timeline struct {
 	Status      execution.Status   `json:"status"`
 	Run         int                `json:"run"`
 	TraceID     string             `json:"traceId,omitzero"`
-	CreatedAt   time.Time          `json:"createdAt"`
+	CreatedAt   time.Time          `json:"createdAt,omitzero"`
 	EndedAt     time.Time          `json:"endedAt,omitzero"`
-	Deadline    time.Time          `json:"deadline"`
-	NotAfter    time.Time          `json:"notAfter"`
+	Deadline    time.Time          `json:"deadline,omitzero"`
+	NotAfter    time.Time          `json:"notAfter,omitzero"`
 	Asserted    bool               `json:"asserted"`
 	Result      *execution.Result  `json:"result,omitzero"`
 	Failure     *execution.Failure `json:"failure,omitzero"`
@@ -29,6 +29,9 @@ type Timeline struct {
 	Dispatches  []Dispatch         `json:"dispatches"`
 	Redispatch  *Redispatch        `json:"redispatched,omitzero"` // none: its run was never sent again for its age
 	Entries     []Moment           `json:"entries"`
+
+	// Standalone is set for a task of an existing queue, which has a claim and no execution.
+	Standalone bool `json:"standalone,omitzero"`
 }
 
 // Claim is a claim as the API shows it.
@@ -52,6 +55,9 @@ type Claim struct {
 	Reason       string            `json:"reason,omitzero"`
 	Description  string            `json:"description,omitzero"`
 	Outcome      string            `json:"outcome,omitzero"`
+
+	KeyRun int             `json:"keyRun,omitzero"`
+	Sent   []wire.StepSent `json:"sent,omitempty"`
 
 	// Workflow has no values. If it is set, Keyed and KeylessStep describe only the pending step.
 	Workflow *wire.Workflow `json:"workflow,omitzero"`
@@ -96,6 +102,8 @@ type Moment struct {
 	// Of the claim: its lease, if that of the grant after it was another.
 	LeaseSeconds int    `json:"leaseSeconds,omitzero"`
 	Detail       string `json:"detail,omitzero"`
+	// KeyRun is the run that chose the attempt's idempotency keys, or 0.
+	KeyRun int `json:"keyRun,omitzero"`
 	// Wait is the sleep or wait for a signal in which the attempt ended.
 	Wait string `json:"wait,omitzero"`
 	// Calls are the downstream calls that the attempt recorded.

@@ -51,17 +51,6 @@ func (s *story) omittedCalls(m Moment) {
 	}
 }
 
-// pendingCall draws the call that the holder of a workflow's claim may be making.
-func (s *story) pendingCall(w who, p wire.PendingEntry) {
-	switch {
-	case p.State != stateStarted:
-	case s.t.Claim.CallStarted:
-		s.add(w, downstream, Arrow{Label: s.t.Type + s.stepLabel(p.Name) + " · call started"})
-	default:
-		s.add(w, downstream, Arrow{Label: s.t.Type + s.stepLabel(p.Name) + ", possibly not sent", Inferred: true})
-	}
-}
-
 // suspended draws an attempt that ended in a sleep or a wait for a signal.
 func (s *story) suspended(w who, m Moment, newest bool) {
 	label := "release " + s.id + " · " + m.Wait

@@ -17,6 +17,9 @@ func Adapt(h message.Handler) *Handler {
 			Name: s.Name, Idempotent: s.Keyed, KeyWindow: min(s.KeyWindow, cmp.Or(d.KeyWindow, s.KeyWindow)), Timeout: s.Timeout,
 			Digest: s.Plan, HonoursContext: d.Prompt, Call: adaptFunc(h.Call),
 		}
+		if s.Keyed {
+			step.Route.Form = Bare
+		}
 		if poller, ok := h.(message.Poller); ok && s.Polls {
 			step.Poll = adaptFunc(poller.Poll)
 		}

@@ -22,6 +22,9 @@ type Outcome struct {
 	After time.Duration // Retry-After: the shortest wait before the next call or poll
 	Err   error         // a Go handler's own error, for middleware
 	Report
+
+	// Sent is what the handler has observed of its call. It takes precedence over Step.Route.
+	Sent Sent
 }
 
 // Kind is one of the four outcomes.

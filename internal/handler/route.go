@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"strings"
@@ -37,22 +38,37 @@ func (f KeyForm) Write(key string) string {
 	return ""
 }
 
+// Sent identifies a call to its downstream.
+type Sent = wire.Sent
+
 // Route is what is known about a step's call before it is made. A claim stores it, so that an
 // operator can look for a call whose worker has died. No decision reads it.
 type Route struct {
-	wire.Sent         // its Key is set only if Form cannot derive it
-	Form      KeyForm `json:"form,omitzero"`
+	Sent         // its Key is set only if Form cannot derive it
+	Form KeyForm `json:"form,omitzero"`
 }
 
 // With returns the call that the route makes with a step's idempotency key.
-func (r Route) With(key string) wire.Sent {
+func (r Route) With(key string) Sent {
 	if r.Form != "" {
 		r.Key = r.Form.Write(key)
 	}
 	return r.Sent
 }
 
-// Limits of a stored wire.Sent. The longest key that a worker derives fits.
+// Observed returns the call that ended with o. It is empty if nothing was sent.
+func (r Route) Observed(key string, o Outcome) Sent {
+	if o.Cause == NotSent {
+		return Sent{}
+	}
+	sent := r.With(key)
+	if sent.Downstream = cmp.Or(o.Sent.Downstream, sent.Downstream); o.Sent.Key != "" {
+		sent.Key, sent.KeyIn = o.Sent.Key, o.Sent.KeyIn
+	}
+	return StorableSent(sent)
+}
+
+// Limits of a stored Sent. The longest key that a worker derives fits.
 const (
 	maxSentKey  = 255
 	maxSentText = 160
@@ -60,7 +76,7 @@ const (
 
 // StorableSent returns s within the limits. It drops a key that does not fit, because a search
 // for its start may find nothing.
-func StorableSent(s wire.Sent) wire.Sent {
+func StorableSent(s Sent) Sent {
 	if len(s.Key) > maxSentKey || message.Line(s.Key) != s.Key {
 		s.Key, s.KeyIn = "", ""
 	}

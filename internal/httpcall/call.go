@@ -6,9 +6,9 @@ import (
 	"net/url"
 	"sync"
 
-	"oneeffect/internal/handler"
-
 	"go.opentelemetry.io/otel/trace"
+
+	"oneeffect/internal/handler"
 )
 
 // Step describes what a call belongs to.
@@ -31,6 +31,7 @@ type Call struct {
 	urls     []*url.URL // of the newest requests
 	span     *span      // of the newest request; it ends with the call's effect
 	ended    bool
+	effect   handler.Sent // the newest request that may have an effect, preferring one with a key
 }
 
 // maxURLs limits the URLs that a call retains for Redact.
@@ -68,6 +69,13 @@ func (c *Call) Correct(o handler.Outcome) handler.Outcome {
 		o.Class, o.After = cmp.Or(o.Class, c.last.class), max(o.After, c.last.after)
 	}
 	return o
+}
+
+// Sent returns the origin and the key header of the call's request, as far as the transport has seen them.
+func (c *Call) Sent() handler.Sent {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.effect
 }
 
 // Unreachable returns the host and port to which the last request could not connect, or "".
@@ -122,6 +130,11 @@ func (c *Call) start(r *request, own bool) (*record, bool) {
 		return nil, false
 	}
 	c.urls = append(c.urls[max(len(c.urls)-maxURLs+1, 0):], r.URL)
+	if own && r.effectful {
+		if name, key := r.key(); key != "" || c.effect.Key == "" {
+			c.effect = handler.Sent{Key: key, KeyIn: name, Downstream: r.Method + " " + r.URL.Scheme + "://" + r.URL.Host} // a path may be secret
+		}
+	}
 	return &record{call: c, entry: c.evidence.start(r.identity, r.effectful)}, true
 }
 

@@ -58,6 +58,16 @@ func newRequest(ctx context.Context, r *http.Request, kind Kind) (*request, erro
 	return q, nil
 }
 
+// key returns the request's idempotency key and its header, if that has a usual name.
+func (r *request) key() (header, key string) {
+	for _, name := range [...]string{"Idempotency-Key", "X-Idempotency-Key"} {
+		if key := r.Header.Get(name); key != "" {
+			return name, key
+		}
+	}
+	return "", ""
+}
+
 // peekBody returns the start of the body without consuming it. It does not use GetBody,
 // which in some SDKs returns the same reader as Body. It does not wait for a stream of
 // unknown length.

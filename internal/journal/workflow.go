@@ -203,10 +203,10 @@ func (j *Journal) Retract() {
 	w.Entries = slices.Clip(w.Entries[:len(w.Entries)-1])
 }
 
-// MarkValue records why the function cannot use the value of the newest entry.
-func (j *Journal) MarkValue(problem string) {
+// MarkValue records why the function cannot use the value of the newest entry, and what it expects.
+func (j *Journal) MarkValue(problem string, expects Example) {
 	last := j.Workflow.Entries[len(j.Workflow.Entries)-1]
-	last.Problem = problem
+	last.Problem, last.Expects = problem, expects
 	j.Retract()
 	j.Append(last)
 }

@@ -131,7 +131,7 @@ func TestWorkflow_ChangesLeaveCopiesAlone(t *testing.T) {
 	for name, change := range map[string]func(*Journal){
 		"Append":    func(j *Journal) { j.Append(Entry{Name: "c"}) },
 		"Retract":   func(j *Journal) { j.Retract(); j.Append(Entry{Name: "c"}) },
-		"MarkValue": func(j *Journal) { j.MarkValue("too large") },
+		"MarkValue": func(j *Journal) { j.MarkValue("too large", Example{}) },
 		"BeginWait": func(j *Journal) { j.BeginWait(Timer{Name: "w"}) },
 	} {
 		original := workflowOf(entries()...)

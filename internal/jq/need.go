@@ -81,6 +81,43 @@ func (e *Expr) NamedFields(field string) (names []string) {
 	return slices.Compact(names)
 }
 
+// Index is one part of a path: a field's name, or any element.
+type Index struct {
+	Name    string
+	Element bool
+}
+
+// Paths returns the paths that the expression names below a path of its input. It errs
+// towards fewer.
+func (e *Expr) Paths(below ...string) (paths [][]Index) {
+	for _, part := range e.Fields() { // one that reads a value whole would hide the names in the others
+		n := part.reads
+		for _, name := range below {
+			if n != nil {
+				n = n.fields[name]
+			}
+		}
+		paths = n.appendPaths(paths, nil)
+	}
+	return paths
+}
+
+func (n *need) appendPaths(paths [][]Index, path []Index) [][]Index {
+	if n == nil {
+		return paths
+	}
+	if path = slices.Clip(path); len(path) > 0 {
+		paths = append(paths, path)
+	}
+	for _, name := range slices.Sorted(maps.Keys(n.fields)) {
+		paths = n.fields[name].appendPaths(paths, append(path, Index{Name: name}))
+	}
+	if n.items != nil && (n.items.fields != nil || n.items.items != nil) { // otherwise it may be the length of an object
+		paths = n.items.appendPaths(paths, append(path, Index{Element: true}))
+	}
+	return paths
+}
+
 // needOf returns what a query needs of its input.
 func needOf(query *gojq.Query) *need {
 	shadows := false // a definition may replace a builtin

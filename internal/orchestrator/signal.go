@@ -18,6 +18,7 @@ import (
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/observe"
+	"oneeffect/internal/wire"
 )
 
 // SignalRequest is a value for the workflow of an execution.
@@ -28,26 +29,28 @@ type SignalRequest struct {
 	By    string
 }
 
-// Signal commits a signal as an outbox entry, and succeeds once the claim shows it (E10). created is false
-// if an earlier request with the same name and key committed it, even if the execution has finished since.
-func (o *Orchestrator) Signal(ctx context.Context, id string, req SignalRequest) (s journal.Signal, created bool, err error) {
-	if s, err = req.signal(); err != nil {
-		return s, false, err
+// Signal commits a signal as an outbox entry, and succeeds once the claim shows it (E10). The receipt is
+// Repeated if an earlier request with the same name and key committed it, even if the execution has finished since.
+func (o *Orchestrator) Signal(ctx context.Context, id string, req SignalRequest) (r wire.SignalReceipt, err error) {
+	s, err := req.signal()
+	if err != nil {
+		return r, err
 	}
 	if err := o.CheckUpgrade(ctx, message.Format3, "signals"); err != nil {
-		return s, false, err
+		return r, err
 	}
 	op := signalling{Orchestrator: o, id: id, signal: s, hasKey: req.Key != ""}
 	err = o.confirmRejection(func(load loader) error { return op.run(ctx, load) })
+	r = wire.SignalReceipt{ExecutionID: id, Name: s.Name, SignalID: s.ID, AcceptedAt: op.signal.At, Repeated: !op.written, Warning: op.warning}
 	if _, rejected := errors.AsType[Rejection](err); err == nil || rejected || !op.written && !op.repeated {
-		return op.signal, op.written, err
+		return r, err
 	}
 	o.Log.LogAttrs(ctx, slog.LevelWarn, signalNotDelivered, slog.String("task", id), slog.Any("err", err))
 	advice := "repeat the request with the same Idempotency-Key"
 	if !op.hasKey {
 		advice = "without an Idempotency-Key, a repeat is a second signal, so check the execution first"
 	}
-	return op.signal, false, Rejection{Incomplete, fmt.Sprintf("signal %q may still take effect, but Cosmos DB has not confirmed that the workflow has it: %s", s.Name, advice)}
+	return r, Rejection{Incomplete, fmt.Sprintf("signal %q may still take effect, but Cosmos DB has not confirmed that the workflow has it: %s", s.Name, advice)}
 }
 
 // signalling is one request for a signal.
@@ -59,6 +62,8 @@ type signalling struct {
 
 	written  bool // this request has or may have committed the entry
 	repeated bool // an earlier request has
+
+	warning string // of the value
 }
 
 func (op *signalling) run(ctx context.Context, load loader) error {
@@ -73,6 +78,9 @@ func (op *signalling) run(ctx context.Context, load loader) error {
 		pending, c, err := op.find(ctx, entry)
 		if err != nil {
 			return err
+		}
+		if err := wire.CheckSignal(c.Expected(), op.signal.Name, []byte(op.signal.Value)); err != nil {
+			op.warning = "the signal was accepted, but " + err.Error()
 		}
 		if earlier := cmp.Or(c.FindSignal(op.signal.ID), pending.Signal); earlier != nil {
 			if err := checkRepeat(e, c, *earlier, op.signal); err != nil {

@@ -21,20 +21,29 @@ func Of[T any]() Example {
 	cached, _ := examples.Load(t)
 	e, known := cached.(Example)
 	if !known {
-		e = nodeOf(t, nil).Example(false)
+		e = describer{}.node(t, nil).Example(false)
 		examples.Store(t, e)
 	}
 	return e
 }
 
-// nodeOf describes t. outer has the types that contain it, which limits depth and recursion.
-func nodeOf(t reflect.Type, outer []reflect.Type) *Node {
+// describer describes each struct once per level, because the types of an SDK refer to each other.
+type describer map[level]*Node
+
+type level struct {
+	t     reflect.Type
+	depth int
+}
+
+// node describes t. outer has the structs and arrays that contain it.
+func (d describer) node(t reflect.Type, outer []reflect.Type) *Node {
+	for i := 0; i < MaxDepth && t.Kind() == reflect.Pointer; i++ { // a pointer type may refer to itself
+		t = t.Elem()
+	}
 	implements := reflect.PointerTo(t).Implements
 	switch kind := t.Kind(); {
-	case slices.Contains(outer, t) || len(outer) > 2*MaxDepth: // a level may also have a pointer
+	case slices.Contains(outer, t) || len(outer) > MaxDepth:
 		return &Node{}
-	case kind == reflect.Pointer:
-		return nodeOf(t.Elem(), append(outer, t))
 	case t == reflect.TypeFor[time.Time]():
 		return &Node{sample: `"0001-01-01T00:00:00Z"`}
 	case implements(reflect.TypeFor[json.Unmarshaler]()):
@@ -46,22 +55,26 @@ func nodeOf(t reflect.Type, outer []reflect.Type) *Node {
 	case kind == reflect.Bool:
 		return &Node{sample: "false"}
 	case kind == reflect.Slice, kind == reflect.Array:
-		return &Node{item: nodeOf(t.Elem(), append(outer, t))}
+		return &Node{item: d.node(t.Elem(), append(outer, t))}
 	case kind == reflect.Map:
 		return &Node{sample: "{}"}
 	case kind == reflect.Struct:
-		return structOf(t, append(outer, t))
+		at := level{t, len(outer)}
+		if d[at] == nil {
+			d[at] = d.object(t, append(outer, t))
+		}
+		return d[at]
 	}
 	return &Node{}
 }
 
 var textUnmarshaler = reflect.TypeFor[encoding.TextUnmarshaler]()
 
-// structOf lists the fields of t, and then those that its embedded structs add.
-func structOf(t reflect.Type, outer []reflect.Type) *Node {
+// object lists the fields of t, and then those that its embedded structs add.
+func (d describer) object(t reflect.Type, outer []reflect.Type) *Node {
 	n := &Node{}
-	for level := []reflect.Type{t}; len(level) > 0; level = level[1:] {
-		for f := range level[0].Fields() {
+	for i, structs := 0, []reflect.Type{t}; i < len(structs); i++ {
+		for f := range structs[i].Fields() {
 			name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 			inner := f.Type
 			if inner.Kind() == reflect.Pointer {
@@ -70,11 +83,11 @@ func structOf(t reflect.Type, outer []reflect.Type) *Node {
 			switch embeds := f.Anonymous && inner.Kind() == reflect.Struct; {
 			case f.Tag.Get("json") == "-", !f.IsExported() && !embeds:
 			case embeds && name == "":
-				if !slices.Contains(outer, inner) {
-					level, outer = append(level, inner), append(outer, inner)
+				if !slices.Contains(structs, inner) {
+					structs = append(structs, inner)
 				}
 			case !slices.ContainsFunc(n.fields, func(earlier field) bool { return earlier.name == cmp.Or(name, f.Name) }):
-				value := nodeOf(f.Type, outer)
+				value := d.node(f.Type, outer)
 				if slices.Contains(strings.Split(options, ","), "string") && slices.Contains([]string{"0", "false", `""`}, value.sample) {
 					value.sample = strconv.Quote(value.sample)
 				}

@@ -7,10 +7,10 @@
 package shape
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 )
 
 // Limits of an example, which every write of its claim pays for.
@@ -30,11 +30,19 @@ type Example struct {
 // Check returns an error if value is a non-empty object that sets no field of the example, or an
 // array that contains one. Null does not set a field. Invalid JSON and wrong types are left to the decoder.
 func (e Example) Check(value []byte) error {
-	var want, got any
-	if json.Unmarshal([]byte(e.JSON), &want) != nil || json.Unmarshal(value, &got) != nil || !e.misses(want, got) {
+	if !e.misses(decode([]byte(e.JSON)), decode(value)) {
 		return nil
 	}
 	return fmt.Errorf("the value sets none of the expected fields: write it like %s", e.JSON)
+}
+
+// decode returns nil for invalid JSON.
+func decode(text []byte) (value any) {
+	d := json.NewDecoder(bytes.NewReader(text))
+	if d.UseNumber(); d.Decode(&value) != nil {
+		return nil
+	}
+	return value
 }
 
 func (e Example) misses(want, got any) bool {

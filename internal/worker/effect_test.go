@@ -16,6 +16,7 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
 func TestEffect_AccountsForEveryAttempt(t *testing.T) { // C13 W1
@@ -134,7 +135,7 @@ func TestRecords_CostNoWriteAndStayOutOfTheLog(t *testing.T) {
 			{Effect: message.EffectUnknown, Retry: true, Status: 500, Description: "500", Excerpt: strings.Repeat("secret", 1000)},
 			{Effect: message.EffectApplied, Status: 200, Warning: "no /id"},
 		}
-		want := []claim.CallRecord{{Step: "a", Status: 500, Ms: 1000, Effect: "unknown", Error: "500", Excerpt: script[0].Excerpt[:509] + "…"}}
+		want := []claim.CallRecord{{Step: "a", Status: 500, Ms: 1000, Effect: "unknown", Error: "500", Excerpt: script[0].Excerpt[:509] + "…", Sent: wire.Sent{Key: "82f3/a"}}}
 		b.respond = func(context.Context, message.Call) message.Outcome {
 			time.Sleep(time.Second)
 			return b.next(&script)

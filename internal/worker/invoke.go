@@ -73,6 +73,11 @@ func (a *attempt) recordRequest(ctx context.Context, step handler.Step, kind str
 	if o.Kind == handler.NotApplied || o.Kind == handler.Unknown {
 		record.Error, record.Excerpt = message.Clip(o.Description, journal.MaxSummary), message.Clip(cmp.Or(o.Excerpt, o.Detail), message.MaxExcerpt)
 	}
+	if kind == claim.KindCall {
+		current := a.lease.Claim()
+		record.Sent = step.Route.Observed(current.Key(current.ID, step.Name), o)
+		a.called = record
+	}
 	a.lease.Record(record, o.Warning)
 	if o.Warning != "" {
 		a.logStep(ctx, slog.LevelWarn, "result warning", step.Name, slog.String("warning", o.Warning))

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -135,7 +136,7 @@ func (a *attempt) logDelivery(ctx context.Context, state claim.State, s delivery
 	if a.lease != nil {
 		fence = a.lease.Claim().Fence
 	}
-	attrs := append(make([]slog.Attr, 0, 12), // room for all, on the stack
+	attrs := append(make([]slog.Attr, 0, 13), // room for all, on the stack
 		slog.String("task", a.task.ExecutionID), slog.Int("run", a.task.Run), slog.Int("delivery", a.delivery.Count),
 		slog.Int64("fence", fence), slog.String("verdict", state.Kind.String()), slog.String("settlement", s.Action.String()),
 	)
@@ -149,6 +150,9 @@ func (a *attempt) logDelivery(ctx context.Context, state claim.State, s delivery
 	if d.Outcome != 0 { // distinguishes this delivery's work from a suppressed duplicate, which is "done" too
 		attrs = append(attrs, slog.String("effect", d.Outcome.String()))
 	}
+	if s.Action == delivery.ScheduleRetry && err == nil && state.Kind == claim.Busy {
+		attrs = append(attrs, slog.String("waitingFor", waitingFor(&state.Claim)))
+	}
 	if parked {
 		attrs = append(attrs, slog.String("reason", state.Reason), slog.String("description", state.Claim.Waiting.Description))
 	}
@@ -159,6 +163,29 @@ func (a *attempt) logDelivery(ctx context.Context, state claim.State, s delivery
 		attrs = append(attrs, slog.Any("err", err))
 	}
 	a.Log.LogAttrs(ctx, level, "handled", attrs...)
+}
+
+// waitingFor explains the verdict "busy".
+func waitingFor(c *claim.Claim) string {
+	w := c.WaitingFor()
+	if w == nil {
+		return "the attempt that holds the claim to finish"
+	}
+	switch timer := c.Workflow != nil && c.Workflow.Wait != nil; {
+	case w.Reason == claim.WaitSignal && timer:
+		return fmt.Sprintf("signal %q, until its timeout at %s", c.Workflow.Wait.Name, c.Workflow.Wait.Until.UTC().Format(time.RFC3339))
+	case w.Reason == claim.WaitSleeping && timer:
+		return fmt.Sprintf("the end of sleep %q at %s", c.Workflow.Wait.Name, c.Workflow.Wait.Until.UTC().Format(time.RFC3339))
+	case w.Reason == claim.WaitPolling:
+		return "the downstream to finish the operation that it has accepted"
+	case w.Reason == claim.WaitLookup:
+		return "the next lookup of a call whose outcome is unknown"
+	case w.Reason == claim.WaitNoHandler:
+		return "a worker that has the handler"
+	case w.Reason == claim.WaitHandlerChanged:
+		return "a worker that has the previous handler"
+	}
+	return "the next attempt"
 }
 
 // logUnconsumed warns of the signals of a task that this delivery has completed.

@@ -63,9 +63,9 @@ func TestLog_ExplainsRetry(t *testing.T) {
 		err     error
 		want    string
 	}{
-		"applied":     {journal.Decision{Outcome: handler.Applied}, nil, `level=INFO msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s type=t effect=applied`},
-		"no call":     {journal.Decision{}, nil, `level=INFO msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s type=t`},
-		"call failed": {refused, nil, `level=WARN msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s type=t effect="not applied" call="POST: connection refused"`},
+		"applied":     {journal.Decision{Outcome: handler.Applied}, nil, `level=INFO msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s type=t effect=applied waitingFor="the next attempt"`},
+		"no call":     {journal.Decision{}, nil, `level=INFO msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s type=t waitingFor="the next attempt"`},
+		"call failed": {refused, nil, `level=WARN msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s type=t effect="not applied" waitingFor="the next attempt" call="POST: connection refused"`},
 		"no store":    {journal.Decision{}, errors.New("no store"), `level=WARN msg=handled task=82f3 run=1 delivery=2 fence=7 verdict=busy settlement="copy later" owner=worker-1 delay=1m0s type=t err="no store"`},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -77,7 +77,7 @@ func TestLog_ExplainsRetry(t *testing.T) {
 				return a
 			}}))}
 			a := &attempt{Worker: &w, decision: test.outcome, delivery: delivery.Delivery{Count: 2}, task: Task{Task: message.Task{ExecutionID: "82f3", Run: 1, Type: "t"}}}
-			a.logDelivery(t.Context(), claim.State{Kind: claim.Busy, Claim: claim.Claim{Fence: 7, Owner: "worker-1"}}, delivery.RetryAfter(time.Minute), test.err)
+			a.logDelivery(t.Context(), claim.State{Kind: claim.Busy, Claim: claim.Claim{Status: claim.StatusInProgress, Released: true, Fence: 7, Owner: "worker-1"}}, delivery.RetryAfter(time.Minute), test.err)
 			if got := strings.TrimSpace(out.String()); got != test.want {
 				t.Errorf("logged %s\nwant   %s", got, test.want)
 			}

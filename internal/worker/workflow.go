@@ -197,8 +197,19 @@ func (f *flow) entryOf(ctx context.Context, step handler.Step, undoes int) (e jo
 	default:
 		return e, false, d
 	}
-	f.append(e)
+	f.appendStep(e)
 	return e, true, proceed
+}
+
+// appendStep is append for the pending step, whose entry retains its call.
+func (f *flow) appendStep(e journal.Entry) {
+	sent := f.called.Sent
+	if f.called.Step != e.Name { // a poll or lookup has found the result of an earlier attempt's call
+		current := f.lease.Claim()
+		sent = current.PendingSent().Sent
+	}
+	f.append(e)
+	f.lease.Stage(func(c *claim.Claim) { c.NoteSent(c.ID, e.Name, sent) })
 }
 
 // begin makes a step the pending one, in the write that stores the results before it (claim/C16).
@@ -277,7 +288,7 @@ func (f *flow) readValue(step handler.Step, e journal.Entry, fresh bool, read fu
 		problem, detail = "it does not decode into the step's result type", err.Error()
 	} else {
 		if e.Problem != "" && f.atEnd() { // a corrected function reads it, so no resolve may replace it
-			f.lease.Stage(func(c *claim.Claim) { c.MarkValue("") })
+			f.lease.Stage(func(c *claim.Claim) { c.MarkValue("", journal.Example{}) })
 		}
 		return proceed
 	}
@@ -289,7 +300,7 @@ func (f *flow) readValue(step handler.Step, e journal.Entry, fresh bool, read fu
 		fix = "correct the step, then replay the task"
 		f.retract()
 	} else {
-		f.lease.Stage(func(c *claim.Claim) { c.MarkValue(problem) })
+		f.lease.Stage(func(c *claim.Claim) { c.MarkValue(problem, step.Expects) })
 	}
 	return f.stopWith(message.WorkflowStopped, handler.Report{Description: fmt.Sprintf("step %q succeeded, but its result cannot be used, because %s: %s", e.Name, problem, fix), Detail: detail})
 }

@@ -18,7 +18,7 @@ const maxSleepInPlace = time.Hour
 func (f *flow) wait(ctx context.Context, r handler.Request) (handler.Reply, journal.Decision) {
 	w := journal.Timer{Name: r.Step.Name, Kind: journal.KindSleep}
 	if r.Kind == handler.AskSignal {
-		w.Kind = journal.KindSignal
+		w.Kind, w.Expects = journal.KindSignal, r.Step.Expects
 	}
 	e, recorded, d := f.match(w.Name, w.Kind)
 	switch {

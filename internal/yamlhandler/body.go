@@ -79,7 +79,7 @@ func (d Request) renderBody(ctx context.Context, c handler.Call, in input) (body
 
 func (d Request) encodeBody(v jq.Value, key string) (_ []byte, err error) {
 	if d.BodyField != "" {
-		if v, err = withField(v, slices.Collect(jsontext.Pointer(d.BodyField).Tokens()), d.Form.write(key)); err != nil {
+		if v, err = withField(v, slices.Collect(jsontext.Pointer(d.BodyField).Tokens()), d.Form.Write(key)); err != nil {
 			return nil, err
 		}
 	}

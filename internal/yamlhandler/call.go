@@ -19,6 +19,7 @@ type caller struct {
 	declared  Request
 	origin    *url.URL // the declared URL; only its origin receives credentials
 	target    string   // the method and URL for logs, without query or payload values
+	route     handler.Route
 	userAgent string
 	token     tokenFunc     // nil without authentication
 	oauth2    *oauth2Source // the cache behind token, if any
@@ -58,6 +59,7 @@ func (d Request) caller(o Options) (*caller, error) {
 		return nil, err
 	}
 	target := d.secrets.describeCall(origin, address)
+	h.route = d.route(d.Method + " " + target.URL)
 	h.calls = httpcall.New(h.pool, httpcall.Options{Kind: httpcall.Effects, Telemetry: telemetry, Describe: func(*url.URL) httpcall.Target { return target }})
 	reads := httpcall.Options{Kind: httpcall.Reads, Telemetry: telemetry, Describe: d.secrets.describe}
 	h.reads, h.foreign = httpcall.New(h.pool, reads), httpcall.New(anonymous, reads)
@@ -71,6 +73,10 @@ func (h *caller) step() handler.Step {
 		Name: d.Step, Idempotent: d.Idempotent, KeyWindow: d.KeyWindow, Timeout: d.Timeout, Digest: d.digest,
 		HonoursContext: true, // requests stop when their context is cancelled
 		Call:           h.wrap(h.call), Probe: h.probe,
+		Route: h.route,
+	}
+	if d.expects != nil {
+		s.Expects = d.expects.Example(true)
 	}
 	if h.oauth2 != nil && !d.Idempotent {
 		s.Prepare = h.awaitToken

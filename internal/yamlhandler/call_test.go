@@ -141,7 +141,7 @@ func TestCall_QuotedKeyIsAStructuredFieldString(t *testing.T) {
 		return newResponse(200, ""), nil
 	})})
 	checkOutcome(t, o, handler.Applied, handler.Final)
-	if got := Quoted.write(`a"b\c`); got != `"a\"b\\c"` {
+	if got := Quoted.Write(`a"b\c`); got != `"a\"b\\c"` {
 		t.Errorf("escaped: %s", got)
 	}
 }

@@ -2,45 +2,30 @@ package yamlhandler
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"fmt"
 	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v4"
 	"golang.org/x/net/http/httpguts"
 
+	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/jq"
 	"oneeffect/internal/message"
 )
 
 // Form is how an idempotency key is written.
-type Form string
+type Form = handler.KeyForm
 
-// The forms of a key.
+// The forms that a handler can declare.
 const (
-	Bare   Form = "bare"
-	Quoted Form = "quoted" // an RFC 8941 string, as in the IETF draft of Idempotency-Key
-	UUID   Form = "uuid"   // derived from the key
+	Bare   = handler.Bare
+	Quoted = handler.Quoted
+	UUID   = handler.UUID
 )
-
-// write must never change its results: retries depend on them.
-func (f Form) write(key string) string {
-	switch f {
-	case Quoted:
-		return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(key) + `"`
-	case UUID:
-		b := sha256.Sum256([]byte("oneeffect:" + key))
-		b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // marked as version 4, which payment APIs require
-		return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:16])
-	}
-	return key
-}
 
 // Scheme is a way to deduplicate other than by one header or body field.
 type Scheme string
@@ -141,4 +126,31 @@ func (p *parser) digest(e requestEntry, d Request, address *template) string {
 		}
 	}
 	return message.PlanDigest(parts...)
+}
+
+// route describes the call for operators. target is its method and URL as traces show them.
+func (d Request) route(target string) handler.Route {
+	r := handler.Route{Sent: handler.Sent{Downstream: target}, Form: cmp.Or(d.Form, Bare)}
+	switch {
+	case d.Idempotent && d.Header != "":
+		r.KeyIn = d.Header
+	case d.Idempotent && d.BodyField != "":
+		r.KeyIn = "body field " + d.BodyField
+	case !d.readsKey():
+		r.Form = ""
+	}
+	r.Sent = handler.StorableSent(r.Sent)
+	return r
+}
+
+// readsKey reports whether an expression of the call itself reads .key.
+func (d Request) readsKey() bool {
+	exprs := []*jq.Expr{d.body}
+	if d.url != nil {
+		exprs = append(exprs, d.url.exprs...)
+	}
+	for _, h := range d.headers {
+		exprs = append(exprs, h.value.exprs...)
+	}
+	return slices.ContainsFunc(exprs, func(e *jq.Expr) bool { return e != nil && e.Reads("key") })
 }

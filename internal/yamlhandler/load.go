@@ -20,6 +20,7 @@ import (
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/jq"
 	"oneeffect/internal/message"
+	"oneeffect/internal/shape"
 )
 
 // Options are the handlers' dependencies.
@@ -176,5 +177,6 @@ type Request struct {
 	lookup   *lookup
 	secrets  secrets
 
-	inputs []resultInput // one for each earlier step
+	inputs  []resultInput // one for each earlier step
+	expects *shape.Node   // what later steps read of its value, or nil
 }

@@ -40,7 +40,7 @@ func (d Request) input(c handler.Call) input {
 		steps[name] = step
 	}
 	in := input{
-		"id": c.Task, "key": d.Form.write(cmp.Or(c.Key, c.NewKey, message.Key(c.Task, c.Step))),
+		"id": c.Task, "key": cmp.Or(d.Form, Bare).Write(cmp.Or(c.Key, c.NewKey, message.Key(c.Task, c.Step))),
 		"firstCallAt": c.FirstCallAt.UTC().Format(time.RFC3339), "steps": steps,
 	}
 	if payload, ok := jq.Lazy(c.Payload); ok {
@@ -130,7 +130,7 @@ func (h *caller) build(ctx context.Context, c handler.Call, in input) (r outgoin
 		r.header.Set("Content-Type", "application/json")
 	}
 	if d.Idempotent && d.Header != "" {
-		r.header.Set(d.Header, d.Form.write(c.Key))
+		r.header.Set(d.Header, d.Form.Write(c.Key))
 	}
 	if d.Scheme == Repeatability {
 		r.header.Set(repeatabilityFirstSent, c.FirstCallAt.UTC().Format(http.TimeFormat))

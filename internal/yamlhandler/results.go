@@ -2,6 +2,7 @@ package yamlhandler
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
 	"oneeffect/internal/jq"
+	"oneeffect/internal/shape"
 )
 
 // reader reports whether a later step can observe a part of a step's result, such as
@@ -35,6 +37,26 @@ func linkSteps(earlier []Request, later *Request, exprs []*jq.Expr) {
 			}
 		}
 		s.readers, later.inputs = append(s.readers, in.reads), append(later.inputs, in)
+		earlier[i].expect(exprs, later.secrets)
+	}
+}
+
+// expect adds to the example of the step's value the fields that a later step's expressions name.
+func (d *Request) expect(exprs []*jq.Expr, later secrets) {
+	for _, e := range exprs {
+		for _, path := range e.Paths("steps", d.Step, "value") {
+			d.expects = cmp.Or(d.expects, &shape.Node{})
+			n := d.expects
+			for _, part := range path {
+				if part.Element {
+					n = n.Item()
+				} else if later.redact(part.Name) == part.Name { // a variable may supply a name
+					n = n.Field(part.Name)
+				} else {
+					break
+				}
+			}
+		}
 	}
 }
 

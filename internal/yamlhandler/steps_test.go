@@ -10,6 +10,7 @@ import (
 
 	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
+	"oneeffect/internal/shape"
 )
 
 const welcome = `
@@ -54,6 +55,7 @@ func TestSteps_EachSendsItsOwnRequest(t *testing.T) {
 	var steps []handler.Step
 	for _, s := range h.Steps {
 		s.Digest, s.Call, s.Probe = "", nil, nil
+		s.Route, s.Expects = handler.Route{}, shape.Example{} // see the root package's TestSent and TestExpected
 		steps = append(steps, s)
 	}
 	if !reflect.DeepEqual(steps, wantSteps) {

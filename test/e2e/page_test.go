@@ -19,7 +19,7 @@ var drawn = []struct{ from, to, says string }{
 	{"worker-1", "Downstream system", "Idempotency-Key: 82f3"},
 	{"Downstream system", "worker-1", "response"},
 	{"worker-1", "worker-1", "stopped before recording a result"},
-	{"Service Bus", "worker-2", "lock expired · redeliver 82f3"},
+	{"Service Bus", "worker-2", "deliver 82f3 again · lease expired"},
 	{"worker-2", "Idempotency store", "IN_PROGRESS, lease stale"},
 	{"worker-2", "Downstream system", "Idempotency-Key: 82f3"},
 	{"Downstream system", "worker-2", "applied"},

@@ -141,7 +141,7 @@ func drawn(t *testing.T, bin, command string) {
 	for _, part := range []string{
 		"82f3  customer.create  COMPLETED", "worker-1", "worker-2", "Idempotency store", "Downstream system", "Orchestrator", "Cosmos DB",
 		"deliver taskExecutionId 82f3 · attempt 1", "\n  1. ", "claim 82f3 · IN_PROGRESS", "\n  2. ", "customer.create · Idempotency-Key: 82f3", "\n  3. ", "\n  4. ",
-		"\n  5. ", "× stopped before recording a result [crash", "lock expired · redeliver 82f3", "\n  6. ", "lease stale · take over, fence 2", "\n  7. ",
+		"\n  5. ", "× stopped before recording a result [crash", "deliver 82f3 again · lease expired", "\n  6. ", "lease stale · take over, fence 2", "\n  7. ",
 		"Idempotency-Key: 82f3", "\n  8. ", "HTTP 200 · applied", "\n  9. ", "mark COMPLETED · result /customers/", "\n 10. ", "TaskCompleted · complete message", "\n 11. ",
 		"completion for 82f3", "\n 12. ", "transition RUNNING → COMPLETED (ETag)", "\n 13. ", "already COMPLETED → no-op, message settled [duplicate]", "\n 14. ",
 	} {

@@ -45,8 +45,8 @@ func (m *flowModel) signal(t *flowState, during outage) {
 		Claims: &claim.Manager{Store: x, Timeout: time.Minute, Policy: flowPolicy},
 	}
 	timely := m.beforeTimeout(t)
-	signal, _, err := o.Signal(m.t.Context(), taskID, orchestrator.SignalRequest{Name: signalName, Key: "key"})
-	stored := m.claims.get(t.cur.claim).FindSignal(signal.ID) != nil
+	receipt, err := o.Signal(m.t.Context(), taskID, orchestrator.SignalRequest{Name: signalName, Key: "key"})
+	stored := m.claims.get(t.cur.claim).FindSignal(receipt.SignalID) != nil
 	if m.rules.acknowledges(err) {
 		m.require(t, stored, signalNotStored)
 		t.timely = t.timely || timely

@@ -74,7 +74,7 @@ func TestDiagram_ShowsEveryFault(t *testing.T) {
 		wide, narrow := picture.Text(drawn, 0), picture.Text(drawn, 40)
 		for name, mark := range map[string]struct{ svg, label, text string }{
 			"crash":       {`mark-crash"`, "stopped before recording a result", "[crash, inferred]"},
-			"lock expiry": {`mark-expired"`, "lock expired · redeliver 82f3", "[expired]"},
+			"lock expiry": {`mark-expired"`, "deliver 82f3 again · lease expired", "[expired]"},
 			"busy":        {`mark-busy"`, "busy: the lease was held for another ", "nothing ran"},
 			"fenced":      {`mark-fenced"`, "fenced: any write with fence 1 is rejected", "fenced: "},
 			"duplicate":   {`mark-duplicate"`, "already COMPLETED", "[duplicate]"},

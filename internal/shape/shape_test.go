@@ -1,0 +1,129 @@
+package shape
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/internal/message"
+)
+
+type (
+	base struct {
+		ID   int
+		Name string
+	}
+	tree struct {
+		*tree
+		Children []tree
+		Parent   *tree
+	}
+	custom  struct{ Field string }
+	pointer *pointer
+)
+
+func (*custom) UnmarshalJSON([]byte) error { panic("an example calls no method") }
+
+func TestOf_FollowsEncodingJSON(t *testing.T) {
+	type all struct {
+		base
+		Name    bool   `json:"Name,omitempty"`
+		Count   *uint  `json:"count,string"`
+		Skipped string `json:"-"`
+		Inner   base   `json:"inner"`
+		Tags    []string
+		Data    []byte
+		At      time.Time
+		Address netip.Addr
+		Amount  json.Number
+		Extra   map[string]int
+		Any     any
+		Custom  custom
+		_       int
+	}
+	for got, want := range map[Example]string{
+		Of[all](): `{"Name":false,"count":"0","inner":{"ID":0,"Name":""},"Tags":[""],"Data":"","At":"0001-01-01T00:00:00Z",` +
+			`"Address":"","Amount":0,"Extra":{},"Any":null,"Custom":null,"ID":0}`,
+		Of[*[]base]():       `[{"ID":0,"Name":""}]`,
+		Of[tree]():          `{"Children":[null],"Parent":null}`,
+		Of[[][][][][]int](): `[[[[[]]]]]`,
+		Of[string]():        `""`,
+	} {
+		if got.JSON != want {
+			t.Errorf("got  %s\nwant %s", got.JSON, want)
+		}
+	}
+	for _, e := range []Example{Of[struct{}](), Of[any](), Of[json.RawMessage](), Of[custom](), Of[pointer]()} {
+		if e != (Example{}) {
+			t.Errorf("got %s for a type that accepts any fields", e.JSON)
+		}
+	}
+}
+
+func TestExample_StaysWithinItsLimit(t *testing.T) {
+	var deep, wide, long Node
+	for i := range 5000 {
+		deep.Field("a").Field(fmt.Sprint(i))
+		wide.Field(fmt.Sprint("field", i))
+	}
+	deep.Field("b")
+	long.Field(strings.Repeat("x", 2*MaxBytes))
+	if got := deep.Example(true).JSON; got != `{"a":{},"b":null}` {
+		t.Errorf("the deepest level must go first: %s", got)
+	}
+	if got := wide.Example(true).JSON; len(got) > MaxBytes || len(got) < MaxBytes-20 || !json.Valid([]byte(got)) {
+		t.Errorf("%d bytes: %s", len(got), got)
+	}
+	if got := long.Example(true); got != (Example{}) {
+		t.Errorf("got %s, although no field fits", got.JSON)
+	}
+}
+
+func TestCheck_RejectsOnlyAnObjectWithoutExpectedFields(t *testing.T) {
+	const order = `{"id":"","paid":false,"address":{"city":""},"items":[{"sku":""}],"extra":{}}`
+	for _, test := range []struct {
+		example       string
+		caseSensitive bool
+		accepted      []string
+		rejected      []string
+	}{
+		{order, false,
+			[]string{``, `{}`, `null`, `7`, `{`, `{"ID":"1"}`, `{"paid":false,"other":1}`, `{"address":{"city":"Ulm"}}`, `{"items":[]}`, `{"extra":{"any":1}}`},
+			[]string{`{"orderId":"1"}`, `{"id":null}`, `{"address":{"town":"Ulm"}}`, `{"items":[{"sku":"a"},{"code":"b"}]}`, `{"total":1e999}`, `{"a":1,"a":2}`}},
+		{`{"id":null}`, true, []string{`{"id":{"any":1}}`}, []string{`{"ID":"1"}`, `{"id":null}`}},
+		{`[{"id":0}]`, false, []string{`[]`, `[{"id":1}]`}, []string{`[{"number":1}]`}},
+		{`{}`, false, []string{`{"any":1}`}, nil},
+		{``, false, []string{`{"any":1}`}, nil},
+	} {
+		e := Example{JSON: test.example, CaseSensitive: test.caseSensitive}
+		for _, value := range test.accepted {
+			if err := e.Check([]byte(value)); err != nil {
+				t.Errorf("%s: %v", value, err)
+			}
+		}
+		for _, value := range test.rejected {
+			if err := e.Check([]byte(value)); err == nil || !strings.Contains(err.Error(), test.example) {
+				t.Errorf("%s for %s: %v, want an error with the example", value, test.example, err)
+			}
+		}
+	}
+}
+
+// A value that Check rejects is one from which encoding/json reads nothing.
+func FuzzCheck(f *testing.F) {
+	for _, seed := range []string{`{"id":1}`, `{"nAme":"x"}`, `{"ident":1}`, `{"\u0049D":2}`} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, value []byte) {
+		var decoded base
+		if message.CheckCanonical(value) != nil { // a resolve or signal rejects duplicate names first
+			return
+		}
+		if Of[base]().Check(value) != nil && json.Unmarshal(value, &decoded) == nil && decoded != (base{}) {
+			t.Errorf("%s is rejected, but decodes to %+v", value, decoded)
+		}
+	})
+}
