@@ -118,20 +118,7 @@ type Expected = wire.Expected
 type ETag = wire.ETag
 
 // Eligibility reports whether a failed task can be replayed.
-type Eligibility struct {
-	Verdict       string    `json:"verdict,omitzero"`
-	Why           string    `json:"why,omitzero"`
-	NotBefore     time.Time `json:"notBefore,omitzero"`
-	NewKeyAllowed bool      `json:"newKeyAllowed,omitzero"`
-
-	// NewKeyIfAsserted reports that NewKey is accepted together with AssertNothingApplied.
-	NewKeyIfAsserted bool `json:"newKeyIfAsserted,omitzero"`
-
-	// RepairAllowed reports that a replay may replace the payload.
-	RepairAllowed bool `json:"repairAllowed,omitzero"`
-	// Barred reports that no replay or resolve can start another run.
-	Barred bool `json:"barred,omitzero"`
-}
+type Eligibility = wire.Eligibility
 
 // BatchResult is the outcome of one submission of a batch.
 type BatchResult struct {

@@ -55,6 +55,19 @@ func (c *Client) CancelWith(ctx context.Context, id string, o CancelOptions) (Ex
 
 // Replay starts a new run of a failed execution.
 func (c *Client) Replay(ctx context.Context, id string, o ReplayOptions) (Execution, error) {
+	return c.execution(ctx, o.request(executionPath(id)+"/replay"))
+}
+
+// CheckReplay returns the error that [Client.Replay] would return, and changes nothing. It needs
+// no Reason, and only the role read.
+func (c *Client) CheckReplay(ctx context.Context, id string, o ReplayOptions) error {
+	r := o.request(executionPath(id) + "/replay/dry-run")
+	r.retry = true
+	_, err := c.execution(ctx, r)
+	return err
+}
+
+func (o ReplayOptions) request(path string) request {
 	body := struct {
 		ReplayOptions
 		Payload json.RawMessage `json:"payload,omitzero"`
@@ -62,7 +75,7 @@ func (c *Client) Replay(ctx context.Context, id string, o ReplayOptions) (Execut
 	if o.Payload != "" {
 		body.Payload = json.RawMessage(o.Payload)
 	}
-	return c.execution(ctx, request{path: executionPath(id) + "/replay", body: body, header: optionalHeader("If-Match", o.IfMatch)})
+	return request{path: path, body: body, header: optionalHeader("If-Match", o.IfMatch)}
 }
 
 // Resolve is [Client.ResolveWith] with only a result reference and a reason.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/go-json-experiment/json"
 
-	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
@@ -19,6 +18,7 @@ import (
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/wire"
 )
 
 func deadLettered(env *apitest.Env, id, reason, description string) {
@@ -33,7 +33,7 @@ func deadLettered(env *apitest.Env, id, reason, description string) {
 
 // wantBulk runs a bulk action to its last page. want is done, skipped, failed and the
 // number of dead letters left.
-func wantBulk(env *apitest.Env, action string, first deadletter.BulkRequest, want [4]int) {
+func wantBulk(env *apitest.Env, action string, first wire.BulkRequest, want [4]int) {
 	env.T.Helper()
 	var got [4]int
 	for req := &first; req != nil; {
@@ -41,7 +41,7 @@ func wantBulk(env *apitest.Env, action string, first deadletter.BulkRequest, wan
 		if err != nil {
 			env.T.Fatal(err)
 		}
-		r := apitest.Decode[deadletter.BulkResponse](env.T, env.Do(http.MethodPost, "/v1/dead-letters/"+action, string(body)), http.StatusOK)
+		r := apitest.Decode[wire.BulkResponse](env.T, env.Do(http.MethodPost, "/v1/dead-letters/"+action, string(body)), http.StatusOK)
 		got, req = [4]int{got[0] + r.Done, got[1] + r.Skipped, got[2] + r.Failed, len(env.DLQ.Messages)}, r.Next
 	}
 	if got != want {
@@ -57,8 +57,8 @@ func (lockedQueue) Remove(_ context.Context, sequences []int64) ([]int64, error)
 }
 
 func TestBulk_ReplaysOnlyWhatIsSafe(t *testing.T) { // O6
-	type filter = deadletter.Filter
-	type request = deadletter.BulkRequest
+	type filter = wire.Filter
+	type request = wire.BulkRequest
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		start := time.Now()
 		for i := range 3 {
@@ -76,19 +76,19 @@ func TestBulk_ReplaysOnlyWhatIsSafe(t *testing.T) { // O6
 		if g := groups.Groups[0]; len(groups.Groups) != 5 || groups.Total != 8 || g.Count != 3 || g.Filter.Cause != "400 Bad Request: order # has no email" {
 			t.Fatalf("%+v", groups)
 		}
-		if page := apitest.Decode[api.DeadLetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters?type=t&verdict=outcome+unknown&limit=1", ""), http.StatusOK); page.DeadLetters[0].ExecutionID != "unknown" {
+		if page := apitest.Decode[wire.DeadLetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters?type=t&verdict=outcome+unknown&limit=1", ""), http.StatusOK); page.DeadLetters[0].ExecutionID != "unknown" {
 			t.Errorf("%+v", page)
 		}
-		wantBulk(env, "replay", request{DryRun: true, Filter: &filter{}}, [4]int{4, 4, 0, 8})
-		wantBulk(env, "discard", request{DryRun: true, Filter: &filter{Since: start.Add(time.Second), Until: start.Add(3 * time.Second)}}, [4]int{2, 0, 0, 8})
-		wantBulk(env, "discard", request{Reason: "x", Filter: &filter{Sequences: []int64{}}}, [4]int{0, 0, 0, 8})
-		wantBulk(env, "replay", request{Reason: "x", Filter: &groups.Groups[0].Filter, Limit: 2}, [4]int{3, 0, 0, 5})
-		wantBulk(env, "replay", request{Reason: "x", Filter: &filter{}}, [4]int{1, 4, 0, 4})
+		wantBulk(env, "replay", request{DryRun: true, Filter: filter{}}, [4]int{4, 4, 0, 8})
+		wantBulk(env, "discard", request{DryRun: true, Filter: filter{Since: start.Add(time.Second), Until: start.Add(3 * time.Second)}}, [4]int{2, 0, 0, 8})
+		wantBulk(env, "discard", request{Reason: "x", Filter: filter{Sequences: []int64{}}}, [4]int{0, 0, 0, 8})
+		wantBulk(env, "replay", request{Reason: "x", Filter: wire.Filter(groups.Groups[0].Filter), Limit: 2}, [4]int{3, 0, 0, 5})
+		wantBulk(env, "replay", request{Reason: "x", Filter: filter{}}, [4]int{1, 4, 0, 4})
 		env.DeadLetters = lockedQueue{&env.DLQ}
-		wantBulk(env, "discard", request{Reason: "x", Filter: &filter{Unreadable: true}}, [4]int{0, 0, 1, 4})
+		wantBulk(env, "discard", request{Reason: "x", Filter: filter{Unreadable: true}}, [4]int{0, 0, 1, 4})
 		env.DeadLetters = &env.DLQ
-		wantBulk(env, "discard", request{Reason: "given up", Filter: &filter{}}, [4]int{2, 2, 0, 2})
-		wantBulk(env, "discard", request{Reason: "given up", Filter: &filter{Verdict: deadletter.OutcomeUnknown}}, [4]int{1, 0, 0, 1})
+		wantBulk(env, "discard", request{Reason: "given up", Filter: filter{}}, [4]int{2, 2, 0, 2})
+		wantBulk(env, "discard", request{Reason: "given up", Filter: filter{Verdict: deadletter.OutcomeUnknown}}, [4]int{1, 0, 0, 1})
 		if v := env.View("unknown"); v.Status != execution.Failed || v.History[2].Detail != "given up" || v.History[2].By != "anonymous" || len(env.Sent()) != 4 {
 			t.Errorf("%d tasks sent, %+v", len(env.Sent()), v)
 		}
@@ -107,14 +107,14 @@ func TestBulk_ReplaysAChangedHandlerOnlyIfSelected(t *testing.T) { // O6
 			deadLettered(env, id, message.HandlerChanged, "")
 			env.PutClaim(id, func(c *claim.Claim) { apitest.Failed(c); c.Failure.Reason = message.HandlerChanged })
 		}
-		replay := func(f deadletter.Filter, dryRun bool, want [4]int) {
+		replay := func(f wire.Filter, dryRun bool, want [4]int) {
 			t.Helper()
-			wantBulk(env, "replay", deadletter.BulkRequest{Reason: "x", Filter: &f, DryRun: dryRun}, want)
+			wantBulk(env, "replay", wire.BulkRequest{Reason: "x", Filter: f, DryRun: dryRun}, want)
 		}
-		replay(deadletter.Filter{Type: "t"}, false, [4]int{0, 3, 0, 3})
-		replay(deadletter.Filter{Verdict: deadletter.HandlerChanged}, true, [4]int{3, 0, 0, 3})
-		replay(deadletter.Filter{Sequences: []int64{env.DLQ.Messages[0].Sequence}}, false, [4]int{1, 0, 0, 2})
-		replay(deadletter.Filter{Reason: message.HandlerChanged}, false, [4]int{2, 0, 0, 0})
+		replay(wire.Filter{Type: "t"}, false, [4]int{0, 3, 0, 3})
+		replay(wire.Filter{Verdict: deadletter.HandlerChanged}, true, [4]int{3, 0, 0, 3})
+		replay(wire.Filter{Sequences: []int64{env.DLQ.Messages[0].Sequence}}, false, [4]int{1, 0, 0, 2})
+		replay(wire.Filter{Reason: message.HandlerChanged}, false, [4]int{2, 0, 0, 0})
 		if len(env.Sent()) != 3 {
 			t.Errorf("%d tasks sent, want 3", len(env.Sent()))
 		}
@@ -130,7 +130,7 @@ func TestGroups_MergeCausesThatContainTaskData(t *testing.T) {
 		if len(groups) != 1 || groups[0].Count != 250 {
 			t.Fatalf("%+v", groups)
 		}
-		wantBulk(env, "discard", deadletter.BulkRequest{Reason: "x", Filter: &groups[0].Filter}, [4]int{250, 0, 0, 0})
+		wantBulk(env, "discard", wire.BulkRequest{Reason: "x", Filter: wire.Filter(groups[0].Filter)}, [4]int{250, 0, 0, 0})
 	})
 }
 
@@ -154,15 +154,15 @@ func TestClear_RemovesLeftoversAfterRestart(t *testing.T) { // E7
 }
 
 func TestBulk_DiscardsUnknownOutcomesOnlyIfSelected(t *testing.T) {
-	type filter = deadletter.Filter
+	type filter = wire.Filter
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		deadLettered(env, "unknown", message.OutcomeUnknown, "")
 		for _, verdict := range []deadletter.Verdict{deadletter.OutcomeUnknown, deadletter.HorizonExpired} {
 			for _, f := range []filter{{}, {Type: "t"}, {Until: time.Now()}} {
-				wantBulk(env, "discard", deadletter.BulkRequest{Reason: "x", Filter: &f}, [4]int{0, 1, 0, 1})
+				wantBulk(env, "discard", wire.BulkRequest{Reason: "x", Filter: f}, [4]int{0, 1, 0, 1})
 			}
 			for _, f := range []filter{{Verdict: verdict}, {Reason: message.OutcomeUnknown}, {Sequences: []int64{1}}} {
-				wantBulk(env, "discard", deadletter.BulkRequest{DryRun: true, Filter: &f}, [4]int{1, 0, 0, 1})
+				wantBulk(env, "discard", wire.BulkRequest{DryRun: true, Filter: f}, [4]int{1, 0, 0, 1})
 			}
 			time.Sleep(execution.TaskLifetime)
 		}
@@ -171,8 +171,8 @@ func TestBulk_DiscardsUnknownOutcomesOnlyIfSelected(t *testing.T) {
 
 func TestBulk_RejectsTheIDOfAnotherMessage(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
-		list := func() []deadletter.Task {
-			return apitest.Decode[api.DeadLetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters", ""), http.StatusOK).DeadLetters
+		list := func() []wire.DeadLetter {
+			return apitest.Decode[wire.DeadLetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters", ""), http.StatusOK).DeadLetters
 		}
 		deadLettered(env, "a", message.DownstreamRejected, "")
 		noted := list()[0].ID
@@ -184,8 +184,8 @@ func TestBulk_RejectsTheIDOfAnotherMessage(t *testing.T) {
 			env.Post("/v1/dead-letters/"+action, `{"reason":"r","filter":{"ids":["1-xyz"]}}`, 400, "is not the ID of a dead letter")
 			env.Post("/v1/dead-letters/"+action, `{"reason":"r","filter":{"ids":[]}}`, 200, `"done":0`)
 		}
-		both := []deadletter.ID{list()[0].ID, {Sequence: 2}}
-		wantBulk(env, "discard", deadletter.BulkRequest{Reason: "r", Filter: &deadletter.Filter{IDs: both}}, [4]int{2, 0, 0, 0})
+		both := []string{list()[0].ID, "2"}
+		wantBulk(env, "discard", wire.BulkRequest{Reason: "r", Filter: wire.Filter{IDs: both}}, [4]int{2, 0, 0, 0})
 	})
 }
 
@@ -247,11 +247,11 @@ func TestBulk_DiscardsASafeTaskInDoubtOnlyIfNamed(t *testing.T) {
 			apitest.Failed(c)
 			c.Plan.Idempotent, c.Failure.Outcome = true, journal.EffectUnknown
 		})
-		wantBulk(env, "replay", deadletter.BulkRequest{DryRun: true, Filter: &deadletter.Filter{}}, [4]int{1, 0, 0, 1})
-		for _, f := range []deadletter.Filter{{}, {Verdict: deadletter.Safe}} {
-			wantBulk(env, "discard", deadletter.BulkRequest{Reason: "x", Filter: &f}, [4]int{0, 1, 0, 1})
+		wantBulk(env, "replay", wire.BulkRequest{DryRun: true, Filter: wire.Filter{}}, [4]int{1, 0, 0, 1})
+		for _, f := range []wire.Filter{{}, {Verdict: deadletter.Safe}} {
+			wantBulk(env, "discard", wire.BulkRequest{Reason: "x", Filter: f}, [4]int{0, 1, 0, 1})
 		}
-		wantBulk(env, "discard", deadletter.BulkRequest{Reason: "x", Filter: &deadletter.Filter{Reason: message.DownstreamRejected}}, [4]int{1, 0, 0, 0})
+		wantBulk(env, "discard", wire.BulkRequest{Reason: "x", Filter: wire.Filter{Reason: message.DownstreamRejected}}, [4]int{1, 0, 0, 0})
 	})
 }
 
@@ -265,7 +265,7 @@ func TestBulk_ReachesTheEndButNotLaterFailures(t *testing.T) {
 		if groups := apitest.Decode[deadletter.Summary](t, env.Do(http.MethodGet, "/v1/dead-letters/groups", ""), http.StatusOK); groups.Total != n || groups.Truncated {
 			t.Errorf("%+v", groups)
 		}
-		first := apitest.Decode[deadletter.BulkResponse](t, env.Do(http.MethodPost, "/v1/dead-letters/discard", `{"reason":"x","filter":{"reason":"true"}}`), http.StatusOK)
+		first := apitest.Decode[wire.BulkResponse](t, env.Do(http.MethodPost, "/v1/dead-letters/discard", `{"reason":"x","filter":{"reason":"true"}}`), http.StatusOK)
 		if first.Total != 3 || first.Next == nil {
 			t.Fatalf("%+v", first)
 		}

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/wire"
 )
 
 const (
@@ -21,12 +21,6 @@ const (
 	bulkTimeout        = 2 * time.Minute
 	bulkForm           = `{"reason":…, "filter":{"key":…, "type":…, "reason":…, "cause":…, "verdict":…, "since":…, "until":…, "unreadable":…, "ids":[…], "sequences":[…]}, "dryRun":…, "limit":…, "from":…}`
 )
-
-// DeadLetterPage is the response of GET /v1/dead-letters.
-type DeadLetterPage struct {
-	DeadLetters []deadletter.Task `json:"deadLetters"`
-	Next        string            `json:"next,omitzero"`
-}
 
 // deadLetters lists dead letters in sequence order.
 func (srv *Server) deadLetters(w http.ResponseWriter, r *http.Request) error {
@@ -42,12 +36,13 @@ func (srv *Server) deadLetters(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	for i, t := range tasks {
-		if !t.OfExecution() && !PrincipalOf(r.Context()).May(Operate) {
-			tasks[i].Preview = "" // the role Read covers executions, not whatever was sent to the queue
+	var page wire.DeadLetterPage
+	for _, t := range tasks {
+		if !deadletter.OfExecution(t.DeadLetter) && !PrincipalOf(r.Context()).May(Operate) {
+			t.Preview = "" // the role Read covers executions, not whatever was sent to the queue
 		}
+		page.DeadLetters = append(page.DeadLetters, t.DeadLetter)
 	}
-	page := DeadLetterPage{DeadLetters: tasks}
 	if next > 0 {
 		query := r.URL.Query()
 		query.Set("from", strconv.FormatInt(next, 10))
@@ -61,56 +56,52 @@ func (srv *Server) deadLetters(w http.ResponseWriter, r *http.Request) error {
 // messageFilters are the filters that need no read per message.
 var messageFilters = []string{"key", "type", "reason", "cause", "since", "until", "unreadable"}
 
-func (srv *Server) readFilter(r *http.Request) (f deadletter.Filter, err error) {
+func (srv *Server) readFilter(r *http.Request) (none deadletter.TaskFilter, err error) {
 	query := r.URL.Query()
 	for name, values := range query {
 		if len(values) > 1 {
-			return f, problem{InvalidRequest, name + " is repeated: give one value"}
+			return none, problem{InvalidRequest, name + " is repeated: give one value"}
 		}
 		if values[0] == "" {
-			return f, deadletter.EmptyFieldError(name)
+			return none, deadletter.EmptyFieldError(name)
 		}
 	}
-	f = deadletter.Filter{Key: query.Get("key"), Type: query.Get("type"), Reason: query.Get("reason"), Cause: query.Get("cause"), Verdict: deadletter.Verdict(query.Get("verdict"))}
+	f := deadletter.Filter{Key: query.Get("key"), Type: query.Get("type"), Reason: query.Get("reason"), Cause: query.Get("cause"), Verdict: query.Get("verdict")}
 	if f.Since, err = parseTime("since", query.Get("since")); err != nil {
-		return f, err
+		return none, err
 	}
 	if f.Until, err = parseTime("until", query.Get("until")); err != nil {
-		return f, err
+		return none, err
 	}
 	if f.Unreadable, err = boolean(r, "unreadable"); err != nil {
-		return f, err
+		return none, err
 	}
-	if err = checkFilter(f); err == nil {
-		err = srv.resolveKey(r.Context(), &f)
-	}
-	return f, err
+	return srv.taskFilter(r.Context(), f)
 }
 
-// resolveKey finds the executions that a filter's key stands for. As in a list, the ID of an
-// execution stands in for its key.
-func (srv *Server) resolveKey(ctx context.Context, f *deadletter.Filter) error {
-	if f.Key == "" {
-		return nil
+// taskFilter validates a filter, and finds the executions that its key stands for. As in a list,
+// the ID of an execution stands in for its key.
+func (srv *Server) taskFilter(ctx context.Context, f deadletter.Filter) (deadletter.TaskFilter, error) {
+	if err := checkFilter(f); err != nil {
+		return deadletter.TaskFilter{}, err
 	}
-	found, err := srv.withKey(ctx, f.Key, nil)
-	f.Executions = map[string]bool{f.Key: true}
-	for _, s := range found {
-		f.Executions[s.ExecutionID] = true
+	ids := []string{f.Key}
+	if f.Key != "" {
+		found, err := srv.withKey(ctx, f.Key, nil)
+		if err != nil {
+			return deadletter.TaskFilter{}, err
+		}
+		for _, s := range found {
+			ids = append(ids, s.ExecutionID)
+		}
 	}
-	return err
-}
-
-// verdicts is in the order in which the API's error lists them.
-var verdicts = []deadletter.Verdict{
-	deadletter.Inert, deadletter.PayloadConflict, deadletter.AlreadyDone, deadletter.HorizonExpired,
-	deadletter.OutcomeUnknown, deadletter.RejectionStored, deadletter.HandlerChanged, deadletter.Safe,
+	return f.ForTasks(ids)
 }
 
 func checkFilter(f deadletter.Filter) error {
 	switch {
-	case f.Verdict != "" && !slices.Contains(verdicts, f.Verdict):
-		return problem{InvalidRequest, fmt.Sprintf("unknown verdict %+.64q: use one of %q", f.Verdict, verdicts)}
+	case f.Verdict != "" && !slices.Contains(deadletter.Verdicts(), f.Verdict):
+		return problem{InvalidRequest, fmt.Sprintf("unknown verdict %+.64q: use one of %q", f.Verdict, deadletter.Verdicts())}
 	case len(f.Key) > maxKey:
 		return problem{InvalidRequest, fmt.Sprintf("key has %d bytes: use at most %d", len(f.Key), maxKey)}
 	case len(f.Sequences) > deadletter.MaxBulk:
@@ -134,27 +125,30 @@ func (srv *Server) deadLetterGroups(w http.ResponseWriter, r *http.Request) erro
 	return writeJSON(w, http.StatusOK, summary)
 }
 
-func readBulk(r *http.Request) (req deadletter.BulkRequest, by execution.Operator, err error) {
-	switch err = readBody(r, &req, bulkForm, true); {
+func (srv *Server) readBulk(r *http.Request) (req deadletter.BulkRequest, by execution.Operator, err error) {
+	var body struct {
+		wire.BulkRequest
+		Filter *deadletter.Filter `json:"filter"` // it is required, and rejects empty fields
+	}
+	switch err = readBody(r, &body, bulkForm, true); {
 	case err != nil:
-	case req.Filter == nil:
+	case body.Filter == nil:
 		err = problem{InvalidRequest, `filter is required: use {} to select every dead letter`}
-	case req.Limit < 0 || req.Limit > deadletter.MaxBulk || req.From < 0:
+	case body.Limit < 0 || body.Limit > deadletter.MaxBulk || body.From < 0:
 		err = problem{InvalidRequest, fmt.Sprintf("limit must be 1 to %d, and from must not be negative", deadletter.MaxBulk)}
 	default:
-		by, err = operator(r, req.Reason, !req.DryRun)
-		err = cmp.Or(err, checkFilter(*req.Filter))
+		if by, err = operator(r, body.Reason, !body.DryRun); err == nil {
+			req.Filter, err = srv.taskFilter(r.Context(), *body.Filter)
+		}
 	}
+	req.BulkRequest = body.BulkRequest
 	return req, by, err
 }
 
 // bulk returns the handler of a bulk command.
-func (srv *Server) bulk(run func(context.Context, deadletter.Source, deadletter.BulkRequest, execution.Operator, func(error) string) (deadletter.BulkResponse, error)) handlerFunc {
+func (srv *Server) bulk(run func(context.Context, deadletter.Source, deadletter.BulkRequest, execution.Operator, func(error) string) (wire.BulkResponse, error)) handlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) error {
-		req, by, err := readBulk(r)
-		if err == nil {
-			err = srv.resolveKey(r.Context(), req.Filter)
-		}
+		req, by, err := srv.readBulk(r)
 		if err != nil {
 			return err
 		}

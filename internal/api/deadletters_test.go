@@ -57,8 +57,9 @@ func TestVerdict_PredictsTheReplay(t *testing.T) { // E7 O4
 				if len(page.DeadLetters) != 1 || page.DeadLetters[0].Verdict != test.verdict || page.DeadLetters[0].Why == "" {
 					t.Errorf("%+v, want %s", page, test.verdict)
 				}
+				env.Post("/v1/executions/82f3/replay/dry-run", `{}`, test.replay, "")
 				if env.Load("82f3").ETag != before {
-					t.Error("listing has changed the execution")
+					t.Error("the list or the dry run has changed the execution")
 				}
 				if w := env.Do(http.MethodPost, "/v1/executions/82f3/replay", `{"reason":"x"}`); w.Code != test.replay {
 					t.Errorf("replay: %d %s, want %d", w.Code, w.Body, test.replay)

@@ -15,6 +15,7 @@ import (
 	"oneeffect/internal/api"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/wire"
 	"oneeffect/test/fixture/apitest"
 )
 
@@ -179,7 +180,7 @@ func TestDeadLetters_KeyFilterAndPreview(t *testing.T) {
 		}
 		env.DLQ.Messages = append(env.DLQ.Messages, delivery.Dead{Sequence: 3, Body: []byte("secret\x1b\n\u202e\xff " + strings.Repeat("é", 5000))})
 		list := func(query string) (rows []string) {
-			for _, d := range apitest.Decode[api.DeadLetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters"+query, ""), http.StatusOK).DeadLetters {
+			for _, d := range apitest.Decode[wire.DeadLetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters"+query, ""), http.StatusOK).DeadLetters {
 				rows = append(rows, d.Key+"|"+d.Preview)
 			}
 			return rows
@@ -194,7 +195,7 @@ func TestDeadLetters_KeyFilterAndPreview(t *testing.T) {
 		if one, none := list("?key=order-2"), list("?key=order"); len(one) != 1 || one[0] != `order-2|{"a":1}` || none != nil {
 			t.Errorf("by key: %q; by part of a key: %q", one, none)
 		}
-		env.Post("/v1/dead-letters/discard", `{"reason":"r","filter":{"key":"order-2"}}`, http.StatusOK, `"results":[{"key":"order-2","sequence":2`)
+		env.Post("/v1/dead-letters/discard", `{"reason":"r","filter":{"key":"order-2"}}`, http.StatusOK, `"result":"done","key":"order-2","id":"2-`)
 		if left := list(""); len(left) != 2 {
 			t.Errorf("after the discard: %q", left)
 		}

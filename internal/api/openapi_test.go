@@ -65,7 +65,7 @@ func TestOpenAPI_DocumentsCommonErrorsOnEveryRoute(t *testing.T) {
 			"/v1/executions/{id}/resolve": `{"reason":"x","resultRef":"y"}`, "/v1/executions/{id}/discard": `{"reason":"x"}`,
 			"/v1/types/{type}/pause": `{"reason":"x"}`, "/v1/types/{type}/resume": `{}`, "/v1/batches": `{"executions":[{"type":"t"}]}`,
 			"/v1/dead-letters/replay": `{"reason":"x","filter":{}}`, "/v1/dead-letters/discard": `{"reason":"x","filter":{}}`,
-			"/v1/executions/{id}/signals/{name}": `true`, "/v1/cancellations": `{"type":"t","reason":"x"}`,
+			"/v1/executions/{id}/signals/{name}": `true`, "/v1/cancellations": `{"type":"t","reason":"x"}`, "/v1/executions/{id}/replay/dry-run": `{}`,
 		}
 		want := func(status int, method, path, body string, header ...string) {
 			t.Helper()

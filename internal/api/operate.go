@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -81,21 +82,36 @@ func (srv *Server) discard(w http.ResponseWriter, r *http.Request) error {
 	return srv.respondChanged(w, r, stored)
 }
 
+// isDryRun reports whether a request is for the dry run of a replay. See isSignal.
+func isDryRun(r *http.Request) bool {
+	rest, ok := strings.CutPrefix(r.URL.EscapedPath(), "/v1/executions/")
+	_, action, _ := strings.Cut(rest, "/")
+	return ok && r.Method == http.MethodPost && action == "replay/dry-run"
+}
+
 func (srv *Server) replay(w http.ResponseWriter, r *http.Request) error {
+	return srv.replayOrPredict(w, r, false)
+}
+
+func (srv *Server) replayDryRun(w http.ResponseWriter, r *http.Request) error {
+	return srv.replayOrPredict(w, r, true)
+}
+
+func (srv *Server) replayOrPredict(w http.ResponseWriter, r *http.Request, dryRun bool) error {
 	var body struct {
 		Reason               string         `json:"reason"`
 		AssertNothingApplied bool           `json:"assertNothingApplied"`
 		NewKey               bool           `json:"newKey"`
 		Payload              jsontext.Value `json:"payload"`
 	}
-	op, err := readOperation(r, &body, `{"reason":…, "assertNothingApplied":…, "newKey":…, "payload":…}`, &body.Reason, true)
+	op, err := readOperation(r, &body, `{"reason":…, "assertNothingApplied":…, "newKey":…, "payload":…}`, &body.Reason, !dryRun)
 	if err != nil {
 		return err
 	}
 	if body.Payload.Kind() == 'n' { // many encoders write null for a field that is not set
 		body.Payload = nil
 	}
-	stored, err := srv.Orchestrator.Replay(r.Context(), op.id, op.by, op.match, orchestrator.ReplayOptions{AssertNothingApplied: body.AssertNothingApplied, NewKey: body.NewKey, Payload: body.Payload})
+	stored, err := srv.Orchestrator.Replay(r.Context(), op.id, op.by, op.match, orchestrator.ReplayOptions{AssertNothingApplied: body.AssertNothingApplied, NewKey: body.NewKey, Payload: body.Payload, DryRun: dryRun})
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ func Needs(r *http.Request) Role {
 	switch {
 	case read && (r.URL.Path == "/livez" || r.URL.Path == "/readyz"):
 		return "" // probes have no token
-	case read:
+	case read, isDryRun(r):
 		return Read
 	case r.Method == http.MethodPost && (r.URL.Path == "/v1/executions" || r.URL.Path == "/v1/batches"), isSignal(r):
 		return Submit

@@ -64,6 +64,9 @@ func TestRepair_IsRejectedWithoutProofOrAValidPayload(t *testing.T) { // C20
 		env.PutPrintClaim("82f3", apitest.Failed)
 		env.Post(repairPath, `{"reason":"r","payload":{},"assertNothingApplied":true}`, http.StatusConflict, "an assertion is none")
 		env.Post(repairPath, repairTo(strings.Repeat("[", 101)+strings.Repeat("]", 101)), http.StatusUnprocessableEntity, "nested")
+		env.Post(repairPath+"/dry-run", repairTo(strings.Repeat("[", 101)+strings.Repeat("]", 101)), http.StatusUnprocessableEntity, "nested")
+		env.Post(repairPath+"/dry-run", `{"dryRun":true}`, http.StatusBadRequest, "unknown field")
+		env.Post("/v1/executions/none/replay/dry-run", `{}`, http.StatusNotFound, "")
 		env.Post(repairPath, repairTo(`"`+strings.Repeat("x", env.MaxMessage)+`"`), http.StatusRequestEntityTooLarge, "")
 		env.RequireUpgrade = func(_ context.Context, required int, feature string) error {
 			return message.UpgradeRequired(feature, required, message.Format2)

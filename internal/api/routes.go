@@ -34,6 +34,7 @@ func (srv *Server) Handler() http.Handler {
 		{path: "/v1/executions/{id}/timeline", get: srv.timeline},
 		{path: "/v1/executions/{id}/cancel", post: srv.cancel},
 		{path: "/v1/executions/{id}/replay", post: srv.replay},
+		{path: "/v1/executions/{id}/replay/dry-run", post: srv.replayDryRun},
 		{path: "/v1/executions/{id}/resolve", post: srv.resolve},
 		{path: "/v1/executions/{id}/discard", post: srv.discard},
 		{path: "/v1/executions/{id}/signals/{name}", post: srv.signal},

@@ -12,7 +12,6 @@ import (
 	"oneeffect/internal/backoff"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/concurrency"
-	"oneeffect/internal/deadletter"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/journal"
@@ -27,17 +26,17 @@ const readConcurrency = 16
 // View is an execution as the API returns it: the stored record, and what its claim adds.
 type View struct {
 	execution.Execution
-	Result    *ResultView        `json:"result,omitzero"`
-	Effect    string             `json:"effect,omitzero"` // none, partial, compensated, unknown or applied
-	Waiting   *wire.Cause        `json:"waiting,omitzero"`
-	Attempts  []claim.Attempt    `json:"attempts,omitempty"`
-	LastError *claim.CallRecord  `json:"lastError,omitzero"`
-	Steps     journal.Steps      `json:"steps,omitempty"`
-	Workflow  *wire.Workflow     `json:"workflow,omitzero"`
-	Warnings  []string           `json:"warnings,omitempty"`
-	Replay    *deadletter.Advice `json:"replay,omitzero"` // of a FAILED task
-	Discarded bool               `json:"discarded,omitzero"`
-	Repairs   []wire.Repair      `json:"repairs,omitempty"`
+	Result    *ResultView       `json:"result,omitzero"`
+	Effect    string            `json:"effect,omitzero"` // none, partial, compensated, unknown or applied
+	Waiting   *wire.Cause       `json:"waiting,omitzero"`
+	Attempts  []claim.Attempt   `json:"attempts,omitempty"`
+	LastError *claim.CallRecord `json:"lastError,omitzero"`
+	Steps     journal.Steps     `json:"steps,omitempty"`
+	Workflow  *wire.Workflow    `json:"workflow,omitzero"`
+	Warnings  []string          `json:"warnings,omitempty"`
+	Replay    *wire.Eligibility `json:"replay,omitzero"` // of a FAILED task
+	Discarded bool              `json:"discarded,omitzero"`
+	Repairs   []wire.Repair     `json:"repairs,omitempty"`
 
 	FailedStep     string   `json:"failedStep,omitzero"`      // of a FAILED task: the step that a resolve applies to
 	RemainingSteps []string `json:"remainingSteps,omitempty"` // the steps that run after a resolve

@@ -15,7 +15,7 @@ func TestFilters_RejectEmptyValue(t *testing.T) {
 	defer server.Close()
 	for line, flags := range map[string]string{
 		"list":                                          "type status",
-		"dead-letters list":                             "type failure verdict",
+		"dead-letters list":                             "type failure cause verdict",
 		"dead-letters replay --all --reason=r":          "type failure verdict since until sequence",
 		"dead-letters discard --all --reason=r":         "type failure verdict since until sequence",
 		"standalone list --queue=q":                     "type failure verdict",

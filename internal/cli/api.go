@@ -81,6 +81,8 @@ func decode[T any](a *app, body []byte) (v T, err error) {
 	return v, nil
 }
 
+var errNoOrchestrator = errors.New("no response from the orchestrator")
+
 // apiError adds an exit code and advice to an error of the client.
 func (a *app) apiError(err error) error {
 	if e, ok := errors.AsType[*command.Error](err); ok { // from token
@@ -98,7 +100,7 @@ func (a *app) apiError(err error) error {
 		if cause, ok := errors.AsType[*url.Error](err); ok {
 			err = cause
 		}
-		return command.Unreachable(fmt.Errorf("no response from the orchestrator: %w", err), "check --orchestrator-url, or start a local system with oneeffect dev")
+		return command.Unreachable(fmt.Errorf("%w: %w", errNoOrchestrator, err), "check --orchestrator-url, or start a local system with oneeffect dev")
 	}
 	if _, ok := errors.AsType[*jsontext.SyntacticError](err); ok && !errors.Is(err, client.ErrInvalidResponse) { // the request could not be encoded
 		return command.Usage(errors.Unwrap(err), "provide valid JSON")
@@ -121,7 +123,7 @@ func (r rejection) Error() string {
 	if r.kind() == "" {
 		return fmt.Sprintf("unexpected response %d %s: not an orchestrator API error", r.response.Status, http.StatusText(r.response.Status))
 	}
-	return fmt.Sprintf("%s (%d %s)", plain(r.response.Detail), r.response.Status, plain(string(r.kind())))
+	return fmt.Sprintf("%s (%d %s)", flagNames.Replace(plain(r.response.Detail)), r.response.Status, plain(string(r.kind())))
 }
 
 var adviceByKind = map[api.Problem]string{

@@ -99,7 +99,7 @@ func (a *app) cancelAll(ctx context.Context, selection client.Cancellation) (err
 		}
 	}
 	line.clear()
-	header, rows := keysFirst(keys, []string{"EXECUTION", "CREATED", "RESULT", "DETAIL"}, rows)
+	header, rows := a.keysFirst(keys, []string{"EXECUTION", "CREATED", "RESULT", "DETAIL"}, rows)
 	if err := a.Print(total, header, rows); err != nil {
 		return err
 	}

@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -10,8 +12,11 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/cosmos"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/message"
+	"oneeffect/internal/registry"
+	"oneeffect/internal/standalone"
 	"oneeffect/internal/wire"
 )
 
@@ -48,6 +53,70 @@ take over an expired lease after its -challenger-margin has passed.`,
 	}
 }
 
+func addMessageType(c *cobra.Command, messageType *string) {
+	c.Flags().StringVar(messageType, "message-type", "", "on an existing queue: the message's own type, such as its Subject, or the result of the worker's -type-from; not the handler's name (default: every recorded type)")
+}
+
+// withClaim passes the claim of an existing queue that has a key or an id to use. If the key has
+// several records, or a receipt, it prints them if list is set, and otherwise fails.
+func (t *target) withClaim(ctx context.Context, key, messageType string, list bool, use func(claim.Stored) error) error {
+	a := t.app
+	db, op, err := t.openStore(ctx)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	found, err := a.recordsOfKey(ctx, db, op, key, messageType, !t.alias)
+	untyped := slices.IndexFunc(found, func(f standalone.Found) bool { return f.Claim != nil && f.Type == "" && f.Key == key })
+	switch {
+	case err != nil:
+		return command.EndpointError(a.Endpoint, err)
+	case len(found) == 0 && messageType != "":
+		return command.Failed(fmt.Errorf("no claim exists for consumer %q, message type %q and key %q", op.ConsumerName(), messageType, key), "copy the key from the KEY column of "+t.listCommand()+
+			", and check --consumer and --message-type (the message's own type or the result of -type-from, not the worker's -type; omit it to search every type); otherwise the message has not run, or its claim has expired")
+	case len(found) == 0:
+		return command.Failed(fmt.Errorf("no claim exists for consumer %q and key %q", op.ConsumerName(), key),
+			"check the key and --consumer; if only an earlier release has seen the message's type, pass that as --message-type; otherwise the message has not run, or its claim has expired")
+	case len(found) == 1 && found[0].Claim != nil:
+		return use(*found[0].Claim)
+	case untyped >= 0: // no value of --message-type selects it
+		fmt.Fprintln(a.Stderr, "warning: messages with a type have this key too: taskctl find lists them")
+		return use(*found[untyped].Claim)
+	case !list:
+		return command.Failed(fmt.Errorf("the key %q has several claims, or only receipts", key), "pass a claim id, which "+commandLine("find", []string{key})+" shows")
+	}
+	return a.printMatches(keyMatches{Messages: foundRecords(ctx, db, op.Fleet.Now, found), Complete: true})
+}
+
+// recordsOfKey returns a consumer's claims and receipts with a key or, if orID is set, its claim with that id.
+func (a *app) recordsOfKey(ctx context.Context, db *cosmos.Database, op *standalone.Operator, key, messageType string, orID bool) ([]standalone.Found, error) {
+	if orID && message.CheckExecutionID(key) == nil {
+		stored, err := db.Claims().Record(key).Read(ctx)
+		if origin := stored.Claim.Origin; err == nil && origin != nil && origin.Consumer == op.ConsumerName() {
+			return []standalone.Found{{Claim: &stored}}, nil
+		} else if err != nil && !errors.Is(err, message.ErrNotFound) {
+			return nil, err
+		}
+	}
+	if messageType == "" {
+		return standalone.Find(ctx, db.Finder(), setupsOf(op.Fleet, op.ConsumerName()), key)
+	}
+	stored, err := op.Claim(ctx, messageType, key)
+	if errors.Is(err, message.ErrNotFound) { // the TYPE column of a list shows the handler, also for a message without a type
+		if stored, err = op.Claim(ctx, "", key); errors.Is(err, message.ErrNotFound) || err == nil && stored.Claim.TaskType != messageType {
+			return nil, nil
+		} else if err == nil {
+			fmt.Fprintf(a.Stderr, "warning: %q is this claim's handler; its message had no type, so omit --message-type\n", messageType)
+		}
+	}
+	return []standalone.Found{{Claim: &stored}}, err
+}
+
+// setupsOf returns the setups of a consumer, and one for a worker of an earlier release, which does not register.
+func setupsOf(fleet registry.Fleet, consumer string) []registry.Setup {
+	return append(slices.DeleteFunc(fleet.Setups(), func(s registry.Setup) bool { return s.Consumer != consumer }), registry.Setup{Consumer: consumer})
+}
+
 func leaseState(s claim.Stored) string {
 	lease := time.Duration(s.Claim.LeaseSeconds) * time.Second
 	switch {
@@ -61,7 +130,8 @@ func leaseState(s claim.Stored) string {
 	return fmt.Sprintf("%v, %v left", lease, (lease - s.Age).Round(time.Second))
 }
 
-func (a *app) showClaim(s claim.Stored) error {
+// showClaim prints a claim. facts are further rows.
+func (a *app) showClaim(s claim.Stored, facts ...[]string) error {
 	c, paint := s.Claim, command.Painter(a.Stdout, a.Env)
 	colour := command.Yellow
 	switch c.Status {
@@ -118,6 +188,7 @@ func (a *app) showClaim(s claim.Stored) error {
 			rows = append(rows, []string{"  after", truncate(plain(r.After), 400)})
 		}
 	}
+	rows = append(rows, facts...)
 	rows = append(rows, []string{"etag", plain(string(s.ETag))})
 	for _, attempt := range c.Attempts {
 		rows = append(rows, []string{"attempt", plain(fmt.Sprintf("fence %d  %s  %s  %s", attempt.Fence, formatTime(attempt.At), attempt.Owner, attempt.End)) + detail(attempt.Wait)})

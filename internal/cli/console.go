@@ -18,7 +18,7 @@ import (
 )
 
 func (a *app) console() *cobra.Command {
-	s := &standaloneCommand{app: a}
+	s := &target{app: a}
 	var listen string
 	var replayDelay time.Duration
 	c := &cobra.Command{
@@ -41,7 +41,7 @@ is valid until the console exits. It logs each change to standard error.`,
 			return a.serveConsole(c.Context(), q, listen)
 		},
 	}
-	s.sourceFlags(c)
+	s.addFlags(c)
 	c.Flags().StringVar(&listen, "listen", "127.0.0.1:0", "loopback address of the console; port 0 picks a free one")
 	c.Flags().DurationVar(&replayDelay, "replay-settle", defaultReplaySettle, "time after a failure during which its last call may still take effect, and an assertion is rejected")
 	return c

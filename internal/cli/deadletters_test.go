@@ -10,9 +10,9 @@ import (
 
 func TestQueueFlag_IsRejectedWhereItWouldBeIgnored(t *testing.T) {
 	env, asked := stubAPI(t, http.StatusOK, "application/json", "{}")
-	for _, line := range []string{"dead-letters list", "dead-letters discard --all --reason=r", "dead-letters replay --all --reason=r", "submit a.b {}", "cancel a"} {
+	for _, line := range []string{"list", "submit a.b {}", "cancel a"} {
 		got := taskctl(t, env, strings.Fields(line+" --queue=orders")...)
-		if got.code != command.ExitUsage || !strings.Contains(got.errOut, "taskctl standalone") || asked.Load() != nil {
+		if got.code != command.ExitUsage || !strings.Contains(got.errOut, "omit --queue") || asked.Load() != nil {
 			t.Errorf("%s: %+v, want a usage error and no request", line, got)
 		}
 	}
@@ -35,12 +35,6 @@ func TestDeadLetters_ExplainTheNextStep(t *testing.T) {
 		code           int
 		want           string
 	}{
-		{"dead-letters replay a --assert-not-applied --dry-run", tooEarly, command.ExitOK, "replay after 2999"},
-		{"dead-letters replay a --assert-not-applied --dry-run", strings.Replace(tooEarly, "2999", "1999", 1), command.ExitOK, "1 would be replayed"},
-		{"dead-letters replay a --dry-run", tooEarly, command.ExitOK, "may have succeeded"},
-		{"dead-letters replay a --dry-run", `{"status":"FAILED","replay":{"verdict":"horizon expired"}}`, command.ExitOK, "0 would be replayed, 1 skipped (1 not eligible), 0 rejected"},
-		{"dead-letters replay a --assert-not-applied --new-key --dry-run", storedError, command.ExitOK, "1 would be replayed"},
-		{"dead-letters replay a --new-key --dry-run", storedError, command.ExitOK, "0 would be replayed"},
 		{"get a", storedError, command.ExitOK, "replay with --assert-not-applied and --new-key"},
 		{"dead-letters replay a --dry-run", stored, command.ExitOK, "a would be replayed run - the downstream stored its rejection, so expect another failure"},
 		{"dead-letters replay a --reason=r", stored, command.ExitOK, "expect another failure"},

@@ -61,8 +61,8 @@ func readExamples(t *testing.T, page string) (found []example) {
 func collapseSpaces(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // varying matches what differs between runs: dates, times, durations, owners, ETags, the Go version, the
-// downstream's ids and a row's sequence number.
-var varying = regexp.MustCompile(`\d{4}-\d\d-\d\d|\d\d:\d\d:\d\d(\.\d+)?|\d+ ms|/[0-9a-f]{16}|[0-9a-f-]{36}|go1\.\S+|\b100\d\b|^\d+ `)
+// downstream's ids and a row's ID.
+var varying = regexp.MustCompile(`\d{4}-\d\d-\d\d|\d\d:\d\d:\d\d(\.\d+)?|\d+ ms|/[0-9a-f]{16}|[0-9a-f-]{36}|go1\.\S+|\b100\d\b|^\d+(-[0-9a-f]{4})? `)
 
 func comparableLine(line string) string { return varying.ReplaceAllString(collapseSpaces(line), "#") }
 

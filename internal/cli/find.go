@@ -46,23 +46,54 @@ type foundRecord struct {
 func (a *app) find() *cobra.Command {
 	var callers, messageTypes []string
 	c := &cobra.Command{
-		Use: "find KEY", Short: "Show what happened to a business key, in every source", Args: cobra.ExactArgs(1),
+		Use: "find KEY", Short: "Show what happened to a business key, and what to do next", Args: cobra.ExactArgs(1),
 		Long: `Show the executions that were submitted under an idempotency key, and the claims and
 receipts that the registered workers of existing queues have stored under it. The key
 must match exactly, and may have any age. Nothing is scanned.
 
-A source that cannot be searched is a warning if another has the key.`,
+A source that cannot be searched is a warning if another has the key. --queue, or
+--topic and --subscription, limit the search to that source.`,
 		Example: `  taskctl find order-5004`,
-		RunE: func(c *cobra.Command, args []string) error {
+		PreRunE: func(_ *cobra.Command, args []string) error {
 			if args[0] == "" {
 				return command.Usage(errors.New("the key is empty"), "give the whole key, such as order-5004")
 			}
-			return a.findKey(c.Context(), args[0], callers, messageTypes)
+			return nil
 		},
 	}
 	c.Flags().StringArrayVar(&callers, "caller", nil, callerUsage)
 	c.Flags().StringArrayVar(&messageTypes, "message-type", nil, messageTypeUsage)
-	return c
+	t := &target{app: a}
+	return t.run(c,
+		func(c *cobra.Command, args []string) error {
+			return a.findKey(c.Context(), args[0], callers, messageTypes)
+		},
+		func(c *cobra.Command, args []string) error { return t.findKey(c.Context(), args[0], messageTypes) })
+}
+
+// findKey searches one existing queue, even if its worker is not registered.
+func (t *target) findKey(ctx context.Context, key string, messageTypes []string) error {
+	a := t.app
+	db, op, err := t.openStore(ctx)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	found, err := standalone.Find(ctx, db.Finder(), setupsOf(op.Fleet, op.ConsumerName()), key, messageTypes...)
+	if err != nil {
+		return command.EndpointError(a.Endpoint, err)
+	}
+	f := keyMatches{Messages: foundRecords(ctx, db, op.Fleet.Now, found), Complete: true}
+	if err := a.printMatches(f); err != nil || len(found) == 0 {
+		return cmp.Or(err, nothingStored(key, t.flags()))
+	}
+	a.printNextOfMatches(ctx, f, func(string) string { return t.flags() })
+	return nil
+}
+
+func nothingStored(key, sourceFlags string) error {
+	return command.Failed(fmt.Errorf("nothing is stored under the key %q", key), "check the spelling; a message that is still queued or was dead-lettered unprocessed has no record: see "+
+		commandLine("dead-letters list", nil, sourceFlags, "--key="+shellWord(plain(key)))+"; data of an earlier release may need --caller or --message-type")
 }
 
 const messageTypeUsage = "the message's own type, such as its Subject, if no worker has recorded that type; not the handler's name"
@@ -84,13 +115,13 @@ func (a *app) findKey(ctx context.Context, key string, callers, messageTypes []s
 		}
 	}
 	if err := a.printMatches(f); err != nil || len(f.Executions)+len(f.Messages) > 0 {
+		a.printNextOfMatches(ctx, f, func(consumer string) string { return flagsOf(setupsOf(fleet, consumer)[0]) })
 		return err
 	}
 	if errors.Is(apiErr, errNoOrchestratorURL) && storeErr != nil {
 		return storeErr
 	}
-	return cmp.Or(apiErr, storeErr, command.Failed(fmt.Errorf("nothing is stored under the key %q", key),
-		"check the spelling; a message that is still queued or was dead-lettered unprocessed has no record: see taskctl standalone list --key; data of an earlier release may need --caller or --message-type"))
+	return cmp.Or(apiErr, storeErr, nothingStored(key, ""))
 }
 
 var errNoOrchestratorURL = errors.New("--orchestrator-url is not set")
@@ -100,7 +131,7 @@ func withoutOrchestrator(fleet registry.Fleet) error {
 	switch {
 	case len(fleet.Registrations) == 0:
 		return command.Failed(fmt.Errorf("%w, and no worker is registered in the database", errNoOrchestratorURL),
-			"for an existing queue, check --database or run taskctl standalone claim --queue QUEUE KEY; for executions, set --orchestrator-url")
+			"for an existing queue, check --cosmos-database or add --queue; for executions, set --orchestrator-url")
 	case slices.ContainsFunc(fleet.Setups(), func(s registry.Setup) bool { return !s.Standalone() }):
 		return command.Failed(errNoOrchestratorURL, "set it to search the executions too")
 	}
@@ -145,30 +176,6 @@ func (a *app) findMessages(ctx context.Context, key string, messageTypes []strin
 	return fleet, foundRecords(ctx, db, fleet.Now, found), command.EndpointError(a.Endpoint, err)
 }
 
-// showKey prints a consumer's claim of a key, or a table if it has several, or receipts.
-func (a *app) showKey(ctx context.Context, db *cosmos.Database, consumer, key string) error {
-	fleet, err := db.Fleet(ctx)
-	if err != nil {
-		return command.EndpointError(a.Endpoint, err)
-	}
-	setups := slices.DeleteFunc(fleet.Setups(), func(s registry.Setup) bool { return s.Consumer != consumer })
-	found, err := standalone.Find(ctx, db.Finder(), append(setups, registry.Setup{Consumer: consumer}), key)
-	untyped := slices.IndexFunc(found, func(f standalone.Found) bool { return f.Claim != nil && f.Type == "" && f.Key == key })
-	switch {
-	case err != nil:
-		return command.EndpointError(a.Endpoint, err)
-	case len(found) == 0:
-		return command.Failed(fmt.Errorf("no claim exists for consumer %q and key %q", consumer, key),
-			"check the key and --consumer; if only an earlier release has seen the message's type, pass that as --message-type; otherwise the message has not run, or its claim has expired")
-	case len(found) == 1 && found[0].Claim != nil:
-		return a.showClaim(*found[0].Claim)
-	case untyped >= 0: // no value of --message-type selects it
-		fmt.Fprintln(a.Stderr, "warning: messages with a type have this key too: taskctl find lists them")
-		return a.showClaim(*found[untyped].Claim)
-	}
-	return a.printMatches(keyMatches{Messages: foundRecords(ctx, db, fleet.Now, found), Complete: true})
-}
-
 // foundRecords reads no queue, so an overdue claim may still have a queued or dead-lettered message.
 func foundRecords(ctx context.Context, db *cosmos.Database, now time.Time, found []standalone.Found) (records []foundRecord) {
 	c := claim.Circumstances{Now: now}
@@ -200,7 +207,7 @@ func (a *app) printMatches(f keyMatches) error {
 	}
 	var rows [][]string
 	for _, m := range f.Messages {
-		rows = append(rows, append([]string{keyOrID(m.Key, "-"), plain(m.Consumer), plain(cmp.Or(m.Type, "-"))}, m.outcome()...))
+		rows = append(rows, append([]string{a.keyOrID(m.Key, "-"), plain(m.Consumer), plain(cmp.Or(m.Type, "-"))}, m.outcome()...))
 	}
 	if len(rows) == 0 {
 		return nil

@@ -69,8 +69,8 @@ func TestFind_AdviceWithoutAnOrchestratorURL(t *testing.T) {
 		return registry.Fleet{Registrations: []registry.Registration{{Setup: s}}}
 	}
 	for want, fleet := range map[string]registry.Fleet{
-		"taskctl standalone claim": {},
-		"search the executions":    of(registry.Setup{Queue: "tasks", Format: "task"}),
+		"add --queue":           {},
+		"search the executions": of(registry.Setup{Queue: "tasks", Format: "task"}),
 	} {
 		if err, ok := errors.AsType[*command.Error](withoutOrchestrator(fleet)); !ok || err.Code != command.ExitFailed || !strings.Contains(err.Next, want) {
 			t.Errorf("got %+v, want %q", err, want)

@@ -121,7 +121,7 @@ func (a *app) executionTable(executions []api.Row) (header []string, rows [][]st
 			formatTime(s.CreatedAt), cmp.Or(formatTime(s.EndedAt), "-"), waiting, cmp.Or(plain(s.Reason), "-"),
 		})
 	}
-	return keysFirst(keys, []string{"EXECUTION", "TYPE", "STATUS", "RUN", "CREATED", "ENDED", "WAITING", "REASON"}, rows)
+	return a.keysFirst(keys, []string{"EXECUTION", "TYPE", "STATUS", "RUN", "CREATED", "ENDED", "WAITING", "REASON"}, rows)
 }
 
 func (a *app) showList(l listing) error {

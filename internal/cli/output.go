@@ -32,17 +32,22 @@ const (
 	maxShownPreview = 60
 )
 
-// keyOrID is how a list names an execution.
-func keyOrID(key, id string) string { return cmp.Or(truncate(plain(key), maxShownKey), plain(id)) }
+// keyOrID is how a list names an execution. A table for a terminal has room for the whole key.
+func (a *app) keyOrID(key, id string) string {
+	if _, terminal := command.Terminal(a.Stdout); !terminal {
+		key = truncate(key, maxShownKey)
+	}
+	return plain(cmp.Or(key, id))
+}
 
 // keysFirst puts keys in the first column of a table, and moves the ids from there to the
 // last. A table without any key is returned unchanged.
-func keysFirst(keys, header []string, rows [][]string) ([]string, [][]string) {
+func (a *app) keysFirst(keys, header []string, rows [][]string) ([]string, [][]string) {
 	if cmp.Or(keys...) == "" {
 		return header, rows
 	}
 	for i, row := range rows {
-		rows[i] = keyFirst(keyOrID(keys[i], row[0]), 0, row)
+		rows[i] = keyFirst(a.keyOrID(keys[i], row[0]), 0, row)
 	}
 	return keyFirst("KEY", 0, header), rows
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/cli/command"
 )
 
@@ -18,7 +19,11 @@ func TestReplay_SendsAPayloadOnlyToAFailedRun(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("ETag", `"1"`)
-		if body, _ := io.ReadAll(r.Body); r.Method == http.MethodPost {
+		if r.URL.Path == "/v1/executions/partial/replay/dry-run" {
+			api.WriteProblem(w, api.NotPossible, `cannot replay execution "partial": its payload cannot be replaced`)
+			return
+		}
+		if body, _ := io.ReadAll(r.Body); r.Method == http.MethodPost && filepath.Base(r.URL.Path) != "dry-run" {
 			posted <- r.Header.Get("If-Match") + " " + strings.TrimSpace(string(body))
 		}
 		if id := filepath.Base(r.URL.Path); id == "running" || id == "replay" {

@@ -9,11 +9,68 @@ import (
 	"strconv"
 	"strings"
 
+	"oneeffect/client"
 	"oneeffect/internal/cli/command"
 )
 
-// reportReplay counts a result and prints its row at once, so that it is not lost if the process is killed.
-func (a *app) reportReplay(r *replayReport, row *replayRow) error {
+// The results of a replay, as rows and JSON spell them.
+const (
+	replayed        = "replayed"
+	replayedBefore  = "replayed before"
+	wouldBeReplayed = "would be replayed"
+	refused         = "refused"
+	notEligible     = "left"
+)
+
+// replayRow is one execution to replay, and then its result.
+type replayRow struct {
+	Key         string `json:"key,omitzero"`
+	Sequence    int64  `json:"sequence,omitzero"` // of its dead letter, if it was selected by one
+	ID          string `json:"id,omitzero"`       // likewise
+	ExecutionID string `json:"executionId"`
+	Result      string `json:"result"`
+	Run         int    `json:"run,omitzero"`
+	Detail      string `json:"detail,omitzero"`
+
+	failedRun                                int // the run to replay; 0 for the last
+	notFound, unknownOutcome, invalidPayload bool
+}
+
+// noteRejection records that the API rejected this replay, which lets the batch continue.
+// It returns any other error.
+func (row *replayRow) noteRejection(err error) error {
+	if !rejectsOne(err) {
+		return err
+	}
+	row.notFound = errors.Is(err, client.ErrNotFound) || errors.Is(err, errNoSuchKey)
+	row.Result, row.Detail = refused, flagNames.Replace(suggestSequence(row.ExecutionID, err).Error())
+	return nil
+}
+
+// replayReport is the end of a replay's JSON output, after its rows.
+type replayReport struct {
+	Unselected  map[string]int `json:"left"` // counts by verdict
+	Through     int64          `json:"through,omitzero"`
+	Interrupted bool           `json:"interrupted"`
+	Resume      string         `json:"resume,omitzero"`
+
+	rows     stream[*replayRow]
+	total    int
+	results  map[string]int // counts by result
+	invalid  int            // replays after InvalidPayload
+	rejected replayRow      // has the flags of all rejected rows
+}
+
+func (a *app) newReplayReport() *replayReport {
+	return &replayReport{
+		Unselected: map[string]int{}, results: map[string]int{},
+		rows: stream[*replayRow]{app: a, line: a.progress(), field: "deeds"}, // scripts depend on this name
+	}
+}
+
+// add counts a result and prints its row at once, so that it is not lost if the process is killed.
+func (r *replayReport) add(row *replayRow) error {
+	a := r.rows.app
 	switch r.results[row.Result]++; {
 	case row.Result == refused:
 		r.rejected.unknownOutcome = r.rejected.unknownOutcome || row.unknownOutcome
@@ -27,19 +84,23 @@ func (a *app) reportReplay(r *replayReport, row *replayRow) error {
 	colour := cmp.Or(map[string]string{replayed: command.Green, refused: command.Red}[row.Result], command.Yellow)
 	sequence := ""
 	if row.Sequence > 0 {
-		sequence = strconv.FormatInt(row.Sequence, 10)
+		sequence = shownID(row.ID, row.Sequence)
 	}
 	r.rows.line.clear()
 	name, id := fmt.Sprintf("%-6s  %-24s", sequence, plain(row.ExecutionID)), ""
 	if row.Key != "" {
-		name, id = fmt.Sprintf("%-24s  %-6s", keyOrID(row.Key, ""), sequence), "  "+plain(row.ExecutionID)
+		name, id = fmt.Sprintf("%-24s  %-6s", a.keyOrID(row.Key, ""), sequence), "  "+plain(row.ExecutionID)
 	}
 	_, r.rows.err = fmt.Fprintf(a.Stdout, "%s  %s  run %s  %s%s\n", name, command.Painter(a.Stdout, a.Env)(colour, row.Result), formatRun(row.Run), plain(row.Detail), id)
 	return r.rows.err
 }
 
-// finishReplay prints the summary, and returns the command's error.
-func (a *app) finishReplay(b replayBatch, r *replayReport, stopped error) (err error) {
+// finish prints the summary, and returns the command's error.
+func (b *replayBatch) finish(r *replayReport, stopped error) (err error) {
+	a := b.app
+	if r.rows.line.clear(); r.rows.err != nil {
+		return r.rows.err
+	}
 	done, rejected, skips := r.results[replayed]+r.results[wouldBeReplayed], r.results[refused], maps.Clone(r.Unselected)
 	for cause, n := range map[string]int{"not eligible": r.results[notEligible], replayedBefore: r.results[replayedBefore]} {
 		if n > 0 {
@@ -84,7 +145,7 @@ func formatSkips(byCause map[string]int) string {
 }
 
 // advice returns the next step after rejected replays. Only an unknown outcome suggests an assertion.
-func (b replayBatch) advice(rejected replayRow) string {
+func (b *replayBatch) advice(rejected replayRow) string {
 	switch {
 	case !b.asserted && !b.newKey && rejected.unknownOutcome:
 		return "after an unknown outcome, check the downstream for the failed step, which taskctl get shows with its run: if it was not applied, run taskctl dead-letters replay EXECUTION --assert-not-applied --run RUN; otherwise run taskctl resolve EXECUTION --result-ref REF"
@@ -94,35 +155,28 @@ func (b replayBatch) advice(rejected replayRow) string {
 	return "see the reason listed for each execution; taskctl get EXECUTION shows when and how it can be replayed"
 }
 
-// resumeCommand returns the command line that continues a stopped batch. Unless it was
-// interrupted, the first of the remaining replays may have been applied without a response.
-func (b replayBatch) resumeCommand(remaining []*replayRow, interrupted bool) string {
-	b.ids, b.from = nil, remaining[0].Sequence
-	for _, row := range remaining {
-		b.ids = append(b.ids, row.ExecutionID)
+// resume returns the command line that continues a stopped batch at a row. Unless the batch was
+// interrupted, that row's replay may have been applied without a response.
+func (b *replayBatch) resume(r *replayReport, row *replayRow) string {
+	switch {
+	case b.all:
+		return b.commandLine([]string{"--all", "--from", strconv.FormatInt(row.Sequence, 10), "--through", strconv.FormatInt(r.Through, 10)}, nil)
+	case len(b.sequences) > 0: // each names its run
+		return b.commandLine([]string{"--sequence", strings.Join(b.sequences[r.rows.count:], ",")}, nil)
 	}
-	if !b.asserted || b.dryRun || interrupted {
-		return b.command()
+	ids := append([]string{row.ExecutionID}, b.named[min(r.rows.count+1, len(b.named)):]...)
+	switch {
+	case !b.asserted || b.dryRun || r.Interrupted:
+		return b.commandLine(nil, ids)
+	case len(ids) == 1:
+		return "taskctl get -- " + shellWord(ids[0])
 	}
 	// That replay may have run and failed again, and the assertion does not cover the new run.
-	check := "taskctl get -- " + b.ids[0]
-	if b.ids = b.ids[1:]; len(b.ids) == 0 {
-		return check
-	}
-	return b.command() + "; " + check
+	return b.commandLine(nil, ids[1:]) + "; taskctl get -- " + shellWord(ids[0])
 }
 
-func (b replayBatch) command() string {
-	words := []string{"taskctl", "dead-letters", "replay"}
-	if b.all {
-		words = append(words, "--all", "--from", strconv.FormatInt(b.from, 10), "--through", strconv.FormatInt(b.through, 10))
-	}
-	var last []string // an id that starts with a hyphen would be read as a flag
-	if !b.all && slices.ContainsFunc(b.ids, func(id string) bool { return strings.HasPrefix(id, "-") }) {
-		last = append([]string{"--"}, b.ids...)
-	} else if !b.all {
-		words = append(words, b.ids...)
-	}
+// commandLine returns this command for another selection.
+func (b *replayBatch) commandLine(words, ids []string) string {
 	if b.run > 0 {
 		words = append(words, "--run", strconv.Itoa(b.run))
 	}
@@ -138,7 +192,20 @@ func (b replayBatch) command() string {
 	if b.dryRun {
 		words = append(words, "--dry-run")
 	}
-	return strings.Join(slices.Concat(words, []string{"--reason", shellQuote(b.reason)}, last), " ")
+	return commandLine("dead-letters replay", ids, append(words, "--reason", shellQuote(b.reason))...)
+}
+
+// commandLine returns a command of taskctl. It quotes the arguments, but not the flags.
+func commandLine(name string, args []string, flags ...string) string {
+	var quoted []string
+	for _, arg := range args {
+		quoted = append(quoted, shellWord(arg))
+	}
+	words := slices.Concat([]string{"taskctl", name}, quoted, flags)
+	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) { // it would be read as a flag
+		words = slices.Concat([]string{"taskctl", name}, flags, []string{"--"}, quoted)
+	}
+	return strings.Join(slices.DeleteFunc(words, func(word string) bool { return word == "" }), " ")
 }
 
 // shellWord quotes text only if a shell needs it.

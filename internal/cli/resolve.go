@@ -1,14 +1,19 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"oneeffect/client"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/message"
+	"oneeffect/internal/standalone"
 
 	"github.com/spf13/cobra"
 )
@@ -19,12 +24,12 @@ is removed. If it was the last step, the task is completed. Otherwise a new run 
 remaining steps. Repeating the command never resolves the next step.
 
 A workflow always continues in a new run, and requires --value if it reads the step's
-result. Once its compensations have started, it can only fail, and --all is rejected.`
+result. Once its compensations have started, it can only fail, and --all is rejected.
+taskctl get shows the key that was sent, and the JSON that --value is expected to have.`
 
-// resolveFlags are shared by "resolve" and "standalone resolve".
 type resolveFlags struct {
 	ref, value, step string
-	all              bool
+	all, force       bool
 }
 
 func (f *resolveFlags) add(c *cobra.Command) {
@@ -32,11 +37,12 @@ func (f *resolveFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.value, "value", "", "the step's result as JSON, for later steps that read it")
 	c.Flags().StringVar(&f.step, "step", "", "resolve only this step; the default is the step that failed")
 	c.Flags().BoolVar(&f.all, "all", false, "complete the task, because you have applied its remaining steps too")
+	c.Flags().BoolVar(&f.force, "force", false, "accept a --value that sets none of the fields that the handler expects")
 	markRequired(c, "result-ref")
 }
 
 func (f *resolveFlags) request() (claim.ResolveRequest, error) {
-	r := claim.ResolveRequest{Step: f.step, All: f.all, Ref: f.ref}
+	r := claim.ResolveRequest{Step: f.step, All: f.all, Ref: f.ref, Force: f.force}
 	if f.value != "" {
 		r.Value = []byte(f.value)
 	}
@@ -52,25 +58,47 @@ func (f *resolveFlags) request() (claim.ResolveRequest, error) {
 	return r, nil
 }
 
-func (a *app) resolve() *cobra.Command {
+func (l *letters) resolve() *cobra.Command {
 	var flags resolveFlags
-	var reason string
 	c := &cobra.Command{
-		Use: "resolve ID|KEY", Short: "Record that the failed step of an execution was applied, and run the remaining steps", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs("FAILED"),
-		Long:    resolveHelp,
-		Example: `  taskctl resolve letter-9 --result-ref tray/7 --reason 'found in the tray'`,
-		RunE: func(c *cobra.Command, args []string) error {
-			r, err := flags.request()
-			if err != nil {
-				return err
-			}
-			return a.show(byIDOrKey(c.Context(), a, args[0], func(id string) (client.Execution, error) {
-				return a.api.ResolveWith(c.Context(), id, client.ResolveOptions{Reason: reason, ResultRef: r.Ref, Value: json.RawMessage(r.Value), Step: r.Step, All: r.All})
-			}))
-		},
+		Use: "resolve ID|KEY", Short: "Record that a failed step was applied, and run the remaining steps", Args: l.oneNamed, ValidArgsFunction: l.app.completeIDs("FAILED"),
+		Long: resolveHelp,
+		Example: `  taskctl resolve letter-9 --result-ref tray/7 --reason 'found in the tray'
+  taskctl resolve 1042 --queue orders --result-ref parcel/42 --reason 'found at the carrier'`,
 	}
 	flags.add(c)
-	c.Flags().StringVar(&reason, "reason", "", "reason to record in the history")
-	markRequired(c, "reason")
-	return c
+	l.addAction(c)
+	c.Flag("dry-run").Usage = "on an existing queue: show what would happen, and change nothing"
+	return l.run(c, func(c *cobra.Command, args []string) error {
+		r, err := flags.request()
+		if err := cmp.Or(err, onlyOn(c, existingQueues, "dry-run")); err != nil {
+			return err
+		}
+		return l.resolveTask(c.Context(), args, r)
+	}, func(c *cobra.Command, args []string) error {
+		r, err := flags.request()
+		if err != nil {
+			return err
+		}
+		r.By, r.Reason, r.Now = l.app.ID, l.reason, time.Now().UTC()
+		return l.act(c.Context(), args, standalone.Pick{}, "resolved", func(op *standalone.Operator, a standalone.Action) (deadletter.Progress, error) {
+			return op.Resolve(c.Context(), a, r)
+		})
+	})
+}
+
+func (l *letters) resolveTask(ctx context.Context, args []string, r claim.ResolveRequest) error {
+	a := l.app
+	named, err := l.namedTasks(ctx)
+	if err != nil {
+		return err
+	}
+	for _, d := range named {
+		if args = append(args, d.ExecutionID); d.Run != d.CurrentRun {
+			return command.Failed(fmt.Errorf("dead letter %s is that of run %d, but its execution is in run %d", shownID(d.ID, d.Sequence), d.Run, d.CurrentRun), commandLine("get", args)+" shows that run")
+		}
+	}
+	return a.show(byIDOrKey(ctx, a, args[0], func(id string) (client.Execution, error) {
+		return a.api.ResolveWith(ctx, id, client.ResolveOptions{Reason: l.reason, ResultRef: r.Ref, Value: json.RawMessage(r.Value), Step: r.Step, All: r.All, Force: r.Force})
+	}))
 }

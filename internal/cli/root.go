@@ -44,6 +44,7 @@ type app struct {
 	projectorURL string
 	audience     string // of tokens for the API; empty if it is unauthenticated
 	transport    http.RoundTripper
+	storeGiven   bool // the Cosmos DB endpoint is not the default
 
 	// Both clients are set before one of apiCommands runs. Pass their errors to apiError.
 	api     *client.Client // fails fast, for commands that an operator waits for
@@ -57,11 +58,9 @@ func (a *app) root() *cobra.Command {
 		Short: "Operate oneeffect, on Azure or on the emulators",
 		Long: `Operate oneeffect, on Azure or on the emulators.
 
-By default, taskctl connects to the local system that "oneeffect dev" starts.
-To set a connection flag in the environment, use ONEEFFECT_TASKCTL_ followed by its
-name in upper case, with "_" for "-". Secrets are read only from the environment:
-SERVICEBUS_CONNECTION_STRING, COSMOS_KEY and ORCHESTRATOR_TOKEN. Without them,
-taskctl signs in with the credential selected by AZURE_TOKEN_CREDENTIALS.
+In an incident, start with "taskctl find KEY" or "taskctl dead-letters list".
+By default, taskctl connects to the local system that "oneeffect dev" starts:
+see "taskctl help connection" for any other.
 
 ` + command.ExitHelp,
 		SilenceErrors:     true,
@@ -84,47 +83,40 @@ taskctl signs in with the credential selected by AZURE_TOKEN_CREDENTIALS.
 		a.SetupErr = errors.Join(a.SetupErr, flags.Set(name, value))
 		flags.Lookup(name).DefValue = value
 	}
-	flags.Lookup("queue").Usage = `queue for commands that connect to Service Bus directly, such as standalone and doctor (default "tasks")`
+	flags.Lookup("queue").Usage = `queue for commands that connect to Service Bus directly, such as doctor (default "tasks")`
 	a.SetupErr = errors.Join(a.SetupErr, a.FromEnvironment(flags, a.Env))
 	root.PersistentFlags().AddGoFlagSet(flags)
 	root.PersistentFlags().VarP(&a.Output, "output", "o", "output format: table or json")
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 
-	root.AddCommand(
-		a.cancel(),
-		a.claims(),
-		a.console(),
-		a.deadLetters(),
-		a.doctor(),
-		a.find(),
-		a.get(),
-		a.handlers(),
-		a.list(),
-		a.pauseType(),
-		a.resolve(),
-		a.resumeType(),
-		a.setup(),
-		a.signal(),
-		a.smoke(),
-		a.standalone(),
-		a.submit(),
-		a.timeline(),
-		a.types(),
-		a.upgrade(),
-		a.version(),
-		a.watch(),
-		a.workers(),
-	)
-	root.AddCommand(drill.Commands(&a.App)...)
+	drills := drill.Commands(&a.App)
+	for _, group := range []struct {
+		title    string
+		commands []*cobra.Command
+	}{
+		{"Investigate:", []*cobra.Command{a.find(), a.get(), a.timeline(), a.list(), a.watch(), a.claims(), a.console()}},
+		{"Finish a failed or waiting task:", []*cobra.Command{a.deadLetters(), (&letters{target: target{app: a}}).resolve(), a.signal()}},
+		{"Start and stop work:", []*cobra.Command{a.submit(), a.cancel(), a.pauseType(), a.resumeType(), a.types(), a.workers()}},
+		{"Set up and check:", append([]*cobra.Command{a.setup(), a.upgrade(), a.doctor(), a.smoke(), a.handlers()}, drills...)},
+	} {
+		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
+		for _, c := range group.commands {
+			c.GroupID = group.title
+			root.AddCommand(c)
+		}
+	}
+	root.AddCommand(a.version(), a.standalone(), connectionHelp())
+	root.SetUsageFunc(printUsage)
 	return root
 }
 
 // prepare validates the shared flags and variables before every command.
 func (a *app) prepare(c *cobra.Command, _ []string) error {
 	err := errors.Join(a.SetupErr, command.CheckURL("orchestrator-url", a.OrchestratorURL), command.CheckURL("projector-url", a.projectorURL))
+	a.storeGiven = a.Endpoint != ""
 	a.OrEmulators()
 	if err != nil {
-		return command.Usage(err, "correct the flag or the variable; taskctl --help lists them")
+		return command.Usage(err, "correct the flag or the variable; taskctl help connection lists them")
 	}
 	top := c
 	for top.HasParent() && top.Parent().HasParent() {
@@ -136,20 +128,21 @@ func (a *app) prepare(c *cobra.Command, _ []string) error {
 	return a.connect(http.Header{})
 }
 
-// apiCommands call the orchestrator's API. They act on its queue, whatever --queue names.
+// apiCommands call the orchestrator's API. Those without a target act only on its queue.
 var apiCommands = []string{"cancel", "dead-letters", "find", "get", "list", "pause", "resolve", "resume", "signal", "submit", "timeline", "types", "watch"}
 
 // checkQueue rejects a --queue that the command would ignore. The variable only causes
 // a warning, because it may name the orchestrator's own queue for other commands.
 func (a *app) checkQueue(c, top *cobra.Command) error {
-	const fix = "omit --queue, or use taskctl standalone for a worker on an existing queue"
+	const fix = "omit --queue; for an existing queue, use taskctl find, get or dead-letters"
 	switch {
+	case c.Flags().Lookup("topic") != nil && (c.Flags().Changed("queue") || c.Flags().Changed("topic")): // it selects the source
 	case c.Flags().Changed("queue") && slices.Contains([]string{"pause", "resume", "types"}, top.Name()):
 		return command.Usage(fmt.Errorf("--queue does not apply to %s, which covers every worker of the database", c.CommandPath()), "omit --queue; without an orchestrator, set --cosmos-endpoint")
 	case c.Flags().Changed("queue") && slices.Contains(apiCommands, top.Name()):
 		return command.Usage(fmt.Errorf("--queue does not apply to %s, which always uses the orchestrator's queue", c.CommandPath()), fix)
 	case a.Queue != "" && top.Name() == "dead-letters":
-		fmt.Fprintln(a.Stderr, "warning: dead-letters uses the orchestrator's queue and ignores ONEEFFECT_TASKCTL_QUEUE; see taskctl standalone")
+		fmt.Fprintln(a.Stderr, "warning: dead-letters uses the orchestrator's queue and ignores ONEEFFECT_TASKCTL_QUEUE; pass --queue for an existing queue")
 	}
 	return nil
 }

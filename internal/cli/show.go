@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"oneeffect/client"
+	"oneeffect/internal/api"
+	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
@@ -43,7 +45,6 @@ func checkID(id string) error {
 // record is an execution as the API returned it.
 type record struct {
 	execution.Execution
-	Workflow *wire.Workflow
 	status   client.Execution          // the fields that the API derives, such as the replay verdict
 	document map[string]jsontext.Value // every field and the ETag, for JSON output
 	etag     string
@@ -57,9 +58,6 @@ func (a *app) recordOf(e client.Execution, err error) (record, error) {
 		return r, a.apiError(err)
 	}
 	if r.Execution, err = decode[execution.Execution](a, e.Response.Body); err != nil {
-		return r, err
-	}
-	if r.Workflow, err = a.workflowOf(e); err != nil {
 		return r, err
 	}
 	if r.document, err = decode[map[string]jsontext.Value](a, e.Response.Body); err != nil {
@@ -79,23 +77,40 @@ func (a *app) read(ctx context.Context, id string) (record, error) {
 }
 
 func (a *app) get() *cobra.Command {
-	return &cobra.Command{
-		Use: "get ID|KEY", Aliases: []string{"show"}, Short: "Show one execution", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
-		Long: `Show an execution's status, attempts and history, and the steps of a workflow.
-KEY is the idempotency key of its submission; an execution with that id comes first.
-JSON output is the API response, with its ETag in the etag field.
+	t, messageType := &target{app: a}, ""
+	c := &cobra.Command{
+		Use: "get ID|KEY", Aliases: []string{"show"}, Short: "Show one task, and what to do next", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
+		Long: `Show a task's status, the keys that it sent, its attempts and history, and the steps
+of a workflow. KEY is the idempotency key of its submission, or the key of its message.
+An execution or claim with that id comes first.
+
+JSON output is the API response, with its ETag in the etag field, or for an existing
+queue the claim.
 
 The deadline limits waiting for a downstream. A task that has no handler waits until
 notAfter, when it can no longer be run or replayed.`,
-		Example: `  taskctl get 82f3`,
-		RunE: func(c *cobra.Command, args []string) error {
-			e, err := byIDOrKey(c.Context(), a, args[0], func(id string) (client.Execution, error) { return a.api.Get(c.Context(), id) })
-			if err == nil && e.ExecutionID == args[0] {
-				a.mentionKey(c.Context(), args[0])
-			}
-			return a.show(e, err)
-		},
+		Example: "  taskctl get 82f3\n  taskctl get 1042 --queue orders",
 	}
+	addMessageType(c, &messageType)
+	return t.run(c, func(c *cobra.Command, args []string) error {
+		if err := onlyOn(c, existingQueues, "message-type"); err != nil {
+			return err
+		}
+		e, err := byIDOrKey(c.Context(), a, args[0], func(id string) (client.Execution, error) { return a.api.Get(c.Context(), id) })
+		if err == nil && e.ExecutionID == args[0] {
+			a.mentionKey(c.Context(), args[0])
+		}
+		if err = a.show(e, err); err == nil {
+			a.printNext(stateOfExecution(e, args[0]).next())
+		}
+		return err
+	}, func(c *cobra.Command, args []string) error {
+		return t.withClaim(c.Context(), args[0], messageType, true, func(s claim.Stored) error {
+			err := a.showClaim(s, factRows(s.Claim.Sent(), s.Claim.Expected())...)
+			a.printNext(stateOfClaim(&s.Claim, args[0], t.flags()).next())
+			return err
+		})
+	})
 }
 
 // show prints the execution that a client call returned, or returns its error.
@@ -146,7 +161,32 @@ func (a *app) show(response client.Execution, err error) error {
 	if err := a.Print(e.document, nil, rows); err != nil {
 		return err
 	}
-	return a.printWorkflow(e.Workflow)
+	return a.printWorkflow(e.status.Workflow)
+}
+
+// factRows shows what each step has sent, and the JSON that a resolve or a signal should have.
+func factRows(sent []wire.StepSent, expected *wire.Expected) (rows [][]string) {
+	for _, s := range sent {
+		text := wire.Describe(s.Sent)
+		if s.Step != "" {
+			text = "step " + s.Step + ": " + text
+		}
+		if s.Unconfirmed {
+			text += " (this call may not have been made)"
+		}
+		rows = append(rows, []string{"sent key", plain(text)})
+		if s.Key == "" {
+			rows[len(rows)-1][0] = "sent to"
+		}
+	}
+	switch {
+	case expected == nil:
+	case expected.Signal != "":
+		rows = append(rows, []string{"expected signal", plain(expected.Signal + " " + string(expected.Example))})
+	default:
+		rows = append(rows, []string{"expected value", plain(string(expected.Example))})
+	}
+	return rows
 }
 
 // statusRows describes what an execution has done and what it is waiting for.
@@ -168,6 +208,7 @@ func statusRows(e client.Execution) (rows [][]string) {
 	for _, name := range slices.Sorted(maps.Keys(e.Steps)) {
 		add("step", name+detail(e.Steps[name].ResultRef)+" "+string(e.Steps[name].Value))
 	}
+	rows = append(rows, factRows(e.Sent, e.Expected)...)
 	add("failed step", e.FailedStep)
 	add("remaining steps", strings.Join(e.RemainingSteps, ", "))
 	for _, attempt := range e.Attempts {
@@ -196,33 +237,46 @@ func statusRows(e client.Execution) (rows [][]string) {
 }
 
 func (a *app) timeline() *cobra.Command {
-	columns := -1
+	t, columns, messageType := &target{app: a}, -1, ""
 	c := &cobra.Command{
-		Use: "timeline ID|KEY", Short: "Show an execution as a sequence diagram", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
+		Use: "timeline ID|KEY", Short: "Show a task as a sequence diagram", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
 		Long: `Draw a sequence diagram from an execution's history and its claim's attempts. Steps
 that were not recorded are marked as inferred. If the diagram is too wide, each step
 is printed on its own line.
 
 JSON output is the API response.`,
 		Example: `  taskctl timeline 82f3
-  taskctl timeline 82f3 --columns 0 >82f3.txt`,
-		RunE: func(c *cobra.Command, args []string) error {
-			t, document, err := a.readTimeline(c.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			if a.Output == command.JSON {
-				return a.Print(document, nil, nil)
-			}
-			if columns < 0 {
-				columns, _ = command.Terminal(a.Stdout)
-			}
-			_, err = fmt.Fprint(a.Stdout, diagram.Text(diagram.Of(t), columns))
-			return err
-		},
+  taskctl timeline 1042 --queue orders --columns 0 >1042.txt`,
 	}
 	c.Flags().IntVar(&columns, "columns", columns, "maximum diagram width; 0 for unlimited, -1 for the terminal width")
-	return c
+	addMessageType(c, &messageType)
+	draw := func(timeline diagram.Timeline) error {
+		if columns < 0 {
+			columns, _ = command.Terminal(a.Stdout)
+		}
+		_, err := fmt.Fprint(a.Stdout, diagram.Text(diagram.Of(timeline), columns))
+		return err
+	}
+	return t.run(c, func(c *cobra.Command, args []string) error {
+		if err := onlyOn(c, existingQueues, "message-type"); err != nil {
+			return err
+		}
+		timeline, document, err := a.readTimeline(c.Context(), args[0])
+		switch {
+		case err != nil:
+			return err
+		case a.Output == command.JSON:
+			return a.Print(document, nil, nil)
+		}
+		return draw(timeline)
+	}, func(c *cobra.Command, args []string) error {
+		return t.withClaim(c.Context(), args[0], messageType, false, func(s claim.Stored) error {
+			if a.Output == command.JSON {
+				return a.Print(api.TimelineOfClaim(s), nil, nil)
+			}
+			return draw(api.TimelineOfClaim(s))
+		})
+	})
 }
 
 func (a *app) readTimeline(ctx context.Context, id string) (t diagram.Timeline, document jsontext.Value, err error) {

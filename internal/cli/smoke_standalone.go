@@ -150,7 +150,7 @@ func (a *app) sendSmoke(ctx context.Context, bus *servicebus.Client, s registry.
 	m.ID = cmp.Or(m.ID, "smoke-"+rand.Text())
 	task, err := smokeTask(ctx, s, m)
 	if err != nil {
-		return finding{}, command.Usage(fmt.Errorf("nothing was sent: %w", err), "correct --message or --subject, or send it with your producer and run taskctl standalone claim")
+		return finding{}, command.Usage(fmt.Errorf("nothing was sent: %w", err), "correct --message or --subject, or send it with your producer and run taskctl find KEY")
 	}
 	db, err := a.OpenStore()
 	if err != nil {
@@ -167,7 +167,7 @@ func (a *app) sendSmoke(ctx context.Context, bus *servicebus.Client, s registry.
 	if existing, err := existingClaim(ctx, db, task); err != nil {
 		return finding{}, command.EndpointError(a.Endpoint, err)
 	} else if existing != nil {
-		return finding{}, command.Usage(fmt.Errorf("nothing was sent: the message's key already has the claim %s", existing.ID), "taskctl standalone claim shows that task; for another task, use a new key")
+		return finding{}, command.Usage(fmt.Errorf("nothing was sent: the message's key already has the claim %s", existing.ID), "taskctl find KEY shows that task; for another task, use a new key")
 	}
 	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -189,10 +189,10 @@ func (a *app) sendSmoke(ctx context.Context, bus *servicebus.Client, s registry.
 		case status == claim.StatusCompleted:
 			return finding{Check: "message", State: stateHolds, Detail: fmt.Sprintf("handler %s completed message %s, with claim %s", stored.Claim.TaskType, m.ID, id)}, nil
 		case status == claim.StatusFailed:
-			return finding{"message", stateBroken, fmt.Sprintf("the handler failed message %s, with claim %s", m.ID, id), "taskctl standalone list shows its dead letter"}, nil
+			return finding{"message", stateBroken, fmt.Sprintf("the handler failed message %s, with claim %s", m.ID, id), commandLine("dead-letters list", nil, flagsOf(s)) + " shows its dead letter"}, nil
 		case message.Pause(wait, smokePoll) != nil:
 			detail := fmt.Sprintf("message %s has not completed, and may still run; its claim %s is %s", m.ID, id, cmp.Or(string(status), "missing"))
-			return finding{"message", stateBroken, detail, "read the worker's log, and run taskctl standalone list"}, nil
+			return finding{"message", stateBroken, detail, "read the worker's log, and run " + commandLine("dead-letters list", nil, flagsOf(s))}, nil
 		}
 	}
 }

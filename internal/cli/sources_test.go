@@ -131,7 +131,7 @@ func TestSmoke_AdviceAfterALostAcknowledgementCannotRepeatTheEffect(t *testing.T
 	for start := time.Now(); ship.calls.Load() == 0 && time.Since(start) < time.Minute; {
 		time.Sleep(20 * time.Millisecond)
 	}
-	s.expect(t, `smoke --subject=ship --message={"id":1} --message-id=`+id[1], command.ExitUsage, "nothing was sent", "standalone claim")
+	s.expect(t, `smoke --subject=ship --message={"id":1} --message-id=`+id[1], command.ExitUsage, "nothing was sent", "taskctl find KEY")
 }
 
 func TestChecks_NameThrottling(t *testing.T) {

@@ -8,9 +8,6 @@ import (
 	"time"
 
 	"oneeffect/internal/cli/command"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // streamBlock is how many rows of a table are aligned and printed together.
@@ -28,16 +25,17 @@ type stream[T any] struct {
 	key  func(T) string
 	keys []string
 
-	count int
-	rows  [][]string
-	text  bytes.Buffer
-	err   error
+	started bool // a block has been printed
+	count   int
+	rows    [][]string
+	text    bytes.Buffer
+	err     error
 }
 
 // add appends an item, and returns the first error of the stream.
 func (s *stream[T]) add(item T, row []string) error {
 	if s.app.Output == command.JSON {
-		text, err := json.Marshal(item, json.Deterministic(true), jsontext.WithIndentPrefix("    "), jsontext.WithIndent("  "))
+		text, err := command.IndentedJSON(item, "    ")
 		separator := ","
 		if s.count == 0 {
 			separator = s.opening()
@@ -64,7 +62,7 @@ func (s *stream[T]) flush() {
 		s.err = cmp.Or(s.err, err)
 		return
 	}
-	if s.header != nil && s.key != nil { // the first block decides the columns
+	if !s.started && s.key != nil { // the first block decides the columns
 		if len(s.rows) < streamBlock && cmp.Or(s.keys...) == "" {
 			s.key, s.keys = nil, nil
 		} else {
@@ -72,16 +70,20 @@ func (s *stream[T]) flush() {
 		}
 	}
 	for i, key := range s.keys {
-		s.rows[i] = keyFirst(keyOrID(key, s.rows[i][1]), 1, s.rows[i])
+		s.rows[i] = keyFirst(s.app.keyOrID(key, s.rows[i][1]), 1, s.rows[i])
 	}
-	s.err = cmp.Or(s.err, s.app.Print(nil, s.header, s.rows))
-	s.header, s.rows, s.keys = nil, nil, nil
+	if s.started {
+		s.err = cmp.Or(s.err, s.app.PrintMore(s.header, s.rows))
+	} else {
+		s.err = cmp.Or(s.err, s.app.Print(nil, s.header, s.rows))
+	}
+	s.started, s.rows, s.keys = true, nil, nil
 }
 
 // end completes the output. In JSON, the fields of the struct rest follow the array.
 func (s *stream[T]) end(rest any) error {
 	if s.app.Output == command.JSON {
-		fields, err := json.Marshal(rest, json.Deterministic(true), jsontext.WithIndent("  "))
+		fields, err := command.IndentedJSON(rest, "")
 		if err != nil {
 			return err
 		}

@@ -19,11 +19,11 @@ import (
 )
 
 func TestDeadLetters_FollowEveryPage(t *testing.T) {
-	const letters = replayChunk + 150 // one in ten is inert
+	const letters = heldRows + 150 // one in ten is inert
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		if r.URL.Path != "/v1/dead-letters" {
-			fmt.Fprint(w, `{"status":"FAILED","run":1}`)
+			fmt.Fprint(w, `{"status":"FAILED","run":1,"replay":{"verdict":"safe"}}`)
 			return
 		}
 		from, _ := strconv.ParseInt(r.URL.Query().Get("from"), 10, 64)

@@ -60,7 +60,7 @@ type watched struct {
 	loaded   bool            // the timeline was read at least once
 }
 
-func (w *watched) name() string { return keyOrID(w.timeline.Key, w.id) }
+func (w *watched) name() string { return plain(cmp.Or(truncate(w.timeline.Key, maxShownKey), w.id)) }
 
 func (w *watched) finished() bool { return w.loaded && w.timeline.Status != execution.Running }
 

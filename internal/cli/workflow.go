@@ -7,19 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"oneeffect/client"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/wire"
 )
-
-func (a *app) workflowOf(e client.Execution) (*wire.Workflow, error) {
-	fields, err := decode[struct {
-		Workflow *wire.Workflow `json:"workflow"`
-	}](a, e.Response.Body)
-	return fields.Workflow, err
-}
 
 // maxWorkflowData is how many characters of a value or error body the table shows.
 const maxWorkflowData = 80

@@ -17,7 +17,7 @@ var inBrowserTerms = strings.NewReplacer(
 	"with newKey", "with a new idempotency key",
 	"without newKey", "without a new idempotency key",
 	"resolve with all", "resolve it with “Every step was applied”",
-	`run "resolve ID --all"`, "resolve it with “Every step was applied”",
+	"run taskctl resolve with --all", "resolve it with “Every step was applied”",
 
 	"omit --assert-not-applied", "do not use "+assertion,
 	"--assert-not-applied", assertion,

@@ -54,7 +54,7 @@ func (s *Server) cancelPages(r *http.Request, request bulkRequest, report func(r
 			return err
 		}
 		for _, c := range page.Results {
-			row := taskRow(deadletter.Task{ExecutionID: c.Execution.ExecutionID, Key: c.Execution.Key, Type: c.Execution.Type, EnqueuedAt: c.Execution.CreatedAt})
+			row := taskRow(wire.DeadLetter{ExecutionID: c.Execution.ExecutionID, Key: c.Execution.Key, Type: c.Execution.Type, EnqueuedAt: c.Execution.CreatedAt})
 			report(result{letterRow: row, Outcome: deadletter.Outcome(c.Result), Detail: c.Detail}, request.Previewed)
 		}
 		next = page.Next

@@ -11,6 +11,7 @@ import (
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/standalone"
+	"oneeffect/internal/wire"
 )
 
 const (
@@ -30,8 +31,7 @@ type letterQueue interface {
 
 // letterRow is a dead letter in a table. One of an existing queue has no execution.
 type letterRow struct {
-	deadletter.Task
-	ID         string // selects it in a bulk action
+	wire.DeadLetter
 	Name, Link string
 }
 
@@ -41,7 +41,7 @@ func (l letterRow) HasReplayForm() bool { return l.ExecutionID != "" && l.Verdic
 
 // Only selects this message alone.
 func (l letterRow) Only() deadletter.Filter {
-	return deadletter.Filter{IDs: []deadletter.ID{l.Task.ID}}
+	return deadletter.Filter{IDs: []string{l.ID}}
 }
 
 // letterTable is the data of the template "letter-table".
@@ -111,7 +111,7 @@ func sectionOf(source string) string {
 func parseFilter(form url.Values) (f deadletter.Filter, err error) {
 	f = deadletter.Filter{
 		Key: form.Get("key"), Type: form.Get("type"), Reason: form.Get("reason"), Cause: form.Get("cause"),
-		Verdict: deadletter.Verdict(form.Get("verdict")), Unreadable: form.Get("unreadable") == "true",
+		Verdict: form.Get("verdict"), Unreadable: form.Get("unreadable") == "true",
 	}
 	for name, field := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
 		if form.Get(name) == "" {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
@@ -18,6 +19,7 @@ func TestPages_ShowAnIncident(t *testing.T) {
 		d.submit(`{"executionId":"c","type":"letter.print","payload":{}}`)
 		d.fail("c", message.OutcomeUnknown)
 		d.DLQ.Messages = []delivery.Dead{{Sequence: 7, Reason: "Garbled"}, {Sequence: 8, Reason: "Other"}}
+		garbled := deadletter.IDOf(d.DLQ.Messages[0]).String()
 		for _, step := range []struct {
 			path string
 			form url.Values
@@ -29,10 +31,10 @@ func TestPages_ShowAnIncident(t *testing.T) {
 			{"/dead-letters", nil, "2 in total"},
 			{"/dead-letters?reason=Garbled", nil, "1 in total"},
 			{"/dead-letters?since=yesterday", nil, "must be a UTC time"},
-			{"/dead-letters/discard", url.Values{"filter": {`{"reason":"Garbled"}`}}, `name="ids" value="7"`},
+			{"/dead-letters/discard", url.Values{"filter": {`{"reason":"Garbled"}`}}, `name="ids" value="` + garbled + `"`},
 			{"/dead-letters/replay", url.Values{"filter": {`{}`}}, "Preview: 0 to replay, 2 skipped"},
 			{"/dead-letters/replay", url.Values{"filter": {`{}`}}, "Open a skipped execution"},
-			{"/dead-letters", nil, "message 7<"},
+			{"/dead-letters", nil, "message " + garbled + "<"},
 			{"/executions/c", nil, "check the downstream again after 2000-"},
 			{"/executions/c/replay", url.Values{"reason": {"again"}}, "replay with “It is not there”"},
 			{"/dead-letters/discard", url.Values{"confirm": {"yes"}}, "selection cannot be read"},

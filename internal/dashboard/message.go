@@ -35,7 +35,7 @@ func messageTask(source Source, m deadletter.Message, rejected rejectedForm) tas
 	switch {
 	case m.Claim != nil:
 		v = api.ViewOfClaim(m.Claim, source.Fleet.Now)
-	case m.Verdict.NeedsCheck():
+	case deadletter.NeedsCheck(m.Verdict):
 		v.Effect = journal.EffectUnknown
 	case m.Verdict == deadletter.AlreadyDone:
 		v.Effect = journal.EffectApplied

@@ -10,6 +10,7 @@ import (
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
+	"oneeffect/internal/wire"
 )
 
 const queuePageSize = 50
@@ -22,9 +23,9 @@ type queueLetters struct {
 
 func messageRow(source string, m deadletter.Message) letterRow {
 	return letterRow{
-		ID: m.ID, Name: cmp.Or(m.Key(), "message "+m.ID), Link: messageAddress("", source, m.ID),
-		Task: deadletter.Task{
-			Key: m.Key(), Preview: standalone.Preview(m.Dead),
+		Name: cmp.Or(m.Key(), "message "+m.ID), Link: messageAddress("", source, m.ID),
+		DeadLetter: wire.DeadLetter{
+			ID: m.ID, Key: m.Key(), Preview: standalone.Preview(m.Dead),
 			Sequence: m.Sequence, MessageID: m.OriginalID, Reason: m.Reason, Description: m.Description, EnqueuedAt: m.EnqueuedAt,
 			DeliveryCount: m.DeliveryCount, Type: m.Type(), Run: m.Run, Verdict: m.Verdict, Why: m.Why,
 		},

@@ -5,19 +5,17 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"slices"
-	"strconv"
 	"time"
 
-	"oneeffect/internal/api"
 	"oneeffect/internal/deadletter"
+	"oneeffect/internal/wire"
 )
 
 // taskLetters is the orchestrator's letterQueue, read and changed through its API.
 type taskLetters struct{ s *Server }
 
-func taskRow(t deadletter.Task) letterRow {
-	row := letterRow{Task: t, ID: strconv.FormatInt(t.Sequence, 10), Name: cmp.Or(t.Key, t.ExecutionID)}
+func taskRow(t wire.DeadLetter) letterRow {
+	row := letterRow{DeadLetter: t, Name: cmp.Or(t.Key, t.ExecutionID)}
 	if t.ExecutionID == "" {
 		row.Name = "message " + row.ID
 	} else {
@@ -28,7 +26,7 @@ func taskRow(t deadletter.Task) letterRow {
 
 // filterQuery returns the API's parameters for a filter.
 func filterQuery(f deadletter.Filter) url.Values {
-	query := url.Values{"key": {f.Key}, "type": {f.Type}, "reason": {f.Reason}, "cause": {f.Cause}, "verdict": {string(f.Verdict)}}
+	query := url.Values{"key": {f.Key}, "type": {f.Type}, "reason": {f.Reason}, "cause": {f.Cause}, "verdict": {f.Verdict}}
 	maps.DeleteFunc(query, func(_ string, values []string) bool { return values[0] == "" })
 	for name, at := range map[string]time.Time{"since": f.Since, "until": f.Until} {
 		if !at.IsZero() {
@@ -48,7 +46,7 @@ func (q taskLetters) page(r *http.Request, f deadletter.Filter) (rows []letterRo
 			query.Set(name, value)
 		}
 	}
-	var list api.DeadLetterPage
+	var list wire.DeadLetterPage
 	if err := q.s.get(r, "/v1/dead-letters?"+query.Encode(), &list); err != nil {
 		return nil, "", err
 	}
@@ -68,38 +66,25 @@ func (q taskLetters) groups(r *http.Request, f deadletter.Filter) (summary deadl
 }
 
 func (q taskLetters) bulk(r *http.Request, request bulkRequest, report func(result, int)) error {
-	total := request.Previewed
-	send := func(batch deadletter.BulkRequest) (next *deadletter.BulkRequest, err error) {
-		var response deadletter.BulkResponse
+	send := deadletter.Send(func(batch wire.BulkRequest) (response wire.BulkResponse, err error) {
 		_, err = q.s.call(r, http.MethodPost, "/v1/dead-letters/"+request.Action, nil, batch, &response)
-		total = cmp.Or(total, response.Total)
-		for _, b := range response.Results {
-			report(result{taskRow(deadletter.Task{Key: b.Key, Sequence: b.Sequence, ExecutionID: b.ExecutionID, Type: b.Type, Verdict: b.Verdict}), b.Result, b.Detail, b.Verdict.NeedsCheck()}, total)
-		}
-		return response.Next, err
+		return response, err
+	})
+	visit := func(b wire.BulkResult, total int) error {
+		row := taskRow(wire.DeadLetter{Key: b.Key, Sequence: b.Sequence, ID: b.ID, ExecutionID: b.ExecutionID, Type: b.Type, Verdict: b.Verdict})
+		report(result{row, deadletter.Outcome(b.Result), b.Detail, deadletter.NeedsCheck(b.Verdict)}, total)
+		return nil
 	}
-	var err error
+	batch := wire.BulkRequest{Filter: wire.Filter(request.Filter), Reason: request.Reason, DryRun: request.Preview}
 	if request.Preview {
-		for next := (&deadletter.BulkRequest{Filter: &request.Filter, DryRun: true}); next != nil && err == nil; {
-			next, err = send(*next)
-		}
-		return err
+		return send.All(batch, visit)
 	}
-	sequences := make([]int64, len(request.IDs))
-	for i, id := range request.IDs {
-		if sequences[i], err = strconv.ParseInt(id, 10, 64); err != nil {
+	ids := make([]deadletter.ID, len(request.IDs))
+	for i, text := range request.IDs {
+		var err error
+		if ids[i], err = deadletter.ParseID(text); err != nil {
 			return errSelection
 		}
 	}
-	slices.Sort(sequences)
-	for chunk := range slices.Chunk(sequences, deadletter.MaxBulk) {
-		request.Filter.Sequences = chunk
-		next := &deadletter.BulkRequest{Reason: request.Reason, Filter: &request.Filter, From: chunk[0], Limit: len(chunk)}
-		for next != nil && next.From <= chunk[len(chunk)-1] {
-			if next, err = send(*next); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return send.Only(batch, ids, visit)
 }

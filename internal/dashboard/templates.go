@@ -8,6 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/wire"
@@ -32,6 +33,7 @@ var parsedTemplates = sync.OnceValues(func() (*template.Template, error) {
 
 var templateFuncs = template.FuncMap{
 	"selection":    selection,
+	"needsCheck":   deadletter.NeedsCheck,
 	"advice":       inBrowserTerms.Replace,
 	"dataStart":    dataStart,
 	"describeSent": wire.Describe,

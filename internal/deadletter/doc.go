@@ -13,6 +13,9 @@
 // action is applied before its dead letter is removed, so an interruption can leave a dead
 // letter behind but cannot lose one.
 //
+// An ID names one dead letter even if its queue is recreated. Send drives a bulk action from
+// a client of the API.
+//
 //	O4  Viewing a dead letter changes nothing. Its verdict predicts the result of a
 //	    replay.
 //	O6  A bulk replay of tasks runs only executions whose verdict is safe or, if the

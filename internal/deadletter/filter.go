@@ -7,31 +7,17 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Filter selects dead letters. All given fields must match.
-type Filter struct {
-	Key        string    `json:"key,omitzero"` // a whole business key
-	Type       string    `json:"type,omitzero"`
-	Reason     string    `json:"reason,omitzero"`
-	Cause      string    `json:"cause,omitzero"`
-	Verdict    Verdict   `json:"verdict,omitzero"`
-	Since      time.Time `json:"since,omitzero"` // enqueued at or after
-	Until      time.Time `json:"until,omitzero"` // enqueued before
-	Unreadable bool      `json:"unreadable,omitzero"`
-	Sequences  []int64   `json:"sequences,omitzero"` // an empty list matches nothing
-	IDs        []ID      `json:"ids,omitzero"`       // likewise
-
-	// Executions are the IDs that Key stands for in the task queue, whose messages have no key.
-	Executions map[string]bool `json:"-"`
-}
+type Filter wire.Filter
 
 // EmptyFieldError names a filter field that is present but empty.
 type EmptyFieldError string
@@ -52,40 +38,26 @@ func (f *Filter) UnmarshalJSON(text []byte) error {
 			return EmptyFieldError(name)
 		}
 	}
-	type plain Filter
-	return json.Unmarshal(text, (*plain)(f), json.RejectUnknownMembers(true))
+	return json.Unmarshal(text, (*wire.Filter)(f), json.RejectUnknownMembers(true))
 }
 
-// Matches checks everything but the key and the verdict, which cost reads. taskType is empty if the
-// message is unreadable.
+// Matches checks everything but the IDs, and the key and the verdict, which cost reads. taskType
+// is empty if the message is unreadable.
 func (f Filter) Matches(d delivery.Dead, taskType string) bool {
 	return (f.Type == "" || f.Type == taskType) && (!f.Unreadable || taskType == "") &&
-		(f.Reason == "" || f.Reason == ReasonOf(d)) && (f.Cause == "" || f.Cause == causeOf(d.Description)) &&
+		(f.Reason == "" || f.Reason == ReasonOf(d)) && (f.Cause == "" || f.matchesCause(causeOf(d.Description))) &&
 		!d.EnqueuedAt.Before(f.Since) && (f.Until.IsZero() || d.EnqueuedAt.Before(f.Until)) &&
-		(f.Sequences == nil || slices.Contains(f.Sequences, d.Sequence)) &&
-		(f.IDs == nil || slices.ContainsFunc(f.IDs, func(id ID) bool { return id.Names(d) }))
+		(f.Sequences == nil || slices.Contains(f.Sequences, d.Sequence))
 }
 
-// verifyIDs returns a ReusedError if one of the IDs has the sequence number of another message.
-func (f Filter) verifyIDs(d delivery.Dead) error {
-	for _, id := range f.IDs {
-		if err := id.Verify(d); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+// matchesCause also accepts the whole description of another dead letter with that cause.
+func (f Filter) matchesCause(cause string) bool { return f.Cause == cause || causeOf(f.Cause) == cause }
 
 // MatchesKey checks the key of a message of an existing queue. The id of a CloudEvent or an
 // Event Grid event matches without its source.
 func (f Filter) MatchesKey(key string) bool {
 	source, id, scoped := strings.Cut(key, " ")
 	return f.Key == "" || f.Key == key || scoped && f.Key == id && strings.ContainsAny(source, "/:")
-}
-
-// matchesTask is Matches with the key, for the task queue.
-func (f Filter) matchesTask(d delivery.Dead, t Task) bool {
-	return f.Matches(d, t.Type) && (f.Key == "" || f.Executions[t.ExecutionID])
 }
 
 // MatchesVerdict checks the field that Matches leaves out.

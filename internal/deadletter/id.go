@@ -52,26 +52,21 @@ func (id ID) String() string {
 	return fmt.Sprintf("%d-%s", id.Sequence, id.Check)
 }
 
-// MarshalText implements encoding.TextMarshaler.
-func (id ID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
+// IDs is a selection of dead letters of one queue, by their sequence numbers.
+type IDs map[int64][]ID
 
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (id *ID) UnmarshalText(text []byte) (err error) {
-	*id, err = ParseID(string(text))
-	return err
-}
+// Add adds an ID to the selection.
+func (s IDs) Add(id ID) { s[id.Sequence] = append(s[id.Sequence], id) }
 
-// Names reports whether d is the dead letter with this ID.
-func (id ID) Names(d delivery.Dead) bool {
-	return id.Sequence == d.Sequence && (id.Check == "" || id == IDOf(d))
-}
-
-// Verify returns a ReusedError if d has the ID's sequence number but is another message.
-func (id ID) Verify(d delivery.Dead) error {
-	if id.Sequence == d.Sequence && !id.Names(d) {
-		return ReusedError(id)
+// Has reports whether d is selected. The error is a ReusedError if an ID has its number, but
+// names another message.
+func (s IDs) Has(d delivery.Dead) (bool, error) {
+	for _, id := range s[d.Sequence] {
+		if id.Check != "" && id != IDOf(d) {
+			return false, ReusedError(id)
+		}
 	}
-	return nil
+	return len(s[d.Sequence]) > 0, nil
 }
 
 // ReusedError is an ID whose sequence number belongs to another message.

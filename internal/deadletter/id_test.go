@@ -25,8 +25,11 @@ func TestID_NamesOneMessage(t *testing.T) {
 	} {
 		d := noted
 		test.change(&d)
-		if id.Names(d) != test.names || (id.Verify(d) != nil) != test.fails || (ID{Sequence: 17}).Verify(d) != nil {
-			t.Errorf("%s: Names is %t, and Verify %v", name, id.Names(d), id.Verify(d))
+		if has, err := (IDs{17: {id}}).Has(d); has != test.names || (err != nil) != test.fails {
+			t.Errorf("%s: %t, %v", name, has, err)
+		}
+		if has, err := (IDs{17: {{Sequence: 17}}}).Has(d); has != (d.Sequence == 17) || err != nil {
+			t.Errorf("%s, by a bare number: %t, %v", name, has, err)
 		}
 	}
 }

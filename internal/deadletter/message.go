@@ -152,7 +152,7 @@ func (m Message) Version() string {
 
 // NeedsCheck reports whether an operator must check for an effect before a discard.
 func (m Message) NeedsCheck() bool {
-	return m.Verdict.NeedsCheck() || m.Verdict == Safe && inDoubt(m.Claim)
+	return NeedsCheck(m.Verdict) || m.Verdict == Safe && inDoubt(m.Claim)
 }
 
 // Lapsed reports whether the message's time to live ended before anything was applied. A replay

@@ -26,7 +26,7 @@ func (m Message) Permits() (p Permits) {
 		_, err := m.PlanResolve(r)
 		return err == nil
 	}
-	inDoubt := m.Verdict.NeedsCheck() && !m.Unidentified || rejectedInDoubt(m.Claim)
+	inDoubt := NeedsCheck(m.Verdict) && !m.Unidentified || rejectedInDoubt(m.Claim)
 	p.Assertion = inDoubt && (replays(true, false) || replays(true, true))
 	p.NewKey = replays(false, true) || p.Assertion && replays(true, true)
 	p.Replay = replays(false, false) || p.Assertion || p.NewKey

@@ -86,7 +86,7 @@ func (m Message) OtherKeyAdvice() string {
 	case c == nil || c.Repairable() != nil:
 		return "the original may have been applied, so a new message could repeat its effect: check the downstream, then resolve or replay the original's dead letter"
 	}
-	return fmt.Sprintf(`the original had no effect: repair it with the original key and type or, to change them, first run "taskctl standalone discard %s %s --reason 'key changed'", `+
+	return fmt.Sprintf(`the original had no effect: repair it with the original key and type or, to change them, first run "taskctl dead-letters discard %s %s --reason 'key changed'", `+
 		"which discards all its dead letters, and only then send a new message", m.SourceFlags, m.ClaimID)
 }
 

@@ -8,30 +8,14 @@ import (
 	"oneeffect/internal/execution"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
-// Task is a dead letter of the task queue as the API returns it.
+// Task is a dead letter of the task queue.
 type Task struct {
-	Key           string           `json:"key,omitzero"` // of the execution
-	ID            ID               `json:"id"`
-	Sequence      int64            `json:"sequence"`
-	MessageID     string           `json:"messageId"`
-	Reason        string           `json:"reason"`
-	Description   string           `json:"description"`
-	Cause         string           `json:"cause"` // the description without identifiers, for grouping
-	EnqueuedAt    time.Time        `json:"enqueuedAt"`
-	DeliveryCount int              `json:"deliveryCount"`
-	ExecutionID   string           `json:"executionId,omitzero"` // empty if the message is unreadable
-	Type          string           `json:"type,omitzero"`
-	Run           int              `json:"run,omitzero"`
-	Status        execution.Status `json:"status,omitzero"`     // of the execution
-	CurrentRun    int              `json:"currentRun,omitzero"` // of the execution
-	ETag          execution.ETag   `json:"etag,omitzero"`       // the version that the verdict applies to
-	Claim         claim.Status     `json:"claim,omitzero"`
-	Verdict       Verdict          `json:"verdict"`
-	Why           string           `json:"why"`
-	Preview       string           `json:"preview,omitzero"` // of the payload, or of the body if it is unreadable
+	wire.DeadLetter
 
+	id         ID
 	body       *message.Task // nil if the message is unreadable
 	needsCheck bool          // an operator must check for an effect before a discard
 }
@@ -39,8 +23,8 @@ type Task struct {
 // OfCurrentRun reports whether the dead letter is that of its execution's last run.
 func (t Task) OfCurrentRun() bool { return t.Run == t.CurrentRun && t.Verdict != PayloadConflict }
 
-// OfExecution reports whether the message has the payload of a stored execution.
-func (t Task) OfExecution() bool { return t.Status != "" && t.Verdict != PayloadConflict }
+// OfExecution reports whether a dead letter has the payload of a stored execution.
+func OfExecution(d wire.DeadLetter) bool { return d.Status != "" && d.Verdict != PayloadConflict }
 
 // Record is what is stored about an execution.
 type Record struct {
@@ -56,14 +40,14 @@ type Record struct {
 // judge sets the verdict from the record of the task's execution.
 func (t *Task) judge(r Record) {
 	if r.Execution != nil {
-		t.Status, t.CurrentRun, t.ETag = r.Execution.Status, r.Execution.Run, r.ETag
+		t.Status, t.CurrentRun, t.ETag = string(r.Execution.Status), r.Execution.Run, string(r.ETag)
 		t.Key = r.Execution.Key
 	}
 	if r.Claim != nil {
-		t.Claim = r.Claim.Status
+		t.Claim = string(r.Claim.Status)
 	}
 	t.Verdict, t.Why = t.verdict(r)
-	t.needsCheck = t.Verdict.NeedsCheck() || t.Verdict == Safe && inDoubt(r.Claim) ||
+	t.needsCheck = NeedsCheck(t.Verdict) || t.Verdict == Safe && inDoubt(r.Claim) ||
 		r.ParentCancelled && !r.Execution.Discarded() && t.OfCurrentRun() && r.Effect == journal.EffectUnknown
 }
 
@@ -97,24 +81,14 @@ func IsTaskOf(task message.Task, e execution.Execution) bool {
 	return err == nil && fingerprint == request && message.SameDigits(digits, message.Digits(task.Payload))
 }
 
-// Advice describes what the replay of a FAILED execution requires.
-type Advice struct {
-	Verdict          Verdict   `json:"verdict"`
-	Why              string    `json:"why"`
-	NotBefore        time.Time `json:"notBefore,omitzero"` // the earliest time for an assertion
-	NewKeyAllowed    bool      `json:"newKeyAllowed"`
-	NewKeyIfAsserted bool      `json:"newKeyIfAsserted,omitzero"`
-	Barred           bool      `json:"barred,omitzero"` // no replay or resolve can start another run
-	RepairAllowed    bool      `json:"repairAllowed,omitzero"`
-}
-
 // Advice predicts a replay of the execution, which must be FAILED.
-func (r Record) Advice() *Advice {
-	a := &Advice{RepairAllowed: r.Repairable() == nil}
+func (r Record) Advice() *wire.Eligibility {
+	a := &wire.Eligibility{RepairAllowed: r.Repairable() == nil}
 	a.Verdict, a.Why = r.verdict()
 	a.Barred = r.ParentCancelled || r.Execution.Run >= execution.MaxRuns || r.Now.After(r.Execution.NotAfter)
 	if a.Verdict == OutcomeUnknown || a.Verdict == HandlerChanged && r.Claim.Effect() == journal.EffectUnknown || a.Verdict == Safe && rejectedInDoubt(r.Claim) {
 		a.NotBefore = r.Execution.SettledAt(r.Delay)
+		a.TooEarly = r.Now.Before(a.NotBefore)
 	}
 	if r.Claim != nil && a.Verdict != HorizonExpired && !r.ParentCancelled && r.Effect != journal.EffectCompensated {
 		a.NewKeyAllowed, a.NewKeyIfAsserted = r.Claim.NewKeyAllowed(), r.Claim.StoredError()

@@ -10,6 +10,7 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
 // MaxBulk is the most dead letters that one BulkRequest handles.
@@ -18,41 +19,15 @@ const MaxBulk = 1000
 // ErrRemovalContinues is the error of a Source that goes on removing after the request's deadline.
 var ErrRemovalContinues = errors.New("the message is deep in the queue, and is being removed in the background")
 
-// BulkRequest is the body of a bulk replay or discard.
+// BulkRequest is a bulk replay or discard of tasks.
 type BulkRequest struct {
-	Reason string  `json:"reason,omitzero"`
-	Filter *Filter `json:"filter"`
-	DryRun bool    `json:"dryRun,omitzero"`
-	Limit  int     `json:"limit,omitzero"`
-	From   int64   `json:"from,omitzero"`
-}
-
-// BulkResponse reports a bulk action. In a dry run, done means that it would be done.
-type BulkResponse struct {
-	DryRun  bool         `json:"dryRun"`
-	Done    int          `json:"done"`
-	Skipped int          `json:"skipped"`
-	Failed  int          `json:"failed"`
-	Total   int          `json:"total,omitzero"` // in the first response: at most how many results all responses have
-	Results []BulkResult `json:"results"`
-	Next    *BulkRequest `json:"next,omitzero"` // the request that continues this one
-}
-
-// BulkResult is the outcome for one dead letter.
-type BulkResult struct {
-	Key         string  `json:"key,omitzero"`
-	Sequence    int64   `json:"sequence"`
-	ID          ID      `json:"id"`
-	ExecutionID string  `json:"executionId,omitzero"`
-	Type        string  `json:"type,omitzero"`
-	Verdict     Verdict `json:"verdict"`
-	Result      Outcome `json:"result"`
-	Detail      string  `json:"detail,omitzero"`
+	wire.BulkRequest
+	Filter TaskFilter // of the request's own
 }
 
 // ReplayAll replays the selected dead letters that Filter.Replays allows. describe turns
 // the error for one dead letter into the detail of its result.
-func ReplayAll(ctx context.Context, s Source, req BulkRequest, by execution.Operator, describe func(error) string) (BulkResponse, error) {
+func ReplayAll(ctx context.Context, s Source, req BulkRequest, by execution.Operator, describe func(error) string) (wire.BulkResponse, error) {
 	return runBulk(ctx, s, req, describe, false, func(t Task) (func() error, error) {
 		switch {
 		case req.Filter.Replays(t.Verdict):
@@ -65,10 +40,10 @@ func ReplayAll(ctx context.Context, s Source, req BulkRequest, by execution.Oper
 }
 
 // DiscardAll is like ReplayAll, for the dead letters that Filter.Discards allows.
-func DiscardAll(ctx context.Context, s Source, req BulkRequest, by execution.Operator, describe func(error) string) (BulkResponse, error) {
+func DiscardAll(ctx context.Context, s Source, req BulkRequest, by execution.Operator, describe func(error) string) (wire.BulkResponse, error) {
 	return runBulk(ctx, s, req, describe, true, func(t Task) (func() error, error) {
 		switch {
-		case t.Status == execution.Running && t.OfCurrentRun():
+		case t.Status == string(execution.Running) && t.OfCurrentRun():
 			return nil, errors.New("the execution is still RUNNING: wait for the reconciler, or cancel it")
 		case t.Verdict == Safe && !req.Filter.Discards(t.Verdict, t.needsCheck):
 			return nil, errors.New("a call may have succeeded: replay it, or select it by sequence number or failure reason")
@@ -79,32 +54,32 @@ func DiscardAll(ctx context.Context, s Source, req BulkRequest, by execution.Ope
 	})
 }
 
-func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error) string, discard bool, plan func(Task) (func() error, error)) (BulkResponse, error) {
-	tasks, next, err := Select(ctx, s, *req.Filter, req.From, cmp.Or(req.Limit, MaxBulk))
+func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error) string, discard bool, plan func(Task) (func() error, error)) (wire.BulkResponse, error) {
+	tasks, next, err := Select(ctx, s, req.Filter, req.From, cmp.Or(req.Limit, MaxBulk))
 	if err != nil {
-		return BulkResponse{}, err
+		return wire.BulkResponse{}, err
 	}
-	response := BulkResponse{DryRun: req.DryRun}
+	response := wire.BulkResponse{DryRun: req.DryRun}
 	if req.From == 0 {
 		response.Total = len(tasks)
 	}
 	if next > 0 {
 		if response.Next, response.Total, err = continuation(ctx, s, req, next, len(tasks)); err != nil {
-			return BulkResponse{}, err
+			return wire.BulkResponse{}, err
 		}
 	}
 	var left []int64
 	results, _ := Bulk[Task]{DryRun: req.DryRun, Concurrency: MaxParallel, Plan: plan, Remove: func(done []Task) {
 		ids := make([]ID, len(done))
 		for i, t := range done {
-			ids[i] = t.ID
+			ids[i] = t.id
 		}
 		left, err = s.RemoveAll(ctx, ids) // the source logs the cause
 	}}.Run(tasks) // only After can stop a run
 	var counts Progress
 	for _, r := range results {
 		t := r.Item
-		result := BulkResult{Key: t.Key, ID: t.ID, Sequence: t.Sequence, ExecutionID: t.ExecutionID, Type: t.Type, Verdict: t.Verdict, Result: r.Outcome}
+		result := wire.BulkResult{Key: t.Key, ID: t.ID, Sequence: t.Sequence, ExecutionID: t.ExecutionID, Type: t.Type, Verdict: t.Verdict, Result: string(r.Outcome)}
 		switch _, remains := slices.BinarySearch(left, t.Sequence); {
 		case r.Outcome == Skipped:
 			result.Detail = r.Err.Error()
@@ -115,12 +90,12 @@ func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error
 		case remains:
 			result.Detail = "the message is still in the queue, because it is locked or Service Bus failed: discard it later"
 			if discard {
-				result.Result = Failed
+				result.Result = string(Failed)
 			}
 		case !discard && (t.Reason == message.InvalidPayload || t.Reason == message.WorkflowFailed || t.Reason == message.WorkflowStopped):
 			result.Detail = t.Why // warns that the replay fails again
 		}
-		counts.Add(result.Result)
+		counts.Add(Outcome(result.Result))
 		response.Results = append(response.Results, result)
 	}
 	response.Done, response.Skipped, response.Failed = counts.Done, counts.Skipped, counts.Failed
@@ -132,8 +107,8 @@ const countTime = 20 * time.Second
 
 // continuation returns the request for the dead letters from next on. It excludes the tasks that
 // this request replays and that fail again. total is 0 unless this is the first request.
-func continuation(ctx context.Context, q Queue, req BulkRequest, next int64, selected int) (_ *BulkRequest, total int, err error) {
-	filter, until := *req.Filter, time.Now()
+func continuation(ctx context.Context, q Queue, req BulkRequest, next int64, selected int) (_ *wire.BulkRequest, total int, err error) {
+	filter, until := req.Filter, time.Now()
 	if req.From == 0 {
 		var rest Extent
 		complete, scanErr := scanTasks(ctx, q, filter, next, countTime, func(d delivery.Dead, _ string) { rest.Add(d) })
@@ -147,6 +122,6 @@ func continuation(ctx context.Context, q Queue, req BulkRequest, next int64, sel
 	if filter.Until.IsZero() || until.Before(filter.Until) && req.From == 0 {
 		filter.Until = until.UTC()
 	}
-	req.From, req.Filter = next, &filter
-	return &req, total, nil
+	req.From, req.BulkRequest.Filter = next, wire.Filter(filter.Filter)
+	return &req.BulkRequest, total, nil
 }

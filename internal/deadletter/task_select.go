@@ -9,6 +9,7 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
 // Source is the task queue's dead letters with their executions. Replay and Dismiss change
@@ -23,10 +24,36 @@ type Source interface {
 	RemoveAll(context.Context, []ID) (left []int64, err error)
 }
 
+// TaskFilter is a Filter for the task queue.
+type TaskFilter struct {
+	Filter
+	executions []string // that Key stands for, because task messages have no key
+	ids        IDs
+}
+
+// ForTasks returns an InvalidIDError if one of the filter's IDs cannot be read.
+func (f Filter) ForTasks(executionsOfKey []string) (TaskFilter, error) {
+	ids := IDs{}
+	for _, text := range f.IDs {
+		id, err := ParseID(text)
+		if err != nil {
+			return TaskFilter{}, err
+		}
+		ids.Add(id)
+	}
+	return TaskFilter{f, executionsOfKey, ids}, nil
+}
+
+// matches checks everything but the verdict.
+func (f TaskFilter) matches(d delivery.Dead, t Task) (bool, error) {
+	named, err := f.ids.Has(d)
+	return (named || f.IDs == nil) && f.Matches(d, t.Type) && (f.Key == "" || slices.Contains(f.executions, t.ExecutionID)), err
+}
+
 // Select returns up to limit matching dead letters of the task queue, as Selector.Select does.
-func Select(ctx context.Context, s Source, f Filter, from int64, limit int) (selected []Task, next int64, err error) {
+func Select(ctx context.Context, s Source, f TaskFilter, from int64, limit int) (selected []Task, next int64, err error) {
 	return Selector[Task]{
-		Candidate: func(d delivery.Dead) (bool, error) { return f.matchesTask(d, taskOf(d)), f.verifyIDs(d) },
+		Candidate: func(d delivery.Dead) (bool, error) { return f.matches(d, taskOf(d)) },
 		Judge: func(ctx context.Context, page []delivery.Dead) ([]Task, error) {
 			tasks, err := judgeAll(ctx, s, page)
 			return slices.DeleteFunc(tasks, func(t Task) bool { return !f.MatchesVerdict(t.Verdict) }), err
@@ -38,8 +65,8 @@ func Select(ctx context.Context, s Source, f Filter, from int64, limit int) (sel
 const summaryTime = 30 * time.Second
 
 // Summarise counts the matching dead letters of the task queue by group. It reads nothing from Cosmos DB.
-func Summarise(ctx context.Context, q Queue, f Filter) (Summary, error) {
-	groups := Groups{Filter: f}
+func Summarise(ctx context.Context, q Queue, f TaskFilter) (Summary, error) {
+	groups := Groups{Filter: f.Filter}
 	complete, err := scanTasks(ctx, q, f, 0, summaryTime, groups.Add)
 	summary := groups.Summary()
 	summary.Truncated = summary.Truncated || !complete
@@ -47,17 +74,19 @@ func Summarise(ctx context.Context, q Queue, f Filter) (Summary, error) {
 }
 
 // scanTasks visits the dead letters that match, whatever their verdict, for at most a given time.
-func scanTasks(ctx context.Context, q Queue, f Filter, from int64, limit time.Duration, visit func(d delivery.Dead, taskType string)) (complete bool, err error) {
+func scanTasks(ctx context.Context, q Queue, f TaskFilter, from int64, limit time.Duration, visit func(d delivery.Dead, taskType string)) (complete bool, err error) {
 	start := time.Now()
 	for page, err := range Pages(ctx, q, from) {
 		if err != nil || time.Since(start) > limit {
 			return false, err
 		}
 		for _, d := range page {
-			if err := f.verifyIDs(d); err != nil {
+			t := taskOf(d)
+			matches, err := f.matches(d, t)
+			if err != nil {
 				return false, err
 			}
-			if t := taskOf(d); f.matchesTask(d, t) {
+			if matches {
 				visit(d, t.Type)
 			}
 		}
@@ -68,10 +97,10 @@ func scanTasks(ctx context.Context, q Queue, f Filter, from int64, limit time.Du
 // taskOf returns what the message alone shows.
 func taskOf(d delivery.Dead) Task {
 	body, err := message.ParseTask(d.Body)
-	t := Task{
+	t := Task{DeadLetter: wire.DeadLetter{
 		Sequence: d.Sequence, MessageID: d.MessageID, Reason: ReasonOf(d), Description: d.Description,
 		EnqueuedAt: d.EnqueuedAt, DeliveryCount: d.DeliveryCount, ExecutionID: body.ExecutionID, Type: body.Type, Run: body.Run,
-	}
+	}}
 	if err == nil {
 		t.body = &body
 	}
@@ -82,7 +111,8 @@ func judgeAll(ctx context.Context, s Source, page []delivery.Dead) ([]Task, erro
 	tasks := make([]Task, len(page))
 	return tasks, concurrency.ForEach(len(page), MaxParallel, func(i int) (err error) {
 		t := taskOf(page[i])
-		t.ID, t.Cause = IDOf(page[i]), causeOf(t.Description)
+		t.id = IDOf(page[i])
+		t.ID, t.Cause = t.id.String(), causeOf(t.Description)
 		var r Record
 		if t.body == nil {
 			t.Preview = Preview(page[i].Body)

@@ -12,7 +12,7 @@ import (
 )
 
 // Verdict is the replay eligibility of a dead letter or a failed execution.
-type Verdict string
+type Verdict = string
 
 // The verdicts.
 const (
@@ -26,9 +26,14 @@ const (
 	Safe            Verdict = "safe"             // a replay runs, and causes no second effect
 )
 
+// Verdicts returns every verdict, in the order in which they are offered.
+func Verdicts() []Verdict {
+	return []Verdict{Safe, AlreadyDone, OutcomeUnknown, RejectionStored, HandlerChanged, HorizonExpired, PayloadConflict, Inert}
+}
+
 // NeedsCheck reports whether an operator must check for an effect before a discard.
 // HorizonExpired counts because it replaces OutcomeUnknown as a dead letter ages.
-func (v Verdict) NeedsCheck() bool {
+func NeedsCheck(v Verdict) bool {
 	return v == OutcomeUnknown || v == HorizonExpired || v == HandlerChanged
 }
 
@@ -39,6 +44,12 @@ func inDoubt(c *claim.Claim) bool { return c != nil && c.Effect() == journal.Eff
 // wording is the advice that differs between a Task and a Message, because one names the
 // API's fields and the other taskctl's flags.
 type wording struct{ safe, rejectionStored, storedError, outcomeUnknown, assertion string }
+
+// VerdictOf returns the verdict that a FAILED claim implies without its message.
+func VerdictOf(c *claim.Claim, now time.Time) Verdict {
+	verdict, _ := judgeClaim(c, now, wording{})
+	return verdict
+}
 
 // judgeClaim returns the verdict that a claim alone implies, with its advice. A claim
 // that has not failed is Safe: the caller must check for a call in progress.

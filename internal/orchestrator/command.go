@@ -21,10 +21,11 @@ type decider func(current execution.Execution, now time.Time) (execution.Change,
 // operation is one operator command. next decides from the stored execution, and apply
 // writes the decision.
 type operation struct {
-	name  string
-	match Precondition
-	next  decider
-	apply func(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error)
+	name   string
+	match  Precondition
+	dryRun bool // stop before apply
+	next   decider
+	apply  func(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error)
 }
 
 // operate reads, decides and writes under the ETag. After a conflict or a lost response it
@@ -66,7 +67,7 @@ func (o *Orchestrator) operateOn(ctx context.Context, load loader, id string, op
 		if decision == execution.Refusal {
 			return current, false, Rejection{WrongState, fmt.Sprintf("cannot %s execution %q: %v", op.name, id, err)}
 		}
-		if err != nil {
+		if err != nil || op.dryRun {
 			return current, false, err
 		}
 		stampLocally(&change)

@@ -51,7 +51,7 @@ func (s taskSource) Replay(ctx context.Context, t deadletter.Task, by execution.
 }
 
 func (s taskSource) Dismiss(ctx context.Context, t deadletter.Task, by execution.Operator) error {
-	if t.Status == execution.Failed && t.OfCurrentRun() {
+	if t.Status == string(execution.Failed) && t.OfCurrentRun() {
 		_, _, err := s.o.operate(ctx, t.ExecutionID, s.o.discarding(by, judgedVersion(t)))
 		return err
 	}
@@ -77,5 +77,5 @@ func (s taskSource) RemoveAll(ctx context.Context, ids []deadletter.ID) ([]int64
 }
 
 func judgedVersion(t deadletter.Task) Precondition {
-	return func(etag execution.ETag) bool { return etag == t.ETag }
+	return func(etag execution.ETag) bool { return string(etag) == t.ETag }
 }

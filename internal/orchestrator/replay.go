@@ -21,6 +21,7 @@ type ReplayOptions struct {
 	AssertNothingApplied bool
 	NewKey               bool
 	Payload              jsontext.Value // if set, it replaces the payload (claim/C20)
+	DryRun               bool           // return the error that the replay would, and change nothing
 }
 
 // Replay starts another run of a failed execution, and schedules the removal of its dead letters.
@@ -36,7 +37,7 @@ func (o *Orchestrator) Replay(ctx context.Context, id string, by execution.Opera
 		}
 	}
 	stored, err := o.startReplay(ctx, id, by, match, options)
-	if err == nil {
+	if err == nil && !options.DryRun {
 		o.clearing.add(stored.Execution)
 	}
 	return stored, err
@@ -47,7 +48,7 @@ func (o *Orchestrator) Replay(ctx context.Context, id string, by execution.Opera
 // execution's trace, not the operator's.
 func (o *Orchestrator) startReplay(ctx context.Context, id string, by execution.Operator, match Precondition, req ReplayOptions) (execution.Stored, error) {
 	stored, written, err := o.operate(ctx, id, operation{
-		name: "replay", match: match,
+		name: "replay", match: match, dryRun: req.DryRun,
 		next: func(current execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 			c, err := o.ReadClaim(ctx, id)
 			if err != nil {

@@ -18,6 +18,7 @@ import (
 	"oneeffect/internal/execution"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
 const chargeFound = `{"reason":"found","resultRef":"ch_1"}`
@@ -198,8 +199,8 @@ func TestVerdict_BrokerDeadLetterOfAStartedCall(t *testing.T) { // O4
 			env.PutClaim("82f3", called)
 			env.DeadLetter("82f3", 1, reason)
 			for _, status := range []execution.Status{execution.Running, execution.Failed} {
-				page := apitest.Decode[api.DeadLetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters", ""), http.StatusOK)
-				if l := page.DeadLetters[0]; l.Status != status || l.Verdict != deadletter.OutcomeUnknown {
+				page := apitest.Decode[wire.DeadLetterPage](t, env.Do(http.MethodGet, "/v1/dead-letters", ""), http.StatusOK)
+				if l := page.DeadLetters[0]; l.Status != string(status) || l.Verdict != deadletter.OutcomeUnknown {
 					t.Errorf("%s: %s with verdict %q, want %s and an unknown outcome", reason, l.Status, l.Verdict, status)
 				}
 				time.Sleep(2 * apitest.Lease)

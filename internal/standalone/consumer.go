@@ -39,8 +39,8 @@ func (s Source) Entity() string {
 	return s.Topic + "/subscriptions/" + s.Subscription
 }
 
-// flags returns the source as arguments of taskctl.
-func (s Source) flags() string {
+// Flags returns the source as arguments of taskctl.
+func (s Source) Flags() string {
 	flags := "--queue " + s.Queue
 	if s.Topic != "" {
 		flags = "--topic " + s.Topic + " --subscription " + s.Subscription

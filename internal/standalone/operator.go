@@ -93,7 +93,7 @@ func (o *Operator) ConsumerName() string { return cmp.Or(o.Consumer, o.Source.Co
 
 // sourceFlags returns the flags with which taskctl reads the same dead letters.
 func (o *Operator) sourceFlags() string {
-	flags := o.Source.flags()
+	flags := o.Source.Flags()
 	if o.ErrorQueue != "" {
 		flags += " --error-queue " + o.ErrorQueue
 	}

@@ -196,7 +196,7 @@ func (o *Operator) sendError(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, delivery.ErrTooLarge):
-		return unsendableError{fmt.Errorf("with the properties of a replay, %w: raise the limit of queue %q (Premium tier), or do its work by hand and then run \"resolve ID --all\", or discard it if it has no claim", delivery.ErrTooLarge, o.Target())}
+		return unsendableError{fmt.Errorf("with the properties of a replay, %w: raise the limit of queue %q (Premium tier), or do its work by hand and then run taskctl resolve with --all, or discard it if it has no claim", delivery.ErrTooLarge, o.Target())}
 	case errors.Is(err, delivery.ErrUndecodable):
 		return unsendableError{fmt.Errorf("%w: discard it, then correct its producer and send it again from there", delivery.ErrUndecodable)}
 	case errors.Is(err, delivery.ErrNotAllowed):

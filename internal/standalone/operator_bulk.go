@@ -52,12 +52,18 @@ type RemovalError struct {
 	Err error
 }
 
-func (e RemovalError) Error() string {
+// someOf lists the first of many IDs.
+func someOf(ids []string) string {
 	const shown = 10
-	ids := strings.Join(e.IDs[:min(len(e.IDs), shown)], ", ")
-	if len(e.IDs) > shown {
-		ids += fmt.Sprintf(" and %d more", len(e.IDs)-shown)
+	text := strings.Join(ids[:min(len(ids), shown)], ", ")
+	if len(ids) > shown {
+		text += fmt.Sprintf(" and %d more", len(ids)-shown)
 	}
+	return text
+}
+
+func (e RemovalError) Error() string {
+	ids := someOf(e.IDs)
 	if errors.Is(e.Err, delivery.ErrRemovalUnconfirmed) {
 		return fmt.Sprintf("dead letters %s may not have been removed: %v", ids, e.Err)
 	}

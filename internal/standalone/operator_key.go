@@ -1,9 +1,12 @@
 package standalone
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
@@ -32,4 +35,133 @@ func (o *Operator) WithKey(ctx context.Context, key string, found []Found, limit
 		})
 	}
 	return letters[:min(len(letters), limit)], err
+}
+
+// AmbiguousError is an argument that could name dead letters of different tasks. Nothing was changed.
+type AmbiguousError struct {
+	Name   string
+	Number bool     // Name is a sequence number, and also the key of IDs
+	IDs    []string // the dead letters with that key
+}
+
+func (e AmbiguousError) Error() string {
+	if e.Number {
+		return fmt.Sprintf("%s is a sequence number here, but also the key of dead letter %s, so nothing was changed", e.Name, someOf(e.IDs))
+	}
+	return fmt.Sprintf("the dead letters %s have the key %q, but are not one task, so nothing was changed", someOf(e.IDs), e.Name)
+}
+
+func ofRun(run int) string {
+	if run == 0 {
+		return ""
+	}
+	return fmt.Sprint(" of run ", run)
+}
+
+// keyed is what selecting by key needs to know of a dead letter.
+type keyed struct {
+	id, claim string
+	run       int
+	rank      int
+}
+
+// The ranks of the dead letters of one claim.
+const (
+	lastFailure = iota
+	earlierFailure
+	neverRan
+)
+
+// byName returns the dead letters that have each name as their key or claim id.
+func (o *Operator) byName(ctx context.Context, names []string) (map[string][]keyed, error) {
+	found := map[string][]keyed{}
+	for _, name := range names {
+		found[name] = nil
+	}
+	r, err := o.read(ctx, Selection{}) // the action that follows repeats its warnings
+	if err != nil {
+		return nil, err
+	}
+	return found, r.each(ctx, func(m deadletter.Message) error {
+		k := keyed{id: m.ID, claim: m.ClaimID, run: m.Run, rank: lastFailure}
+		if m.NeverRan() {
+			k.rank = neverRan
+		} else if m.OfAnotherRun() {
+			k.rank = earlierFailure
+		}
+		_, unscoped, _ := strings.Cut(m.Key(), " ")
+		for _, name := range slices.Compact([]string{m.ClaimID, m.Key(), unscoped}) {
+			if _, wanted := found[name]; wanted && name != "" && (name == m.ClaimID || deadletter.Filter{Key: name}.MatchesKey(m.Key())) {
+				found[name] = append(found[name], k)
+			}
+		}
+		return nil
+	})
+}
+
+// Pick chooses among the dead letters of one task. The zero value picks those of its last failure.
+type Pick struct {
+	All bool // also those of earlier runs, and messages that conflict with it
+	One bool // only the first
+	Run int  // if set, only those of this run
+}
+
+// IDsOf returns the IDs of the dead letters that have these keys or claim ids. Each must name one
+// task: a key can belong to messages of several types.
+func (o *Operator) IDsOf(ctx context.Context, names []string, pick Pick) (ids []string, err error) {
+	found, err := o.byName(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		all := found[name]
+		if slices.ContainsFunc(all, func(k keyed) bool { return k != all[0] && (k.claim == "" || k.claim != all[0].claim) }) {
+			return nil, AmbiguousError{Name: name, IDs: idsOf(all)}
+		}
+		if all = slices.DeleteFunc(slices.Clone(all), func(k keyed) bool { return pick.Run > 0 && k.run != pick.Run }); len(all) == 0 {
+			return nil, SelectionError{ID: name, Key: true, Run: pick.Run}
+		}
+		if !pick.All {
+			best := slices.MinFunc(all, func(a, b keyed) int { return cmp.Compare(a.rank, b.rank) }).rank
+			if all = slices.DeleteFunc(all, func(k keyed) bool { return k.rank > best }); best == neverRan && len(all) > 1 { // their bodies may differ
+				return nil, AmbiguousError{Name: name, IDs: idsOf(all)}
+			}
+		}
+		if pick.One {
+			all = all[:1]
+		}
+		ids = append(ids, idsOf(all)...)
+	}
+	return ids, nil
+}
+
+// CheckNumbers returns an AmbiguousError if one of ids is a bare sequence number, and also the key of
+// another task's dead letter.
+func (o *Operator) CheckNumbers(ctx context.Context, ids []string) error {
+	numbers := slices.DeleteFunc(slices.Clone(ids), func(text string) bool {
+		id, ok := parseID(text)
+		return !ok || id.prefix != "" || id.Check != ""
+	})
+	if len(numbers) == 0 {
+		return nil
+	}
+	found, err := o.byName(ctx, numbers)
+	for _, number := range numbers {
+		others := found[number]
+		if i := slices.IndexFunc(others, func(k keyed) bool { return strings.HasPrefix(k.id, number+"-") }); i >= 0 {
+			own := others[i]
+			others = slices.DeleteFunc(slices.Clone(others), func(k keyed) bool { return k == own || k.claim != "" && k.claim == own.claim })
+		}
+		if len(others) > 0 {
+			return AmbiguousError{Name: number, Number: true, IDs: idsOf(others)}
+		}
+	}
+	return err
+}
+
+func idsOf(all []keyed) (ids []string) {
+	for _, k := range all {
+		ids = append(ids, k.id)
+	}
+	return ids
 }

@@ -63,7 +63,7 @@ func TestOperatorRepair_PredictsAChangedKeyAndSendsANewSpelling(t *testing.T) {
 		s.op.Fleet, err = s.db.Fleet(t.Context())
 		s.Must(err)
 		for _, dryRun := range []bool{true, false} {
-			if err := repair(`{"id":"2","n":2}`, dryRun); err == nil || !strings.Contains(err.Error(), "another key") || !strings.Contains(err.Error(), `first run "taskctl standalone discard`) {
+			if err := repair(`{"id":"2","n":2}`, dryRun); err == nil || !strings.Contains(err.Error(), "another key") || !strings.Contains(err.Error(), `first run "taskctl dead-letters discard`) {
 				t.Errorf("dry run %t: %v", dryRun, err)
 			}
 		}
@@ -75,7 +75,7 @@ func TestOperatorRepair_PredictsAChangedKeyAndSendsANewSpelling(t *testing.T) {
 }
 
 func TestOperatorRepair_AdvisesANewMessageOnlyWithProof(t *testing.T) {
-	discard := regexp.MustCompile(`first run "taskctl standalone discard --queue orders (\S+) --reason .*only then send a new message`)
+	discard := regexp.MustCompile(`first run "taskctl dead-letters discard --queue orders (\S+) --reason .*only then send a new message`)
 	for key, proven := range map[string]bool{"rejected": true, "lost": false} {
 		inShop(t, false, func(t *testing.T, s *shop) {
 			s.send("orders", order(key))
@@ -95,7 +95,9 @@ func TestOperatorRepair_AdvisesANewMessageOnlyWithProof(t *testing.T) {
 				t.Fatalf("%s: %s", key, m.Why)
 			}
 			if proven {
-				_, err := s.op.Discard(t.Context(), standalone.Action{Selection: standalone.Selection{IDs: command[1:]}})
+				ids, err := s.op.IDsOf(t.Context(), command[1:], standalone.Pick{All: true})
+				s.Must(err)
+				_, err = s.op.Discard(t.Context(), standalone.Action{Selection: standalone.Selection{IDs: ids}})
 				if left := s.list(); err != nil || len(left) > 0 {
 					t.Errorf("the advised discard leaves %q: %v", left, err)
 				}

@@ -35,11 +35,16 @@ type Selection struct {
 type SelectionError struct {
 	ID         string
 	AnotherRun bool // it is a claim id that selects several runs; otherwise it selects nothing
+	Key        bool // it was read as a key or claim id
+	Run        int  // that the dead letter of a key had to have; 0: any
 }
 
 func (e SelectionError) Error() string {
 	if e.AnotherRun {
 		return fmt.Sprintf("claim %q has a dead letter of another run than the last, so nothing was changed", e.ID)
+	}
+	if e.Key {
+		return fmt.Sprintf("no dead letter%s has the key or claim id %q, so nothing was changed", ofRun(e.Run), e.ID)
 	}
 	return fmt.Sprintf("dead letter %q was not found, so nothing was changed", e.ID)
 }
@@ -143,28 +148,18 @@ func parseID(text string) (_ queueID, ok bool) {
 	return queueID{strings.TrimSuffix(text, rest), id}, err == nil
 }
 
-// idSet holds the IDs of dead letters by their position.
-type idSet map[string][]deadletter.ID
+// idSet holds IDs by the prefix of their queue.
+type idSet map[string]deadletter.IDs
+
+func newIDSet() idSet { return idSet{"": {}, RetryPrefix: {}} }
 
 // add reports whether text is the ID of a dead letter.
 func (s idSet) add(text string) bool {
 	id, ok := parseID(text)
 	if ok {
-		at := entityQueue{prefix: id.prefix}.position(id.Sequence)
-		s[at] = append(s[at], id.ID)
+		s[id.prefix].Add(id.ID)
 	}
 	return ok
-}
-
-// has returns a deadletter.ReusedError if an ID has the number of d, but names another message.
-func (s idSet) has(q entityQueue, d delivery.Dead) (bool, error) {
-	ids := s[q.position(d.Sequence)]
-	for _, id := range ids {
-		if err := id.Verify(d); err != nil {
-			return false, err
-		}
-	}
-	return len(ids) > 0, nil
 }
 
 // reader reads one Selection.
@@ -181,7 +176,7 @@ type reader struct {
 
 func (o *Operator) read(ctx context.Context, s Selection) (r *reader, err error) {
 	r = &reader{
-		Selection: s, o: o, ids: idSet{}, only: idSet{}, claims: map[string]bool{},
+		Selection: s, o: o, ids: newIDSet(), only: newIDSet(), claims: map[string]bool{},
 		inspector: Inspector{Claims: o.Claims, Consumer: o.ConsumerName(), SourceFlags: o.sourceFlags()},
 	}
 	for _, id := range s.IDs {
@@ -294,8 +289,8 @@ func (r *reader) selector(q entityQueue) deadletter.Selector[deadletter.Message]
 
 // candidate checks what the message alone shows, which saves reads and perhaps the search.
 func (r *reader) candidate(q entityQueue, d delivery.Dead) (bool, error) {
-	numbered, err := r.ids.has(q, d)
-	allowed, onlyErr := r.only.has(q, d)
+	numbered, err := r.ids[q.prefix].Has(d)
+	allowed, onlyErr := r.only[q.prefix].Has(d)
 	claimID, recorded := d.Properties[delivery.PropertyClaim].(string)
 	named := len(r.IDs) == 0 || numbered || recorded && r.claims[claimID] || len(r.claims) > 0 && !recorded
 	return !d.Foreign && named && (r.Only == nil || allowed) && r.Filter.Matches(d, r.Filter.Type), cmp.Or(err, onlyErr) // only the claim has the type
@@ -321,7 +316,7 @@ func (r *reader) judge(ctx context.Context, q entityQueue, page []delivery.Dead)
 		return nil, err
 	}
 	return slices.DeleteFunc(messages, func(m deadletter.Message) bool {
-		named := len(r.IDs) == 0 || r.ids[q.position(m.Sequence)] != nil || m.ClaimID != "" && r.claims[m.ClaimID]
+		named := len(r.IDs) == 0 || r.ids[q.prefix][m.Sequence] != nil || m.ClaimID != "" && r.claims[m.ClaimID]
 		return !named || !r.Filter.Matches(m.Dead, m.Type()) || !r.Filter.MatchesKey(m.Key()) || !r.Filter.MatchesVerdict(m.Verdict)
 	}), nil
 }

@@ -2,5 +2,5 @@
 // package client. openapi.json in package api describes them.
 //
 // Package client exports each type under the same name, so a field's name and Go type never
-// change, a comparable type stays comparable, and no type has methods.
+// change, a comparable type stays comparable, and a method is public too.
 package wire

@@ -13,6 +13,7 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
+	"oneeffect/internal/wire"
 )
 
 const (
@@ -78,7 +79,7 @@ func (s *simulation) discard(filter string) (failed bool) {
 	if status != http.StatusOK {
 		return true
 	}
-	var response deadletter.BulkResponse
+	var response wire.BulkResponse
 	if err := json.Unmarshal(body, &response); err != nil {
 		s.reportProblem(err.Error())
 	}

@@ -66,7 +66,7 @@ func EndpointError(endpoint string, err error) error {
 	case errors.Is(err, cosmos.ErrThrottled):
 		return Unreachable(err, cosmos.ThrottledAdvice+"; then run the command again")
 	case NoResponse(err):
-		return Unreachable(fmt.Errorf("no response from %s: %w", endpoint, err), "run the command again; if that fails too, check the service's health and its address (see taskctl --help), or start the emulators with oneeffect dev")
+		return Unreachable(fmt.Errorf("no response from %s: %w", endpoint, err), "run the command again; if that fails too, check the service's health and its address (see taskctl help connection), or start the emulators with oneeffect dev")
 	}
 	return Failed(err, "check your permissions, the resource name and the key for "+endpoint)
 }

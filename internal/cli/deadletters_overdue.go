@@ -30,8 +30,8 @@ type overdueView struct {
 
 // overdue returns the overdue claims that match the filter. A failure is only a warning, so that
 // the dead letters are still listed.
-func (s *standaloneCommand) overdue(ctx context.Context, op *standalone.Operator) (views []overdueView) {
-	if s.filter.Verdict != "" || s.filter.Reason != "" || s.from != 0 { // these select dead letters
+func (l *letters) overdue(ctx context.Context, op *standalone.Operator) (views []overdueView) {
+	if f := l.filter; f.Verdict != "" || f.Reason != "" || f.Cause != "" || f.Unreadable || !f.Since.IsZero() || !f.Until.IsZero() || l.from.Sequence != 0 { // these select dead letters
 		return nil
 	}
 	found, err := op.Overdue(ctx)
@@ -43,23 +43,23 @@ func (s *standaloneCommand) overdue(ctx context.Context, op *standalone.Operator
 		views = append(views, overdueView{c.Origin.Key, c.TaskType, c.Origin.Type, c.Origin.MessageID, c.ID, c.Status, o.Due.UTC().Truncate(time.Second), c.Effect(), c})
 	}
 	return slices.DeleteFunc(views, func(v overdueView) bool {
-		return cmp.Or(s.filter.Key, v.Key) != v.Key || cmp.Or(s.filter.Type, v.Type) != v.Type
+		return cmp.Or(l.filter.Key, v.Key) != v.Key || cmp.Or(l.filter.Type, v.Type) != v.Type
 	})
 }
 
 // discardOverdue gives up the overdue claims that match the filter.
-func (s *standaloneCommand) discardOverdue(ctx context.Context, op *standalone.Operator) error {
-	views := s.overdue(ctx, op)
-	if s.matchedOverdue = len(views) > 0; !s.matchedOverdue {
+func (l *letters) discardOverdue(ctx context.Context, op *standalone.Operator) error {
+	views := l.overdue(ctx, op)
+	if l.matchedOverdue = len(views) > 0; !l.matchedOverdue {
 		op.Warn(fmt.Sprintf("no overdue claim matches: a claim whose message is gone can be discarded %.0f minutes after it was due", claim.OverdueAfter.Minutes()))
 	}
 	for _, v := range views {
-		if !s.dryRun {
+		if !l.dryRun {
 			if err := op.RecordDiscard(ctx, v.found); err != nil {
 				return err
 			}
 		}
-		fmt.Fprintf(s.app.Stderr, "overdue claim %s of key %s: %s\n", plain(v.Claim), keyOrID(v.Key, "-"), pastTense("discarded", s.dryRun))
+		fmt.Fprintf(l.app.Stderr, "overdue claim %s of key %s: %s\n", plain(v.Claim), l.app.keyOrID(v.Key, "-"), pastTense("discarded", l.dryRun))
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (s *standaloneCommand) discardOverdue(ctx context.Context, op *standalone.O
 func (a *app) printOverdue(views []overdueView) error {
 	rows := make([][]string, len(views))
 	for i, v := range views {
-		rows[i] = []string{keyOrID(v.Key, "-"), plain(v.Type), string(v.Status), formatTime(v.Due), v.Effect, plain(v.Claim)}
+		rows[i] = []string{a.keyOrID(v.Key, "-"), plain(v.Type), string(v.Status), formatTime(v.Due), v.Effect, plain(v.Claim)}
 	}
 	fmt.Fprintf(a.Stderr, "\nwarning: %d overdue claims seem to have no message: for each key, %s\n", len(views), resendAdvice)
 	if slices.ContainsFunc(views, func(v overdueView) bool { return v.Status == claim.StatusFailed }) {

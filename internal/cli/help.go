@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"oneeffect/internal/cli/command"
+)
+
+// helpWidth is the width of help if the output is no terminal, or a wider one.
+const helpWidth = 100
+
+// connectionHelp is the only place that lists the flags which every command accepts.
+func connectionHelp() *cobra.Command {
+	c := &cobra.Command{Use: "connection", Short: "Flags and variables that connect taskctl to Azure"}
+	c.SetHelpFunc(func(c *cobra.Command, _ []string) {
+		fmt.Fprintf(c.OutOrStdout(), `Every command accepts these flags. To set one in the environment, use
+ONEEFFECT_TASKCTL_ followed by its name in upper case, with "_" for "-".
+
+Secrets are read only from the environment: SERVICEBUS_CONNECTION_STRING,
+COSMOS_KEY and ORCHESTRATOR_TOKEN. Without them, taskctl signs in with the
+credential selected by AZURE_TOKEN_CREDENTIALS.
+
+%s`, c.InheritedFlags().FlagUsagesWrapped(widthOf(c)))
+	})
+	return c
+}
+
+func widthOf(c *cobra.Command) int {
+	if columns, ok := command.Terminal(c.OutOrStdout()); ok && columns > 0 {
+		return min(columns, helpWidth)
+	}
+	return helpWidth
+}
+
+// printUsage replaces cobra's usage, which repeats the connection flags for every command.
+func printUsage(c *cobra.Command) error {
+	var b strings.Builder
+	if c.HasAvailableSubCommands() {
+		fmt.Fprintf(&b, "Usage:\n  %s COMMAND\n", c.CommandPath())
+	} else {
+		fmt.Fprintf(&b, "Usage:\n  %s\n", c.UseLine())
+	}
+	if c.HasExample() {
+		fmt.Fprintf(&b, "\nExamples:\n%s\n", c.Example)
+	}
+	others := &cobra.Group{Title: "Commands:"}
+	if len(c.Groups()) > 0 {
+		others.Title = "Other:"
+	}
+	for _, group := range append(c.Groups(), others) {
+		title := "\n" + group.Title + "\n"
+		for _, sub := range c.Commands() {
+			if sub.GroupID == group.ID && sub.IsAvailableCommand() {
+				fmt.Fprintf(&b, "%s  %-*s %s\n", title, sub.NamePadding(), sub.Name(), sub.Short)
+				title = ""
+			}
+		}
+	}
+	if c.HasParent() && c.HasAvailableLocalFlags() {
+		fmt.Fprintf(&b, "\nFlags:\n%s", c.LocalFlags().FlagUsagesWrapped(widthOf(c)))
+	}
+	b.WriteString("\n-o json prints JSON. \"taskctl help connection\" lists the connection flags.\n")
+	_, err := fmt.Fprint(c.OutOrStderr(), b.String())
+	return err
+}

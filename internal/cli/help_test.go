@@ -1,0 +1,32 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+)
+
+func TestHelp_GroupsCommandsAndListsConnectionFlagsOnce(t *testing.T) {
+	root := taskctl(t, nil, "--help")
+	if !strings.Contains(root.out, "Investigate:\n") || strings.Contains(root.out, "standalone") {
+		t.Errorf("want groups, and no alias:\n%s", root.out)
+	}
+	pages := []result{root, taskctl(t, nil, "help", "connection")}
+	eachCommand((&app{}).root(), func(c *cobra.Command) {
+		pages = append(pages, taskctl(t, nil, append(strings.Fields(c.CommandPath())[1:], "--help")...))
+	})
+	listed := 0
+	for _, page := range pages {
+		listed += strings.Count(page.out, "--cosmos-database string")
+		for line := range strings.Lines(page.out) {
+			if utf8.RuneCountInString(line) > helpWidth+1 {
+				t.Errorf("too wide: %s", line)
+			}
+		}
+	}
+	if listed != 1 {
+		t.Errorf("the connection flags are listed %d times", listed)
+	}
+}

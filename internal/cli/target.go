@@ -1,0 +1,314 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"oneeffect/client"
+	"oneeffect/internal/cli/command"
+	"oneeffect/internal/cosmos"
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
+	"oneeffect/internal/registry"
+	"oneeffect/internal/servicebus"
+	"oneeffect/internal/standalone"
+	"oneeffect/internal/telemetry"
+)
+
+const (
+	sourceHelp = `For an existing queue, add --queue, or --topic
+and --subscription: taskctl then connects to Service Bus and Cosmos DB directly.
+Otherwise it uses the orchestrator.`
+
+	registrationTimeout = 3 * time.Second // for a read of the registrations that a command can do without
+)
+
+// target is the source that a command acts on: the orchestrator's task queue, or an existing
+// queue or subscription.
+type target struct {
+	app        *app
+	alias      bool // the command is one of "taskctl standalone"
+	isExisting bool
+	changed    func(flag string) bool
+	source     standalone.Source
+	consumer   string
+	errorQueue string
+}
+
+type runFunc func(c *cobra.Command, args []string) error
+
+func (t *target) addFlags(c *cobra.Command) {
+	flags := c.Flags()
+	flags.StringVar(&t.app.Queue, "queue", t.app.Queue, "existing queue that the worker receives from")
+	flags.StringVar(&t.source.Topic, "topic", "", "topic of the worker's subscription")
+	flags.StringVar(&t.source.Subscription, "subscription", "", "subscription that the worker receives from")
+	flags.StringVar(&t.consumer, "consumer", "", "the worker's -consumer (default: as registered)")
+	flags.StringVar(&t.source.RetryQueue, "retry-queue", "", "the worker's -retry-queue, which receives a subscription's replays (default: as registered)")
+	flags.StringVar(&t.errorQueue, "error-queue", "", "queue that the source forwards its dead letters to, if you may not read that setting")
+}
+
+// run adds the source flags to c, and makes it run on the source that they name.
+func (t *target) run(c *cobra.Command, onTasks, onQueue runFunc) *cobra.Command {
+	t.addFlags(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		t.changed = c.Flags().Changed
+		switch existing, err := t.existing(c.Context()); {
+		case err != nil:
+			return err
+		case existing:
+			t.isExisting = true
+			return onQueue(c, args)
+		}
+		if err := onlyOn(c, existingQueues, "consumer", "retry-queue", "error-queue"); err != nil {
+			return err
+		}
+		return t.app.nameSources(c.Context(), onTasks(c, args))
+	}
+	return c
+}
+
+// existing reports whether the command line names an existing queue or subscription. The variable
+// for --queue does not count, because it may be set for other commands.
+func (t *target) existing(ctx context.Context) (bool, error) {
+	switch {
+	case t.alias:
+		return true, nil
+	case !t.changed("queue") && !t.changed("topic") && !t.changed("subscription"):
+		return false, nil
+	case !t.changed("queue"):
+		t.app.Queue = ""
+	}
+	if err := t.checkSource(); err != nil || t.source.Queue == "" {
+		return true, err
+	}
+	if registered := t.app.registrations(ctx).Current(t.source.Queue); len(registered) > 0 {
+		return registered[0].Standalone(), nil
+	}
+	return !strings.EqualFold(t.source.Queue, message.Tasks), nil
+}
+
+// The kinds of source, for onlyOn.
+const (
+	existingQueues = "an existing queue"
+	taskQueue      = "the orchestrator's task queue"
+)
+
+// onlyOn rejects flags that the command would ignore, because they are for the other kind of source.
+func onlyOn(c *cobra.Command, kind string, flags ...string) error {
+	if i := slices.IndexFunc(flags, c.Flags().Changed); i >= 0 {
+		return command.Usage(fmt.Errorf("--%s applies only to %s", flags[i], kind), "omit it; --queue, or --topic and --subscription, select an existing queue")
+	}
+	return nil
+}
+
+// registrations returns the registered workers, or none if the database cannot be read soon.
+func (a *app) registrations(ctx context.Context) (fleet registry.Fleet) {
+	if !a.storeGiven && a.OrchestratorURL != defaultOrchestratorURL { // the default is another system's
+		return fleet
+	}
+	db, err := a.OpenStore()
+	if err != nil {
+		return fleet
+	}
+	defer db.Close()
+	ctx, cancel := context.WithTimeout(ctx, registrationTimeout)
+	defer cancel()
+	fleet, _ = db.Fleet(ctx) // the command's own requests report the cause
+	return fleet
+}
+
+// nameSources adds the existing queues to the advice if the orchestrator did not respond, or has no
+// such task. It acts on none of them, because the same key may be another task there.
+func (a *app) nameSources(ctx context.Context, err error) error {
+	e, ok := errors.AsType[*command.Error](err)
+	if !ok || !errors.Is(err, errNoOrchestrator) && !errors.Is(err, client.ErrNotFound) {
+		return err
+	}
+	var choices []string
+	for _, s := range a.registrations(ctx).Setups() {
+		if flags := plain(flagsOf(s)); s.Standalone() && !slices.Contains(choices, flags) {
+			choices = append(choices, flags)
+		}
+	}
+	if len(choices) == 0 {
+		return err
+	}
+	slices.Sort(choices)
+	return &command.Error{Code: e.Code, Err: err, Next: "for an existing queue, add " + strings.Join(choices, ", or ") + "; for the orchestrator, " + e.Next}
+}
+
+// flagsOf returns the flags that select a registered source.
+func flagsOf(s registry.Setup) string {
+	return standalone.Source{Queue: s.Queue, Topic: s.Topic, Subscription: s.Subscription}.Flags()
+}
+
+// flags returns the flags with which another command selects the same source.
+func (t *target) flags() string {
+	source := t.source
+	if source.Entity() == "" || !t.isExisting {
+		return ""
+	}
+	if !t.changed("retry-queue") {
+		source.RetryQueue = ""
+	}
+	flags := source.Flags()
+	if t.consumer != "" {
+		flags += " --consumer " + shellWord(t.consumer)
+	}
+	if t.errorQueue != "" {
+		flags += " --error-queue " + t.errorQueue
+	}
+	return flags
+}
+
+// listCommand returns the command that lists the source's dead letters.
+func (t *target) listCommand() string { return commandLine("dead-letters list", nil, t.flags()) }
+
+func (t *target) checkSource() error {
+	t.source.Queue = t.app.Queue
+	if err := t.source.Validate(); err != nil {
+		return command.Usage(errors.New(strings.ReplaceAll(" "+err.Error(), " -", " --")[1:]), passSource)
+	}
+	return nil
+}
+
+// open connects an operator to the source that the flags name. The caller calls done.
+func (t *target) open(ctx context.Context) (op *standalone.Operator, done func(), err error) {
+	if err := t.checkSource(); err != nil {
+		return nil, nil, err
+	}
+	db, err := t.app.OpenStore()
+	if err != nil {
+		return nil, nil, err
+	}
+	bus, err := t.app.OpenBus(telemetry.Providers{})
+	if err != nil {
+		db.Close()
+		return nil, nil, err
+	}
+	op = &standalone.Operator{
+		Source: t.source, Consumer: t.consumer, ErrorQueue: t.errorQueue, Name: t.app.ID, Announce: t.app.EventsTopic != "",
+		Bus: bus, Claims: db.Claims(), Records: db.Finder(), Timeout: t.app.StoreLimit,
+		Warn: func(text string) { fmt.Fprintln(t.app.Stderr, "warning: "+text) },
+	}
+	done = func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), servicebus.DefaultSettleTimeout)
+		defer cancel()
+		_ = bus.Close(ctx) // every operation has already been acknowledged
+		db.Close()
+	}
+	if err := t.useRegistration(ctx, db, op); err != nil {
+		done()
+		return nil, nil, err
+	}
+	return op, done, nil
+}
+
+// openStore returns an operator that only reads claims. The caller closes the database.
+func (t *target) openStore(ctx context.Context) (*cosmos.Database, *standalone.Operator, error) {
+	if err := t.checkSource(); err != nil && t.consumer == "" {
+		return nil, nil, err
+	}
+	db, err := t.app.OpenStore()
+	if err != nil {
+		return nil, nil, err
+	}
+	op := &standalone.Operator{Source: t.source, Consumer: t.consumer, Claims: db.Claims()}
+	if err := t.useRegistration(ctx, db, op); err != nil {
+		db.Close()
+		return nil, nil, err
+	}
+	return db, op, nil
+}
+
+// useRegistration gives the operator the worker's flags that the command line omits.
+func (t *target) useRegistration(ctx context.Context, db *cosmos.Database, op *standalone.Operator) (err error) {
+	if op.Fleet, err = db.Fleet(ctx); command.NoResponse(err) {
+		return command.EndpointError(t.app.Endpoint, err)
+	} else if err != nil {
+		fmt.Fprintf(t.app.Stderr, "warning: only the flags describe the worker, because its registration cannot be read: %v\n", err)
+	}
+	source := t.source.Entity()
+	var consumerErr, retryErr error
+	if op.Consumer == "" {
+		op.Consumer, consumerErr = op.Fleet.Consumer(source)
+	}
+	if op.Bus != nil && !t.changed("retry-queue") { // an empty value wins too
+		op.Source.RetryQueue, retryErr = op.Fleet.RetryQueue(source)
+	}
+	t.source, op.Announce = op.Source, op.Announce || op.Fleet.EventsTopic(source) != ""
+	if err := errors.Join(consumerErr, retryErr); err != nil {
+		return command.Usage(err, "taskctl workers lists them")
+	}
+	return nil
+}
+
+// explain adds the exit code and the next step to an operator's error. It returns nil for nil.
+func (t *target) explain(err error) error {
+	selection, isSelection := errors.AsType[standalone.SelectionError](err)
+	queue, isQueue := errors.AsType[standalone.QueueError](err)
+	_, isAmbiguous := errors.AsType[standalone.AmbiguousError](err)
+	_, explained := errors.AsType[*command.Error](err)
+	_, isRemoval := errors.AsType[standalone.RemovalError](err)
+	_, unread := errors.AsType[standalone.UnreadError](err)
+	_, reused := errors.AsType[deadletter.ReusedError](err)
+	switch {
+	case explained:
+		return err
+	case reused:
+		return command.Failed(err, reusedAdvice)
+	case unread:
+		return command.Usage(err, "taskctl workers shows which queues are read")
+	case errors.Is(err, standalone.ErrNoTarget):
+		return command.Usage(err, standalone.UseRetryQueue)
+	case errors.Is(err, standalone.ErrBulkAssertion):
+		return command.Usage(errors.New("--assert-not-applied cannot be combined with --all, or with filters alone"), "check each message in the downstream, and pass its key, or its ID as --sequence")
+	case errors.Is(err, standalone.ErrBulkRepair):
+		return command.Usage(errors.New("--payload applies to one dead letter"), "pass one key, or one ID as --sequence")
+	case isSelection && selection.AnotherRun:
+		return command.Failed(err, "check the downstream for the last run, and pass its ID as --sequence: see "+t.listCommand())
+	case isAmbiguous:
+		return command.Failed(err, "pass the one that you mean as --sequence ID, or all of a key as --key: see "+t.listCommand())
+	case isSelection:
+		return command.Failed(err, t.listCommand()+" shows the keys, and the IDs for --sequence. For an overdue claim, first "+resendAdvice)
+	case isRemoval:
+		next := "repeat a discard; otherwise wait until the tasks have finished, and discard what " + t.listCommand() + ` shows as "already done"`
+		if why := servicebus.WhyUnavailable(err); why != "" {
+			next = why + "; then " + next
+		}
+		return command.Failed(err, next)
+	case errors.Is(err, context.Canceled):
+		return command.Failed(err, "the rows above are done: run the command again for the others")
+	case !isQueue:
+		return command.EndpointError(t.app.Endpoint, err)
+	case errors.Is(err, delivery.ErrForwarded):
+		return command.Failed(err, "its dead letters are those of the destination: pass that as --queue")
+	case errors.Is(err, delivery.ErrDeadLettersForwarded):
+		return command.Failed(err, "pass the destination as --error-queue; for a topic, pass TOPIC/subscriptions/NAME")
+	case !queue.Send && errors.Is(err, message.ErrNotFound):
+		return t.missingEntity(queue.Entity)
+	case queue.Send && command.NoResponse(err) && servicebus.WhyUnavailable(err) == "":
+		return command.Unreachable(err, "check whether "+t.app.BrokerHost()+" is unreachable or the queue is full or disabled, then run the same command again")
+	case queue.Send && errors.Is(err, message.ErrRefused):
+		return command.Failed(err, "check your right to send to the queue on "+t.app.BrokerHost())
+	}
+	return command.EndpointError(t.app.BrokerHost(), err)
+}
+
+func (t *target) missingEntity(entity string) error {
+	kind, flags := "subscription", "--topic and --subscription"
+	switch entity {
+	case t.source.Queue:
+		kind, flags = "queue", "--queue"
+	case t.source.RetryQueue:
+		kind, flags = "queue", "--retry-queue"
+	}
+	return command.Failed(fmt.Errorf("read dead letters: %s %q does not exist on %s", kind, entity, t.app.BrokerHost()), "correct "+flags)
+}

@@ -1,0 +1,128 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"oneeffect/emulator/control"
+	cosmosemulator "oneeffect/emulator/cosmos"
+	"oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/cli/command"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/message"
+	"oneeffect/internal/process"
+	"oneeffect/internal/registry"
+	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/servicebus"
+	"oneeffect/internal/standalone"
+)
+
+// startShop dead-letters messages of the queue "shop", given as "TYPE BODY". No orchestrator responds.
+func startShop(t *testing.T, messages ...string) *system {
+	t.Helper()
+	s := startSystem(t, func(c *broker.Config) { c.Queues = append(c.Queues, broker.QueueConfig{Name: "shop"}) }, "")
+	s.setUp(t)
+	cfg, err := workersvc.Parse([]string{"-queue=shop", "-format=json", "-key=.body.id", "-handlers=", "-slots=1", "-cosmos-endpoint", s.env.Get("ONEEFFECT_TASKCTL_COSMOS_ENDPOINT")},
+		append(s.env, "COSMOS_KEY="+cosmosemulator.EmulatorKey), io.Discard)
+	s.Must(err)
+	cfg.Handlers = []*handler.Handler{handler.Adapt(&failsOnce{}), handler.Adapt(lostCharge{make(chan string, 2)})}
+	service, err := workersvc.New(cfg, process.Deps{})
+	s.Must(err)
+	ctx, stop := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- service.Run(ctx) }()
+	defer func() { stop(); s.Must(<-ended) }()
+	bus, err := servicebus.Dial(servicebus.Options{ConnectionString: cfg.ConnectionString})
+	s.Must(err)
+	defer func() { s.Must(bus.Close(ctx)) }()
+	queue, err := bus.Sender("shop")
+	s.Must(err)
+	for i, m := range messages {
+		subject, body, _ := strings.Cut(m, " ")
+		s.Must(queue.Send(ctx, message.Message{ID: strconv.Itoa(i), Subject: subject, Body: []byte(body)}))
+		settled := 0
+		_, err := s.Hub.WaitEvent(ctx, 0, func(e control.Event) bool {
+			if e.Kind == "settled" && e.Entity == "shop" && e.Disposition != "released" {
+				settled++
+			}
+			return settled > i
+		})
+		s.Must(err)
+	}
+	s.env = append(s.env, "ONEEFFECT_TASKCTL_ORCHESTRATOR_URL=http://"+unusedAddress(t))
+	return s
+}
+
+func TestTarget_ExistingQueueByKey(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `ship {"id":"2"}`, `ship {"id":"3"}`, `ship {"id":"3","n":2}`, `ship {"id":"rejected"}`, `ship {"id":"both"}`, `order {"id":"both"}`, `ship {"id":"7"}`)
+	const resolve, shop = " --result-ref=tray/2 --reason=r", " --queue=shop"
+	runCases(t, s.env, []commandCase{
+		{"get 2", command.ExitUnreachable, "next: for an existing queue, add --queue shop; for the orchestrator, check"},
+		{"resolve 2" + resolve, command.ExitUnreachable, "add --queue shop"},
+		{"dead-letters discard --all --reason=r", command.ExitUnreachable, "add --queue shop"},
+		{"dead-letters replay 2 --reason=r", command.ExitUnreachable, "add --queue shop"},
+		{"find 2", command.ExitOK, "next: if it is there: taskctl resolve 2 --queue shop --result-ref REF --reason TEXT " +
+			"next: if it is not: taskctl dead-letters replay 2 --queue shop --assert-not-applied --run 1 --reason TEXT"},
+		{"find rejected" + shop, command.ExitOK, "taskctl dead-letters replay rejected --queue shop --payload @FILE"},
+		{"find both" + shop, command.ExitOK, "taskctl resolve " + standalone.ClaimID("shop", "order", "both")},
+		{"find none" + shop, command.ExitFailed, "taskctl dead-letters list --queue shop --key=none"},
+		{"get 3" + shop, command.ExitOK, "type ship status FAILED"},
+		{"get " + standalone.ClaimID("shop", "order", "both") + shop, command.ExitOK, "type order status FAILED"},
+		{"get both" + shop, command.ExitOK, "KEY CONSUMER"},
+		{"timeline both" + shop, command.ExitFailed, "pass a claim id"},
+		{"timeline 2" + shop, command.ExitOK, "ship FAILED"},
+		{"signal 2 approval" + shop, command.ExitFailed, "nothing was stored"},
+		{"dead-letters list --causes" + shop, command.ExitOK, "taskctl dead-letters list --queue shop --type ship --failure OutcomeUnknown --cause 'no response'"},
+		{"dead-letters show 3" + shop, command.ExitOK, "id 2 key 3"},
+		{"dead-letters show --sequence=3 --body" + shop, command.ExitOK, `{"id":"3","n":2}`},
+		{"dead-letters show 1" + shop, command.ExitFailed, `no dead letter has the key or claim id "1"`},
+		{"dead-letters show --sequence=1-zzzz" + shop, command.ExitUsage, "is not the ID of a dead letter"},
+		{"dead-letters replay 3 --run=2 --reason=r" + shop, command.ExitFailed, "no dead letter of run 2"},
+		{"dead-letters replay 3 --run=1 --assert-not-applied --replay-settle=0s --dry-run" + shop, command.ExitOK, "DETAIL 2 3 ship OutcomeUnknown would be replayed"},
+		{"dead-letters replay --all --through=3 --reason=r" + shop, command.ExitUsage, "only to the orchestrator's task queue"},
+		{"dead-letters discard 3 --dry-run" + shop, command.ExitOK, "3 3 ship IdempotencyKeyReused would be discarded"},
+		{"resolve both" + resolve + shop, command.ExitFailed, `5, 6 have the key "both", but are not one task`},
+		{"standalone resolve 2" + resolve + shop, command.ExitFailed, "2 is a sequence number here, but also the key of dead letter 1"},
+		{"standalone show 7" + shop, command.ExitOK, "id 7 key 7"},
+		{"resolve 2" + resolve + shop, command.ExitOK, "DETAIL 1 2 ship OutcomeUnknown resolved"},
+		{"get 2" + shop, command.ExitOK, "status COMPLETED"},
+		{"get 3" + shop, command.ExitOK, "status FAILED"},
+	})
+	listed := regexp.MustCompile(`(?m)^2-[0-9a-f]{4}`).FindString(taskctl(t, s.env, "dead-letters", "list", "--queue=shop").out)
+	other := "2-0000"
+	if listed == other {
+		other = "2-0001"
+	}
+	runCases(t, s.env, []commandCase{
+		{"dead-letters list --from=" + other + shop, command.ExitFailed, "number 2 is another message"},
+		{"standalone resolve " + other + resolve + shop, command.ExitFailed, "number 2 is another message"},
+		{"resolve --sequence=" + other + resolve + shop, command.ExitFailed, "number 2 is another message"},
+		{"resolve --sequence=" + listed + resolve + shop, command.ExitOK, "2 3 ship OutcomeUnknown resolved"},
+	})
+}
+
+func TestTarget_QueueFlagMayNameTheTaskQueue(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, nil, "")
+	s.setUp(t)
+	s.register("w", registry.Setup{Queue: "jobs", Format: registry.FormatTask})
+	env, asked := stubAPI(t, http.StatusOK, "application/json", "{}")
+	for flags, want := range map[string]struct {
+		code         int
+		orchestrator bool
+	}{
+		"--queue=tasks": {command.ExitOK, true}, "--queue=jobs": {command.ExitOK, true}, "--queue=typo": {command.ExitFailed, false},
+		"--queue=": {command.ExitUsage, false}, "--topic=t": {command.ExitUsage, false}, "--consumer=c": {command.ExitUsage, false},
+	} {
+		got := taskctl(t, append(env, s.env...), "dead-letters", "list", flags)
+		if got.code != want.code || (asked.Swap(nil) != nil) != want.orchestrator {
+			t.Errorf("%s: %+v, want %+v", flags, got, want)
+		}
+	}
+}

@@ -1,0 +1,139 @@
+package wire
+
+import (
+	"errors"
+	"time"
+)
+
+// Filter selects dead letters. A field that is empty matches any, so the zero value selects
+// all. For a value from a variable, use the With methods: a bulk action then fails if it is empty.
+type Filter struct {
+	Type       string    `json:"type,omitzero"`
+	Reason     string    `json:"reason,omitzero"`
+	Cause      string    `json:"cause,omitzero"`
+	Verdict    string    `json:"verdict,omitzero"`
+	Since      time.Time `json:"since,omitzero"` // enqueue time
+	Until      time.Time `json:"until,omitzero"`
+	Unreadable bool      `json:"unreadable,omitzero"`
+	Sequences  []int64   `json:"sequences,omitzero"` // they restart when the queue is recreated: prefer IDs
+	Key        string    `json:"key,omitzero"`       // a whole idempotency key, or an execution id
+	IDs        []string  `json:"ids,omitzero"`       // the request is rejected if the number of one belongs to another message
+
+	empty string // a field that a With method was given no value for
+}
+
+// WithType sets Type, which must not be empty.
+func (f Filter) WithType(value string) Filter { f.Type = value; return f.require("Type", value) }
+
+// WithKey sets Key, which must not be empty.
+func (f Filter) WithKey(value string) Filter { f.Key = value; return f.require("Key", value) }
+
+// WithReason sets Reason, which must not be empty.
+func (f Filter) WithReason(value string) Filter { f.Reason = value; return f.require("Reason", value) }
+
+// WithCause sets Cause, which must not be empty.
+func (f Filter) WithCause(value string) Filter { f.Cause = value; return f.require("Cause", value) }
+
+// WithVerdict sets Verdict, which must not be empty.
+func (f Filter) WithVerdict(value string) Filter {
+	f.Verdict = value
+	return f.require("Verdict", value)
+}
+
+func (f Filter) require(field, value string) Filter {
+	if value == "" {
+		f.empty = field
+	}
+	return f
+}
+
+// CheckFilter rejects a filter that a missing value would widen.
+func CheckFilter(f Filter) error {
+	switch {
+	case f.empty != "":
+		return errors.New("the filter's " + f.empty + " is empty: give it a value, or omit it to match any")
+	case f.Sequences != nil && len(f.Sequences) == 0:
+		return errors.New("empty list of sequence numbers: use nil to match all")
+	case f.IDs != nil && len(f.IDs) == 0:
+		return errors.New("empty list of IDs: use nil to match all")
+	}
+	return nil
+}
+
+// BulkRequest acts on up to 1,000 dead letters. Reason is required unless DryRun is set.
+type BulkRequest struct {
+	Filter Filter `json:"filter"`
+	Reason string `json:"reason,omitzero"`
+	DryRun bool   `json:"dryRun,omitzero"`
+	Limit  int    `json:"limit,omitzero"`
+	From   int64  `json:"from,omitzero"`
+}
+
+// BulkResponse reports a bulk action. If Next is set, send it to continue.
+type BulkResponse struct {
+	DryRun  bool         `json:"dryRun"`
+	Done    int          `json:"done"`
+	Skipped int          `json:"skipped"`
+	Failed  int          `json:"failed"`
+	Total   int          `json:"total,omitzero"` // in the first response: at most how many results all responses have
+	Results []BulkResult `json:"results"`
+	Next    *BulkRequest `json:"next,omitzero"`
+}
+
+// BulkResult is the outcome for one dead letter.
+type BulkResult struct {
+	Sequence    int64  `json:"sequence"`
+	ExecutionID string `json:"executionId,omitzero"`
+	Verdict     string `json:"verdict"`
+	Result      string `json:"result"` // done, skipped or failed; in a dry run, done means that it would be done
+	Detail      string `json:"detail,omitzero"`
+	Key         string `json:"key,omitzero"`
+	ID          string `json:"id,omitzero"`
+	Type        string `json:"type,omitzero"`
+}
+
+// DeadLetter is a dead-lettered task message with its replay verdict.
+type DeadLetter struct {
+	Sequence      int64     `json:"sequence"`
+	MessageID     string    `json:"messageId"`
+	Reason        string    `json:"reason"`
+	Description   string    `json:"description"`
+	EnqueuedAt    time.Time `json:"enqueuedAt"`
+	DeliveryCount int       `json:"deliveryCount"`
+	ExecutionID   string    `json:"executionId,omitzero"` // empty if the message is unreadable
+	Type          string    `json:"type,omitzero"`
+	Run           int       `json:"run,omitzero"`
+	Status        string    `json:"status,omitzero"`     // of the execution
+	CurrentRun    int       `json:"currentRun,omitzero"` // of the execution
+	Claim         string    `json:"claim,omitzero"`      // its status
+	Verdict       string    `json:"verdict"`
+	Why           string    `json:"why"`
+	Key           string    `json:"key,omitzero"`     // of the execution
+	Preview       string    `json:"preview,omitzero"` // the start of the payload, or of the body if it is unreadable
+	ID            string    `json:"id,omitzero"`      // Sequence and a check value of the message, such as 17-4f2a
+	Cause         string    `json:"cause,omitzero"`   // the description without identifiers, for grouping
+	ETag          string    `json:"etag,omitzero"`    // the version of the execution that the verdict applies to
+}
+
+// DeadLetterPage is one page of the dead-letter queue.
+type DeadLetterPage struct {
+	DeadLetters []DeadLetter `json:"deadLetters"`
+	Next        string       `json:"next,omitzero"` // if set, more follow the last sequence number
+}
+
+// Eligibility reports whether a failed task can be replayed.
+type Eligibility struct {
+	Verdict       string    `json:"verdict"`
+	Why           string    `json:"why"`
+	NotBefore     time.Time `json:"notBefore,omitzero"` // the earliest time for an assertion
+	NewKeyAllowed bool      `json:"newKeyAllowed"`
+
+	// NewKeyIfAsserted reports that NewKey is accepted together with AssertNothingApplied.
+	NewKeyIfAsserted bool `json:"newKeyIfAsserted,omitzero"`
+	// RepairAllowed reports that a replay may replace the payload.
+	RepairAllowed bool `json:"repairAllowed,omitzero"`
+	// Barred reports that no replay or resolve can start another run.
+	Barred bool `json:"barred,omitzero"`
+	// TooEarly reports that NotBefore has not passed, by the clock that the orchestrator checks.
+	TooEarly bool `json:"tooEarly,omitzero"`
+}
