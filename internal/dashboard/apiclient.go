@@ -14,12 +14,7 @@ import (
 )
 
 // problem is an error response from the API.
-type problem struct {
-	Type   string `json:"type"`
-	Title  string `json:"title"`
-	Status int    `json:"status"`
-	Detail string `json:"detail"`
-}
+type problem api.ProblemDocument
 
 func (p *problem) Error() string { return p.Title + ": " + p.Detail }
 

@@ -1,7 +1,6 @@
 package dashboard
 
 import (
-	"html/template"
 	"net/http"
 	"net/url"
 
@@ -14,8 +13,6 @@ type executionPage struct {
 	layout
 	Task     task
 	Timeline diagram.Timeline
-	Diagram  diagram.Diagram
-	SVG      template.HTML
 	Done     string // the success message
 }
 
@@ -52,13 +49,12 @@ func (s *Server) showExecution(w http.ResponseWriter, r *http.Request, id string
 		etag = "*" // it changes with every child that finishes, which must not prevent a cancel
 	}
 	data.Task = task{
-		View: v, Body: body, Offers: executionOffers(v, data.Timeline.Claim != nil), CanOperate: data.CanOperate,
+		View: v, Body: body, Timeline: drawTimeline(data.Timeline),
+		Offers: executionOffers(v, data.Timeline.Claim != nil), CanOperate: data.CanOperate,
 		address:  func(action string) string { return executionAddress(id) + "/" + action },
 		hidden:   func() []field { return []field{{"etag", etag}} },
 		rejected: rejected,
 	}
-	data.Diagram = diagram.Of(data.Timeline)
-	data.SVG = template.HTML(diagram.SVG(data.Diagram)) //nolint:gosec // the SVG escapes all input (diagram/G3)
 	if data.Problem = rejected.problem; data.Problem == nil {
 		data.Done = confirmations[r.URL.Query().Get("done")]
 	}

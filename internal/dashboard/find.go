@@ -107,7 +107,7 @@ func claimTask(source Source, stored *claim.Stored, letters []deadletter.Message
 	if len(own) > 0 {
 		return messageTask(source, slices.MaxFunc(own, func(a, b deadletter.Message) int { return a.Run - b.Run }), rejectedForm{})
 	}
-	t := task{View: api.ViewOfClaim(&stored.Claim, source.Fleet.Now)}
+	t := task{View: api.ViewOfClaim(&stored.Claim, source.Fleet.Now), Timeline: drawTimeline(api.TimelineOfClaim(*stored))}
 	if _, overdue := stored.Overdue(claim.Circumstances{Now: source.Fleet.Now, Types: states, DeadLettered: len(letters) > 0}); overdue {
 		t.Instead = adviceOverdue
 	} else if t.Failed() {

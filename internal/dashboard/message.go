@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"oneeffect/internal/api"
+	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/journal"
@@ -48,12 +49,16 @@ func messageTask(source Source, m deadletter.Message, rejected rejectedForm) tas
 		v.Failure = &execution.Failure{Reason: deadletter.ReasonOf(m.Dead), Description: m.Description}
 	}
 	v.Status, v.Waiting, v.Discarded = execution.Failed, nil, false
-	return task{
+	t := task{
 		View: v, Body: showBody(m.Dead, messageAddress("body", source.Name, m.ID)), Offers: messageOffers(source, m),
 		address:  func(action string) string { return messageAddress(action, source.Name, m.ID) },
 		hidden:   func() []field { return []field{{"version", m.Version()}, {"nonce", rand.Text()}} },
 		rejected: rejected,
 	}
+	if c := m.Claim; c != nil && (c.Status != claim.StatusInProgress || c.Released) { // only a held claim's diagram needs its age
+		t.Timeline = drawTimeline(api.TimelineOfClaim(claim.Stored{Claim: *c}))
+	}
+	return t
 }
 
 // readMessage returns the dead letter that the address of r names.

@@ -20,6 +20,7 @@ import (
 type task struct {
 	api.View
 	Body       *shownBody // nil if no message is at hand
+	Timeline   *timeline  // nil if nothing is recorded
 	Offers     offers
 	CanOperate bool
 	Instead    string // advice that replaces the usual one, because the task's message is missing

@@ -9,7 +9,6 @@ import (
 	"unicode/utf8"
 
 	"oneeffect/internal/deadletter"
-	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/wire"
 )
@@ -73,18 +72,4 @@ func timeAs(layout string) func(time.Time) string {
 func sentence(text string) string {
 	first, size := utf8.DecodeRuneInString(text)
 	return string(unicode.ToUpper(first)) + strings.TrimSuffix(text[size:], ".") + "."
-}
-
-// arrowClass returns the classes that the SVG gives an arrow, for the list that replaces it in a narrow window.
-func arrowClass(a diagram.Arrow) string {
-	class := "mark-" + string(a.Mark)
-	switch {
-	case a.Number == 0:
-		return class + " remark"
-	case a.Inferred:
-		return class + " inferred"
-	case a.Reply:
-		return class + " reply"
-	}
-	return class
 }

@@ -165,7 +165,7 @@ func TestConsole_AssertionNeedsTheClaimThatWasSeen(t *testing.T) {
 		c.send("orders", `{"id":"lost"}`, `{"id":"lost"}`)
 		page := c.request(message, nil)
 		for _, page := range []string{page, c.request("/find?key=lost", nil)} {
-			c.expect(page, "What happened", "may or may not have been applied", "Look for this", "<button>It is there<", "<button disabled>It is not there<",
+			c.expect(page, "What happened", `<svg class="diagram"`, "may or may not have been applied", "Look for this", "<button>It is there<", "<button disabled>It is not there<",
 				"!assertNothingApplied", `!id="replay"`, `!id="repair"`)
 		}
 		c.expect(page, "Repair is not available")
