@@ -52,7 +52,7 @@ func executionOffers(v api.View, hasClaim bool) offers {
 	}
 	o.Replay, o.NewKey = a.Verdict != deadletter.OutcomeUnknown && !v.Uncertain(), a.NewKeyAllowed
 	o.Assert, o.AssertNewKey = v.Uncertain() || !a.NotBefore.IsZero(), a.NewKeyIfAsserted
-	if time.Now().Before(a.NotBefore) {
+	if a.TooEarly {
 		o.AssertLater = "its last call may still take effect: check the downstream again after " + a.NotBefore.UTC().Format(time.DateTime)
 	}
 	return o
