@@ -65,7 +65,7 @@ func TestBulkDiscard_PreviewShowsUnknownOutcomes(t *testing.T) {
 			t.Fatal(err)
 		}
 		d.DLQ.Messages = []delivery.Dead{{Sequence: 1, Reason: message.OutcomeUnknown, Body: m.Body}}
-		d.expect(d.do(http.MethodGet, "/dead-letters?reason=OutcomeUnknown", nil).Body.String(), "Discard…", "!Replay", "!assertNothingApplied")
+		d.expect(d.do(http.MethodGet, "/dead-letters?reason=OutcomeUnknown", nil).Body.String(), "Check each", "Discard…", "!Replay", "!assertNothingApplied")
 		for request, want := range map[string]string{
 			`{}`:                          "0 to discard, 1 skipped",
 			`{"reason":"OutcomeUnknown"}`: "may have succeeded for 1 of these",

@@ -198,6 +198,8 @@ func (t task) Advice() string {
 		return "If the payload is wrong, repair it. Otherwise fix the cause, and replay."
 	case t.onlyNeedsReplay():
 		return "Fix the cause, and replay. A replay does not repeat what has been applied."
+	case o.Replay && o.Verdict == deadletter.Safe:
+		return "A replay does not repeat what has been applied."
 	}
 	return ""
 }
@@ -214,7 +216,7 @@ func (t task) Why() string {
 // onlyNeedsReplay reports whether the downstream is the cause, and a replay calls it again.
 func (t task) onlyNeedsReplay() bool {
 	stoppedAtCall := t.Workflow == nil || t.FailedStep != "" && t.Workflow.Compensating == ""
-	return t.Offers.Replay && t.Offers.Verdict == deadletter.Safe && t.Effect != journal.EffectUnknown && stoppedAtCall &&
+	return t.Offers.Replay && t.Offers.Verdict == deadletter.Safe && !t.Offers.Assert && stoppedAtCall &&
 		t.failedWith(message.DownstreamRejected, message.AttemptsExhausted, message.DeadlinePassed)
 }
 

@@ -93,12 +93,15 @@ func TestTask_OffersOnlyWhatCanWork(t *testing.T) {
 		d.FailPrint("reused", message.IdempotencyKeyReused)
 		d.failAt("partial", journal.Failure{Reason: message.DownstreamRejected, Outcome: journal.EffectPartial}, nil)
 		d.failAt("unknown", journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown}, nil)
+		d.failAt("repeatable", journal.Failure{Reason: message.AttemptsExhausted, Outcome: journal.EffectUnknown}, func(c *claim.Claim) { c.Plan.Idempotent = true })
+		d.expect(d.page("repeatable"), "Fix the cause, and replay.", "!Look for")
 		d.failAt("undone", journal.Failure{Reason: message.WorkflowFailed, Outcome: journal.EffectCompensated}, func(c *claim.Claim) {
 			c.Steps, c.Plan, c.Workflow = nil, journal.NoStep(), &journal.Workflow{Undoing: "declined", UndoFinished: true}
 		})
 		for id, want := range map[string]string{
 			"queued": "cancel", "running": "cancel", "waiting": "signal cancel", "rejected": "repair replay resolve discard", "no-claim": "assert discard",
 			"reused": "discard", "partial": "replay resolve discard", "unknown": "resolve assert discard", "undone": "discard",
+			"repeatable": "replay resolve discard",
 		} {
 			var got []string
 			for _, found := range offered.FindAllStringSubmatch(d.page(id), -1) {
