@@ -122,3 +122,19 @@ func TestFormer_LateCreateDoesNotRestartTheTask(t *testing.T) { // W8
 		}
 	})
 }
+
+func TestFormer_RecordsTheKeyOfTheFormerID(t *testing.T) { // C25
+	withEnv(t, func(t *testing.T, b *env) {
+		b.script(timedOut, succeeded)
+		b.deliverAs("old", `{}`, 1)
+		time.Sleep(10 * time.Minute)
+		b.deliverAs("new", `{}`, 1, Former{"old", []byte(`{}`), true})
+		stored, err := b.Claims.ReadPrimary(t.Context(), "old")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if sent := stored.Sent(); len(sent) != 1 || sent[0].Key != b.calls[1].Key || sent[0].Unconfirmed {
+			t.Errorf("the claim shows %+v, and the last call had the key %q", sent, b.calls[1].Key)
+		}
+	})
+}

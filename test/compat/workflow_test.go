@@ -172,6 +172,11 @@ func testWorkflows(t *testing.T, from, to fleet, upgrade bool) {
 			t.Errorf("%s is not compensated: %s", id, text)
 		}
 	}
+	for _, id := range append(completed, "undoing", "yaml-undoing") {
+		if keys := s.wantReceivedKeys(api, id); id == "later" && to == (fleet{current, current}) && keys != 2 {
+			t.Errorf("%s shows %d keys, want those of pay and ship", id, keys)
+		}
+	}
 }
 
 // Each signal rewrites the claim while the holder is in a call that outlasts its lease.

@@ -88,7 +88,7 @@ func (c apiConsole) replay(r taskReport, how replayChoice) bool {
 
 func (c apiConsole) resolve(r taskReport, found resolution) bool {
 	return c.post("/v1/executions/"+r.id+"/resolve",
-		fmt.Sprintf(`{"reason":"in the ledger","resultRef":%q,"value":%s,"step":%q,"all":%t}`, found.ref, found.value(), found.step, found.all))
+		fmt.Sprintf(`{"reason":"in the ledger","resultRef":%q,"value":%s,"step":%q,"all":%t,"force":%t}`, found.ref, found.value(), found.step, found.all, found.mistyped))
 }
 
 func (c apiConsole) replayAllSafe() bool {
@@ -269,7 +269,7 @@ func (c queueConsole) replay(r taskReport, how replayChoice) bool {
 func (c queueConsole) resolve(r taskReport, found resolution) bool {
 	return c.act(r.id, firstLetter(), func(ctx context.Context, l deadletter.Message) error {
 		remaining, err := l.Resolve(ctx, c.db.Claims(), storeTimeout, claim.ResolveRequest{
-			Ref: found.ref, Value: found.value(), Step: found.step, All: found.all, By: "operator", Reason: "in the ledger", Now: time.Now(),
+			Ref: found.ref, Value: found.value(), Step: found.step, All: found.all, Force: found.mistyped, By: "operator", Reason: "in the ledger", Now: time.Now(),
 		})
 		if err != nil || remaining == nil {
 			return err

@@ -52,7 +52,7 @@ type resolution struct {
 	ref      string
 	step     string // optional
 	all      bool   // the remaining steps were done by hand
-	mistyped bool   // its value lacks the id
+	mistyped bool   // its value lacks the id, and the operator forces it
 }
 
 // listedLetter is a dead letter in a list.

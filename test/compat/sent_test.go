@@ -1,0 +1,23 @@
+package compat
+
+import (
+	"encoding/json"
+	"strings"
+
+	"oneeffect/client"
+)
+
+// wantReceivedKeys checks that every key which an execution shows has reached the downstream,
+// whichever releases wrote its claim. It returns their number. Each step posts to its name.
+func (s *system) wantReceivedKeys(api, id string) (keys int) {
+	s.t.Helper()
+	var e client.Execution
+	must(s.t, json.Unmarshal([]byte(s.want(200, api, "GET /v1/executions/"+id, "")), &e))
+	for _, sent := range e.Sent {
+		if sent.Key != "" {
+			s.wantSent(strings.ReplaceAll(sent.Step, "undo-pay", "refund")+"/"+id, sent.Key+" ")
+			keys++
+		}
+	}
+	return keys
+}

@@ -1,0 +1,57 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/go-json-experiment/json"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
+)
+
+const checkSent = "SENT" // the key that a claim shows for an applied step has reached the downstream (claim/C25)
+
+func init() {
+	register(feature{
+		name: "promise-sent", checks: []string{checkSent},
+		check: func(s *simulation) {
+			for _, t := range s.tasks() {
+				s.checkSentKeys(t.ID)
+			}
+		},
+	})
+}
+
+func (s *simulation) checkSentKeys(task string) {
+	versions := s.claimsOf(task)
+	if len(versions) == 0 {
+		return
+	}
+	last := versions[len(versions)-1]
+	stored := last.versions[slices.IndexFunc(last.versions, func(v version) bool { return v.doc == last.document })]
+	var c claim.Claim
+	if err := json.Unmarshal(stored.text, &c); err != nil {
+		s.expect(checkSent, false, "the claim of %s cannot be read: %v", task, err)
+		return
+	}
+	s.h.mu.Lock()
+	calls := s.h.calls
+	s.h.mu.Unlock()
+	for _, sent := range c.Sent() {
+		if sent.Key != "" && sent.KeyIn != "MessageID" && appliedByWorker(&c, sent.Step) {
+			received := slices.ContainsFunc(calls, func(r call) bool { return r.key == sent.Key && r.For == task })
+			s.expect(checkSent, received, "%s shows the key %q for step %q, which no request had", task, sent.Key, sent.Step)
+		}
+	}
+}
+
+func appliedByWorker(c *claim.Claim, step string) bool {
+	_, finished := c.Steps[step]
+	if c.Workflow != nil {
+		finished = slices.ContainsFunc(c.Workflow.Entries, func(e journal.Entry) bool { return e.Name == step && e.IsStep() && e.Rejection == nil })
+	}
+	if c.Status == claim.StatusCompleted {
+		return c.Attempts[len(c.Attempts)-1].End != claim.EndResolved && !c.Resolved(step)
+	}
+	return finished && !c.Resolved(step)
+}
