@@ -68,10 +68,7 @@ func (c *Client) CheckReplay(ctx context.Context, id string, o ReplayOptions) er
 }
 
 func (o ReplayOptions) request(path string) request {
-	body := struct {
-		ReplayOptions
-		Payload json.RawMessage `json:"payload,omitzero"`
-	}{ReplayOptions: o}
+	body := wire.Replay{Reason: o.Reason, AssertNothingApplied: o.AssertNothingApplied, NewKey: o.NewKey}
 	if o.Payload != "" {
 		body.Payload = json.RawMessage(o.Payload)
 	}

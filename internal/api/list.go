@@ -30,7 +30,7 @@ const (
 	maxEmptyPages   = 64 // consecutive ones: a Cosmos DB query may return an empty page and continue
 )
 
-// The values of listPage.Order.
+// The values of ListPage.Order.
 const (
 	newestFirst = "newest first"
 	noOrder     = "none"
@@ -38,8 +38,8 @@ const (
 
 var errIndexLoading = problem{Unavailable, "the execution list is still loading from Cosmos DB: retry the request"}
 
-// listPage is the response of GET /v1/executions.
-type listPage struct {
+// ListPage is the response of GET /v1/executions.
+type ListPage struct {
 	Executions []Row     `json:"executions"`
 	Order      string    `json:"order"`
 	AsOf       time.Time `json:"asOf,omitzero"` // when the change feed was last read to its end
@@ -65,7 +65,7 @@ func (srv *Server) list(w http.ResponseWriter, r *http.Request) error {
 	if err := errors.Join(err, err2, err3, err4, err5, err6); err != nil {
 		return err
 	}
-	var page listPage
+	var page ListPage
 	if after.Below.IsZero() {
 		srv.index.idle.refresh(r.Context())
 		page, err = srv.newest(r.Context(), filter, find, after.Older, int(limit))
@@ -99,19 +99,19 @@ func (srv *Server) list(w http.ResponseWriter, r *http.Request) error {
 
 // newest returns a page of the in-memory index. Its link continues with a query for older
 // executions, except in a search, which covers the index and the executions of one key.
-func (srv *Server) newest(ctx context.Context, f execution.Filter, find search, older position, limit int) (listPage, error) {
+func (srv *Server) newest(ctx context.Context, f execution.Filter, find search, older position, limit int) (ListPage, error) {
 	var page []execution.Summary
 	var floor, asOf time.Time
 	if find.key == "" {
 		if page, floor, asOf = srv.index.page(f, find.text, older, limit); asOf.IsZero() {
-			return listPage{}, errIndexLoading
+			return ListPage{}, errIndexLoading
 		}
 	}
 	key := cmp.Or(find.key, find.text)
 	if key != "" {
 		found, err := srv.withKey(ctx, key, find.callers)
 		if err != nil {
-			return listPage{}, err
+			return ListPage{}, err
 		}
 		var merged index
 		merged.apply(append(page, found...))
@@ -124,7 +124,7 @@ func (srv *Server) newest(ctx context.Context, f execution.Filter, find search, 
 	} else if !older.CreatedAt.IsZero() && older.CreatedAt.Before(floor) {
 		next.Below = nextSecond(older.CreatedAt) // the floor has risen past the cursor
 	}
-	result := listPage{Executions: rowsOf(page), Order: newestFirst, AsOf: asOf}
+	result := ListPage{Executions: rowsOf(page), Order: newestFirst, AsOf: asOf}
 	if key == "" || len(page) == limit {
 		result.Next = next.String()
 	}
@@ -132,23 +132,23 @@ func (srv *Server) newest(ctx context.Context, f execution.Filter, find search, 
 }
 
 // older queries Cosmos DB until it gets a page that is not empty.
-func (srv *Server) older(ctx context.Context, f execution.Filter, c continuation, limit int) (listPage, error) {
+func (srv *Server) older(ctx context.Context, f execution.Filter, c continuation, limit int) (ListPage, error) {
 	var page []execution.Summary
 	for range maxEmptyPages {
 		var err error
 		token := c.Query
 		page, c.Query, err = srv.Views.Older(ctx, c.Below, f, token, limit)
 		if errors.Is(err, message.ErrRefused) && token != "" {
-			return listPage{}, problem{InvalidRequest, "the continuation has expired: start again without after"}
+			return ListPage{}, problem{InvalidRequest, "the continuation has expired: start again without after"}
 		}
 		if err != nil {
-			return listPage{}, err
+			return ListPage{}, err
 		}
 		if len(page) > 0 || c.Query == "" {
 			break
 		}
 	}
-	result := listPage{Executions: rowsOf(page), Order: noOrder}
+	result := ListPage{Executions: rowsOf(page), Order: noOrder}
 	if c.Query != "" {
 		result.Next = c.String()
 	}
@@ -156,7 +156,7 @@ func (srv *Server) older(ctx context.Context, f execution.Filter, c continuation
 }
 
 // etag is a digest of the page without AsOf, so that an unchanged list gets a 304.
-func (l listPage) etag() (string, error) {
+func (l ListPage) etag() (string, error) {
 	l.AsOf = time.Time{}
 	text, err := json.Marshal(l)
 	if err != nil {

@@ -98,20 +98,16 @@ func (srv *Server) replayDryRun(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (srv *Server) replayOrPredict(w http.ResponseWriter, r *http.Request, dryRun bool) error {
-	var body struct {
-		Reason               string         `json:"reason"`
-		AssertNothingApplied bool           `json:"assertNothingApplied"`
-		NewKey               bool           `json:"newKey"`
-		Payload              jsontext.Value `json:"payload"`
-	}
+	var body wire.Replay
 	op, err := readOperation(r, &body, `{"reason":…, "assertNothingApplied":…, "newKey":…, "payload":…}`, &body.Reason, !dryRun)
 	if err != nil {
 		return err
 	}
-	if body.Payload.Kind() == 'n' { // many encoders write null for a field that is not set
-		body.Payload = nil
+	payload := jsontext.Value(body.Payload)
+	if payload.Kind() == 'n' { // many encoders write null for a field that is not set
+		payload = nil
 	}
-	stored, err := srv.Orchestrator.Replay(r.Context(), op.id, op.by, op.match, orchestrator.ReplayOptions{AssertNothingApplied: body.AssertNothingApplied, NewKey: body.NewKey, Payload: body.Payload, DryRun: dryRun})
+	stored, err := srv.Orchestrator.Replay(r.Context(), op.id, op.by, op.match, orchestrator.ReplayOptions{AssertNothingApplied: body.AssertNothingApplied, NewKey: body.NewKey, Payload: payload, DryRun: dryRun})
 	if err != nil {
 		return err
 	}

@@ -89,7 +89,7 @@ func rejectUpgrade(from, to int, behind []registry.WorkerRow) error {
 	next := `replace them with this release, or stop them (` + stopProcedure + `), then run taskctl upgrade again; --force skips this check`
 	handled := to
 	for _, w := range behind {
-		handled = min(handled, w.HighestFormat())
+		handled = min(handled, registry.HighestFormat(w))
 	}
 	if handled > from {
 		next += fmt.Sprintf("; to enable the features of version %d while they run, pass --to %[1]d", handled)
@@ -100,12 +100,12 @@ func rejectUpgrade(from, to int, behind []registry.WorkerRow) error {
 func describeBehind(behind []registry.WorkerRow) (lines []string) {
 	for _, w := range behind {
 		cause := "registers no format version"
-		if w.MaxFormat != 0 {
-			cause = fmt.Sprintf("handles format versions up to %d", w.MaxFormat)
+		if w.MaxFormatVersion != 0 {
+			cause = fmt.Sprintf("handles format versions up to %d", w.MaxFormatVersion)
 		}
-		lines = append(lines, plain(fmt.Sprintf("%s %s of %s, version %s, %s", w.Service, w.ID, w.Source, w.Program(), cause)))
+		lines = append(lines, plain(fmt.Sprintf("%s %s of %s, version %s, %s", w.Service, w.ID, w.Source, registry.Program(w), cause)))
 	}
-	if slices.ContainsFunc(behind, func(w registry.WorkerRow) bool { return w.MaxFormat == 0 }) {
+	if slices.ContainsFunc(behind, func(w registry.WorkerRow) bool { return w.MaxFormatVersion == 0 }) {
 		lines = append(lines, "Release 5082a43 registers none, and handles version 3. Its start also erases what newer processes have registered, so those can be listed for up to a minute. A killed process is listed for 150 seconds.")
 	}
 	return lines

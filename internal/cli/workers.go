@@ -8,10 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/go-json-experiment/json"
 	"github.com/spf13/cobra"
 
-	"oneeffect/client"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/registry"
 	"oneeffect/internal/telemetry"
@@ -60,20 +58,11 @@ func (a *app) readWorkers(c *cobra.Command) (registry.Report, error) {
 	listed, err := a.api.Workers(c.Context())
 	switch {
 	case err == nil:
-		return reportOf(a, listed)
+		return listed, nil
 	case hasStore || !hasAPI:
 		return a.workersFromStore(c.Context())
 	}
 	return registry.Report{}, a.apiError(err)
-}
-
-// reportOf converts between two types that have the same JSON form.
-func reportOf(a *app, listed client.Workers) (registry.Report, error) {
-	text, err := json.Marshal(listed)
-	if err != nil {
-		return registry.Report{}, err
-	}
-	return decode[registry.Report](a, text)
 }
 
 func (a *app) workersFromStore(ctx context.Context) (registry.Report, error) {
@@ -106,10 +95,10 @@ func (a *app) showWorkers(report registry.Report) error {
 			fmt.Fprintln(a.Stderr, "warning:", plain("worker "+w.ID+" is "+w.State+": "+w.Cause))
 		}
 		maxFormat := "-"
-		if w.MaxFormat != 0 {
-			maxFormat = strconv.Itoa(w.MaxFormat)
+		if w.MaxFormatVersion != 0 {
+			maxFormat = strconv.Itoa(w.MaxFormatVersion)
 		}
-		row := []string{w.Source, w.ID, state, w.Program(), formatTime(w.LastSeen), w.Format, w.Key, w.RetryQueue, strings.Join(w.Runs(), ", "), cmp.Or(w.Library, "-"), maxFormat}
+		row := []string{w.Source, w.ID, state, registry.Program(w), formatTime(w.LastSeen), w.Format, w.Key, w.RetryQueue, strings.Join(registry.Runs(w), ", "), cmp.Or(w.LibraryVersion, "-"), maxFormat}
 		for i, cell := range row {
 			row[i] = truncate(plain(cell), 120)
 		}

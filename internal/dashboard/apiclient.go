@@ -8,9 +8,9 @@ import (
 	"net/http"
 	"net/url"
 
-	"oneeffect/internal/api"
-
 	"github.com/go-json-experiment/json"
+
+	"oneeffect/internal/api"
 )
 
 // problem is an error response from the API.

@@ -48,9 +48,9 @@ func (s *Server) changeExecution(r *http.Request, id, action string, form url.Va
 	var body any = wire.Action{Reason: reason}
 	switch action {
 	case "replay":
-		body = replayBody{Reason: reason, AssertNothingApplied: form.Get("assertNothingApplied") == "yes", NewKey: form.Get("newKey") == "yes"}
+		body = wire.Replay{Reason: reason, AssertNothingApplied: form.Get("assertNothingApplied") == "yes", NewKey: form.Get("newKey") == "yes"}
 	case "repair":
-		repair := replayBody{Reason: reason}
+		repair := wire.Replay{Reason: reason}
 		repair.Payload, err = readPayload(form)
 		route, body = "replay", repair
 	case "resolve":
@@ -69,13 +69,6 @@ func (s *Server) changeExecution(r *http.Request, id, action string, form url.Va
 		return "resolve-" + strings.ToLower(string(changed.Status)), err
 	}
 	return action, err
-}
-
-type replayBody struct {
-	Reason               string         `json:"reason"`
-	AssertNothingApplied bool           `json:"assertNothingApplied"`
-	NewKey               bool           `json:"newKey"`
-	Payload              jsontext.Value `json:"payload,omitzero"`
 }
 
 func (s *Server) sendSignal(r *http.Request, id string, form url.Values) error {

@@ -53,12 +53,7 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 		data.Statuses = append(data.Statuses, statusCheckbox{status, slices.Contains(query["status"], string(status))})
 	}
 	data.Filtered = apiQuery.Has("status") || apiQuery.Has("type") || apiQuery.Has("q")
-	var response struct {
-		Executions []api.Row `json:"executions"`
-		Order      string    `json:"order"`
-		AsOf       time.Time `json:"asOf"`
-		Next       string    `json:"next"`
-	}
+	var response api.ListPage
 	if err := s.get(r, "/v1/executions?"+apiQuery.Encode(), &response); err != nil {
 		s.renderError(w, r, "/", err)
 		return

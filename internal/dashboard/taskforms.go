@@ -106,7 +106,7 @@ func readResolve(form url.Values) (wire.ResolveOptions, error) {
 }
 
 // readPayload reads the repair form of an execution.
-func readPayload(form url.Values) (jsontext.Value, error) {
+func readPayload(form url.Values) ([]byte, error) {
 	payload := jsontext.Value(strings.TrimSpace(form.Get("payload")))
 	if err := payload.Compact(); err != nil {
 		return nil, invalid("the payload is not JSON: " + err.Error())

@@ -10,6 +10,7 @@ import (
 
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/registry"
 	"oneeffect/internal/wire"
 )
 
@@ -33,6 +34,8 @@ var parsedTemplates = sync.OnceValues(func() (*template.Template, error) {
 var templateFuncs = template.FuncMap{
 	"selection":    selection,
 	"needsCheck":   deadletter.NeedsCheck,
+	"program":      registry.Program,
+	"runs":         registry.Runs,
 	"advice":       inBrowserTerms.Replace,
 	"dataStart":    dataStart,
 	"describeSent": wire.Describe,

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
 const (
@@ -56,10 +57,7 @@ type Setup struct {
 }
 
 // Projection is one of a worker's projections.
-type Projection struct {
-	Type      string `json:"type,omitzero"` // empty: every message that has no other route
-	Container string `json:"container"`
-}
+type Projection = wire.WorkerProjection
 
 // Source returns the path of the queue or subscription, in lower case: entity names are
 // case-insensitive.
@@ -102,7 +100,7 @@ type Build struct {
 }
 
 // HighestFormat returns the highest database format version that the process is known to handle.
-func (b Build) HighestFormat() int { return cmp.Or(b.MaxFormat, message.Format3) }
+func HighestFormat(w WorkerRow) int { return cmp.Or(w.MaxFormatVersion, message.Format3) }
 
 // Live reports whether the worker was running at its last write, and that write is recent.
 func (w Worker) Live(now time.Time) bool { return !w.Stopped && now.Sub(w.LastSeen) <= LiveFor }
@@ -157,7 +155,7 @@ func (f Fleet) UpgradeRequired(s Setup) []string {
 // Behind returns the live workers that are not known to handle a database format version.
 func (f Fleet) Behind(format int) []WorkerRow {
 	return slices.DeleteFunc(f.rows(), func(w WorkerRow) bool {
-		return w.State == StateStopped || w.State == StateLost || w.HighestFormat() >= format
+		return w.State == StateStopped || w.State == StateLost || HighestFormat(w) >= format
 	})
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"strings"
 	"time"
+
+	"oneeffect/internal/wire"
 )
 
 // The values of WorkerRow.State.
@@ -18,27 +20,10 @@ const (
 const lostCause = "it crashed, or cannot write to the claims container: if it is running, check its Cosmos DB role and its log"
 
 // Report is what taskctl workers, GET /v1/workers and the dashboard show.
-type Report struct {
-	AsOf     time.Time   `json:"asOf"`
-	Format   int         `json:"formatVersion"`
-	Workers  []WorkerRow `json:"workers"`
-	Unserved []Alarm     `json:"unserved"`
-	Warnings []string    `json:"warnings,omitempty"` // work that could not be checked
-}
+type Report = wire.Workers
 
 // WorkerRow is a live worker, or the last worker of a Setup.
-type WorkerRow struct {
-	ID        string    `json:"id"`
-	Version   string    `json:"version"`
-	State     string    `json:"state"`
-	Cause     string    `json:"cause,omitzero"` // of a stalled worker, or of a lost one whose source has no live worker
-	StartedAt time.Time `json:"startedAt"`
-	LastSeen  time.Time `json:"lastSeen"`
-	Source    string    `json:"source"`
-	Build
-	Setup
-	UpgradeRequired []string `json:"upgradeRequired,omitempty"` // the types that it postpones until taskctl upgrade
-}
+type WorkerRow = wire.Worker
 
 // Monitor compares the registered workers with the work that waits.
 type Monitor struct {
@@ -58,7 +43,7 @@ func (m Monitor) Report(ctx context.Context) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	r := Report{AsOf: f.Now, Format: f.Format, Workers: f.rows()}
+	r := Report{AsOf: f.Now, FormatVersion: f.Format, Workers: f.rows()}
 	var work []Work
 	if m.Tasks != nil {
 		if work, err = m.Tasks(ctx, f); err != nil {
@@ -90,7 +75,7 @@ func (m Monitor) Report(ctx context.Context) (Report, error) {
 func (f Fleet) rows() (rows []WorkerRow) {
 	for _, r := range f.Registrations {
 		for _, w := range r.Workers {
-			row := WorkerRow{ID: w.ID, Version: w.Version, Build: w.Build, State: StateLost, StartedAt: w.StartedAt, LastSeen: w.LastSeen, Source: r.Source(), Setup: r.Setup}
+			row := w.Row(r.Setup, StateLost)
 			switch {
 			case w.Live(f.Now):
 				row.State, row.UpgradeRequired = StateLive, f.UpgradeRequired(r.Setup)
@@ -108,8 +93,19 @@ func (f Fleet) rows() (rows []WorkerRow) {
 	return rows
 }
 
+// Row returns the worker as a report lists it.
+func (w Worker) Row(s Setup, state string) WorkerRow {
+	return WorkerRow{
+		ID: w.ID, Version: w.Version, State: state, StartedAt: w.StartedAt, LastSeen: w.LastSeen, Source: s.Source(),
+		Revision: w.Revision, LibraryVersion: w.Library, MaxFormatVersion: w.MaxFormat,
+		Service: s.Service, Queue: s.Queue, Topic: s.Topic, Subscription: s.Subscription, RetryQueue: s.RetryQueue, EventsTopic: s.EventsTopic,
+		Format: s.Format, Consumer: s.Consumer, Key: s.Key, KeyFunc: s.KeyFunc, Type: s.Type, TypeFrom: s.TypeFrom,
+		Types: s.Types, Projections: s.Projections, Requires: s.Requires, Deadlines: s.Deadlines,
+	}
+}
+
 // Program returns the version of the worker's program, and its short revision unless the version includes that.
-func (w WorkerRow) Program() string {
+func Program(w WorkerRow) string {
 	short := w.Revision[:min(len(w.Revision), 12)]
 	if strings.Contains(w.Version, short) {
 		return w.Version
@@ -118,9 +114,9 @@ func (w WorkerRow) Program() string {
 }
 
 // Runs returns the types of the worker's handlers, and the containers of its projections.
-func (s Setup) Runs() []string {
-	names := append([]string(nil), s.Types...)
-	for _, p := range s.Projections {
+func Runs(w WorkerRow) []string {
+	names := append([]string(nil), w.Types...)
+	for _, p := range w.Projections {
 		names = append(names, "projection into "+p.Container)
 	}
 	return names

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
 // Grace is how long work may wait for a worker to start. An autoscaler polls every 30 seconds,
@@ -21,13 +22,7 @@ type Work struct {
 }
 
 // Alarm names a type or source that has work and no live worker.
-type Alarm struct {
-	Source      string    `json:"source"`
-	Type        string    `json:"type,omitzero"`
-	Since       time.Time `json:"since"`
-	LastSeen    time.Time `json:"lastSeen,omitzero"` // of its last worker; zero if none has registered
-	Description string    `json:"description"`
-}
+type Alarm = wire.Unserved
 
 // Serves reports whether a live worker reads the source and has the type, unless that is empty.
 func (f Fleet) Serves(source, taskType string) bool { return f.CountLive(source, taskType) > 0 }

@@ -44,3 +44,11 @@ type ResolveOptions struct {
 type Action struct {
 	Reason string `json:"reason,omitzero"`
 }
+
+// Replay is the body of a replay. client.ReplayOptions explains its fields.
+type Replay struct {
+	Reason               string          `json:"reason,omitzero"`
+	AssertNothingApplied bool            `json:"assertNothingApplied,omitzero"`
+	NewKey               bool            `json:"newKey,omitzero"`
+	Payload              json.RawMessage `json:"payload,omitzero"`
+}

@@ -91,10 +91,10 @@ func (s *Service) stalledRow(ctx context.Context) []registry.WorkerRow {
 		return nil
 	}
 	setup := registry.Setup{Service: "orchestrator", Topic: s.receiver.Topic, Subscription: s.receiver.Subscription}
-	return []registry.WorkerRow{{
-		ID: s.cfg.ID, Version: process.Version(), Build: process.CurrentBuild().Registered(), State: registry.StateStalled, Cause: err.Error(),
-		StartedAt: s.started, LastSeen: time.Now().UTC(), Source: setup.Source(), Setup: setup,
-	}}
+	self := registry.Worker{ID: s.cfg.ID, Version: process.Version(), Build: process.CurrentBuild().Registered(), StartedAt: s.started, LastSeen: time.Now().UTC()}
+	row := self.Row(setup, registry.StateStalled)
+	row.Cause = err.Error()
+	return []registry.WorkerRow{row}
 }
 
 func (s *Service) missingResource() error {

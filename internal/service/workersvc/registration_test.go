@@ -110,7 +110,7 @@ func TestRegistration_FollowsTheWorker(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		expect("started", "[a live]")
-		if got := fmt.Sprint(report(f, tool).Workers[0].Setup.Source(), report(f, tool).Workers[0].Runs()); got != "orders[ship]" {
+		if got := fmt.Sprint(report(f, tool).Workers[0].Source, registry.Runs(report(f, tool).Workers[0])); got != "orders[ship]" {
 			t.Error(got)
 		}
 		stop()
