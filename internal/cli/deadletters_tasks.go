@@ -168,7 +168,7 @@ func (l *letters) discardTasks(c *cobra.Command, ids []string) error {
 	case len(ids) == 0:
 		return l.bulk(c, "discarded", l.app.bulkAPI.DiscardDeadLetters)
 	case l.dryRun:
-		return command.Usage(errors.New("--dry-run requires filters or --all"), "select the dead letters of one task with --key")
+		return command.Usage(errors.New("--dry-run requires filters or --all"), "select one dead letter with --sequence")
 	}
 	var errs []error
 	for i, id := range ids { // it continues after an execution that the API rejects

@@ -61,6 +61,7 @@ func TestReplay_DryRunIsTheOrchestratorsDecision(t *testing.T) {
 		{"dead-letters replay lost --dry-run", command.ExitOK, "left run 1 the call may have succeeded: check the downstream, then resolve or use --assert-not-applied --run 1"},
 		{"dead-letters replay lost --dry-run --assert-not-applied", command.ExitOK, "left run 1 it failed with OutcomeUnknown, and its last call may still take effect: replay after"},
 		{"dead-letters replay refused --dry-run", command.ExitOK, "would be replayed run 1 failed with DownstreamRejected"},
+		{"dead-letters replay refused --dry-run --assert-not-applied", command.ExitOK, "it is safe without --assert-not-applied"},
 		{"dead-letters replay refused --dry-run --new-key", command.ExitOK, "replay without --new-key"},
 		{"dead-letters replay refused --dry-run --payload={}", command.ExitOK, "cannot be replaced"},
 		{"dead-letters replay running --dry-run", command.ExitOK, "0 would be replayed, 1 skipped (1 not eligible), 0 rejected"},

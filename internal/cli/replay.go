@@ -207,6 +207,9 @@ func (b *replayBatch) predict(ctx context.Context, e record, o client.ReplayOpti
 		row.Result, row.Detail = notEligible, "the call"+ofStep(e.status.FailedStep)+" may have succeeded: check the downstream, then resolve or use --assert-not-applied --run "+strconv.Itoa(e.Run)
 	case err != nil:
 		row.Result, row.Detail = notEligible, flagNames.Replace(strings.TrimPrefix(response.Detail, fmt.Sprintf("cannot replay execution %q: ", e.id)))
+		if b.asserted && advice.Verdict == deadletter.Safe && advice.NotBefore.IsZero() {
+			row.Detail += "; it is safe without --assert-not-applied: omit that"
+		}
 	case repairs:
 		row.Detail = "with the new payload, under new idempotency keys"
 	case !b.newKey && advice.Verdict == deadletter.RejectionStored:

@@ -68,6 +68,13 @@ func (l *letters) resolve() *cobra.Command {
 	}
 	flags.add(c)
 	l.addAction(c)
+	c.PreRunE = func(c *cobra.Command, args []string) error {
+		if !l.alias && !l.dryRun && !c.Flags().Changed("reason") {
+			markRequired(c, "reason") // its error suggests no --dry-run, which the task queue lacks
+			return nil
+		}
+		return checkAction(c, args)
+	}
 	c.Flag("dry-run").Usage = "on an existing queue: show what would happen, and change nothing"
 	return l.run(c, func(c *cobra.Command, args []string) error {
 		r, err := flags.request()

@@ -84,8 +84,8 @@ func (a *app) sendSignal(ctx context.Context, name string, s client.Signal, valu
 // signal but not read gets only the API's warning.
 func (a *app) checkSignal(ctx context.Context, id, name string, value jsontext.Value) error {
 	e, err := a.api.Get(ctx, id)
-	if response, ok := errors.AsType[*client.Error](err); ok && response.Status == http.StatusForbidden {
-		return nil
+	if response, ok := errors.AsType[*client.Error](err); ok && (response.Status == http.StatusForbidden || response.Status == http.StatusNotFound) {
+		return nil // the signal has its own response
 	} else if err != nil {
 		return err
 	}

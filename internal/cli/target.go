@@ -79,6 +79,7 @@ func (t *target) run(c *cobra.Command, onTasks, onQueue runFunc) *cobra.Command 
 func (t *target) existing(ctx context.Context) (bool, error) {
 	switch {
 	case t.alias:
+		t.source.Queue = t.app.Queue // the command checks it: with --consumer, a claim needs no source
 		return true, nil
 	case !t.changed("queue") && !t.changed("topic") && !t.changed("subscription"):
 		return false, nil

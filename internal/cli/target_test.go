@@ -12,6 +12,7 @@ import (
 	"oneeffect/emulator/control"
 	cosmosemulator "oneeffect/emulator/cosmos"
 	"oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/handler"
 	"oneeffect/internal/message"
@@ -19,6 +20,7 @@ import (
 	"oneeffect/internal/registry"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/servicebus"
+	"oneeffect/internal/shape"
 	"oneeffect/internal/standalone"
 )
 
@@ -30,7 +32,9 @@ func startShop(t *testing.T, messages ...string) *system {
 	cfg, err := workersvc.Parse([]string{"-queue=shop", "-format=json", "-key=.body.id", "-handlers=", "-slots=1", "-cosmos-endpoint", s.env.Get("ONEEFFECT_TASKCTL_COSMOS_ENDPOINT")},
 		append(s.env, "COSMOS_KEY="+cosmosemulator.EmulatorKey), io.Discard)
 	s.Must(err)
-	cfg.Handlers = []*handler.Handler{handler.Adapt(&failsOnce{}), handler.Adapt(lostCharge{make(chan string, 2)})}
+	order := handler.Adapt(lostCharge{make(chan string, 2)})
+	order.Steps[0].Expects = shape.Example{JSON: `{"chargeId":""}`}
+	cfg.Handlers = []*handler.Handler{handler.Adapt(&failsOnce{}), order}
 	service, err := workersvc.New(cfg, process.Deps{})
 	s.Must(err)
 	ctx, stop := context.WithCancel(t.Context())
@@ -105,6 +109,38 @@ func TestTarget_ExistingQueueByKey(t *testing.T) {
 		{"resolve --sequence=" + other + resolve + shop, command.ExitFailed, "number 2 is another message"},
 		{"resolve --sequence=" + listed + resolve + shop, command.ExitOK, "2 3 ship OutcomeUnknown resolved"},
 	})
+}
+
+func TestResolve_RejectsAValueWithoutAnExpectedField(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `order {"id":"o1"}`)
+	o, env := startOrchestrator(t, "o1", message.OutcomeUnknown)
+	stored, err := s.OpenCosmos("reader").Claims().Record(standalone.ClaimID("shop", "order", "o1")).Read(t.Context())
+	s.Must(err)
+	o.PutClaim("o1", func(c *claim.Claim) {
+		c.Status, c.Journal, c.Failure = claim.StatusFailed, stored.Claim.Journal, stored.Claim.Failure
+	})
+	for source, accepted := range map[string]string{" --queue=shop": "resolved r; remaining steps: ship", "": "status RUNNING"} {
+		resolve := `resolve o1 --result-ref=ch_1 --reason=r --value={"id":"ch_1"}` + source
+		runCases(t, append(s.env, env...), []commandCase{
+			{"get o1" + source, command.ExitOK, `expected value {"chargeId":""}`},
+			{"get o1" + source, command.ExitOK, `if it is there (VALUE is like {"chargeId":""}): taskctl resolve o1`},
+			{resolve, command.ExitFailed, `write it like {"chargeId":""}, or pass --force`},
+			{resolve + " --force", command.ExitOK, accepted},
+		})
+	}
+}
+
+func TestGet_ShowsOnlyRecordedKeys(t *testing.T) {
+	const failed = `{"executionId":"e1","status":"FAILED","run":2,"failedStep":"ship","replay":{"verdict":"outcome unknown"}`
+	const sent = `,"sent":[{"step":"charge","key":"k1","keyIn":"Idempotency-Key"},{"step":"ship","key":"k2","keyIn":"X-Key","downstream":"POST https://c.example","unconfirmed":true}]`
+	env, _ := stubAPI(t, http.StatusOK, "application/json", failed+sent+"}")
+	runCases(t, env, []commandCase{
+		{"get e1", command.ExitOK, "sent key step charge: Idempotency-Key: k1 sent key step ship: X-Key: k2 at POST https://c.example (this call may not have been made)"},
+		{"get e1", command.ExitOK, "in the downstream: X-Key: k2 at POST https://c.example next:"},
+	})
+	env, _ = stubAPI(t, http.StatusOK, "application/json", failed+"}")
+	runCases(t, env, []commandCase{{"get e1", command.ExitOK, "in the downstream next:"}})
 }
 
 func TestTarget_QueueFlagMayNameTheTaskQueue(t *testing.T) {
