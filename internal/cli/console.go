@@ -22,7 +22,7 @@ func (a *app) console() *cobra.Command {
 	var listen string
 	var replayDelay time.Duration
 	c := &cobra.Command{
-		Use: "console", Short: "Serve the dashboard for existing queues, without an orchestrator", Args: cobra.NoArgs,
+		Use: "console", Short: "Serve the dashboard for existing queues", Args: cobra.NoArgs,
 		Long: `Serve the dashboard for every queue and subscription that a worker has registered, or
 for the one that --queue, or --topic and --subscription, name.
 

@@ -43,6 +43,9 @@ func printUsage(c *cobra.Command) error {
 	} else {
 		fmt.Fprintf(&b, "Usage:\n  %s\n", c.UseLine())
 	}
+	if len(c.Aliases) > 0 {
+		fmt.Fprintf(&b, "\nAliases:\n  %s\n", c.NameAndAliases())
+	}
 	if c.HasExample() {
 		fmt.Fprintf(&b, "\nExamples:\n%s\n", c.Example)
 	}
@@ -59,9 +62,13 @@ func printUsage(c *cobra.Command) error {
 			}
 		}
 	}
-	if c.HasParent() && c.HasAvailableLocalFlags() {
-		fmt.Fprintf(&b, "\nFlags:\n%s", c.LocalFlags().FlagUsagesWrapped(widthOf(c)))
+	flags := c.LocalFlags()
+	if !c.HasParent() {
+		flags = c.LocalNonPersistentFlags()
+	} else if c.Parent().HasParent() {
+		flags.AddFlagSet(c.Parent().PersistentFlags())
 	}
+	fmt.Fprintf(&b, "\nFlags:\n%s", flags.FlagUsagesWrapped(widthOf(c)))
 	b.WriteString("\n-o json prints JSON. \"taskctl help connection\" lists the connection flags.\n")
 	_, err := fmt.Fprint(c.OutOrStderr(), b.String())
 	return err

@@ -13,6 +13,9 @@ func TestHelp_GroupsCommandsAndListsConnectionFlagsOnce(t *testing.T) {
 	if !strings.Contains(root.out, "Investigate:\n") || strings.Contains(root.out, "standalone") {
 		t.Errorf("want groups, and no alias:\n%s", root.out)
 	}
+	if got := taskctl(t, nil, "handlers", "validate", "--help"); !strings.Contains(got.out, "--file") {
+		t.Errorf("want the flags of the parent:\n%s", got.out)
+	}
 	pages := []result{root, taskctl(t, nil, "help", "connection")}
 	eachCommand((&app{}).root(), func(c *cobra.Command) {
 		pages = append(pages, taskctl(t, nil, append(strings.Fields(c.CommandPath())[1:], "--help")...))

@@ -61,7 +61,7 @@ func (f *resolveFlags) request() (claim.ResolveRequest, error) {
 func (l *letters) resolve() *cobra.Command {
 	var flags resolveFlags
 	c := &cobra.Command{
-		Use: "resolve ID|KEY", Short: "Record that a failed step was applied, and run the remaining steps", Args: l.oneNamed, ValidArgsFunction: l.app.completeIDs("FAILED"),
+		Use: "resolve ID|KEY", Short: "Record that a failed step was applied, and run the rest", Args: l.oneNamed, ValidArgsFunction: l.app.completeIDs("FAILED"),
 		Long: resolveHelp,
 		Example: `  taskctl resolve letter-9 --result-ref tray/7 --reason 'found in the tray'
   taskctl resolve 1042 --queue orders --result-ref parcel/42 --reason 'found at the carrier'`,

@@ -29,6 +29,7 @@ func (a *app) standalone() *cobra.Command {
 	c.AddCommand(l.target.run(get, nil, func(c *cobra.Command, args []string) error {
 		return l.withClaim(c.Context(), args[0], messageType, true, func(s claim.Stored) error { return a.showClaim(s) })
 	}))
+	l.addFlags(c)
 	c.Hidden = true
 	return c
 }

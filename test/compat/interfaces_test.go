@@ -42,17 +42,23 @@ func testFlags(t *testing.T, release version) {
 	if release != first {
 		commands = append(commands, "oneeffect dev", "oneeffect init", "oneeffect send")
 	}
+	connection := current.run(t, current.bin("taskctl"), "help", "connection")
 	for i := 0; i < len(commands); i++ {
 		words := strings.Fields(commands[i] + " -h")
-		help := func(v version) string { return v.run(t, v.bin(words[0]), words[1:]...) }
-		names := func(v version) []string { return matches(`(?m)^ +((?:-\w, )?--?[a-z][\w-]*)`, help(v)) }
-		wantKept(t, release, commands[i], names)
+		helps := map[bool]string{false: release.run(t, release.bin(words[0]), words[1:]...), true: current.run(t, current.bin(words[0]), words[1:]...)}
+		if words[0] == "taskctl" {
+			if !strings.Contains(helps[true], "Usage:\n  "+commands[i]) { // a hidden command is in no list
+				t.Errorf("%s was removed", commands[i])
+			}
+			helps[true] += connection // every command accepts these flags
+		}
+		wantKept(t, release, commands[i], func(v version) []string { return matches(`(?m)^ +((?:-\w, )?--?[a-z][\w-]*)`, helps[v == current]) })
 		subcommands := func(v version) []string {
-			_, list, _ := strings.Cut(help(v), "Commands:\n")
+			_, list, _ := strings.Cut(helps[v == current], "Commands:\n")
 			return matches(`(?m)^  ([a-z-]+) +[A-Z]`, list)
 		}
 		for j, name := range subcommands(release) {
-			if j == 0 {
+			if j == 0 && words[0] != "taskctl" {
 				wantKept(t, release, commands[i], subcommands)
 			}
 			commands = append(commands, commands[i]+" "+name)
