@@ -68,3 +68,14 @@ func TestBulk_OutlastsItsRequestAndIsJoinedByARepeat(t *testing.T) {
 		}
 	})
 }
+
+func TestBulk_RejectsANumberThatIsNowAnotherMessage(t *testing.T) {
+	withDashboard(t, func(t *testing.T, d *testDashboard) {
+		confirm := d.previewDiscard(3)
+		d.DLQ.Messages[1].MessageID = "after a failover"
+		d.expect(d.post("/dead-letters/discard", confirm), "number 4 is another message")
+		if len(d.DLQ.Messages) != 3 {
+			t.Errorf("%d dead letters are left, want all 3", len(d.DLQ.Messages))
+		}
+	})
+}

@@ -17,7 +17,7 @@ import (
 const (
 	maxForm      = 16 << 10
 	maxValueForm = 64 << 10 // fits the value of a resolve or signal
-	maxLargeForm = 8 << 20  // fits the IDs of a million dead letters, or a message's body
+	maxLargeForm = 8 << 20  // fits the IDs of half a million dead letters, or a message's body
 )
 
 // readForm parses a form, or writes a problem and returns false.

@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 )
 
@@ -36,7 +37,7 @@ func messageTask(source Source, m deadletter.Message, rejected rejectedForm) tas
 	switch {
 	case m.Claim != nil:
 		v = api.ViewOfClaim(m.Claim, source.Fleet.Now)
-	case deadletter.NeedsCheck(m.Verdict):
+	case deadletter.NeedsCheck(m.Verdict), m.Reason == message.InvalidMessage && m.Repairable() != nil: // it may be a retry of a started task
 		v.Effect = journal.EffectUnknown
 	case m.Verdict == deadletter.AlreadyDone:
 		v.Effect = journal.EffectApplied

@@ -216,6 +216,17 @@ func TestConsole_BindsItsFormsToTheMessage(t *testing.T) {
 	})
 }
 
+func TestConsole_DoesNotVouchForAnUnreadableRetry(t *testing.T) {
+	withConsole(t, func(c *console) {
+		sender, err := c.conns.ServiceBus.Sender("orders")
+		c.Must(err)
+		c.Must(sender.Send(c.t.Context(), message.Message{ID: "copy/7", Body: []byte("not JSON")}))
+		c.send("orders", "not JSON")
+		c.expect(c.request("/message?source=orders&id=1", nil), "may or may not have been applied")
+		c.expect(c.request("/message?source=orders&id=2", nil), ">Nothing.<")
+	})
+}
+
 func TestConsole_ConcurrentActionsEmptyTheQueue(t *testing.T) {
 	withConsole(t, func(c *console) {
 		var bodies []string
