@@ -17,7 +17,7 @@ type (
 		Name string
 	}
 	tree struct {
-		*tree
+		*tree    //nolint:unused // only reflection reads it
 		Children []tree
 		Parent   *tree
 	}
