@@ -206,7 +206,7 @@ AppMetrics
   {
     name: 'overdue claims'
     severity: 1
-    description: 'The message of an unfinished task on an existing queue may be lost. taskctl standalone list shows the keys.'
+    description: 'The message of an unfinished task on an existing queue may be lost. taskctl dead-letters list --queue QUEUE shows the keys.'
     query: '''
 AppMetrics
 | where Name == 'oneeffect.worker.overdue'
