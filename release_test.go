@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,6 +25,8 @@ type inPlaceWorld struct {
 	*fixture.Fixture
 	register func(w *oneeffect.Worker, call func(context.Context, intTask) (int, error), health oneeffect.Option)
 	workers  int
+	takes    time.Duration // each request
+	down     atomic.Bool   // every request gets 503
 
 	mu       sync.Mutex
 	effects  map[int]int
@@ -52,7 +55,7 @@ func inPlace(t *testing.T, handler string, sessions bool, test func(*inPlaceWorl
 	o.ServiceBus.Namespace.Topics = []broker.TopicConfig{{Name: "in", Subscriptions: []broker.SubscriptionConfig{{Name: "s", RequiresSession: sessions}}}}
 	fixture.SetLock(&o.ServiceBus, time.Minute)
 	fixture.Run(t, o, func(_ *testing.T, f *fixture.Fixture) {
-		test(&inPlaceWorld{Fixture: f, register: inPlaceHandlers[handler], effects: map[int]int{}, rejected: map[int]bool{}})
+		test(&inPlaceWorld{Fixture: f, takes: 10 * time.Millisecond, register: inPlaceHandlers[handler], effects: map[int]int{}, rejected: map[int]bool{}})
 	})
 }
 
@@ -67,7 +70,11 @@ func (w *inPlaceWorld) start(status int) {
 		ServiceBusDialer: deps.Dial, CosmosTransport: deps.CosmosTransport,
 	})
 	request := func(context.Context) error {
-		if time.Sleep(10 * time.Millisecond); status == http.StatusOK {
+		time.Sleep(w.takes)
+		if w.down.Load() {
+			return oneeffect.FromStatus(http.StatusServiceUnavailable, nil, errors.New("down"))
+		}
+		if status == http.StatusOK {
 			return nil
 		}
 		return oneeffect.FromStatus(status, nil, errors.New(http.StatusText(status)))
@@ -167,4 +174,23 @@ func TestInPlace_OutageSpendsAtMostOneDelivery(t *testing.T) { // worker/W3
 			}
 		})
 	}
+}
+
+func TestInPlace_FlappingDownstreamLeavesNoLongDeferral(t *testing.T) {
+	const tasks = 200 // more than can queue for the ramp
+	inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
+		w.takes = 500 * time.Millisecond
+		w.down.Store(true)
+		w.produce(tasks)
+		w.start(http.StatusOK)
+		for range 4 {
+			w.down.Store(true)
+			time.Sleep(8 * time.Second)
+			w.down.Store(false)
+			time.Sleep(3 * time.Second)
+		}
+		if time.Sleep(90 * time.Second); w.finished() != tasks {
+			t.Errorf("%d of %d tasks have finished", w.finished(), tasks)
+		}
+	})
 }

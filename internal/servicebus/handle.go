@@ -125,6 +125,11 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 		current.LockedAt, current.Received = d.BrokerNow(), time.Now()
 		current.ConsecutiveFailures, current.Hops = s.ConsecutiveFailures, s.Hops
 		current.Retries++
+		select {
+		case <-s.Wake: // the cause of the wait has changed, so the backoff starts again
+			current.ConsecutiveFailures = min(current.ConsecutiveFailures, 1)
+		default:
+		}
 	}
 }
 

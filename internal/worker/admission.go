@@ -52,7 +52,7 @@ func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitte
 		// A resent message is not retried, so it must reach the claim, which may show a lost result.
 		if !expired && !a.redundant() && a.Peers != nil {
 			if having, live := a.Peers(ctx, a.task.Type); having > 0 {
-				return a.handOn(ctx, hopLimit(having, live)), false
+				return a.handOn(ctx, hopLimit(live)), false
 			}
 		}
 		// The claim records that no handler exists, but a version 1 worker would treat such a

@@ -131,10 +131,10 @@ var rejections = map[string]string{
 
 // hopLimit limits the immediate retries between two backoffs. A worker that counts as live may have
 // crashed or may hold the type back, and every hop spends Service Bus credits. Any worker may get the
-// next hop, so the limit grows with the share of those that lack the handler.
-func hopLimit(having, live int) int {
-	const least, most = 5, 30
-	return min(max(least*(live-having)/having, least), most)
+// next hop, and idle ones do so most often, so the limit grows with their number.
+func hopLimit(live int) int {
+	const perWorker, most = 5, 30
+	return min(perWorker*max(live-1, 1), most)
 }
 
 // handOn leaves a task to a live worker that has its handler. It does not touch the claim.
