@@ -142,7 +142,7 @@ func (p *permit) Start(ctx context.Context) bool {
 		return true
 	}
 	for first, began := true, time.Now(); ; first = false {
-		if !first && p.check(p.step) > 0 { // the wait took time
+		if !first && p.check() > 0 { // the wait took time
 			return false
 		}
 		p.c.mu.Lock()

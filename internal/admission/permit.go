@@ -22,7 +22,7 @@ type permit struct {
 	counted bool               // towards the concurrency limit
 	wake    context.CancelFunc // ends the wait in the queue
 	probes  []*breaker         // to probe before this task is risked
-	step    handler.Step       // of the current call
+	calling *breaker           // of the current call
 	epoch   int                // of the breaker when that call started
 	started time.Time          // of that call
 
@@ -31,8 +31,10 @@ type permit struct {
 	held      bool // the task may start none of the needed steps
 	risked    bool // it may apply earlier steps in order to test a later one
 
-	delivery delivery.Delivery
-	wakeHeld <-chan struct{} // phaseChanged when the task arrived
+	inPlace    bool            // its retries keep the message locked
+	releasable bool            // it can be given back all the same
+	offerable  bool            // that is free, or spends the first delivery
+	wakeHeld   <-chan struct{} // phaseChanged when the task arrived
 
 	requests int       // made so far
 	unused   time.Time // the end of a reservation in the call pacer that no request followed
@@ -44,7 +46,8 @@ type permit struct {
 func (p *permit) enter(ctx context.Context, d delivery.Delivery) hold {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	p.delivery, p.wakeHeld = d, p.phaseChanged
+	p.inPlace, p.releasable, p.offerable = d.InPlace, d.Releasable(), d.InSession || d.Count == 1
+	p.wakeHeld = p.phaseChanged
 	if p.seenAt = time.Now(); p.tokens != nil {
 		p.tokens.SetClock(d.BrokerNow(), p.seenAt)
 	}
@@ -93,14 +96,16 @@ func (p *permit) overdue(pause typestate.Pause, allowance time.Duration) bool {
 
 // Before paces a request, or returns how long the task must wait instead.
 func (p *permit) Before(ctx context.Context, step handler.Step) time.Duration {
-	p.step = step
 	if wait := p.seekTrial(ctx, step); wait > 0 {
-		if p.delivery.InPlace && p.releases(ctx) {
+		if p.inPlace && p.releases(ctx) {
 			return minDeferral // the claim records the wait, which would delay the other worker too
 		}
 		return wait
 	}
-	wait := p.check(step)
+	p.c.mu.Lock()
+	p.calling = p.breakerOf(step)
+	p.c.mu.Unlock()
+	wait := p.check()
 	if wait > 0 || p.calls.interval == 0 && p.tokens == nil {
 		return wait
 	}
@@ -110,15 +115,15 @@ func (p *permit) Before(ctx context.Context, step handler.Step) time.Duration {
 	if wait > 0 {
 		return wait
 	}
-	return p.check(step) // pacing took time
+	return p.check() // pacing took time
 }
 
-// check returns how long the task must wait before it may continue with step. The
+// check returns how long the task must wait before it may make its current call. The
 // breakers of later steps count too: a task does not start what it cannot finish.
-func (p *permit) check(step handler.Step) time.Duration {
+func (p *permit) check() time.Duration {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	now, needed := time.Now(), []*breaker{p.breakerOf(step)}
+	now, needed := time.Now(), []*breaker{p.calling}
 	at := slices.Index(p.needed, needed[0])
 	if at >= 0 {
 		p.endTrials(p.needed[:at])

@@ -31,13 +31,13 @@ func (p *permit) releases(ctx context.Context) bool {
 	defer p.c.mu.Unlock()
 	p.follow(time.Now())
 	alone := slices.ContainsFunc(p.breakers, func(b *breaker) bool { return b.alone && b.shared == nil })
-	return alone && (!p.delivery.InPlace || p.delivery.Releasable() && p.hasPeers(ctx))
+	return alone && (!p.inPlace || p.releasable && p.hasPeers(ctx))
 }
 
 // offers reports whether the task is left to another worker for its trial. The others may have no
 // task with which to test the downstream, because all of them wait in place here.
 func (p *permit) offers(ctx context.Context) bool {
-	if d := p.delivery; !d.InPlace || d.Count > 1 && !d.InSession {
+	if !p.inPlace || !p.offerable {
 		return false
 	}
 	p.c.mu.Lock()
