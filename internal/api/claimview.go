@@ -4,17 +4,25 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
 	"oneeffect/internal/wire"
 )
 
-// ViewOfClaim describes a task of an existing queue, which has a claim and no execution.
-// It has no payload and no advice for a replay: those come from its dead letter.
-func ViewOfClaim(c *claim.Claim, now time.Time) View {
-	v := View{Execution: execution.Execution{Type: c.TaskType, Run: c.Run, Status: execution.Status(c.Status)}, Effect: c.Effect(), Discarded: c.Discarded()}
+// statusOfClaim returns the status that an execution with this claim would have.
+func statusOfClaim(c *claim.Claim) execution.Status {
 	if c.Status == claim.StatusInProgress {
-		v.Status = execution.Running
+		return execution.Running
 	}
+	return execution.Status(c.Status)
+}
+
+// viewOfClaim describes a task of an existing queue, which has a claim and no execution.
+// It has no payload and no advice for a replay: those come from its dead letter.
+func viewOfClaim(c *claim.Claim, now time.Time) View {
+	v := View{Execution: execution.Execution{Type: c.TaskType, Run: c.Run, Status: statusOfClaim(c)}, Effect: c.Effect(), Discarded: c.Discarded()}
 	if c.Origin != nil {
 		v.Key = c.Origin.Key
 	}
@@ -30,5 +38,27 @@ func ViewOfClaim(c *claim.Claim, now time.Time) View {
 		v.Waiting = &wire.Cause{Reason: w.Reason, Description: w.Description, Until: c.NotBefore}
 	}
 	v.addClaim(c)
+	return v
+}
+
+// viewOfMessage describes a dead letter. What happened is its own failure, which may not be that of its claim.
+func viewOfMessage(m deadletter.Message, now time.Time) View {
+	v := View{Execution: execution.Execution{Type: m.Type()}, Effect: journal.EffectNone}
+	switch {
+	case m.Claim != nil:
+		v = viewOfClaim(m.Claim, now)
+	case deadletter.NeedsCheck(m.Verdict), m.Reason == message.InvalidMessage && m.Repairable() != nil: // it may be a retry of a started task
+		v.Effect = journal.EffectUnknown
+	case m.Verdict == deadletter.AlreadyDone:
+		v.Effect = journal.EffectApplied
+	}
+	if m.Claim != nil && m.NeverRan() {
+		v.Warnings = append(v.Warnings, "this message has not run: what has been applied belongs to an earlier message with its key")
+		v.LastError, v.FailedStep = nil, ""
+	}
+	if v.Failure == nil || v.Failure.Reason != m.Reason || m.OfAnotherRun() {
+		v.Failure = &execution.Failure{Reason: deadletter.ReasonOf(m.Dead), Description: m.Description}
+	}
+	v.Status, v.Waiting, v.Discarded = execution.Failed, nil, false
 	return v
 }

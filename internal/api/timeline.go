@@ -53,11 +53,8 @@ func (srv *Server) timeline(w http.ResponseWriter, r *http.Request) error {
 func TimelineOfClaim(s claim.Stored) diagram.Timeline {
 	c := &s.Claim
 	t := diagram.Timeline{
-		ExecutionID: c.ID, Type: c.TaskType, Status: execution.Status(c.Status), Run: c.Run,
+		ExecutionID: c.ID, Type: c.TaskType, Status: statusOfClaim(c), Run: c.Run,
 		Claim: claimSummary(s), Entries: mergeMoments(nil, c.Attempts), Standalone: true,
-	}
-	if c.Status == claim.StatusInProgress {
-		t.Status = execution.Running
 	}
 	if c.Origin != nil {
 		t.Key, t.Type = c.Origin.Key, cmp.Or(c.TaskType, c.Origin.Type, "call")

@@ -43,6 +43,10 @@ type foundRecord struct {
 	Receipt    *receipt.Receipt `json:"receipt,omitzero"`
 }
 
+func (r foundRecord) stored() claim.Stored {
+	return claim.Stored{Claim: *r.Claim, Age: time.Duration(r.AgeSeconds) * time.Second}
+}
+
 func (a *app) find() *cobra.Command {
 	var callers, messageTypes []string
 	c := &cobra.Command{
@@ -244,5 +248,5 @@ func (r foundRecord) outcome() []string {
 	case waiting != nil:
 		text += "; " + waiting.Reason + detail(waiting.Description)
 	}
-	return []string{plain(string(c.Status)), (time.Duration(r.AgeSeconds) * time.Second).String(), "claim " + plain(c.ID), truncate(plain(text), 160) + advice}
+	return []string{plain(string(c.Status)), r.stored().Age.String(), "claim " + plain(c.ID), truncate(plain(text), 160) + advice}
 }

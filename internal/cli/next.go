@@ -8,53 +8,27 @@ import (
 	"time"
 
 	"oneeffect/client"
+	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
-	"oneeffect/internal/deadletter"
-	"oneeffect/internal/diagram"
 	"oneeffect/internal/wire"
 )
 
-// taskState is what an operator's next command depends on, for a task of either kind of source.
-type taskState struct {
-	name, sourceFlags string // select it in a command
-	run               int
-
-	verdict   deadletter.Verdict // empty unless it has failed, and is not discarded
-	inDoubt   bool               // its last call may have been applied
-	newKey    bool               // an assertion also needs a new key
-	canRepair bool
-	sent      wire.Sent // by the failed step
-
-	signal   string // that it waits for, and can be sent
-	expected *wire.Expected
+// namedTask is a task with the arguments that select it in a command.
+type namedTask struct {
+	api.Situation
+	name, sourceFlags string
 }
 
-// stateOfExecution returns the state of an execution that name selects.
-func stateOfExecution(e client.Execution, name string) taskState {
-	sent, _ := wire.SentFor(e.Sent, e.FailedStep)
-	s := taskState{
-		name: printableOr(name, e.ExecutionID), run: e.Run, inDoubt: !e.Replay.NotBefore.IsZero(), newKey: e.Replay.NewKeyIfAsserted,
-		canRepair: e.Replay.RepairAllowed, sent: sent.Sent, expected: e.Expected,
-	}
-	if !e.Discarded {
-		s.verdict = e.Replay.Verdict
-	}
-	if e.Status == client.Running && e.Workflow != nil {
-		s.signal = diagram.AwaitedSignal(e.Workflow)
-	}
-	return s
+// namedExecution returns an execution that name selects. If its response cannot be decoded, it has no advice.
+func (a *app) namedExecution(e client.Execution, name string) namedTask {
+	v, _ := decode[api.View](a, e.Response.Body)
+	return namedTask{Situation: api.SituationOf(v), name: printableOr(name, e.ExecutionID)}
 }
 
-// stateOfClaim returns the state of a task of an existing queue.
-func stateOfClaim(c *claim.Claim, name, sourceFlags string) taskState {
-	s := taskState{name: printableOr(name, c.ID), sourceFlags: sourceFlags, run: c.Run}
-	if c.Status == claim.StatusFailed && c.Failure != nil && !c.Discarded() {
-		sent, _ := wire.SentFor(c.Sent(), c.StepToResolve())
-		s.verdict, s.sent, s.expected = deadletter.VerdictOf(c, time.Now()), sent.Sent, c.Expected()
-		s.inDoubt, s.newKey, s.canRepair = c.InDoubt(), c.StoredError(), c.Repairable() == nil
-	}
-	return s
+// namedClaim returns a task of an existing queue.
+func namedClaim(s claim.Stored, name, sourceFlags string) namedTask {
+	return namedTask{api.SituationOfClaim(s, time.Now(), defaultReplaySettle), printableOr(name, s.Claim.ID), sourceFlags}
 }
 
 // printableOr returns a name that can be copied from a terminal.
@@ -66,36 +40,39 @@ func printableOr(name, id string) string {
 }
 
 // next returns advice, one line for each choice. A line ends with its command.
-func (s taskState) next() []string {
-	with := func(name string, flags ...string) string {
-		return commandLine(name, []string{s.name}, append(append([]string{s.sourceFlags}, flags...), "--reason TEXT")...)
-	}
-	var like, value, newKey string
-	if s.expected != nil { // the example stays out of the command, because its zero values would be accepted
-		like, value = " (VALUE is like "+string(s.expected.Example)+")", "--value VALUE"
-	}
-	if s.newKey {
-		newKey = "--new-key"
-	}
-	switch {
-	case s.signal != "":
-		return []string{"it waits for a signal" + like + ": " + commandLine("signal", []string{s.name, s.signal, "VALUE"})}
-	case s.verdict == deadletter.OutcomeUnknown, s.verdict == deadletter.Safe && s.inDoubt:
-		return []string{
-			"the last call may have succeeded: look for its effect in the downstream" + detail(wire.Describe(s.sent)),
-			"if it is there" + like + ": " + with("resolve", "--result-ref REF", value),
-			"if it is not: " + with("dead-letters replay", "--assert-not-applied", newKey, "--run "+strconv.Itoa(s.run)),
+func (t namedTask) next() (lines []string) {
+	o, next := t.Offers, t.Next()
+	offer := func(offered bool, when, name string, flags ...string) {
+		if offered {
+			lines = append(lines, when+": "+commandLine(name, []string{t.name}, append(append([]string{t.sourceFlags}, flags...), "--reason TEXT")...))
 		}
-	case s.verdict == deadletter.Safe && s.canRepair:
-		return []string{"once the cause is fixed: " + with("dead-letters replay"), "if the payload is wrong: " + with("dead-letters replay", "--payload @FILE")}
-	case s.verdict == deadletter.Safe:
-		return []string{"once the cause is fixed: " + with("dead-letters replay")}
-	case s.verdict == deadletter.RejectionStored:
-		return []string{"once the cause is fixed: " + with("dead-letters replay", "--new-key")}
-	case s.verdict != "":
-		return []string{"read its verdict: " + commandLine("dead-letters show", []string{s.name}, s.sourceFlags)}
 	}
-	return nil
+	var like, value string
+	if example := t.Example(next == api.NextSignal); example != "" { // it stays out of the command, because its zero values would be accepted
+		like, value = " (VALUE is like "+example+")", "--value VALUE"
+	}
+	newKey := map[bool]string{true: "--new-key"}
+	switch next {
+	case api.NextSignal:
+		return []string{"it waits for a signal" + like + ": " + commandLine("signal", []string{t.name, t.AwaitedSignal(), "VALUE"}, t.sourceFlags)}
+	case api.NextCheck:
+		lines = []string{"the last call may have succeeded: look for its effect in the downstream" + detail(wire.Describe(t.Doubted().Sent))}
+		offer(o.Resolve, "if it is there"+like, "resolve", "--result-ref REF", value)
+		offer(o.Assert, "if it is not", "dead-letters replay", "--assert-not-applied", newKey[o.AssertNewKey], "--run "+strconv.Itoa(t.Run))
+		offer(!o.Assert, "if it is not, the task cannot run again", "dead-letters discard")
+		if o.AssertLater != "" {
+			lines = append(lines, o.AssertLater)
+		}
+	case api.NextDiscard:
+		offer(true, "its work is done", "dead-letters discard")
+	case api.NextRepair, api.NextReplay:
+		offer(o.Replay, "once the cause is fixed", "dead-letters replay", newKey[o.NeedsNewKey()])
+		offer(next == api.NextRepair, "if the payload is wrong", "dead-letters replay", "--payload @FILE")
+	case api.NextJudge:
+		return []string{"read its verdict: " + commandLine("dead-letters show", []string{t.name}, t.sourceFlags)}
+	case api.NextNothing:
+	}
+	return lines
 }
 
 // printNext writes advice to standard error, so that the output stays a table.
@@ -115,7 +92,7 @@ func (a *app) printNextOfMatches(ctx context.Context, f keyMatches, flagsOf func
 		return
 	}
 	only := len(f.Executions)+len(f.Messages) == 1
-	show := func(s taskState) {
+	show := func(s namedTask) {
 		lines := s.next()
 		if lines == nil {
 			lines = []string{"for details: " + commandLine("get", []string{s.name}, s.sourceFlags)}
@@ -123,13 +100,13 @@ func (a *app) printNextOfMatches(ctx context.Context, f keyMatches, flagsOf func
 		a.printNext(lines)
 	}
 	for _, row := range f.Executions[:min(len(f.Executions), maxCandidates)] {
-		s := taskState{name: row.ExecutionID}
+		s := namedTask{name: row.ExecutionID}
 		if only {
 			s.name = printableOr(row.Key, row.ExecutionID)
 		}
 		if row.Status == client.Failed || row.Status == client.Running {
 			if e, err := a.api.Get(ctx, row.ExecutionID); err == nil { // otherwise get reports the error
-				s = stateOfExecution(e, s.name)
+				s = a.namedExecution(e, s.name)
 			}
 		}
 		show(s)
@@ -138,9 +115,9 @@ func (a *app) printNextOfMatches(ctx context.Context, f keyMatches, flagsOf func
 		switch {
 		case m.Claim == nil: // a receipt leaves nothing to do
 		case only:
-			show(stateOfClaim(m.Claim, m.Key, flagsOf(m.Consumer)))
+			show(namedClaim(m.stored(), m.Key, flagsOf(m.Consumer)))
 		default:
-			show(stateOfClaim(m.Claim, m.Claim.ID, flagsOf(m.Consumer)))
+			show(namedClaim(m.stored(), m.Claim.ID, flagsOf(m.Consumer)))
 		}
 	}
 }

@@ -101,13 +101,13 @@ notAfter, when it can no longer be run or replayed.`,
 			a.mentionKey(c.Context(), args[0])
 		}
 		if err = a.show(e, err); err == nil {
-			a.printNext(stateOfExecution(e, args[0]).next())
+			a.printNext(a.namedExecution(e, args[0]).next())
 		}
 		return err
 	}, func(c *cobra.Command, args []string) error {
 		return t.withClaim(c.Context(), args[0], messageType, true, func(s claim.Stored) error {
 			err := a.showClaim(s, factRows(s.Claim.Sent(), s.Claim.Expected())...)
-			a.printNext(stateOfClaim(&s.Claim, args[0], t.flags()).next())
+			a.printNext(namedClaim(s, args[0], t.flags()).next())
 			return err
 		})
 	})

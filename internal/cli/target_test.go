@@ -162,3 +162,16 @@ func TestTarget_QueueFlagMayNameTheTaskQueue(t *testing.T) {
 		}
 	}
 }
+
+func TestGet_AdvisesOnlyWhatCanWork(t *testing.T) {
+	const unknown = `"effect":"unknown","failure":{"reason":"OutcomeUnknown"},`
+	for response, want := range map[string]string{
+		unknown + `"replay":{"verdict":"outcome unknown","noClaim":true}`:                                     "downstream next: if it is not: taskctl dead-letters replay",
+		unknown + `"replay":{"verdict":"horizon expired","barred":true}`:                                      "--result-ref REF --reason TEXT next: if it is not, the task cannot run again: taskctl dead-letters discard e1",
+		unknown + `"replay":{"verdict":"outcome unknown","tooEarly":true,"notBefore":"2031-03-30T10:00:00Z"}`: "next: its last call may still take effect: check the downstream again after 2031-03-30 10:00:00 UTC",
+		`"failure":{"reason":"IdempotencyKeyReused"},"replay":{"verdict":"safe"}`:                             "next: read its verdict",
+	} {
+		env, _ := stubAPI(t, http.StatusOK, "application/json", `{"executionId":"e1","status":"FAILED","run":1,`+response+"}")
+		runCases(t, env, []commandCase{{"get e1", command.ExitOK, want}})
+	}
+}

@@ -49,8 +49,7 @@ func (s *Server) showExecution(w http.ResponseWriter, r *http.Request, id string
 		etag = "*" // it changes with every child that finishes, which must not prevent a cancel
 	}
 	data.Task = task{
-		View: v, Body: body, Timeline: drawTimeline(data.Timeline),
-		Offers: executionOffers(v, data.Timeline.Claim != nil), CanOperate: data.CanOperate,
+		Situation: api.SituationOf(v), Body: body, Timeline: drawTimeline(data.Timeline), CanOperate: data.CanOperate,
 		address:  func(action string) string { return executionAddress(id) + "/" + action },
 		hidden:   func() []field { return []field{{"etag", etag}} },
 		rejected: rejected,

@@ -107,11 +107,12 @@ func claimTask(source Source, stored *claim.Stored, letters []deadletter.Message
 	if len(own) > 0 {
 		return messageTask(source, slices.MaxFunc(own, func(a, b deadletter.Message) int { return a.Run - b.Run }), rejectedForm{})
 	}
-	t := task{View: api.ViewOfClaim(&stored.Claim, source.Fleet.Now), Timeline: drawTimeline(api.TimelineOfClaim(*stored))}
+	t := task{Situation: api.SituationOfClaim(*stored, source.Fleet.Now, source.ReplayDelay), Timeline: drawTimeline(api.TimelineOfClaim(*stored))}
+	if t.Failed() {
+		t.Offers, t.Instead = api.Offers{}, adviceMissing // every action needs the dead letter
+	}
 	if _, overdue := stored.Overdue(claim.Circumstances{Now: source.Fleet.Now, Types: states, DeadLettered: len(letters) > 0}); overdue {
 		t.Instead = adviceOverdue
-	} else if t.Failed() {
-		t.Instead = adviceMissing
 	}
 	return t
 }

@@ -10,9 +10,6 @@ import (
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
-	"oneeffect/internal/execution"
-	"oneeffect/internal/journal"
-	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 )
 
@@ -31,30 +28,21 @@ func messageAddress(action, source, id string) string {
 	return strings.TrimSuffix(messagePath+"/"+action, "/") + "?" + url.Values{"source": {source}, "id": {id}}.Encode()
 }
 
-// messageTask describes a dead letter. What happened is its own failure, which may not be that of its claim.
+// messageTask describes a dead letter, without the actions that its source or a form cannot perform.
 func messageTask(source Source, m deadletter.Message, rejected rejectedForm) task {
-	v := api.View{Execution: execution.Execution{Type: m.Type()}, Effect: journal.EffectNone}
-	switch {
-	case m.Claim != nil:
-		v = api.ViewOfClaim(m.Claim, source.Fleet.Now)
-	case deadletter.NeedsCheck(m.Verdict), m.Reason == message.InvalidMessage && m.Repairable() != nil: // it may be a retry of a started task
-		v.Effect = journal.EffectUnknown
-	case m.Verdict == deadletter.AlreadyDone:
-		v.Effect = journal.EffectApplied
-	}
-	if m.Claim != nil && m.NeverRan() {
-		v.Warnings = append(v.Warnings, "this message has not run: what has been applied belongs to an earlier message with its key")
-		v.LastError, v.FailedStep = nil, ""
-	}
-	if v.Failure == nil || v.Failure.Reason != m.Reason || m.OfAnotherRun() {
-		v.Failure = &execution.Failure{Reason: deadletter.ReasonOf(m.Dead), Description: m.Description}
-	}
-	v.Status, v.Waiting, v.Discarded = execution.Failed, nil, false
 	t := task{
-		View: v, Body: showBody(m.Dead, messageAddress("body", source.Name, m.ID)), Offers: messageOffers(source, m),
+		Situation: api.SituationOfMessage(m, source.Fleet.Now, source.ReplayDelay), Body: showBody(m.Dead, messageAddress("body", source.Name, m.ID)),
 		address:  func(action string) string { return messageAddress(action, source.Name, m.ID) },
 		hidden:   func() []field { return []field{{"version", m.Version()}, {"nonce", rand.Text()}} },
 		rejected: rejected,
+	}
+	if err := source.CheckReplay(standalone.Action{}, deadletter.ReplayOptions{}); err != nil {
+		t.CannotSend = detailOf(queueProblem(err))
+		t.Offers = api.Offers{Verdict: m.Verdict, Why: m.Why, Resolve: t.Offers.Resolve, Discard: true}
+	} else if err := m.Repairable(); err != nil {
+		t.CannotRepair = err.Error()
+	} else if text, readable := standalone.ReadableBody(m.Dead); !readable || len(text) > maxEditable {
+		t.CannotRepair, t.Offers.Repair = "a form cannot hold a binary or very large body", false
 	}
 	if c := m.Claim; c != nil && (c.Status != claim.StatusInProgress || c.Released) { // only a held claim's diagram needs its age
 		t.Timeline = drawTimeline(api.TimelineOfClaim(claim.Stored{Claim: *c}))

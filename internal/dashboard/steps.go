@@ -70,7 +70,7 @@ func (t task) journalRows() (rows []stepRow) {
 	cause := cmp.Or(t.Cause(), &shownError{})
 	for i, row := range diagram.Rows(t.Workflow) {
 		shown := stepRow{Row: row}
-		if sent, ok := wire.SentFor(t.Sent, row.Name); ok && !slices.Contains(waitKinds, row.Kind) && row.Kind != "patch" {
+		if sent, ok := wire.SentFor(t.Sent, row.Name); ok && !row.IsWait() && row.Kind != "patch" {
 			shown.Sent = sent.Sent
 		}
 		if entries := t.Workflow.Entries; i < len(entries) {
@@ -82,9 +82,6 @@ func (t task) journalRows() (rows []stepRow) {
 	}
 	return rows
 }
-
-// waitKinds are the kinds of entry that only a Go function has.
-var waitKinds = []string{"sleep", "signal"}
 
 // declaredRows returns the steps that the journal's rows do not include: the finished ones, the
 // current one and, after a failure, those that have not run.

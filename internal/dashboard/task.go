@@ -12,18 +12,18 @@ import (
 	"oneeffect/internal/execution"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
-	"oneeffect/internal/wire"
 )
 
 // task is the data of the template "task", which answers three questions for an execution and
 // for a message of an existing queue alike: what happened, what has been applied, what to do now.
 type task struct {
-	api.View
+	api.Situation
 	Body       *shownBody // nil if no message is at hand
 	Timeline   *timeline  // nil if nothing is recorded
-	Offers     offers
 	CanOperate bool
 	Instead    string // advice that replaces the usual one, because the task's message is missing
+
+	CannotSend, CannotRepair string // for a message: why those actions are not offered
 
 	address  func(action string) string
 	hidden   func() []field // what every form of the task has
@@ -152,20 +152,8 @@ func (t task) Applied() string {
 	return "Confirmed: " + steps + ". " + doubt
 }
 
-// Doubted returns the call that the operator must look for. Its fields are empty unless recorded.
-func (t task) Doubted() wire.StepSent {
-	if t.FailedStep == "" && t.Workflow != nil {
-		return wire.StepSent{}
-	}
-	sent, _ := wire.SentFor(t.Sent, t.FailedStep)
-	return sent
-}
-
 // NeedsCheck reports whether the next action depends on what the operator finds at the downstream.
-func (t task) NeedsCheck() bool {
-	o := t.Offers
-	return o.Assert || o.Resolve && !o.Replay && t.Effect == journal.EffectUnknown
-}
+func (t task) NeedsCheck() bool { return t.Next() == api.NextCheck }
 
 var waitAdvice = map[string]string{
 	api.WaitPaused:           "Resume the type when the reason for the pause is gone.",
@@ -176,8 +164,7 @@ var waitAdvice = map[string]string{
 
 // Advice states what to do, unless the task NeedsCheck.
 func (t task) Advice() string {
-	o := t.Offers
-	switch {
+	switch next := t.Next(); {
 	case t.Discarded:
 		return "Nothing. The dead letter was discarded."
 	case t.Instead != "":
@@ -192,13 +179,13 @@ func (t task) Advice() string {
 		return "A cancel undoes nothing. Check the downstream, and undo what you do not want."
 	case !t.Failed():
 		return "Nothing."
-	case o.Verdict == deadletter.AlreadyDone && !o.Replay:
+	case next == api.NextDiscard:
 		return "Discard this dead letter. Its work is done."
-	case o.Repair && t.failedWith(message.DownstreamRejected, message.InvalidPayload, message.InvalidMessage):
+	case next == api.NextRepair:
 		return "If the payload is wrong, repair it. Otherwise fix the cause, and replay."
 	case t.onlyNeedsReplay():
 		return "Fix the cause, and replay. A replay does not repeat what has been applied."
-	case o.Replay && o.Verdict == deadletter.Safe:
+	case next == api.NextReplay:
 		return "A replay does not repeat what has been applied."
 	}
 	return ""
@@ -206,7 +193,7 @@ func (t task) Advice() string {
 
 // Why returns the server's advice, unless the page has already given it in its own words.
 func (t task) Why() string {
-	plainDoubt := t.Offers.Assert && t.Offers.Verdict == deadletter.OutcomeUnknown && !t.failedWith(message.ClaimMissing)
+	plainDoubt := t.Offers.Assert && t.Offers.Verdict == deadletter.OutcomeUnknown && !t.FailedWith(message.ClaimMissing)
 	if t.Discarded || plainDoubt || t.onlyNeedsReplay() {
 		return ""
 	}
@@ -217,9 +204,5 @@ func (t task) Why() string {
 func (t task) onlyNeedsReplay() bool {
 	stoppedAtCall := t.Workflow == nil || t.FailedStep != "" && t.Workflow.Compensating == ""
 	return t.Offers.Replay && t.Offers.Verdict == deadletter.Safe && !t.Offers.Assert && stoppedAtCall &&
-		t.failedWith(message.DownstreamRejected, message.AttemptsExhausted, message.DeadlinePassed)
-}
-
-func (t task) failedWith(reasons ...string) bool {
-	return t.Failure != nil && slices.Contains(reasons, t.Failure.Reason)
+		t.FailedWith(message.DownstreamRejected, message.AttemptsExhausted, message.DeadlinePassed)
 }

@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"strings"
 
-	"oneeffect/internal/diagram"
 	"oneeffect/internal/message"
 	"oneeffect/internal/wire"
 
@@ -48,11 +47,8 @@ func (t task) CanComplete() bool {
 // OffersNewKey reports whether a new key can change the result of a replay.
 func (t task) OffersNewKey() bool {
 	sent, recorded := wire.SentFor(t.Sent, t.FailedStep)
-	return t.Offers.NewKey && t.failedWith(message.DownstreamRejected) && (!recorded || sent.Key != "")
+	return t.Offers.NewKey && t.FailedWith(message.DownstreamRejected) && (!recorded || sent.Key != "")
 }
-
-// AwaitedSignal is the name of the signal that the workflow waits for, or "".
-func (t task) AwaitedSignal() string { return diagram.AwaitedSignal(t.Workflow) }
 
 // SignalKey is the idempotency key of the signal form, so that submitting it twice signals
 // once. After an outage the key stays, because the signal may have been stored.
@@ -72,9 +68,8 @@ type valueField struct {
 
 // ValueField prefills the value of a form with the JSON that the handler expects.
 func (t task) ValueField(action string) (v valueField) {
-	if e := t.Expected; e != nil && (e.Signal != "") == (action == "signal") && string(e.Example) != "null" {
-		v.Example, v.Text = string(e.Example), string(e.Example)
-	}
+	v.Example = t.Example(action == "signal")
+	v.Text = v.Example
 	if f := t.Form(action); f.Rejected {
 		v.Text, v.Force = f.Value("value"), strings.HasSuffix(t.rejected.problem.Detail, "force the "+action)
 	}

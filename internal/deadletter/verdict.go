@@ -45,12 +45,6 @@ func inDoubt(c *claim.Claim) bool { return c != nil && c.Effect() == journal.Eff
 // API's fields and the other taskctl's flags.
 type wording struct{ safe, rejectionStored, storedError, outcomeUnknown, assertion string }
 
-// VerdictOf returns the verdict that a FAILED claim implies without its message.
-func VerdictOf(c *claim.Claim, now time.Time) Verdict {
-	verdict, _ := judgeClaim(c, now, wording{})
-	return verdict
-}
-
 // judgeClaim returns the verdict that a claim alone implies, with its advice. A claim
 // that has not failed is Safe: the caller must check for a call in progress.
 func judgeClaim(c *claim.Claim, now time.Time, w wording) (Verdict, string) {

@@ -20,6 +20,9 @@ type Row struct {
 	Data                string // a JSON value, or the start of an error body
 }
 
+// IsWait reports whether the row is a sleep or a signal, which only a Go function has.
+func (r Row) IsWait() bool { return r.Kind == kindSleep || r.Kind == kindSignal }
+
 // Rows lists the entries, then what is pending, then the signals that are not consumed.
 func Rows(w *wire.Workflow) []Row {
 	var rows []Row

@@ -134,6 +134,8 @@ type Eligibility struct {
 	RepairAllowed bool `json:"repairAllowed,omitzero"`
 	// Barred reports that no replay or resolve can start another run.
 	Barred bool `json:"barred,omitzero"`
+	// NoClaim reports that the task has no claim, and so cannot be resolved.
+	NoClaim bool `json:"noClaim,omitzero"`
 	// TooEarly reports that NotBefore has not passed, by the clock that the orchestrator checks.
 	TooEarly bool `json:"tooEarly,omitzero"`
 }

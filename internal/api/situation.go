@@ -1,0 +1,160 @@
+package api
+
+import (
+	"slices"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/diagram"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
+)
+
+// Situation is a task of either kind of source, with what an operator can do about it. taskctl
+// and the dashboard only put it into words, so that they cannot disagree.
+type Situation struct {
+	View
+	Offers Offers
+}
+
+// Offers are the actions that can work on a task.
+type Offers struct {
+	Verdict deadletter.Verdict // empty unless the task has failed
+	Why     string
+
+	Replay       bool   // without an assertion
+	NewKey       bool   // that replay may use a new idempotency key
+	Assert       bool   // a replay accepts the assertion that the call was not applied
+	AssertNewKey bool   // the assertion needs a new key
+	AssertLater  string // why the assertion is not accepted yet
+	Barred       bool   // no action starts another run
+
+	Resolve, Repair, Discard, Cancel, Signal bool
+}
+
+// NeedsNewKey reports whether a replay under the same key would only fetch a stored rejection.
+func (o Offers) NeedsNewKey() bool { return o.Verdict == deadletter.RejectionStored }
+
+// SituationOf derives the actions on an execution from the API's advice.
+func SituationOf(v View) Situation {
+	a := v.Replay
+	if a == nil {
+		return Situation{v, Offers{Cancel: v.Status == execution.Running, Signal: v.readsSignals()}}
+	}
+	o := Offers{Verdict: a.Verdict, Why: a.Why, Barred: a.Barred, Discard: !v.Discarded}
+	if v.FailedWith(message.IdempotencyKeyReused) { // the claim is another task's
+		o.Verdict, o.Why = deadletter.PayloadConflict, "discard it, and submit it under a new id only if it is a separate task"
+		return Situation{v, o}
+	}
+	undone := v.WorkflowResolve != nil && v.WorkflowResolve.Compensating && v.FailedStep == ""
+	o.Resolve, o.Repair = !a.NoClaim && !undone, a.RepairAllowed
+	if a.Barred || v.Effect == journal.EffectCompensated {
+		return Situation{v, o}
+	}
+	o.Replay, o.NewKey = a.Verdict != deadletter.OutcomeUnknown && !v.Uncertain(), a.NewKeyAllowed
+	o.Assert, o.AssertNewKey = !o.Replay || !a.NotBefore.IsZero(), a.NewKeyIfAsserted
+	if a.TooEarly {
+		o.AssertLater = "its last call may still take effect: check the downstream again after " + a.NotBefore.UTC().Format(time.DateTime) + " UTC"
+	}
+	return Situation{v, o}
+}
+
+// SituationOfMessage tries the rules of each action on a dead letter of an existing queue.
+// replayDelay is how long after a failure an assertion is rejected.
+func SituationOfMessage(m deadletter.Message, now time.Time, replayDelay time.Duration) Situation {
+	permits := m.Permits()
+	o := Offers{Verdict: m.Verdict, Why: m.Why, Resolve: permits.Resolve, Repair: m.Repairable() == nil, Discard: true}
+	if m.Claim != nil && m.Claim.Effect() == journal.EffectCompensated {
+		permits = deadletter.Permits{}
+	}
+	_, plainErr := m.Replay(deadletter.ReplayOptions{NewKey: o.NeedsNewKey()})
+	o.Replay, o.NewKey = permits.Replay && plainErr == nil, permits.NewKey
+	if o.Assert = permits.Assertion; o.Assert {
+		o.AssertNewKey = m.Claim != nil && m.Claim.StoredError()
+		if _, err := m.Replay(deadletter.ReplayOptions{Asserted: true, NewKey: o.AssertNewKey, ReplayDelay: replayDelay}); err != nil {
+			o.AssertLater = err.Error()
+		}
+	}
+	return Situation{viewOfMessage(m, now), o}
+}
+
+// SituationOfClaim describes a task of an existing queue without reading a queue. It presumes
+// that a failed task has the dead letter of its last run, unless an operator has discarded that.
+func SituationOfClaim(s claim.Stored, now time.Time, replayDelay time.Duration) Situation {
+	c := &s.Claim
+	if c.Status != claim.StatusFailed || c.Failure == nil || c.Discarded() {
+		return Situation{View: viewOfClaim(c, now)}
+	}
+	m := deadletter.Message{Run: c.Run, Dead: delivery.Dead{Reason: c.Failure.Reason, Description: c.Failure.Description}}
+	m.OriginalEnqueuedAt = now
+	m.Judge(&s, now)
+	return SituationOfMessage(m, now, replayDelay)
+}
+
+// Next is the first thing that an operator should do about a task.
+type Next int
+
+// The values of Next.
+const (
+	NextNothing Next = iota
+	NextSignal       // send the awaited signal
+	NextCheck        // look for the doubted call at the downstream, and then resolve or assert
+	NextDiscard      // the work of the dead letter is done
+	NextRepair       // repair the payload if it is wrong, and otherwise replay
+	NextReplay       // fix the cause, and replay
+	NextJudge        // only Offers.Why can tell
+)
+
+// Next selects the advice among the offers.
+func (s Situation) Next() Next {
+	switch o := s.Offers; {
+	case o.Signal && s.AwaitedSignal() != "":
+		return NextSignal
+	case o.Verdict == "", s.Discarded:
+		return NextNothing
+	case o.Assert, o.Resolve && !o.Replay && s.Effect == journal.EffectUnknown:
+		return NextCheck
+	case o.Verdict == deadletter.AlreadyDone && !o.Replay:
+		return NextDiscard
+	case o.Repair && s.FailedWith(message.DownstreamRejected, message.InvalidPayload, message.InvalidMessage):
+		return NextRepair
+	case o.Replay && (o.Verdict == deadletter.Safe || o.NeedsNewKey()):
+		return NextReplay
+	}
+	return NextJudge
+}
+
+// AwaitedSignal is the name of the signal that the workflow waits for, or "".
+func (s Situation) AwaitedSignal() string { return diagram.AwaitedSignal(s.Workflow) }
+
+// Doubted returns the call that the operator must look for. Its fields are empty unless recorded.
+func (s Situation) Doubted() wire.StepSent {
+	if s.FailedStep == "" && s.Workflow != nil {
+		return wire.StepSent{}
+	}
+	sent, _ := wire.SentFor(s.Sent, s.FailedStep)
+	return sent
+}
+
+// Example returns the JSON that the awaited signal, or else a resolve, should have. It is empty if any value fits.
+func (s Situation) Example(signal bool) string {
+	if e := s.Expected; e != nil && (e.Signal != "") == signal && string(e.Example) != "null" {
+		return string(e.Example)
+	}
+	return ""
+}
+
+// FailedWith reports whether the last failure has one of the reasons.
+func (v View) FailedWith(reasons ...string) bool {
+	return v.Failure != nil && slices.Contains(reasons, v.Failure.Reason)
+}
+
+// readsSignals reports whether a running workflow is known to wait, and has not started its compensations.
+func (v View) readsSignals() bool {
+	return v.Status == execution.Running && v.Workflow != nil && v.Workflow.Compensating == "" &&
+		slices.ContainsFunc(diagram.Rows(v.Workflow), diagram.Row.IsWait)
+}
