@@ -206,7 +206,7 @@ AppMetrics
   {
     name: 'overdue claims'
     severity: 1
-    description: 'The message of an unfinished task on an existing queue may be lost. taskctl dead-letters list --queue QUEUE shows the keys.'
+    description: 'The message of an unfinished task on an existing queue or subscription may be lost. taskctl dead-letters list shows the keys: pass the Source as --queue, or as --topic and --subscription.'
     query: '''
 AppMetrics
 | where Name == 'oneeffect.worker.overdue'

@@ -80,7 +80,7 @@ func (s *Service) countOverdue(ctx context.Context) (*int64, error) {
 	overdue, err := op.OverdueWith(ctx, claim.StatusInProgress) // the dead-letter alert has reported the FAILED ones
 	if len(overdue) > 0 {
 		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "overdue claims", slog.Int("count", len(overdue)),
-			slog.String("remedy", "send their messages again; taskctl dead-letters list --queue QUEUE shows the keys"))
+			slog.String("remedy", "send their messages again; taskctl dead-letters list "+op.Source.Flags()+" shows the keys"))
 	}
 	return new(int64(len(overdue))), err
 }

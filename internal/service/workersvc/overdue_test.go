@@ -182,6 +182,9 @@ func TestOverdue_AfterAFailoverUntilTheResend(t *testing.T) {
 				s.start()
 				s.expect(untilCounted, waitingOrder)
 				s.expect(untilCounted, overdueOrder)
+				if remedy := "taskctl dead-letters list " + source.Flags() + " shows"; !strings.Contains(s.Log.String(), remedy) {
+					s.t.Errorf("the log lacks %q", remedy)
+				}
 				s.send("first", `{"id":7}`)
 				s.expect(untilCounted, finishedOrder)
 			})
