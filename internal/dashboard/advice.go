@@ -13,7 +13,6 @@ var inBrowserTerms = strings.NewReplacer(
 	"assertNothingApplied set to true", assertion,
 	"assertNothingApplied and newKey", assertion,
 	"force the resolve", forceBox,
-	"force the signal", forceBox,
 	"with newKey", "with a new idempotency key",
 	"without newKey", "without a new idempotency key",
 	"resolve with all", "resolve it with “Every step was applied”",

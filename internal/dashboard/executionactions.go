@@ -8,10 +8,7 @@ import (
 
 	"oneeffect/internal/api"
 	"oneeffect/internal/execution"
-	"oneeffect/internal/message"
 	"oneeffect/internal/wire"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // submitAction forwards an execution's form to the API (P2).
@@ -72,28 +69,23 @@ func (s *Server) changeExecution(r *http.Request, id, action string, form url.Va
 }
 
 func (s *Server) sendSignal(r *http.Request, id string, form url.Values) error {
-	name, value := strings.TrimSpace(form.Get("name")), jsontext.Value(strings.TrimSpace(form.Get("value")))
-	if err := message.CheckSignal(name); err != nil {
-		return invalid(err.Error())
+	signal, err := readSignal(form)
+	if err != nil {
+		return err
 	}
-	if len(value) == 0 {
-		value = jsontext.Value("null")
-	} else if !value.IsValid() {
-		return invalid(`the value is not JSON: enter it as in {"approved": true}, or leave it empty`)
-	}
-	if form.Get("force") != "yes" && api.PrincipalOf(r.Context()).May(api.Read) { // the API only warns
+	if !signal.force && api.PrincipalOf(r.Context()).May(api.Read) { // the API only warns
 		var v api.View
 		if err := s.get(r, executionPath(id), &v); err != nil {
 			return err
 		}
-		if err := wire.CheckSignal(v.Expected, name, value); err != nil {
-			return invalid(err.Error() + ", or force the signal")
+		if err := wire.CheckSignal(v.Expected, signal.name, signal.value); err != nil {
+			return unexpectedSignal(err)
 		}
 	}
 	header := http.Header{}
-	if key := form.Get("key"); key != "" {
-		header.Set("Idempotency-Key", key)
+	if signal.key != "" {
+		header.Set("Idempotency-Key", signal.key)
 	}
-	_, err := s.call(r, http.MethodPost, executionPath(id)+"/signals/"+name, header, value, &wire.SignalReceipt{})
+	_, err = s.call(r, http.MethodPost, executionPath(id)+"/signals/"+signal.name, header, signal.value, &wire.SignalReceipt{})
 	return err
 }

@@ -37,3 +37,25 @@ func TestSignalForm_ChecksTheValueAndSignalsOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestSignalForm_SendsTheExampleOnlyIfConfirmed(t *testing.T) {
+	withDashboard(t, func(t *testing.T, d *testDashboard) {
+		for id, example := range map[string]string{"object": `{"approved":false}`, "bool": "false"} {
+			d.CreatePrint(id)
+			d.PutPrintClaim(id, func(c *claim.Claim) {
+				apitest.AwaitsApproval(c)
+				c.Workflow.Wait.Expects.JSON = example
+			})
+			page, address := d.page(id), "/executions/"+id+"/signal"
+			d.expect(page, `name="unchanged"`, " required>"+html.EscapeString(example))
+			d.expect(d.post(address, fill(page, "signal"), "name", "approval", "value", " "+example+"\r\n"), "still the example", `name="unchanged"`)
+			if c, err := d.Claims.Read(t.Context(), id); err != nil || len(c.Signals) != 0 {
+				t.Errorf("the unedited example was sent: %+v, %v", c, err)
+			}
+			d.expect(d.post(address, fill(page, "signal"), "name", "approval", "value", example, "unchanged", "yes"), "?done=signal")
+			if c, err := d.Claims.Read(t.Context(), id); err != nil || len(c.Signals) != 1 || c.Signals[0].Value != example {
+				t.Errorf("the confirmed example was not sent: %+v, %v", c, err)
+			}
+		}
+	})
+}

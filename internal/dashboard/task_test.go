@@ -142,7 +142,10 @@ func TestTask_PrefillsAndChecksTheValueOfAResolve(t *testing.T) {
 			fields    []string
 			want      []string
 		}{
-			{"unedited", `{ "id": "" }`, nil, []string{"still the example", anyway}},
+			{"unedited", `{ "id": "" }`, nil, []string{"still the example", `name="unchanged"`, "!" + anyway}},
+			{"unedited-forced", example, []string{"force", "yes"}, []string{"still the example"}},
+			{"meant", example, []string{"unchanged", "yes"}, []string{"?done=resolve-running"}},
+			{"no-reason", `{"id":"ch_1"}`, []string{"reason", ""}, []string{"reason is required", "!" + anyway}},
 			{"guessed", `{"chargeId":"ch_1"}`, nil, []string{"sets none of the expected fields", "chargeId", anyway}},
 			{"forced", `{"chargeId":"ch_1"}`, []string{"force", "yes"}, []string{"?done=resolve-running"}},
 			{"right", `{"id":"ch_1"}`, nil, []string{"?done=resolve-running"}},
@@ -152,7 +155,7 @@ func TestTask_PrefillsAndChecksTheValueOfAResolve(t *testing.T) {
 				c.Plan.Steps[1].Expects.JSON = example
 			})
 			page := d.page(test.id)
-			d.expect(page, html.EscapeString(example)+"</textarea>", "!"+anyway)
+			d.expect(page, html.EscapeString(example)+"</textarea>", "!"+anyway, `!name="unchanged"`)
 			d.expect(d.post("/executions/"+test.id+"/resolve", fill(page, "resolve"), append(test.fields, "resultRef", "ch_1", "value", test.value)...), test.want...)
 		}
 	})

@@ -1,12 +1,16 @@
 package dashboard
 
 import (
+	"bytes"
+	"cmp"
 	"crypto/rand"
+	"errors"
 	"net/http"
 	"net/url"
 	"strings"
 
 	"oneeffect/internal/message"
+	"oneeffect/internal/shape"
 	"oneeffect/internal/wire"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -63,42 +67,89 @@ func (t task) SignalKey() string {
 type valueField struct {
 	Example string // empty if any value fits
 	Text    string
-	Force   bool // the form was rejected for this value, and may be forced
+
+	Required       bool // the workflow would read no value as it reads the example
+	OfferUnchanged bool // the operator can confirm the values of the example
+	OfferForce     bool // the submitted value may set none of the expected fields
+	Unchanged      bool // the rejected form had that confirmation
 }
 
-// ValueField prefills the value of a form with the JSON that the handler expects.
-func (t task) ValueField(action string) (v valueField) {
-	v.Example = t.Example(action == "signal")
-	v.Text = v.Example
-	if f := t.Form(action); f.Rejected {
-		v.Text, v.Force = f.Value("value"), strings.HasSuffix(t.rejected.problem.Detail, "force the "+action)
+// ValueField prefills the value of a form with the JSON that the handler expects. The values of
+// an example can be a real response to a signal, such as false, but are seldom a step's result.
+func (t task) ValueField(action string) valueField {
+	f, signal := t.Form(action), action == "signal"
+	example := t.Example(signal)
+	v := valueField{Example: example, Text: example, Required: signal && hasValues(example), OfferUnchanged: (signal || f.Rejected) && hasValues(example)}
+	if !f.Rejected {
+		return v
+	}
+	v.Text, v.Unchanged = f.Value("value"), f.Value("unchanged") == "yes"
+	switch step := f.Value("step"); {
+	case signal:
+		v.OfferForce = wire.CheckSignal(t.Expected, strings.TrimSpace(f.Value("name")), []byte(v.Text)) != nil
+	case step != "" && step != t.FailedStep: // only the claim has the example of that step
+		v.OfferForce = v.Text != ""
+	case example != "":
+		v.OfferForce = shape.Example{JSON: example, CaseSensitive: t.Expected.CaseSensitive}.Check([]byte(v.Text)) != nil
 	}
 	return v
 }
 
-// isUneditedExample reports whether a form still has the zero values that it was prefilled with.
-func isUneditedExample(form url.Values) bool {
-	example, value := jsontext.Value(form.Get("example")), jsontext.Value(form.Get("value"))
-	return example.Canonicalize() == nil && value.Canonicalize() == nil && string(example) == string(value) && string(value) != "{}"
+// hasValues reports whether an example has values that a handler could act on.
+func hasValues(example string) bool { return example != "" && example != "{}" }
+
+// errUnedited rejects a form that still has the zero values that it was prefilled with.
+var errUnedited = invalid("the value is still the example, so nothing was changed: edit it, or select “Use the example unchanged” if you mean these values")
+
+// readValue reads the value of a resolve or a signal. It is nil if the field is empty.
+func readValue(form url.Values) (jsontext.Value, error) {
+	value := jsontext.Value(strings.TrimSpace(form.Get("value")))
+	if len(value) == 0 {
+		return nil, nil
+	}
+	if !value.IsValid() {
+		return nil, invalid(`the value is not JSON: enter it as in ` + cmp.Or(form.Get("example"), `{"id": "ch_1"}`))
+	}
+	example, entered := jsontext.Value(form.Get("example")), value.Clone()
+	unedited := hasValues(string(example)) && example.Canonicalize() == nil && entered.Canonicalize() == nil && bytes.Equal(example, entered)
+	if unedited && form.Get("unchanged") != "yes" {
+		return nil, errUnedited
+	}
+	return value, nil
 }
 
 // readResolve reads the resolve form of either kind of task.
 func readResolve(form url.Values) (wire.ResolveOptions, error) {
-	r := wire.ResolveOptions{Reason: form.Get("reason"), ResultRef: form.Get("resultRef"), All: form.Get("all") == "yes", Force: form.Get("force") == "yes"}
+	value, err := readValue(form)
+	r := wire.ResolveOptions{Reason: form.Get("reason"), ResultRef: form.Get("resultRef"), Value: []byte(value), All: form.Get("all") == "yes", Force: form.Get("force") == "yes"}
 	if !r.All {
 		r.Step = form.Get("step")
+	} else if errors.Is(err, errUnedited) { // no step is left to read it
+		err = nil
 	}
-	switch value, unedited := strings.TrimSpace(form.Get("value")), isUneditedExample(form); {
-	case value == "", unedited && r.All: // no step is left to read it
-	case !jsontext.Value(value).IsValid():
-		return r, invalid(`the value is not JSON: enter it as in {"id": "ch_1"}, or leave it empty`)
-	case unedited && !r.Force:
-		return r, invalid("the value is still the example, so later steps would read empty fields: enter what the downstream has, or force the resolve")
-	default:
-		r.Value = []byte(value)
-	}
-	return r, nil
+	return r, err
 }
+
+// signalForm is the content of the signal form of either kind of task.
+type signalForm struct {
+	name, key string
+	value     jsontext.Value
+	force     bool
+}
+
+func readSignal(form url.Values) (s signalForm, err error) {
+	s = signalForm{name: strings.TrimSpace(form.Get("name")), key: form.Get("key"), force: form.Get("force") == "yes"}
+	if err := message.CheckSignal(s.name); err != nil {
+		return s, invalid(err.Error())
+	}
+	if s.value, err = readValue(form); s.value == nil {
+		s.value = jsontext.Value("null")
+	}
+	return s, err
+}
+
+// unexpectedSignal rejects a value that sets none of the fields that the workflow reads.
+func unexpectedSignal(err error) error { return invalid(err.Error() + ", or " + forceBox) }
 
 // readPayload reads the repair form of an execution.
 func readPayload(form url.Values) ([]byte, error) {
