@@ -52,8 +52,8 @@ func wantBulk(env *apitest.Env, action string, first wire.BulkRequest, want [4]i
 // lockedQueue is a queue whose messages another receiver has locked.
 type lockedQueue struct{ *apitest.DeadLetterQueue }
 
-func (lockedQueue) Remove(_ context.Context, sequences []int64) ([]int64, error) {
-	return sequences, message.ErrTransient
+func (lockedQueue) Remove(_ context.Context, refs []delivery.Ref) ([]delivery.Ref, error) {
+	return refs, message.ErrTransient
 }
 
 func TestBulk_ReplaysOnlyWhatIsSafe(t *testing.T) { // O6
@@ -192,9 +192,9 @@ func TestBulk_RejectsTheIDOfAnotherMessage(t *testing.T) {
 // stalledQueue is a queue whose removals outlast their request.
 type stalledQueue struct{ *apitest.DeadLetterQueue }
 
-func (stalledQueue) Remove(ctx context.Context, sequences []int64) ([]int64, error) {
+func (stalledQueue) Remove(ctx context.Context, refs []delivery.Ref) ([]delivery.Ref, error) {
 	<-ctx.Done()
-	return sequences, ctx.Err()
+	return refs, ctx.Err()
 }
 
 func TestClear_SparesAMessageThatHasAnInheritedNumber(t *testing.T) {

@@ -77,12 +77,12 @@ func TestSequence_NamesOneTask(t *testing.T) {
 	t.Parallel()
 	o, env := startOrchestrator(t, "a", message.OutcomeUnknown)
 	o.ReplaySettle = -time.Minute
-	noted := deadletter.IDOf(o.DLQ.Messages[0]).String()
+	noted := deadletter.IDOf(o.DLQ.Messages[0].Ref()).String()
 	o.DLQ.Replace(nil) // the queue is recreated
 	failTask(o, "b", message.OutcomeUnknown)
 	failTask(o, "c", message.OutcomeUnknown)
 	o.PutClaim("c", apitest.Failed)
-	b, c := deadletter.IDOf(o.DLQ.Messages[0]).String(), deadletter.IDOf(o.DLQ.Messages[1]).String()
+	b, c := deadletter.IDOf(o.DLQ.Messages[0].Ref()).String(), deadletter.IDOf(o.DLQ.Messages[1].Ref()).String()
 	if got := taskctl(t, env, "dead-letters", "list"); !strings.Contains(got.out, "\n"+b+" ") {
 		t.Errorf("the list lacks %s: %+v", b, got)
 	}

@@ -19,7 +19,7 @@ func TestPages_ShowAnIncident(t *testing.T) {
 		d.submit(`{"executionId":"c","type":"letter.print","payload":{}}`)
 		d.fail("c", message.OutcomeUnknown)
 		d.DLQ.Messages = []delivery.Dead{{Sequence: 7, Reason: "Garbled"}, {Sequence: 8, Reason: "Other"}}
-		garbled := deadletter.IDOf(d.DLQ.Messages[0]).String()
+		garbled := deadletter.IDOf(d.DLQ.Messages[0].Ref()).String()
 		for _, step := range []struct {
 			path string
 			form url.Values

@@ -1,30 +1,21 @@
 package deadletter
 
 import (
-	"context"
-	"crypto/sha256"
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
 
 	"oneeffect/internal/delivery"
 )
 
-// ID names one dead letter, as in "17-4f2a". Sequence numbers restart when a queue is recreated
-// or fails over, so the number is followed by a check value of the message.
+// ID is a delivery.Ref as an operator reads and types it, such as "17-4f2a".
 type ID struct {
 	Sequence int64
 	Check    string // empty in a bare number, which names whichever message has it
 }
 
 // IDOf returns the ID of a dead letter.
-func IDOf(d delivery.Dead) ID {
-	h := sha256.New()
-	_, _ = fmt.Fprintf(h, "%d %q ", d.EnqueuedAt.UnixMilli(), d.MessageID) // a hash accepts every write
-	_, _ = h.Write(d.Body)
-	return ID{d.Sequence, fmt.Sprintf("%x", h.Sum(nil)[:2])}
-}
+func IDOf(r delivery.Ref) ID { return ID{r.Sequence, fmt.Sprintf("%x", r.Digest[:2])} }
 
 var idPattern = regexp.MustCompile(`^(\d+)(?:-([0-9a-f]{4}))?$`)
 
@@ -62,7 +53,7 @@ func (s IDs) Add(id ID) { s[id.Sequence] = append(s[id.Sequence], id) }
 // names another message.
 func (s IDs) Has(d delivery.Dead) (bool, error) {
 	for _, id := range s[d.Sequence] {
-		if id.Check != "" && id != IDOf(d) {
+		if id.Check != "" && id != IDOf(d.Ref()) {
 			return false, ReusedError(id)
 		}
 	}
@@ -75,31 +66,4 @@ type ReusedError ID
 func (e ReusedError) Error() string {
 	return fmt.Sprintf("dead letter %s is not in this queue, and number %d is another message, so the request was rejected: "+
 		"the queue was recreated or has failed over, or the ID is from another queue", ID(e), e.Sequence)
-}
-
-// Present returns the sequence numbers of those dead letters that are still in the queue, in order.
-func Present(ctx context.Context, q Queue, ids []ID) (sequences []int64, err error) {
-	if len(ids) == 0 {
-		return nil, nil
-	}
-	wanted := map[ID]bool{}
-	first, last := ids[0].Sequence, ids[0].Sequence
-	for _, id := range ids {
-		wanted[id], first, last = true, min(first, id.Sequence), max(last, id.Sequence)
-	}
-	for page, err := range Pages(ctx, q, first) {
-		if err != nil {
-			return nil, err
-		}
-		for _, d := range page {
-			if wanted[IDOf(d)] {
-				sequences = append(sequences, d.Sequence)
-			}
-		}
-		if page[len(page)-1].Sequence >= last {
-			break
-		}
-	}
-	slices.Sort(sequences)
-	return sequences, nil
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
@@ -15,7 +16,7 @@ import (
 type Task struct {
 	wire.DeadLetter
 
-	id         ID
+	ref        delivery.Ref
 	body       *message.Task // nil if the message is unreadable
 	needsCheck bool          // an operator must check for an effect before a discard
 }

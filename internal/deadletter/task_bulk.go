@@ -68,19 +68,19 @@ func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error
 			return wire.BulkResponse{}, err
 		}
 	}
-	var left []int64
+	var left []delivery.Ref
 	results, _ := Bulk[Task]{DryRun: req.DryRun, Concurrency: MaxParallel, Plan: plan, Remove: func(done []Task) {
-		ids := make([]ID, len(done))
+		refs := make([]delivery.Ref, len(done))
 		for i, t := range done {
-			ids[i] = t.id
+			refs[i] = t.ref
 		}
-		left, err = s.RemoveAll(ctx, ids) // the source logs the cause
+		left, err = s.RemoveAll(ctx, refs) // the source logs the cause
 	}}.Run(tasks) // only After can stop a run
 	var counts Progress
 	for _, r := range results {
 		t := r.Item
 		result := wire.BulkResult{Key: t.Key, ID: t.ID, Sequence: t.Sequence, ExecutionID: t.ExecutionID, Type: t.Type, Verdict: t.Verdict, Result: string(r.Outcome)}
-		switch _, remains := slices.BinarySearch(left, t.Sequence); {
+		switch remains := slices.Contains(left, t.ref); {
 		case r.Outcome == Skipped:
 			result.Detail = r.Err.Error()
 		case r.Outcome == Failed:

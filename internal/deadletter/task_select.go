@@ -21,7 +21,7 @@ type Source interface {
 	// Dismiss records a discard.
 	Dismiss(context.Context, Task, execution.Operator) error
 	// RemoveAll is Queue.Remove, which it may continue after ctx has expired.
-	RemoveAll(context.Context, []ID) (left []int64, err error)
+	RemoveAll(context.Context, []delivery.Ref) (left []delivery.Ref, err error)
 }
 
 // TaskFilter is a Filter for the task queue.
@@ -111,8 +111,8 @@ func judgeAll(ctx context.Context, s Source, page []delivery.Dead) ([]Task, erro
 	tasks := make([]Task, len(page))
 	return tasks, concurrency.ForEach(len(page), MaxParallel, func(i int) (err error) {
 		t := taskOf(page[i])
-		t.id = IDOf(page[i])
-		t.ID, t.Cause = t.id.String(), causeOf(t.Description)
+		t.ref = page[i].Ref()
+		t.ID, t.Cause = IDOf(t.ref).String(), causeOf(t.Description)
 		var r Record
 		if t.body == nil {
 			t.Preview = Preview(page[i].Body)

@@ -2,11 +2,28 @@ package delivery
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 )
 
 // ErrRemovalUnconfirmed means that the dead letters that Remove has returned may be gone.
 var ErrRemovalUnconfirmed = errors.New("list the dead letters to find out, because Service Bus did not confirm the removal")
+
+// Ref identifies one dead letter. Its number alone does not: sequence numbers restart when a
+// queue is recreated or fails over.
+type Ref struct {
+	Sequence int64
+	Digest   [16]byte // of its enqueue time, MessageId and body
+}
+
+// Ref returns the identity of the dead letter.
+func (d Dead) Ref() Ref {
+	h := sha256.New()
+	_, _ = fmt.Fprintf(h, "%d %q ", d.EnqueuedAt.UnixMilli(), d.MessageID) // a hash accepts every write
+	_, _ = h.Write(d.Body)
+	return Ref{d.Sequence, [16]byte(h.Sum(nil))}
+}
 
 // DeadLetterQueue holds the dead letters of one queue or subscription. Every error wraps one of
 // package message's.
@@ -15,7 +32,7 @@ type DeadLetterQueue interface {
 	Browse(ctx context.Context, fromSequence int64, limit int) ([]Dead, error)
 	// Remove deletes dead letters. It returns those that may remain, in order, and why. It
 	// locks every message ahead of them, so two concurrent calls obstruct each other.
-	Remove(ctx context.Context, sequences []int64) (left []int64, err error)
+	Remove(ctx context.Context, refs []Ref) (left []Ref, err error)
 	// Forwarded reports whether this is an ordinary queue that dead letters are forwarded to.
 	// Browse then also returns Foreign messages.
 	Forwarded() bool

@@ -25,9 +25,9 @@ const (
 // clearing tracks the executions whose dead letters are obsolete. The zero value is ready.
 type clearing struct {
 	once      sync.Once
-	more      chan struct{}        // signals a new entry in pending
-	removing  chan struct{}        // held during a removal: two would lock each other's messages
-	inherited chan []deadletter.ID // dead letters that a bulk request had no time to remove
+	more      chan struct{}       // signals a new entry in pending
+	removing  chan struct{}       // held during a removal: two would lock each other's messages
+	inherited chan []delivery.Ref // dead letters that a bulk request had no time to remove
 
 	mu      sync.Mutex
 	pending map[string]handled
@@ -43,7 +43,7 @@ type handled struct {
 func (c *clearing) init() {
 	c.once.Do(func() {
 		c.pending, c.more, c.removing = map[string]handled{}, make(chan struct{}, 1), make(chan struct{}, 1)
-		c.inherited = make(chan []deadletter.ID, maxInherited)
+		c.inherited = make(chan []delivery.Ref, maxInherited)
 	})
 }
 
@@ -61,9 +61,9 @@ func (c *clearing) add(e execution.Execution) {
 }
 
 // inherit leaves a removal to Clear, unless too many are waiting.
-func (c *clearing) inherit(ids []deadletter.ID) bool {
+func (c *clearing) inherit(refs []delivery.Ref) bool {
 	select {
-	case c.inherited <- ids:
+	case c.inherited <- refs:
 		return true
 	default:
 		return false
@@ -105,8 +105,8 @@ func (o *Orchestrator) Clear(ctx context.Context) error {
 		select {
 		case <-c.more:
 		case <-retry:
-		case ids := <-c.inherited:
-			o.removeInherited(ctx, ids)
+		case refs := <-c.inherited:
+			o.removeInherited(ctx, refs)
 		case <-ctx.Done():
 			return nil
 		}
@@ -114,7 +114,7 @@ func (o *Orchestrator) Clear(ctx context.Context) error {
 		if len(pending) == 0 {
 			continue
 		}
-		var left []int64
+		var left []delivery.Ref
 		found, read, err := o.findObsolete(ctx, pending)
 		if err == nil {
 			left, err = o.removeDeadLetters(ctx, found)
@@ -134,20 +134,15 @@ func (o *Orchestrator) Clear(ctx context.Context) error {
 	}
 }
 
-// removeInherited removes these dead letters and all other inherited ones in one pass. Each attempt
-// looks them up again, because their numbers may belong to other messages by then.
-func (o *Orchestrator) removeInherited(ctx context.Context, ids []deadletter.ID) {
+// removeInherited removes these dead letters and all other inherited ones in one pass.
+func (o *Orchestrator) removeInherited(ctx context.Context, refs []delivery.Ref) {
 	for range clearAttempts {
 		for len(o.clearing.inherited) > 0 {
-			ids = slices.Concat(ids, <-o.clearing.inherited)
+			refs = slices.Concat(refs, <-o.clearing.inherited)
 		}
-		var left []int64
-		found, err := deadletter.Present(ctx, o.DeadLetters, ids)
-		if err == nil {
-			left, err = o.removeDeadLetters(ctx, found)
-		}
-		o.Log.LogAttrs(ctx, levelOf(ctx, err), "dead letters removed", slog.Int("removed", len(found)-len(left)), slog.Int("left", len(left)), slog.Any("err", err))
-		if err == nil || message.Pause(ctx, clearRetry) != nil {
+		left, err := o.removeDeadLetters(ctx, refs)
+		o.Log.LogAttrs(ctx, levelOf(ctx, err), "dead letters removed", slog.Int("removed", len(refs)-len(left)), slog.Int("left", len(left)), slog.Any("err", err))
+		if refs = left; err == nil || message.Pause(ctx, clearRetry) != nil {
 			return
 		}
 	}
@@ -170,7 +165,7 @@ func obsolete(d delivery.Dead, pending map[string]handled) (string, bool) {
 
 // findObsolete returns the dead letters of these executions. It reads the queue until it has
 // found one of each, and leaves distant duplicates to the reconciler.
-func (o *Orchestrator) findObsolete(ctx context.Context, pending map[string]handled) (sequences []int64, read int, err error) {
+func (o *Orchestrator) findObsolete(ctx context.Context, pending map[string]handled) (refs []delivery.Ref, read int, err error) {
 	seen := map[string]bool{}
 	for page, err := range deadletter.Pages(ctx, o.DeadLetters, 0) {
 		if err != nil {
@@ -178,24 +173,24 @@ func (o *Orchestrator) findObsolete(ctx context.Context, pending map[string]hand
 		}
 		for _, d := range page {
 			if id, ok := obsolete(d, pending); ok {
-				sequences, seen[id] = append(sequences, d.Sequence), true
+				refs, seen[id] = append(refs, d.Ref()), true
 			}
 		}
 		if read += len(page); len(seen) == len(pending) && read >= clearReach {
 			break
 		}
 	}
-	return sequences, read, nil
+	return refs, read, nil
 }
 
-// removeDeadLetters runs one removal at a time. sequences is sorted.
-func (o *Orchestrator) removeDeadLetters(ctx context.Context, sequences []int64) (left []int64, err error) {
+// removeDeadLetters runs one removal at a time.
+func (o *Orchestrator) removeDeadLetters(ctx context.Context, refs []delivery.Ref) (left []delivery.Ref, err error) {
 	o.clearing.init()
 	select {
 	case o.clearing.removing <- struct{}{}:
 		defer func() { <-o.clearing.removing }()
-		return o.DeadLetters.Remove(ctx, sequences)
+		return o.DeadLetters.Remove(ctx, refs)
 	case <-ctx.Done():
-		return sequences, ctx.Err()
+		return refs, ctx.Err()
 	}
 }

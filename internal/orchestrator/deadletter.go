@@ -61,17 +61,13 @@ func (s taskSource) Dismiss(ctx context.Context, t deadletter.Task, by execution
 	return nil
 }
 
-func (s taskSource) RemoveAll(ctx context.Context, ids []deadletter.ID) ([]int64, error) {
-	sequences := make([]int64, len(ids))
-	for i, id := range ids {
-		sequences[i] = id.Sequence
-	}
-	left, err := s.o.removeDeadLetters(ctx, sequences)
-	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && s.o.clearing.inherit(ids) {
+func (s taskSource) RemoveAll(ctx context.Context, refs []delivery.Ref) ([]delivery.Ref, error) {
+	left, err := s.o.removeDeadLetters(ctx, refs)
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && s.o.clearing.inherit(left) {
 		return left, deadletter.ErrRemovalContinues
 	}
 	if err != nil {
-		s.o.Log.LogAttrs(ctx, slog.LevelWarn, "dead letters removed", slog.Int("removed", len(sequences)-len(left)), slog.Any("err", err))
+		s.o.Log.LogAttrs(ctx, slog.LevelWarn, "dead letters removed", slog.Int("removed", len(refs)-len(left)), slog.Any("err", err))
 	}
 	return left, err
 }

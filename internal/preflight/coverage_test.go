@@ -26,6 +26,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/emulator/inprocess"
 	"oneeffect/emulator/servicebus/broker"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/process"
 	"oneeffect/internal/service/orchestratorsvc"
@@ -324,6 +325,6 @@ func (w workload) operate() {
 		w.t.Fatalf("%d dead letters, want 2", len(found))
 	}
 	w.Must(bus.Resubmit(ctx, "orders", found[1]))
-	_, err = letters.Remove(ctx, []int64{found[1].Sequence})
+	_, err = letters.Remove(ctx, []delivery.Ref{found[1].Ref()})
 	w.Must(err)
 }

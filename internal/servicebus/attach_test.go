@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
 
@@ -28,7 +29,7 @@ func TestReplay_OutlastsOneRejectedAttach(t *testing.T) { // S14
 					dead, err := c.DeadLetters("tasks").Browse(t.Context(), 0, 1)
 					w.Must(err)
 					w.Must(c.Resubmit(t.Context(), "tasks", dead[0]))
-					_, err = c.DeadLetters("tasks").Remove(t.Context(), []int64{dead[0].Sequence})
+					_, err = c.DeadLetters("tasks").Remove(t.Context(), []delivery.Ref{dead[0].Ref()})
 					w.Must(err)
 					if n := w.count("rule-reached", nil); n != 1 {
 						t.Errorf("%d attaches were rejected", n)

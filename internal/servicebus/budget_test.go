@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"oneeffect/emulator/control"
+	"oneeffect/internal/delivery"
 	"oneeffect/test/fixture"
 )
 
@@ -51,20 +52,22 @@ func TestBudget_CommandsOutlastThrottling(t *testing.T) {
 		f.Must(c.Resubmit(t.Context(), "tasks", all[0]))
 		throttle("complete", long)
 		throttle("abandon", removeTimeout+long)
-		_, err = q.Remove(t.Context(), []int64{all[1].Sequence})
+		_, err = q.Remove(t.Context(), []delivery.Ref{all[1].Ref()})
 		f.Must(err)
 		if rest, err := q.Browse(t.Context(), 0, 2); err != nil || len(rest) != 1 {
 			t.Errorf("%d dead letters are left (%v), want 1", len(rest), err)
 		}
-		_, err = q.Remove(t.Context(), []int64{all[0].Sequence}) // only if its lock was released
+		_, err = q.Remove(t.Context(), []delivery.Ref{all[0].Ref()}) // only if its lock was released
 		f.Must(err)
 	})
 }
 
 // At 20 credits a second, the 300th dead letter is further away than a lock lasts.
 func TestBudget_RemovalFinishesWithinItsLocks(t *testing.T) {
-	withBudget(t, 100, 300, 10*time.Second, func(t *testing.T, _ *fixture.Fixture, c *Client) {
-		if left, err := c.DeadLetters("tasks").Remove(t.Context(), []int64{300}); err != nil {
+	withBudget(t, 100, 300, 10*time.Second, func(t *testing.T, f *fixture.Fixture, c *Client) {
+		last, err := c.DeadLetters("tasks").Browse(t.Context(), 300, 1)
+		f.Must(err)
+		if left, err := c.DeadLetters("tasks").Remove(t.Context(), []delivery.Ref{last[0].Ref()}); err != nil {
 			t.Errorf("%v are left: %v", left, err)
 		}
 	})

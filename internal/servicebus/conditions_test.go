@@ -189,7 +189,7 @@ func removingDeadLetters(s *strike) {
 		s.command(func() error {
 			dead, err := q.Browse(s.t.Context(), 0, 10)
 			if err == nil {
-				_, err = q.Remove(s.t.Context(), []int64{dead[1].Sequence})
+				_, err = q.Remove(s.t.Context(), []delivery.Ref{dead[1].Ref()})
 			}
 			return err
 		})
@@ -289,8 +289,9 @@ func TestRemove_NamesThrottling(t *testing.T) {
 				stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Reject("Test", "") })
 				w.settled("82f3")
 				stop()
+				refs := w.refs(1)
 				w.arm(control.Rule{Do: do, Condition: condBusy, Match: control.Match{Operation: operation}})
-				if left, err := w.client.DeadLetters("tasks").Remove(t.Context(), []int64{1}); len(left) != 1 || !strings.Contains(WhyUnavailable(err), "throttled") {
+				if left, err := w.client.DeadLetters("tasks").Remove(t.Context(), refs); len(left) != 1 || !strings.Contains(WhyUnavailable(err), "throttled") {
 					t.Errorf("%v are left: %v", left, err)
 				}
 			})

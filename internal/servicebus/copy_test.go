@@ -98,7 +98,7 @@ func (w *world) replayOne() delivery.Dead {
 	dead, err := queue.Browse(w.Context(), 0, 1)
 	w.Must(err)
 	w.Must(w.sender("orders").Resubmit(w.Context(), dead[0]))
-	_, err = queue.Remove(w.Context(), []int64{dead[0].Sequence})
+	_, err = queue.Remove(w.Context(), []delivery.Ref{dead[0].Ref()})
 	w.Must(err)
 	return dead[0]
 }

@@ -100,11 +100,26 @@ func TestBrowse_TimesOutAndClassifiesErrors(t *testing.T) {
 	})
 }
 
+// refs returns the dead letters that have these numbers. A number that has none is of no message.
+func (w *world) refs(sequences ...int64) []delivery.Ref {
+	all, err := w.client.DeadLetters("tasks").Browse(w.t.Context(), 0, 1000)
+	w.Must(err)
+	refs := make([]delivery.Ref, len(sequences))
+	for i, sequence := range sequences {
+		refs[i].Sequence = sequence
+		if at := slices.IndexFunc(all, func(d delivery.Dead) bool { return d.Sequence == sequence }); at >= 0 {
+			refs[i] = all[at].Ref()
+		}
+	}
+	return refs
+}
+
 // wantRemove removes dead letters by sequence number, and checks which ones it reports as left.
 func (w *world) wantRemove(sequences []int64, wantLeft ...int64) error {
 	w.t.Helper()
-	left, err := w.client.DeadLetters("tasks").Remove(w.t.Context(), sequences)
-	if !slices.Equal(left, wantLeft) || (err == nil) != (len(left) == 0) {
+	want := w.refs(wantLeft...)
+	left, err := w.client.DeadLetters("tasks").Remove(w.t.Context(), w.refs(sequences...))
+	if !slices.Equal(left, want) || (err == nil) != (len(left) == 0) {
 		w.t.Errorf("Remove(%v) left %v, %v; want %v", sequences, left, err, wantLeft)
 	}
 	return err
@@ -126,6 +141,23 @@ func TestRemove_RemovesOnlyTheNamedOnes(t *testing.T) {
 		_ = w.wantRemove([]int64{4, 3, 2, 1})
 		w.wantDeadLetters()
 		_ = w.wantRemove([]int64{1})
+	})
+}
+
+func TestRemove_SparesMessagesThatHaveOnlyTheNumbers(t *testing.T) {
+	inBubble(t, func(t *testing.T, w *world) {
+		w.deadLetter("OutcomeUnknown", "a", "b")
+		q, old := w.client.DeadLetters("tasks"), w.refs(1, 2)
+		planned, err := q.planSweep(t.Context(), old)
+		w.Must(err)
+		w.restart()
+		w.deadLetter("OutcomeUnknown", "c", "d")
+		w.Must(planned.run(t.Context())) // the queue was recreated between the peek and the receive
+		w.wantDeadLetters("c", "d")
+		if left, err := q.Remove(t.Context(), append(old, w.refs(2)...)); len(left) > 0 || err != nil {
+			t.Errorf("%v are left: %v", left, err)
+		}
+		w.wantDeadLetters("c")
 	})
 }
 

@@ -116,7 +116,7 @@ func TestFilter_RetryAndReplayKeepTheValues(t *testing.T) {
 			other, err := w.dial("taskctl").Sender("orders") // its connection has received no stand-in
 			w.Must(err)
 			w.Must(other.Resubmit(t.Context(), dead[0]))
-			_, err = w.client.DeadLetters("tasks").Remove(t.Context(), []int64{dead[0].Sequence})
+			_, err = w.client.DeadLetters("tasks").Remove(t.Context(), []delivery.Ref{dead[0].Ref()})
 			w.Must(err)
 
 			w.wantRealDecimal("orders")

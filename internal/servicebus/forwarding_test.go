@@ -39,7 +39,7 @@ func TestForwarding_DeadLetterToolsNameIt(t *testing.T) {
 		w.restart()
 		q := w.client.DeadLetters("forwarded")
 		_, browsed := q.Browse(t.Context(), 0, 1)
-		_, removed := q.Remove(t.Context(), []int64{1})
+		_, removed := q.Remove(t.Context(), []delivery.Ref{{Sequence: 1}})
 		for _, err := range []error{browsed, removed} {
 			if !errors.Is(err, delivery.ErrDeadLettersForwarded) || !errors.Is(err, message.ErrRefused) {
 				t.Error(err)

@@ -33,9 +33,10 @@ const (
 
 // Remove deletes dead letters, and returns those that remain. If the error is
 // delivery.ErrRemovalUnconfirmed, they may be gone. Service Bus cannot receive them by sequence
-// number, so the messages ahead are locked too, and then abandoned.
-func (q *DeadLetterQueue) Remove(ctx context.Context, sequences []int64) (left []int64, err error) {
-	left = slices.Compact(slices.Sorted(slices.Values(sequences)))
+// number, so the messages ahead are locked too, and then abandoned. Each message is identified
+// while it is locked, so one that has only the number of a Ref stays.
+func (q *DeadLetterQueue) Remove(ctx context.Context, refs []delivery.Ref) (left []delivery.Ref, err error) {
+	left = slices.Compact(slices.SortedFunc(slices.Values(refs), compareRefs))
 	for failures, unconfirmed := 0, false; len(left) > 0; {
 		s, peekErr := q.planSweep(ctx, left) // which also shows what an interrupted sweep has removed
 		switch {
@@ -50,7 +51,7 @@ func (q *DeadLetterQueue) Remove(ctx context.Context, sequences []int64) (left [
 		}
 		before := len(s.wanted)
 		err = s.run(ctx)
-		switch left, unconfirmed = slices.Sorted(maps.Keys(s.wanted)), s.unconfirmed; {
+		switch left, unconfirmed = slices.SortedFunc(maps.Keys(s.wanted), compareRefs), s.unconfirmed; {
 		case len(left) == 0:
 		case unconfirmed: // its completions have had their attempts
 			failures = requestAttempts
@@ -66,22 +67,32 @@ func (q *DeadLetterQueue) Remove(ctx context.Context, sequences []int64) (left [
 	return nil, nil
 }
 
+func compareRefs(a, b delivery.Ref) int {
+	return cmp.Or(cmp.Compare(a.Sequence, b.Sequence), slices.Compare(a.Digest[:], b.Digest[:]))
+}
+
+// lockedLetter is a dead letter that a sweep has received.
+type lockedLetter struct {
+	ref delivery.Ref
+	*azservicebus.ReceivedMessage
+}
+
 // sweep is one pass from the head of the queue.
 type sweep struct {
 	q           *DeadLetterQueue
-	wanted      map[int64]bool     // sequence numbers that are still to be removed
-	reach       int                // the position of the last one
-	obstacle    error              // why reach ends before the last one, if it does
-	locks       map[int64][16]byte // tokens of the messages that were received and not settled
-	interrupted bool               // a receive or a completion has failed
-	unconfirmed bool               // a completion has failed, and may have been applied
-	hurry       time.Time          // when half of the first lock has elapsed
+	wanted      map[delivery.Ref]bool     // those that are still to be removed
+	reach       int                       // the position of the last one
+	obstacle    error                     // why reach ends before the last one, if it does
+	locks       map[delivery.Ref][16]byte // tokens of the messages that were received and not settled
+	interrupted bool                      // a receive or a completion has failed
+	unconfirmed bool                      // a completion has failed, and may have been applied
+	hurry       time.Time                 // when half of the first lock has elapsed
 }
 
-// planSweep peeks first, so that the sweep locks no more messages than it must. sequences is sorted.
-func (q *DeadLetterQueue) planSweep(ctx context.Context, sequences []int64) (*sweep, error) {
-	s := &sweep{q: q, wanted: map[int64]bool{}, locks: map[int64][16]byte{}}
-	last, position := sequences[len(sequences)-1], 0
+// planSweep peeks first, so that the sweep locks no more messages than it must. refs is sorted.
+func (q *DeadLetterQueue) planSweep(ctx context.Context, refs []delivery.Ref) (*sweep, error) {
+	s := &sweep{q: q, wanted: map[delivery.Ref]bool{}, locks: map[delivery.Ref][16]byte{}}
+	last, position := refs[len(refs)-1].Sequence, 0
 	for from := int64(0); from <= last; {
 		page, err := q.Browse(ctx, from, browsePage)
 		if err != nil {
@@ -89,8 +100,8 @@ func (q *DeadLetterQueue) planSweep(ctx context.Context, sequences []int64) (*sw
 		}
 		for _, d := range page {
 			position, from = position+1, d.Sequence+1
-			if _, wanted := slices.BinarySearch(sequences, d.Sequence); wanted {
-				if s.wanted[d.Sequence] = true; s.obstacle == nil {
+			if i, wanted := slices.BinarySearchFunc(refs, d.Ref(), compareRefs); wanted {
+				if s.wanted[refs[i]] = true; s.obstacle == nil {
 					s.reach = position
 				}
 			} else if s.obstacle == nil && d.Sequence < last {
@@ -168,14 +179,14 @@ func (s *sweep) step(ctx context.Context, sdk *sdkReceiver, size int) (received,
 	if s.hurry.IsZero() && len(page) > 0 {
 		s.hurry = time.Now().Add(time.Until(value(page[0].LockedUntil)) / 2)
 	}
-	var wanted []*azservicebus.ReceivedMessage
+	var wanted []lockedLetter
 	for _, m := range page {
-		sequence := value(m.SequenceNumber)
-		if _, again := s.locks[sequence]; !again {
+		ref := deadLetter(m).Ref()
+		if _, again := s.locks[ref]; !again {
 			fresh++
 		}
-		if s.locks[sequence] = m.LockToken; s.wanted[sequence] {
-			wanted = append(wanted, m)
+		if s.locks[ref] = m.LockToken; s.wanted[ref] {
+			wanted = append(wanted, lockedLetter{ref, m})
 		}
 	}
 	// One attempt each. The SDK would repeat it for 44 seconds on a link that has failed, and its
@@ -205,10 +216,10 @@ func receivePage(ctx context.Context, sdk *sdkReceiver, size int) ([]*azserviceb
 func (s *sweep) settleByToken(ctx context.Context, action delivery.Action) (err error) {
 	ctx = context.WithoutCancel(ctx)
 	for failures, timeout := 0, firstResponse; failures < requestAttempts; timeout = min(2*timeout, removeTimeout) {
-		var tokens, settled []*azservicebus.ReceivedMessage
-		for sequence, token := range s.locks {
-			if action == delivery.Abandon || s.wanted[sequence] {
-				tokens = append(tokens, &azservicebus.ReceivedMessage{SequenceNumber: &sequence, LockToken: token})
+		var tokens, settled []lockedLetter
+		for ref, token := range s.locks {
+			if action == delivery.Abandon || s.wanted[ref] {
+				tokens = append(tokens, lockedLetter{ref, &azservicebus.ReceivedMessage{SequenceNumber: &ref.Sequence, LockToken: token}})
 			}
 		}
 		if len(tokens) == 0 {
@@ -240,19 +251,19 @@ func responds(ctx context.Context, sdk *sdkReceiver) bool {
 }
 
 // forget records that messages have been settled.
-func (s *sweep) forget(action delivery.Action, settled []*azservicebus.ReceivedMessage) {
+func (s *sweep) forget(action delivery.Action, settled []lockedLetter) {
 	for _, m := range settled {
-		if delete(s.locks, value(m.SequenceNumber)); action == delivery.Complete {
-			delete(s.wanted, value(m.SequenceNumber))
+		if delete(s.locks, m.ref); action == delivery.Complete {
+			delete(s.wanted, m.ref)
 		}
 	}
 }
 
 // settleEach completes or abandons messages, each within timeout, and returns those that it has
 // settled. It starts no more after a failure, unless that is the loss of one lock.
-func settleEach(ctx context.Context, sdk *sdkReceiver, action delivery.Action, messages []*azservicebus.ReceivedMessage, timeout time.Duration) ([]*azservicebus.ReceivedMessage, error) {
+func settleEach(ctx context.Context, sdk *sdkReceiver, action delivery.Action, messages []lockedLetter, timeout time.Duration) ([]lockedLetter, error) {
 	var failed atomic.Bool
-	settled := make([]*azservicebus.ReceivedMessage, len(messages))
+	settled := make([]lockedLetter, len(messages))
 	err := concurrency.ForEach(len(messages), settleParallel, func(i int) (err error) {
 		if failed.Load() {
 			return nil
@@ -260,9 +271,9 @@ func settleEach(ctx context.Context, sdk *sdkReceiver, action delivery.Action, m
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		if action == delivery.Complete {
-			err = sdk.CompleteMessage(ctx, messages[i], nil)
+			err = sdk.CompleteMessage(ctx, messages[i].ReceivedMessage, nil)
 		} else {
-			err = sdk.AbandonMessage(ctx, messages[i], nil)
+			err = sdk.AbandonMessage(ctx, messages[i].ReceivedMessage, nil)
 		}
 		switch lost := codeOf(err) == azservicebus.CodeLockLost; {
 		case err == nil, lost && action == delivery.Abandon:
@@ -272,5 +283,5 @@ func settleEach(ctx context.Context, sdk *sdkReceiver, action delivery.Action, m
 		}
 		return err
 	})
-	return slices.DeleteFunc(settled, func(m *azservicebus.ReceivedMessage) bool { return m == nil }), err
+	return slices.DeleteFunc(settled, func(m lockedLetter) bool { return m.ReceivedMessage == nil }), err
 }

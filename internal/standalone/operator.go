@@ -161,7 +161,7 @@ func (o *Operator) findQueue(ctx context.Context, q entityQueue) (deadletter.Que
 // Removals lets one removal at a time run on each queue: two would lock each other's messages.
 type Removals struct{ turns sync.Map }
 
-func (o *Operator) remove(ctx context.Context, q entityQueue, sequences []int64) (left []int64, err error) {
+func (o *Operator) remove(ctx context.Context, q entityQueue, refs []delivery.Ref) (left []delivery.Ref, err error) {
 	queue := strings.ToLower(q.entity)
 	if q.Forwarded() {
 		queue = "" // sources can share an error queue
@@ -170,5 +170,5 @@ func (o *Operator) remove(ctx context.Context, q entityQueue, sequences []int64)
 	turn := stored.(chan struct{})
 	turn <- struct{}{}
 	defer func() { <-turn }()
-	return q.Remove(ctx, sequences)
+	return q.Remove(ctx, refs)
 }

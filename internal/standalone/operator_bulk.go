@@ -86,8 +86,8 @@ type bulkRun struct {
 
 	progress   deadletter.Progress
 	unreported []*Result
-	done       map[int64]string // IDs by sequence number: applied and not yet removed
-	kept       int              // messages ahead that stay, and that each removal has to lock
+	done       map[delivery.Ref]string // IDs: applied and not yet removed
+	kept       int                     // messages ahead that stay, and that each removal has to lock
 	notRemoved RemovalError
 }
 
@@ -98,7 +98,7 @@ func (b *bulkRun) run(ctx context.Context) (deadletter.Progress, error) {
 		return b.progress, err
 	}
 	defer r.warn()
-	b.done = map[int64]string{}
+	b.done = map[delivery.Ref]string{}
 	if len(b.IDs) > 0 {
 		err = b.runNamed(ctx, r)
 	} else {
@@ -206,7 +206,7 @@ func (b *bulkRun) apply(ctx context.Context, messages []deadletter.Message) erro
 		if r.Outcome != deadletter.Done {
 			b.kept++
 		} else if !b.DryRun {
-			b.done[r.Item.Sequence] = r.Item.ID
+			b.done[r.Item.Ref()] = r.Item.ID
 		}
 		// A discard waits for its removal, unless that would hold too many messages.
 		if b.unreported = append(b.unreported, r.Item); !b.onlyRemove || b.DryRun || len(b.unreported) > removalBatch+deadletter.MaxPage {
@@ -224,10 +224,10 @@ func (b *bulkRun) remove(ctx context.Context, q entityQueue) {
 	if len(b.done) == 0 {
 		return
 	}
-	left, err := b.o.remove(context.WithoutCancel(ctx), q, slices.Sorted(maps.Keys(b.done)))
+	left, err := b.o.remove(context.WithoutCancel(ctx), q, slices.Collect(maps.Keys(b.done)))
 	b.notRemoved.Err = cmp.Or(b.notRemoved.Err, err)
-	for _, sequence := range left {
-		b.notRemoved.IDs = append(b.notRemoved.IDs, b.done[sequence])
+	for _, ref := range left {
+		b.notRemoved.IDs = append(b.notRemoved.IDs, b.done[ref])
 	}
 	clear(b.done)
 	outcome := "it was not removed"
@@ -235,7 +235,7 @@ func (b *bulkRun) remove(ctx context.Context, q entityQueue) {
 		outcome = "it may not have been removed"
 	}
 	for _, r := range b.unreported {
-		if _, remains := slices.BinarySearch(left, r.Sequence); remains {
+		if slices.Contains(left, r.Ref()) {
 			r.Outcome, r.Err = deadletter.Failed, fmt.Errorf("%s: %w", outcome, err)
 		}
 	}

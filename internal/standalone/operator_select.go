@@ -135,7 +135,7 @@ type queueID struct {
 	deadletter.ID
 }
 
-func (q entityQueue) id(d delivery.Dead) string { return q.prefix + deadletter.IDOf(d).String() }
+func (q entityQueue) id(d delivery.Dead) string { return q.prefix + deadletter.IDOf(d.Ref()).String() }
 
 func (q entityQueue) position(sequence int64) string {
 	return q.prefix + strconv.FormatInt(sequence, 10)

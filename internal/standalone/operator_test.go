@@ -65,6 +65,7 @@ type shop struct {
 	db      *cosmos.Database
 	carrier *carrier
 	sdk     *azservicebus.Client
+	options fixture.Options
 }
 
 // inShop runs a test on the queue "orders", or on a subscription that forwards its dead letters.
@@ -79,7 +80,7 @@ func inShop(t *testing.T, forwarding bool, test func(*testing.T, *shop)) {
 		source = standalone.Source{Topic: "shop", Subscription: "shipping", RetryQueue: "orders"}
 	}
 	fixture.Run(t, o, func(t *testing.T, f *fixture.Fixture) {
-		s := &shop{Fixture: f, t: t, carrier: &carrier{calls: map[string]int{}}, sdk: f.ServiceBusSDK("producer")}
+		s := &shop{Fixture: f, t: t, carrier: &carrier{calls: map[string]int{}}, sdk: f.ServiceBusSDK("producer"), options: o}
 		services.StartWorker(f, "worker", func(c *workersvc.Config, _ *process.Deps) {
 			c.Topic, c.Subscription, c.RetryQueue = source.Topic, source.Subscription, source.RetryQueue
 			c.Format, c.Key, c.HandlersFile = "json", ".body.id", ""
@@ -220,6 +221,19 @@ func TestOperator_RejectsTheIDOfAnotherMessage(t *testing.T) {
 		}
 		if left := s.list(); len(left) != 2 {
 			t.Errorf("left %q, want both", left)
+		}
+	})
+}
+
+func TestOperator_RemovesNothingFromARecreatedQueue(t *testing.T) {
+	inShop(t, false, func(t *testing.T, s *shop) {
+		s.send("orders", order("a"))
+		s.wantProgress(deadletter.Progress{Total: 1, Done: 1})(s.op.Replay(t.Context(), standalone.Action{Report: func(standalone.Result, deadletter.Progress) {
+			s.RestartServiceBus(s.options.ServiceBus) // between the replay and its removal
+			s.send("orders", order("b"))
+		}}, fixed))
+		if m, err := s.op.Get(t.Context(), "1"); err != nil || m.Key() != "b" {
+			t.Errorf("dead letter 1 has the key %q, %v; want b", m.Key(), err)
 		}
 	})
 }

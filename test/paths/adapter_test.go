@@ -180,7 +180,7 @@ func (c taskctl) act(order string, action func(deadletter.Message) error) error 
 	if err := action(l); err != nil {
 		return err
 	}
-	_, err = c.conns.ServiceBus.DeadLetters(c.queue).Remove(c.ctx, []int64{l.Sequence})
+	_, err = c.conns.ServiceBus.DeadLetters(c.queue).Remove(c.ctx, []delivery.Ref{l.Ref()})
 	return err
 }
 

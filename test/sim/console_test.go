@@ -201,7 +201,7 @@ func (c queueConsole) act(id string, selected func(deadletter.Message) bool, act
 	if err != nil || !c.takesReplays() {
 		return false
 	}
-	done := map[string][]int64{}
+	done := map[string][]delivery.Ref{}
 	for _, l := range letters {
 		if !selected(l.Message) {
 			continue
@@ -213,11 +213,11 @@ func (c queueConsole) act(id string, selected func(deadletter.Message) bool, act
 			}
 			break
 		}
-		done[l.entity] = append(done[l.entity], l.Sequence)
+		done[l.entity] = append(done[l.entity], l.Ref())
 	}
 	removed := true
-	for entity, sequences := range done {
-		left, _ := c.bus.DeadLetters(entity).Remove(ctx, sequences)
+	for entity, refs := range done {
+		left, _ := c.bus.DeadLetters(entity).Remove(ctx, refs)
 		removed = removed && len(left) == 0
 	}
 	return removed && err == nil
