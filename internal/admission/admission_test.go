@@ -181,7 +181,10 @@ func TestPermit_StartsNoCallIfTheBreakerOpensWhileItWaitsForTheFleetRate(t *test
 			if err != nil {
 				t.Fatal(err)
 			}
-			stop, _ := c.Start(t.Context())
+			stop, err := c.Start(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
 			defer stop()
 			p := admit(t, c, 1)
 			if p == nil || p.Before(t.Context(), steps[1]) > 0 {

@@ -195,8 +195,8 @@ func (l *outageList) extendThrottle(t *taskType, until time.Time) {
 	o.Until, o.Only = until.Add(time.Second), l.c.process // l.now is up to a second behind
 }
 
-// spendTrial delays the next trials. A trial that overtakes those of a higher rank delays them
-// by a whole interval, so that all ranks together make one trial per interval.
+// spendTrial delays the next trials. A trial that overtakes those of a higher rank uses up their next
+// interval, at the length that it would have had, so that all ranks together make one trial per interval.
 func (l *outageList) spendTrial(o *typestate.Outage, b *breaker, rank int) {
 	if o.Only != l.c.process {
 		o.Only = ""
@@ -206,7 +206,7 @@ func (l *outageList) spendTrial(o *typestate.Outage, b *breaker, rank int) {
 		if o.Only == "" {
 			from = message.Latest(from, o.Trials[rank])
 		}
-		o.Trials[rank] = from.Add(trialInterval(l.now.Sub(o.Since), b.step.Idempotent))
+		o.Trials[rank] = from.Add(trialInterval(from.Sub(o.Since), b.step.Idempotent))
 	}
 	o.Until = l.now.Add(outageLife)
 }

@@ -1,0 +1,33 @@
+package admission
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"oneeffect/internal/handler"
+	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
+)
+
+// Workers that have failed and workers that have not take trials in any order, each as early as it may.
+func TestSpendTrial_AllRanksTogetherMakeOnePerInterval(t *testing.T) {
+	b := &breaker{step: handler.Step{}}
+	for seed := range uint64(500) {
+		random, since := rand.New(rand.NewPCG(seed, 0)), time.Unix(0, 0)
+		l, o := &outageList{c: &Controller{process: "p"}, now: since}, &typestate.Outage{Since: since}
+		l.spendTrial(o, b, typestate.Untried)
+		for trials := 1; trials <= 20; trials++ {
+			rank := typestate.Untried + random.IntN(2)
+			l.now = message.Latest(l.now, o.Trials[rank])
+			l.spendTrial(o, b, rank)
+			begun := 0
+			for start := time.Duration(0); start <= l.now.Sub(since); start += trialInterval(start, false) {
+				begun++
+			}
+			if trials > begun {
+				t.Fatalf("seed %d: %d trials in %v, during which %d intervals have begun", seed, trials, l.now.Sub(since), begun)
+			}
+		}
+	}
+}
