@@ -25,6 +25,8 @@ type Message struct {
 	ClaimID      string // empty if the message names none and none was found
 	Unidentified bool   // the message may have a claim that could not be found
 
+	HasRepairedPayload bool // its claim was repaired, and it has the present payload
+
 	Event receipt.Status // if a projection rejected the message
 
 	// Judge sets the remaining fields.

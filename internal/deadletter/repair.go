@@ -90,9 +90,10 @@ func (m Message) OtherKeyAdvice() string {
 		"which discards all its dead letters, and only then send a new message", m.SourceFlags, m.ClaimID)
 }
 
-// replaced reports whether the dead letter is that of a run before the claim's last repair.
+// replaced reports whether the claim's last repair has replaced the dead letter's payload. The run
+// alone does not show that: a repair by another tool names the run before it.
 func (m Message) replaced() bool {
-	return m.Claim != nil && !m.NeverRan() && max(m.Run, m.FailedRun().Run) < m.Claim.RepairedIn()
+	return m.Claim != nil && !m.NeverRan() && !m.HasRepairedPayload && max(m.Run, m.FailedRun().Run) < m.Claim.RepairedIn()
 }
 
 // NeverRan reports whether the message was rejected for its own body, so that no failure of its

@@ -74,6 +74,7 @@ func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.T
 		m.Unidentified = stored == nil
 	}
 	if err == nil {
+		m.HasRepairedPayload = stored != nil && stored.Claim.RepairedIn() > 0 && hasPayloadOf(dead, &stored.Claim)
 		m.Judge(stored, now)
 	}
 	return m, err

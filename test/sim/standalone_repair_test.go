@@ -8,12 +8,18 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"oneeffect/emulator/control"
+	brokeremulator "oneeffect/emulator/servicebus"
+	engine "oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
+	"oneeffect/test/fixture"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
@@ -91,6 +97,28 @@ func TestStandaloneRepair_KeepsTheKey(t *testing.T) { // C20 C22
 		w.resubmit(ordersQueue, rejected, deadletter.ReplayOptions{Body: edited(l)})
 		w.drain(ordersQueue)
 		w.wantLedger("/customers", 2, 1)
+	})
+}
+
+// Service Bus adds no run to the messages that it dead-letters, so this one still names the run before its repair.
+func TestStandaloneRepair_ByAnotherToolSurvivesTheDeliveryLimit(t *testing.T) { // C20
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorldAt(t, fastPace, fixture.Options{}, func(c *brokeremulator.Config) {
+			c.Namespace.Queues = append(c.Namespace.Queues, engine.QueueConfig{Name: "orders", MaxDelivery: 1})
+		})
+		_, stop := w.standaloneWorker("worker-1", ordersQueue)
+		original := w.rejectedOrder(ordersQueue, plainOrder("7"))
+		w.Arm(control.Rule{Match: control.Match{Service: "downstream", Operation: "call"}, Do: "hold", Times: 1})
+		w.produce(ordersQueue, portalCopy(original, edited(original)))
+		time.Sleep(5 * time.Second)
+		w.hub.Isolate("worker-1")
+		stop()
+		time.Sleep(10 * time.Minute)
+		w.standaloneWorker("worker-2", ordersQueue)
+		repaired := w.wantDead("orders", deadletter.Inert, deadletter.Safe)[1]
+		w.resubmit(ordersQueue, repaired, deadletter.ReplayOptions{})
+		w.drain(ordersQueue)
+		w.wantLedger("/customers", 3, 1)
 	})
 }
 
