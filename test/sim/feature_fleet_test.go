@@ -224,7 +224,8 @@ func (s *simulation) checkTrials() {
 				l := s.h.lives[pod(v.Owner)]
 				return v.CallStarted && l != nil && !l.spans(v.at, v.at.Add(second))
 			})
-			s.expect(checkTrials, called || killed || s.outlivedMessage(e.CorrelationID, e.At), "%s is dead-lettered with %s, although no call of it has failed", e.CorrelationID, e.Reason)
+			forged := slices.ContainsFunc(s.h.events, func(note control.Event) bool { return note.Kind == "forged" && note.Key == e.Key })
+			s.expect(checkTrials, called || killed || forged || s.outlivedMessage(e.CorrelationID, e.At), "%s is dead-lettered with %s, although no call of it has failed", e.CorrelationID, e.Reason)
 		}
 	}
 }

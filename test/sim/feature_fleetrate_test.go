@@ -21,6 +21,9 @@ const lastReservation = 2 * second
 // tokenLead is how long before its token under a fleet rate a call may be authorised.
 const tokenLead = 1250 * time.Millisecond
 
+// oldestToken is how long after its reservation a token may be used.
+const oldestToken = 15 * second
+
 // rate is a number of calls per period.
 type rate struct {
 	Calls  int
@@ -81,9 +84,24 @@ func (s *simulation) checkRate(taskType string) {
 			first++
 		}
 		s.actedOn(fleetRate, v.task)
-		s.expect(checkRate, n-first < most, "%s makes %d calls from %s to %s, under a limit of %d in %v",
+		restarts := s.jumpsBetween(calls[first].sent.Add(-oldestToken), v.sent)
+		s.expect(checkRate, n-first < most*(1+restarts), "%s makes %d calls from %s to %s, under a limit of %d in %v",
 			taskType, n-first+1, clockTime(calls[first].sent), clockTime(v.sent), limit.Calls, limit.Period)
 	}
+}
+
+// jumpsBetween counts the jumps of the servers' clock in a period. Limits are by that clock, so each starts a new period.
+func (s *simulation) jumpsBetween(from, until time.Time) (n int) {
+	var offset time.Duration
+	for _, e := range s.h.events {
+		if e.Service == "sim" && e.Kind == "jump" {
+			d, _ := time.ParseDuration(e.Reason)
+			if offset += d; !e.At.Add(-offset).Before(from) && !e.At.Add(-offset).After(until) {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 // checkRateUsed counts the requests from the backlog's first call for as long as a task has had none.

@@ -227,8 +227,18 @@ func (i *inspection) settled(e *control.Event, id string) {
 }
 
 // mayRelease reports whether a worker may abandon a message, which would wait in place, so that another gets it.
+// A request of its own must have failed.
 func (i *inspection) mayRelease(e *control.Event) bool {
-	return i.h.plan.has(noRetryQueue) && !i.h.plan.has(sessions) && i.events.count[handle(e)] <= maxReleases
+	if !i.h.plan.has(noRetryQueue) || i.h.plan.has(sessions) || i.events.count[handle(e)] > maxReleases {
+		return false
+	}
+	failed := slices.ContainsFunc(i.h.events, func(v control.Event) bool {
+		return v.Seq < e.Seq && v.Service == "vendor" && v.Client == e.Client && v.Kind != string(succeeds)
+	})
+	refused := slices.ContainsFunc(i.h.plan.Outages, func(o vendorOutage) bool { // the vendor records no refused connection
+		return o.Status == 0 && !i.now.at.Before(i.h.events[0].At.Add(o.From))
+	})
+	return failed || refused
 }
 
 // mayDrop reports whether a worker may complete a message and send nothing.
