@@ -77,7 +77,12 @@ func (o Options) readSheet(base table, separators string) (s sheet, err error) {
 	if err := s.checkHeader(); err != nil {
 		return s, err
 	}
-	return s, s.eachRow(func(r record) (bool, error) { return true, s.checkRow(r) })
+	return s, s.eachRow(func(r record) (bool, error) {
+		if isDecoration(r.names()) && !s.Accept.has(r.line) {
+			return true, nil // checkDoubts names it, with the other doubtful rows
+		}
+		return true, s.checkRow(r)
+	})
 }
 
 // eachRow visits the records except the header, which concatenated files repeat.

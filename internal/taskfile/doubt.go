@@ -30,10 +30,10 @@ func (s sheet) checkDoubts() error {
 	if err != nil {
 		return err
 	}
-	var doubts []error
+	doubts := s.doubtAlignment(sample)
 	above := tally{columns: make([]columnTally, s.width)}
 	err = s.eachRow(func(r record) (bool, error) {
-		values, kind := r.names()[:s.width], ""
+		values, kind := r.names()[:min(s.width, len(r.values))], "" // only a decoration may be shorter
 		switch {
 		case s.Accept.has(r.line):
 		case isDecoration(values):
@@ -42,6 +42,8 @@ func (s sheet) checkDoubts() error {
 			kind = "units or a second header"
 		case above.isTotal(values, r.line == lastLine):
 			kind, above.sinceTotal = "a total", 0
+		case r.line == lastLine && above.isFooter(values):
+			kind = "a footer"
 		}
 		if kind == "" {
 			above.add(values)
@@ -55,6 +57,19 @@ func (s sheet) checkDoubts() error {
 		return len(doubts) < maxDoubts, nil
 	})
 	return errors.Join(append(doubts, err)...)
+}
+
+// doubtAlignment reports a table that was printed for reading. Its blanks depend on the widest value,
+// so the same row would be another task in the next export.
+func (s sheet) doubtAlignment(sample []record) []error {
+	padded := func(v string) bool { return strings.HasSuffix(v, " ") || strings.Contains(v, "  ") }
+	for i, name := range s.header.values[:s.width] {
+		if len(sample) > 0 && padded(name) && padded(sample[0].values[i]) && !s.Accept.has(sample[0].line) {
+			return []error{fmt.Errorf("line %d looks aligned with blanks, which would be part of the value %.64q: export the table as CSV, as with psql --csv or sqlcmd -s, -W, or pass --accept-lines %[1]d to keep them",
+				sample[0].line, sample[0].values[i])}
+		}
+	}
+	return nil
 }
 
 // rowCount matches the footer of sqlcmd or psql.
@@ -110,8 +125,8 @@ type tally struct {
 }
 
 type columnTally struct {
-	filled, withDigit, amounts int
-	sum, subtotal              float64
+	filled, withDigit, withBlank, amounts int
+	sum, subtotal                         float64
 }
 
 func (t *tally) add(values []string) {
@@ -125,6 +140,9 @@ func (t *tally) add(values []string) {
 		}
 		if hasDigit(value) {
 			c.withDigit++
+		}
+		if strings.Contains(value, " ") {
+			c.withBlank++
 		}
 		if n, ok := amount(value); ok {
 			c.amounts, c.sum, c.subtotal = c.amounts+1, c.sum+n, c.subtotal+n
@@ -167,6 +185,16 @@ func (t *tally) isTotal(values []string, isLast bool) bool {
 		return unnamed && texts <= 1
 	}
 	return unnamed && isLast && t.rows > 1 && textGaps > 0 && texts == 0 // such as an average
+}
+
+// isFooter reports whether a row is only a phrase, below identifiers or beside columns that are otherwise full.
+func (t *tally) isFooter(values []string) bool {
+	c, phrase := t.columns[0], values[0]
+	if t.rows < 2 || c.withBlank > 0 || len(filled(values)) > 1 || !strings.Contains(phrase, " ") {
+		return false
+	}
+	leavesGap := slices.ContainsFunc(t.columns[1:], func(other columnTally) bool { return other.filled == t.rows })
+	return c.withDigit == t.rows || leavesGap && len(strings.Fields(phrase)) > 2
 }
 
 // cent is the rounding error that a displayed sum may have.

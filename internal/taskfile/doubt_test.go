@@ -22,6 +22,10 @@ func TestOpen_RejectsADoubtfulRow(t *testing.T) {
 		"id,who,net\nP1,Ada,7\nSubtotal,,7\nP2,Bo,8\n":            "line 3 looks like a total",
 		"id,who\n--,------\nP1,Ada\nP2,Bo\n":                      "line 2 looks like a rule",
 		"id\nP1\nP2\n\n(2 rows affected)\n":                       "line 5, the last row, looks like a rule or a row count",
+		"id,who\nP1,Ada\nP2,Bo\n,\nFilters: status is open,\n":    "line 5, the last row, looks like a footer",
+		"who,net\nAda,7\nBo,8\nExported on Monday,\n":             "line 4, the last row, looks like a footer",
+		"id\nP1\nP2\n2 rows selected.\n":                          "line 4, the last row, looks like a footer",
+		"id\nP1\nP2\nTotal: 2\n":                                  "line 4, the last row, looks like a footer",
 		"id,who,weight\n,,kg\nP1,Ada,7\nP2,Bo,8\n":                "line 2 looks like units",
 		"who,area\n-,[m2]\nAda,7\nBo,8\n":                         "line 2 looks like units",
 		"id,net\nNummer,Betrag\nP1,7\nP2,8\n":                     "line 2 looks like units or a second header",
@@ -70,17 +74,54 @@ func TestOpen_RejectsAListWithoutAHeader(t *testing.T) {
 }
 
 func TestOpen_RejectsAnObjectAroundAList(t *testing.T) {
-	const text = `{"orders":[{"id":1},{"id":2}]}`
-	if _, err := rows(text, Options{Type: "t"}); err == nil || !strings.Contains(err.Error(), "--accept-lines 1") {
-		t.Errorf("got %v", err)
-	}
-	for _, text := range []string{text, strings.Replace(text, "orders", "value", 1)} {
+	const list = `[{"id":1},{"id":2}]`
+	for _, text := range []string{`{"orders":` + list + `}`, `{"Documents":` + list + `,"_count":2,"_rid":"x"}`, `{"d":{"results":` + list + `}}`} {
+		if _, err := rows(text, Options{Type: "t"}); err == nil || !strings.Contains(err.Error(), "--accept-lines 1") {
+			t.Errorf("%s: got %v", text, err)
+		}
 		if got, err := rows(text, Options{Type: "t", Accept: Lines{{1, 1}}}); err != nil || !slices.Equal(got, []string{"t  " + text}) {
 			t.Errorf("with --accept-lines: got %q, %v", got, err)
 		}
 		if got, err := rows(text+"\n"+text, Options{Type: "t"}); err != nil || !slices.Equal(got, []string{"t  " + text, "t  " + text}) {
 			t.Errorf("as JSON Lines: got %q, %v", got, err)
 		}
+	}
+	const order = `{"id":1,"order":{"items":` + list + `}}`
+	if got, err := rows(order, Options{Type: "t"}); err != nil || len(got) != 1 {
+		t.Errorf("a payload with a list: got %q, %v", got, err)
+	}
+}
+
+func TestOpen_ReadsOnePageButNotSeveral(t *testing.T) {
+	const page = `{"Count":2,"value":[{"id":1},{"id":2}]}`
+	if got, err := rows(page, Options{Type: "t"}); err != nil || !slices.Equal(got, []string{`t  {"id":1}`, `t  {"id":2}`}) {
+		t.Errorf("got %q, %v", got, err)
+	}
+	if got, _ := rows(page+"\n"+page, Options{Type: "t"}); len(got) != 2 || !strings.Contains(got[1], "--accept-lines 2") {
+		t.Errorf("as JSON Lines: got %q", got)
+	}
+	for _, text := range []string{page, page + "\n" + page} {
+		if got, err := rows(text, Options{Type: "t", Accept: Lines{{1, 2}}}); err != nil || len(got) == 0 || got[len(got)-1] != "t  "+page {
+			t.Errorf("with --accept-lines: got %q, %v", got, err)
+		}
+	}
+}
+
+func TestOpen_RejectsAnAlignedTable(t *testing.T) {
+	for _, text := range []string{" id | net \n P1 |   7\n P2 |   8\n", "| id | net |\n| P1 | 7 |\n| P2 | 8 |\n", "id    net\nP1    7\nP2    8\n"} {
+		if got, err := rows(text, Options{Type: "t"}); err == nil || !strings.Contains(err.Error(), "line 2 looks aligned") {
+			t.Errorf("%q: got %q, %v", text, got, err)
+		}
+		if got, err := rows(text, Options{Type: "t", Accept: Lines{{2, 2}}}); err != nil || len(got) != 2 {
+			t.Errorf("%q with --accept-lines: got %q, %v", text, got, err)
+		}
+	}
+}
+
+func TestOpen_NamesEveryDecorationAtOnce(t *testing.T) {
+	_, err := rows("id,net\n--,---\nP1,7\n\n(1 row affected)\n", Options{Type: "t"})
+	if err == nil || !strings.Contains(err.Error(), "--skip-lines 2 ") || !strings.Contains(err.Error(), "--skip-lines 5 ") {
+		t.Errorf("got %v", err)
 	}
 }
 
@@ -100,6 +141,9 @@ func TestOpen_AcceptsOrdinaryOddities(t *testing.T) {
 		"who,note\nAda,-\n-,-\n",
 		"ref,who\nP1,Ada\nP2,Bo\n,Cy\n",
 		"who\nAda\nBo\n",
+		"who\nAda\nBo\nCy de Vries\n",
+		"who,note\nAda,x\nBo,y\nCy Young,\n",
+		"who,note\nAda ,x\nBo,y\n",
 		"sku\nWIDGET\nP1\nP2\n",
 		"address1,address2\n",
 	} {

@@ -11,61 +11,87 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// wrapper is an object whose only content is an array, as APIs return a list.
+// wrapper is an object whose only content is an array, or another wrapper, as APIs return a list.
 type wrapper struct {
-	field      string
-	start, end int64 // of the array
-	objects    int   // its elements that are objects
-	annotated  bool  // it has a field of OData or of Azure's paging
-	continues  bool  // it links to a next page
+	field      string // the array's path, with dots
+	start, end int64  // of the array
+	objects    int    // its elements that are objects
+	others     int    // its other elements
+	annotated  bool   // it has a field of OData or of Azure's paging
+	continues  bool   // it links to a next page
 }
 
-var annotation = regexp.MustCompile(`^@?odata\.|^@?nextLink$`)
+var (
+	annotation = regexp.MustCompile(`^@?odata\.|^@?nextLink$`)
+	// metadata matches the other fields that describe a list, such as those of PowerShell and Cosmos DB.
+	metadata = regexp.MustCompile(`(?i)^(count|_.*)$`)
+)
+
+// maxNesting limits the objects around a list. OData 2 has two.
+const maxNesting = 2
 
 var errNoWrapper = errors.New("not an object around a list")
 
 // readWrapper reads text that consists of one wrapper. After an error, w is what was read so far.
 func readWrapper(text []byte) (w wrapper, err error) {
 	d := jsontext.NewDecoder(bytes.NewReader(text), lenient...)
-	if open, err := d.ReadToken(); err != nil || open.Kind() != '{' {
-		return w, errNoWrapper
+	if err := w.readObject(d, ""); err != nil {
+		return w, err
 	}
-	others := 0
-	for d.PeekKind() != '}' {
-		token, err := d.ReadToken()
-		if err != nil {
-			return w, err
-		}
-		switch name := token.String(); {
-		case annotation.MatchString(name) || name == "count":
-			value, err := d.ReadValue()
-			if err != nil {
-				return w, err
-			}
-			w.annotated = w.annotated || name != "count"
-			w.continues = w.continues || strings.HasSuffix(name, "nextLink") && len(value) > 2 && value.Kind() == '"'
-		case w.end > 0 || d.PeekKind() != '[' || strings.EqualFold(name, "payload") || strings.EqualFold(name, "tasks"):
-			return w, errNoWrapper
-		default:
-			_, _ = d.ReadToken() // the bracket
-			w.field, w.start = name, d.InputOffset()-1
-			for d.PeekKind() != ']' {
-				if element, err := d.ReadValue(); err != nil {
-					return w, err
-				} else if element.Kind() == '{' {
-					w.objects++
-				} else {
-					others++
-				}
-			}
-			_, _ = d.ReadToken() // the bracket
-			w.end = d.InputOffset()
-		}
-	}
-	if _, err := d.ReadToken(); err != nil || w.end == 0 || others > 0 && !w.annotated || len(trim(text[d.InputOffset():])) > 0 {
+	if w.others > 0 && !w.annotated || len(trim(text[d.InputOffset():])) > 0 {
 		return w, errNoWrapper
 	}
 	return w, nil
+}
+
+// readObject reads an object that has the list, and otherwise only describes it.
+func (w *wrapper) readObject(d *jsontext.Decoder, path string) error {
+	if open, err := d.ReadToken(); err != nil || open.Kind() != '{' || d.StackDepth() > maxNesting {
+		return errNoWrapper
+	}
+	for d.PeekKind() != '}' {
+		token, err := d.ReadToken()
+		if err != nil {
+			return err
+		}
+		switch name := token.String(); {
+		case annotation.MatchString(name) || metadata.MatchString(name):
+			var value jsontext.Value
+			value, err = d.ReadValue()
+			w.annotated = w.annotated || annotation.MatchString(name)
+			w.continues = w.continues || strings.HasSuffix(name, "nextLink") && len(value) > 2 && value.Kind() == '"'
+		case w.end > 0 || strings.EqualFold(name, "payload") || strings.EqualFold(name, "tasks"):
+			return errNoWrapper
+		case d.PeekKind() == '[':
+			w.field, err = path+name, w.readArray(d)
+		default:
+			err = w.readObject(d, path+name+".")
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if _, err := d.ReadToken(); err != nil || w.end == 0 {
+		return errNoWrapper
+	}
+	return nil
+}
+
+func (w *wrapper) readArray(d *jsontext.Decoder) error {
+	_, _ = d.ReadToken() // the bracket
+	w.start = d.InputOffset() - 1
+	for d.PeekKind() != ']' {
+		if element, err := d.ReadValue(); err != nil {
+			return err
+		} else if element.Kind() == '{' {
+			w.objects++
+		} else {
+			w.others++
+		}
+	}
+	_, _ = d.ReadToken() // the bracket
+	w.end = d.InputOffset()
+	return nil
 }
 
 // mayWrapList reports whether the start of a file is a wrapper, or the first part of a large one.
@@ -80,7 +106,7 @@ func isPage(text []byte) bool {
 		return false
 	}
 	w, err := readWrapper(text)
-	return err == nil && w.annotated && w.field == "value"
+	return err == nil && w.field == "value" && (w.annotated || w.objects > 0) // the last page has no link
 }
 
 // openJSON reads an array, a sequence of objects, or the array in {"value":[…]}. An array under
@@ -96,7 +122,7 @@ func (o Options) openJSON(text []byte) (*File, error) {
 			f.Notes = []string{"warning: the file is one page of a longer list: submit the page at its nextLink too"}
 		}
 	case w.objects > 1 && o.Type != "":
-		return nil, fmt.Errorf(`line %d: the file is one object around the list %.64q: rename that field to "value" if each element is a task, or pass --accept-lines %[1]d if the object is one task`, line, w.field)
+		return nil, fmt.Errorf(`line %d: the file is one object around the list %.64q: keep only the array if each element is a task, or pass --accept-lines %[1]d if the object is one task`, line, w.field)
 	}
 	f.rows = func(yield func(Row) bool) error { return o.jsonRows(text, from, yield) }
 	return f, nil
