@@ -104,7 +104,7 @@ func TestFleet_DoesNotReportAdoptedBreakers(t *testing.T) {
 		states, err := w.conns.Cosmos.Types().States(t.Context())
 		w.must(err)
 		open := slices.DeleteFunc(states.Reports, func(r typestate.Report) bool { return r.State != typestate.Open })
-		if len(open) != 1 || open[0].Worker != "worker-0" {
+		if len(open) != 1 || open[0].Worker != "worker-0" || len(states.Of("another-queue").Reports) > 0 {
 			t.Errorf("open breakers are %+v", open)
 		}
 	})

@@ -175,6 +175,7 @@ func (srv *Server) blockedByType(ctx context.Context, taskType string, fallback 
 			return &wire.Cause{Reason: WaitPaused, Description: fmt.Sprintf("paused by %s: %s", p.By, p.Reason)}
 		}
 	}
+	states = states.Of(srv.Orchestrator.Queue)
 	due := fallback.Reason == WaitQueued || !fallback.Until.IsZero() && fallback.Until.Before(time.Now())
 	if open := breakersOf(states, taskType); len(open) > 0 && due {
 		why := fmt.Sprintf("%s: %v", open[0].State, open[0].Cause)

@@ -83,6 +83,19 @@ func TestTypes_ShowOpenBreakers(t *testing.T) {
 	})
 }
 
+func TestTypes_BreakerOfAnotherSourceHoldsNoExecutionBack(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.Create("queued")
+		report := typestate.Report{Worker: "w", Source: "orders", Type: "t", State: typestate.Open, ExpiresAt: time.Now().Add(time.Hour)}
+		if err := env.Types.(*cosmos.TypeStore).Report(t.Context(), "w", []typestate.Report{report}); err != nil {
+			t.Fatal(err)
+		}
+		if got := env.View("queued").Waiting; got.Reason != "queued" || strings.Contains(got.Description, "held back") {
+			t.Error(got)
+		}
+	})
+}
+
 func TestTypes_PauseWarnsOfAnUnknownType(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)

@@ -4,6 +4,7 @@ package typestate
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"oneeffect/internal/message"
@@ -40,6 +41,7 @@ const (
 // report healthy types.
 type Report struct {
 	Worker    string               `json:"worker"`
+	Source    string               `json:"source,omitzero"` // empty from a worker of 5082a43 or earlier
 	Type      string               `json:"type"`
 	Step      string               `json:"step,omitzero"`
 	State     string               `json:"state"`
@@ -52,6 +54,12 @@ type Report struct {
 type States struct {
 	Pauses  []Pause
 	Reports []Report
+}
+
+// Of leaves out the reports of workers that read another source.
+func (s States) Of(source string) States {
+	s.Reports = slices.DeleteFunc(slices.Clone(s.Reports), func(r Report) bool { return r.Source != "" && !strings.EqualFold(r.Source, source) })
+	return s
 }
 
 // Paused reports whether an operator has paused the type.
