@@ -204,14 +204,12 @@ func (l *letters) bulk(c *cobra.Command, done string, act func(context.Context, 
 			request.Filter.IDs = l.sequences // an earlier release knows only numbers, and prints no others
 		}
 	}
-	send := deadletter.Send(func(r client.BulkRequest) (client.BulkResponse, error) { return act(c.Context(), r) })
+	post := func(r client.BulkRequest) (client.BulkResponse, error) { return act(c.Context(), r) }
 	done = pastTense(done, l.dryRun)
-	var counts deadletter.Progress
 	out := stream[client.BulkResult]{app: a, line: a.progress(), field: "results", header: []string{"SEQUENCE", "EXECUTION", "VERDICT", "RESULT", "DETAIL"}}
 	out.key = func(r client.BulkResult) string { return r.Key }
-	err = send.All(request, func(r client.BulkResult, total int) error {
-		counts.Add(deadletter.Outcome(r.Result))
-		out.line.bar(counts.Handled(), total, fmt.Sprintf("%d %s", counts.Done, done))
+	counts, err := deadletter.Follow(request, post, func(r client.BulkResult, p deadletter.Progress) error {
+		out.line.bar(p.Handled(), p.Total, fmt.Sprintf("%d %s", p.Done, done))
 		outcome := r.Result
 		if outcome == string(deadletter.Done) {
 			outcome = done

@@ -71,7 +71,7 @@ func (b *replayBatch) replayTasks(c *cobra.Command, ids []string) (err error) {
 	}
 	r := b.app.newReplayReport()
 	b.named, r.total = ids, len(rows)
-	return b.replayRows(ctx, r, rowsOf(rows))
+	return b.replayRows(ctx, r, deadletter.Each(rows))
 }
 
 func (b *replayBatch) readPayload(c *cobra.Command, named int) (err error) {
@@ -123,23 +123,32 @@ func (b *replayBatch) namedRows(ctx context.Context, ids []string) (rows []*repl
 	return rows, err
 }
 
-// replayRows replays one execution at a time, so that an interrupt stops it after that one.
+// replayRows replays executions, and continues after one that the API rejects.
 func (b *replayBatch) replayRows(ctx context.Context, r *replayReport, rows iter.Seq2[*replayRow, error]) error {
-	for row, err := range rows {
-		if r.Interrupted = ctx.Err() != nil; err == nil && !r.Interrupted {
+	var endNotice func()
+	bulk := deadletter.Bulk[*replayRow]{
+		DryRun: b.dryRun, Report: func(result deadletter.Result[*replayRow], _ deadletter.Progress) error {
+			return r.add(result.Item, result.Err)
+		},
+		Plan: func(row *replayRow) (func() error, error) {
 			r.rows.line.bar(r.rows.count+1, r.total, plain(row.ExecutionID))
-			end := b.app.noticeInterrupt(ctx, row.ExecutionID, r.rows.line)
-			err = row.noteRejection(b.replayOne(context.WithoutCancel(ctx), row)) // so that its result is known
-			if end(); err == nil {
-				err = r.add(row)
+			endNotice = b.app.noticeInterrupt(ctx, row.ExecutionID, r.rows.line)
+			return b.plan(context.WithoutCancel(ctx), row) // so that its result is known
+		},
+		Fatal: func(result deadletter.Result[*replayRow]) error {
+			endNotice()
+			if _, own := errors.AsType[notReplayed](result.Err); own || rejectsOne(result.Err) {
+				return nil
 			}
-		}
-		if err != nil || r.Interrupted {
-			r.Resume = b.resume(r, row)
-			return b.finish(r, err)
-		}
+			return result.Err
+		},
 	}
-	return b.finish(r, nil)
+	at, err := bulk.Run(ctx, rows)
+	if err != nil {
+		r.Interrupted = errors.Is(err, ctx.Err())
+		r.Resume = b.resume(r, at)
+	}
+	return b.finish(r, err)
 }
 
 // noticeInterrupt tells the operator why an interrupt does not take effect at once.
@@ -157,37 +166,40 @@ func (a *app) noticeInterrupt(ctx context.Context, id string, line *progress) (e
 	}
 }
 
-// replayOne reads an execution, and replays it under its ETag. That cannot restart
+// plan reads an execution, and returns its replay under its ETag. That cannot restart
 // a later run, which another operator may have started and which may have failed too.
-func (b *replayBatch) replayOne(ctx context.Context, row *replayRow) error {
+func (b *replayBatch) plan(ctx context.Context, row *replayRow) (replay func() error, _ error) {
 	a := b.app
 	e, err := a.read(ctx, row.ExecutionID)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	verdict, repairs := e.status.Replay.Verdict, b.payload != nil && !message.SameSpelling(e.Payload, b.payload)
 	row.ExecutionID, row.Key, row.Run, row.invalidPayload = e.id, e.Key, e.Run, e.failureReason() == message.InvalidPayload && !repairs
 	row.unknownOutcome = e.Uncertain() && verdict == "" || verdict == deadletter.OutcomeUnknown
-	if row.Result, row.Detail = b.otherRun(e, row.failedRun, repairs); row.Result != "" {
-		return nil
+	if result, why := b.otherRun(e, row.failedRun, repairs); result != "" {
+		return nil, notReplayed{result, why}
 	}
 	o := client.ReplayOptions{Reason: b.reason, AssertNothingApplied: b.asserted, NewKey: b.newKey, Payload: string(b.payload), IfMatch: e.etag}
 	if b.dryRun {
-		return b.predict(ctx, e, o, row, repairs)
+		return nil, b.predict(ctx, e, o, row, repairs)
 	}
-	next, err := a.recordOf(a.api.Replay(ctx, e.id, o))
-	if err != nil {
-		return err
-	}
-	if row.Result, row.Run, row.Detail = replayed, next.Run, "the previous run failed with "+e.failureReason(); repairs {
-		a.warnOfRepair(next)
-	}
-	if next.Status == execution.Cancelled {
-		row.Result, row.Detail = refused, "its parent was cancelled during the replay, so it does not run"
-	} else if !b.newKey && !repairs && verdict == deadletter.RejectionStored {
-		row.Detail += "; " + expectRejection
-	}
-	return nil
+	return func() error {
+		next, err := a.recordOf(a.api.Replay(ctx, e.id, o))
+		if err != nil {
+			return err
+		}
+		if row.Result, row.Run, row.Detail = replayed, next.Run, "the previous run failed with "+e.failureReason(); repairs {
+			a.warnOfRepair(next)
+		}
+		if next.Status == execution.Cancelled {
+			return notReplayed{refused, "its parent was cancelled during the replay, so it does not run"}
+		}
+		if !b.newKey && !repairs && verdict == deadletter.RejectionStored {
+			row.Detail += "; " + expectRejection
+		}
+		return nil
+	}, nil
 }
 
 // predict reports the orchestrator's dry run. The verdict safe already predicts a plain replay (deadletter/O4).
@@ -204,12 +216,13 @@ func (b *replayBatch) predict(ctx context.Context, e record, o client.ReplayOpti
 	case err != nil && (response == nil || rejection{response}.kind() != api.NotPossible):
 		return b.app.apiError(err)
 	case err != nil && plainReplay && row.unknownOutcome:
-		row.Result, row.Detail = notEligible, "the call"+ofStep(e.status.FailedStep)+" may have succeeded: check the downstream, then resolve or use --assert-not-applied --run "+strconv.Itoa(e.Run)
+		return notReplayed{notEligible, "the call" + ofStep(e.status.FailedStep) + " may have succeeded: check the downstream, then resolve or use --assert-not-applied --run " + strconv.Itoa(e.Run)}
 	case err != nil:
-		row.Result, row.Detail = notEligible, flagNames.Replace(strings.TrimPrefix(response.Detail, fmt.Sprintf("cannot replay execution %q: ", e.id)))
+		why := flagNames.Replace(strings.TrimPrefix(response.Detail, fmt.Sprintf("cannot replay execution %q: ", e.id)))
 		if b.asserted && advice.Verdict == deadletter.Safe && advice.NotBefore.IsZero() {
-			row.Detail += "; it is safe without --assert-not-applied: omit that"
+			why += "; it is safe without --assert-not-applied: omit that"
 		}
+		return notReplayed{notEligible, why}
 	case repairs:
 		row.Detail = "with the new payload, under new idempotency keys"
 	case !b.newKey && advice.Verdict == deadletter.RejectionStored:
@@ -297,20 +310,13 @@ func (b *replayBatch) replayAll(ctx context.Context) error {
 		fmt.Fprintf(b.app.Stderr, "%d to replay; if interrupted, repeat the command with --through %d, which excludes newer failures\n", r.total, r.Through)
 	}
 	if r.total <= heldRows {
-		return b.replayRows(ctx, r, rowsOf(first))
+		return b.replayRows(ctx, r, deadletter.Each(first))
 	}
 	return b.replayRows(ctx, r, b.safeRows(ctx, func(client.DeadLetter) {}))
 }
 
 // heldRows is how many rows of --all are replayed without reading the queue a second time.
 const heldRows = 1000
-
-func rowsOf(rows []*replayRow) iter.Seq2[*replayRow, error] {
-	return func(yield func(*replayRow, error) bool) {
-		for i := 0; i < len(rows) && yield(rows[i], nil); i++ {
-		}
-	}
-}
 
 func ofStep(name string) string {
 	if name == "" {

@@ -36,16 +36,10 @@ type replayRow struct {
 	notFound, unknownOutcome, invalidPayload bool
 }
 
-// noteRejection records that the API rejected this replay, which lets the batch continue.
-// It returns any other error.
-func (row *replayRow) noteRejection(err error) error {
-	if !rejectsOne(err) {
-		return err
-	}
-	row.notFound = errors.Is(err, client.ErrNotFound) || errors.Is(err, errNoSuchKey)
-	row.Result, row.Detail = refused, flagNames.Replace(suggestSequence(row.ExecutionID, err).Error())
-	return nil
-}
+// notReplayed is the result of an execution that stays as it is, and the reason.
+type notReplayed struct{ result, why string }
+
+func (e notReplayed) Error() string { return e.why }
 
 // replayReport is the end of a replay's JSON output, after its rows.
 type replayReport struct {
@@ -69,8 +63,14 @@ func (a *app) newReplayReport() *replayReport {
 }
 
 // add counts a result and prints its row at once, so that it is not lost if the process is killed.
-func (r *replayReport) add(row *replayRow) error {
+func (r *replayReport) add(row *replayRow, cause error) error {
 	a := r.rows.app
+	if left, ok := errors.AsType[notReplayed](cause); ok {
+		row.Result, row.Detail = left.result, left.why
+	} else if cause != nil { // a rejection by the API
+		row.notFound = errors.Is(cause, client.ErrNotFound) || errors.Is(cause, errNoSuchKey)
+		row.Result, row.Detail = refused, flagNames.Replace(suggestSequence(row.ExecutionID, cause).Error())
+	}
 	switch r.results[row.Result]++; {
 	case row.Result == refused:
 		r.rejected.unknownOutcome = r.rejected.unknownOutcome || row.unknownOutcome

@@ -3,8 +3,10 @@ package dashboard
 import (
 	"cmp"
 	"maps"
+	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"oneeffect/internal/deadletter"
@@ -66,25 +68,38 @@ func (q taskLetters) groups(r *http.Request, f deadletter.Filter) (summary deadl
 }
 
 func (q taskLetters) bulk(r *http.Request, request bulkRequest, report func(result, int)) error {
-	send := deadletter.Send(func(batch wire.BulkRequest) (response wire.BulkResponse, err error) {
+	post := func(batch wire.BulkRequest) (response wire.BulkResponse, err error) {
 		_, err = q.s.call(r, http.MethodPost, "/v1/dead-letters/"+request.Action, nil, batch, &response)
 		return response, err
-	})
-	visit := func(b wire.BulkResult, total int) error {
+	}
+	visit := func(b wire.BulkResult, p deadletter.Progress) error {
 		row := taskRow(wire.DeadLetter{Key: b.Key, Sequence: b.Sequence, ID: b.ID, ExecutionID: b.ExecutionID, Type: b.Type, Verdict: b.Verdict})
-		report(result{row, deadletter.Outcome(b.Result), b.Detail, deadletter.NeedsCheck(b.Verdict)}, total)
+		report(result{row, deadletter.Outcome(b.Result), b.Detail, deadletter.NeedsCheck(b.Verdict)}, cmp.Or(request.Previewed, p.Total))
 		return nil
 	}
+	batches, err := batchesOf(request)
+	for i := 0; err == nil && i < len(batches); i++ {
+		_, err = deadletter.Follow(batches[i], post, visit)
+	}
+	return err
+}
+
+// batchesOf returns the API's requests: one for a preview, and otherwise as many as the IDs need.
+func batchesOf(request bulkRequest) (batches []wire.BulkRequest, err error) {
 	batch := wire.BulkRequest{Filter: wire.Filter(request.Filter), Reason: request.Reason, DryRun: request.Preview}
 	if request.Preview {
-		return send.All(batch, visit)
+		return []wire.BulkRequest{batch}, nil
 	}
-	ids := make([]deadletter.ID, len(request.IDs))
-	for i, text := range request.IDs {
-		var err error
-		if ids[i], err = deadletter.ParseID(text); err != nil {
-			return errSelection
+	for ids := range slices.Chunk(request.IDs, deadletter.MaxBulk) {
+		batch.Filter.IDs, batch.From, batch.Limit = ids, math.MaxInt64, len(ids)
+		for _, text := range ids {
+			id, err := deadletter.ParseID(text)
+			if err != nil {
+				return nil, errSelection
+			}
+			batch.From = min(batch.From, id.Sequence)
 		}
+		batches = append(batches, batch)
 	}
-	return send.Only(batch, ids, visit)
+	return batches, nil
 }

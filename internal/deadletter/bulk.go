@@ -1,10 +1,14 @@
 package deadletter
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
 	"slices"
-	"sync/atomic"
 
 	"oneeffect/internal/concurrency"
+	"oneeffect/internal/delivery"
 )
 
 // Outcome is what a bulk action did with one dead letter.
@@ -17,11 +21,12 @@ const (
 	Failed  Outcome = "failed"  // the planned change returned an error
 )
 
-// Result is the outcome for one dead letter. Err is nil if it is Done.
+// Result is the outcome for one dead letter.
 type Result[T any] struct {
 	Item    T
 	Outcome Outcome
-	Err     error
+	Err     error // nil if it is Done, unless it Remains
+	Remains bool  // its removal has failed with Err
 }
 
 // Progress counts the results of a bulk action.
@@ -45,60 +50,130 @@ func (p *Progress) Add(o Outcome) {
 // Handled returns the number of results.
 func (p Progress) Handled() int { return p.Done + p.Skipped + p.Failed }
 
-// Bulk is a replay, resolve or discard of several dead letters.
-type Bulk[T any] struct {
-	DryRun      bool
-	Concurrency int // 0: one at a time, in order
+// RemovalBatch is how many results of a discard wait for their removal, at most.
+const RemovalBatch = 1000
 
-	// Plan returns the change to apply, which may be nil, or why the dead letter must
-	// stay. It must not write, because a dry run calls it too.
+// ErrRemovalContinues is the error of a removal that goes on after the request's deadline.
+var ErrRemovalContinues = errors.New("the message is deep in the queue, and is being removed in the background")
+
+// Bulk drives every replay, resolve and discard of several dead letters or executions: it plans,
+// applies, removes and reports.
+type Bulk[T any] struct {
+	Progress // the caller sets Total
+	DryRun   bool
+	Discard  bool // the removal is the action, so a result waits for it and fails with it
+
+	// Plan returns the change to apply, or why the dead letter must stay. It must not
+	// write, because a dry run calls it too.
 	Plan func(T) (apply func() error, err error)
-	// After, if set, receives each result. An error stops the run and drops that result.
-	After func(Result[T]) error
-	// Remove, if set, deletes the dead letters that are Done, also after a stop.
-	Remove func(done []T)
+	// Fatal returns an error if the cause of a result concerns the remaining items too. That
+	// stops Run, and the result is not reported.
+	Fatal func(Result[T]) error
+	// Report receives each result in order. An error stops the action.
+	Report func(Result[T], Progress) error
+
+	// Ref is nil if applying an item also removes its dead letter. Otherwise Remove deletes those
+	// that are Done: at the end, also after a stop, and whenever RemovalDue accepts their number.
+	Ref        func(T) delivery.Ref
+	Remove     func([]delivery.Ref) (left []delivery.Ref, err error)
+	RemovalDue func(done int) bool
+
+	done       []delivery.Ref // applied, and not yet removed
+	unreported []Result[T]
 }
 
-// Run returns the results in the order of items, and the error that stopped it.
-func (b Bulk[T]) Run(items []T) ([]Result[T], error) {
+// Run handles one item at a time, so that replays keep their order and an interrupt takes effect
+// between two. After an error, at is the item at which it stopped.
+func (b *Bulk[T]) Run(ctx context.Context, items iter.Seq2[T, error]) (at T, err error) {
+	for at, err = range items {
+		if err = cmp.Or(ctx.Err(), err); err == nil {
+			err = b.step(at)
+		}
+		if err != nil {
+			break
+		}
+	}
+	return at, cmp.Or(err, b.flush())
+}
+
+// RunParallel handles every item, MaxParallel at a time, and reports after one removal.
+func (b *Bulk[T]) RunParallel(items []T) error {
 	results := make([]Result[T], len(items))
-	var stopping atomic.Bool
-	stopped := concurrency.ForEach(len(items), max(b.Concurrency, 1), func(i int) error {
-		if stopping.Load() {
-			return nil
-		}
-		r := b.process(items[i])
-		if b.After != nil {
-			if err := b.After(r); err != nil {
-				stopping.Store(true)
-				return err
-			}
-		}
-		results[i] = r
+	_ = concurrency.ForEach(len(items), MaxParallel, func(i int) error { // errors are results
+		results[i] = b.process(items[i])
 		return nil
 	})
-	results = slices.DeleteFunc(results, func(r Result[T]) bool { return r.Outcome == "" })
-	var done []T
 	for _, r := range results {
-		if r.Outcome == Done {
-			done = append(done, r.Item)
-		}
+		b.record(r)
 	}
-	if b.Remove != nil && !b.DryRun && len(done) > 0 {
-		b.Remove(done)
-	}
-	return results, stopped
+	return b.flush()
 }
 
-func (b Bulk[T]) process(item T) Result[T] {
-	apply, err := b.Plan(item)
-	if err != nil {
-		return Result[T]{item, Skipped, err}
+func (b *Bulk[T]) step(item T) error {
+	r := b.process(item)
+	if err := b.Fatal(r); err != nil {
+		return err
 	}
-	if apply != nil && !b.DryRun {
-		if err := apply(); err != nil {
-			return Result[T]{item, Failed, err}
+	if b.record(r); !b.Discard || b.DryRun || len(b.unreported) > RemovalBatch {
+		if err := b.report(); err != nil {
+			return err
 		}
 	}
-	return Result[T]{item, Done, nil}
+	if len(b.done) > 0 && b.RemovalDue(len(b.done)) {
+		return b.flush()
+	}
+	return nil
+}
+
+func (b *Bulk[T]) process(item T) Result[T] {
+	apply, err := b.Plan(item)
+	if err != nil {
+		return Result[T]{Item: item, Outcome: Skipped, Err: err}
+	}
+	if !b.DryRun {
+		if err := apply(); err != nil {
+			return Result[T]{Item: item, Outcome: Failed, Err: err}
+		}
+	}
+	return Result[T]{Item: item, Outcome: Done}
+}
+
+func (b *Bulk[T]) record(r Result[T]) {
+	if b.unreported = append(b.unreported, r); r.Outcome == Done && !b.DryRun && b.Ref != nil {
+		b.done = append(b.done, b.Ref(r.Item))
+	}
+}
+
+// flush removes the dead letters that are done, and reports the results that have waited for that.
+func (b *Bulk[T]) flush() error {
+	if len(b.done) == 0 {
+		return b.report()
+	}
+	left, err := b.Remove(b.done)
+	b.done = nil
+	for i := range b.unreported {
+		if r := &b.unreported[i]; len(left) > 0 && slices.Contains(left, b.Ref(r.Item)) {
+			if r.Remains, r.Err = true, err; b.Discard && !errors.Is(err, ErrRemovalContinues) {
+				r.Outcome = Failed
+			}
+		}
+	}
+	return b.report()
+}
+
+func (b *Bulk[T]) report() (err error) {
+	for i := 0; err == nil && i < len(b.unreported); i++ {
+		b.Add(b.unreported[i].Outcome)
+		err = b.Report(b.unreported[i], b.Progress)
+	}
+	b.unreported = nil
+	return err
+}
+
+// Each returns items for Run.
+func Each[T any](items []T) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		for i := 0; i < len(items) && yield(items[i], nil); i++ {
+		}
+	}
 }

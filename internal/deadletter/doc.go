@@ -13,8 +13,8 @@
 // action is applied before its dead letter is removed, so an interruption can leave a dead
 // letter behind but cannot lose one.
 //
-// An ID names one dead letter even if its queue is recreated. Send drives a bulk action from
-// a client of the API.
+// An ID names one dead letter even if its queue is recreated. The API runs one Bulk per
+// request, and its clients Follow the requests of a larger action.
 //
 //	O4  Viewing a dead letter changes nothing. Its verdict predicts the result of a
 //	    replay.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"oneeffect/internal/delivery"
@@ -15,9 +14,6 @@ import (
 
 // MaxBulk is the most dead letters that one BulkRequest handles.
 const MaxBulk = 1000
-
-// ErrRemovalContinues is the error of a Source that goes on removing after the request's deadline.
-var ErrRemovalContinues = errors.New("the message is deep in the queue, and is being removed in the background")
 
 // BulkRequest is a bulk replay or discard of tasks.
 type BulkRequest struct {
@@ -63,43 +59,49 @@ func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error
 	if req.From == 0 {
 		response.Total = len(tasks)
 	}
-	if next > 0 {
+	if next > 0 && !req.Filter.endsBefore(next) {
 		if response.Next, response.Total, err = continuation(ctx, s, req, next, len(tasks)); err != nil {
 			return wire.BulkResponse{}, err
 		}
 	}
-	var left []delivery.Ref
-	results, _ := Bulk[Task]{DryRun: req.DryRun, Concurrency: MaxParallel, Plan: plan, Remove: func(done []Task) {
-		refs := make([]delivery.Ref, len(done))
-		for i, t := range done {
-			refs[i] = t.ref
-		}
-		left, err = s.RemoveAll(ctx, refs) // the source logs the cause
-	}}.Run(tasks) // only After can stop a run
-	var counts Progress
-	for _, r := range results {
+	b := Bulk[Task]{
+		DryRun: req.DryRun, Discard: discard, Plan: plan, Ref: func(t Task) delivery.Ref { return t.ref },
+		Remove: func(done []delivery.Ref) ([]delivery.Ref, error) { return s.RemoveAll(ctx, done) }, // the source logs the cause
+	}
+	b.Report = func(r Result[Task], p Progress) error {
 		t := r.Item
 		result := wire.BulkResult{Key: t.Key, ID: t.ID, Sequence: t.Sequence, ExecutionID: t.ExecutionID, Type: t.Type, Verdict: t.Verdict, Result: string(r.Outcome)}
-		switch remains := slices.Contains(left, t.ref); {
-		case r.Outcome == Skipped:
+		switch {
+		case r.Outcome == Skipped, errors.Is(r.Err, ErrRemovalContinues):
 			result.Detail = r.Err.Error()
+		case r.Remains:
+			result.Detail = "the message is still in the queue, because it is locked or Service Bus failed: discard it later"
 		case r.Outcome == Failed:
 			result.Detail = describe(r.Err)
-		case remains && errors.Is(err, ErrRemovalContinues):
-			result.Detail = err.Error()
-		case remains:
-			result.Detail = "the message is still in the queue, because it is locked or Service Bus failed: discard it later"
-			if discard {
-				result.Result = string(Failed)
-			}
 		case !discard && (t.Reason == message.InvalidPayload || t.Reason == message.WorkflowFailed || t.Reason == message.WorkflowStopped):
 			result.Detail = t.Why // warns that the replay fails again
 		}
-		counts.Add(Outcome(result.Result))
-		response.Results = append(response.Results, result)
+		response.Results, response.Done, response.Skipped, response.Failed = append(response.Results, result), p.Done, p.Skipped, p.Failed
+		return nil
 	}
-	response.Done, response.Skipped, response.Failed = counts.Done, counts.Skipped, counts.Failed
-	return response, nil
+	err = b.RunParallel(tasks)
+	return response, err
+}
+
+// Follow posts a request to the API, then each request that continues it, and reports their results.
+func Follow(request wire.BulkRequest, post func(wire.BulkRequest) (wire.BulkResponse, error), report func(wire.BulkResult, Progress) error) (p Progress, _ error) {
+	for next := &request; next != nil; {
+		page, err := post(*next)
+		p.Total, next = max(p.Total, page.Total), page.Next
+		for i := 0; err == nil && i < len(page.Results); i++ {
+			p.Add(Outcome(page.Results[i].Result))
+			err = report(page.Results[i], p)
+		}
+		if err != nil {
+			return p, err
+		}
+	}
+	return p, nil
 }
 
 // countTime is how long the first request of a bulk action spends on its total.

@@ -2,6 +2,7 @@ package deadletter
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -48,6 +49,11 @@ func (f Filter) ForTasks(executionsOfKey []string) (TaskFilter, error) {
 func (f TaskFilter) matches(d delivery.Dead, t Task) (bool, error) {
 	named, err := f.ids.Has(d)
 	return (named || f.IDs == nil) && f.Matches(d, t.Type) && (f.Key == "" || slices.Contains(f.executions, t.ExecutionID)), err
+}
+
+// endsBefore reports whether the filter names dead letters, all before a sequence number.
+func (f TaskFilter) endsBefore(sequence int64) bool {
+	return len(f.ids) > 0 && slices.Max(slices.Collect(maps.Keys(f.ids))) < sequence
 }
 
 // Select returns up to limit matching dead letters of the task queue, as Selector.Select does.

@@ -42,7 +42,7 @@ func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.Repl
 	o.warnOfTarget()
 	started := startedRuns{seed: maphash.MakeSeed(), runs: map[uint64]int{}}
 	b := bulkRun{Action: a, o: o, oneRun: options.Asserted || options.NewKey}
-	b.plan = func(r *Result) (func() error, error) {
+	b.bulk.Plan = func(r *Result) (func() error, error) {
 		m, err := r.Replay(options)
 		run := started.of(r.Message)
 		switch {
@@ -106,7 +106,7 @@ func (s startedRuns) add(m deadletter.Message, sent delivery.Dead) {
 // steps, and removes the dead letter.
 func (o *Operator) Resolve(ctx context.Context, a Action, request claim.ResolveRequest) (deadletter.Progress, error) {
 	b := bulkRun{Action: a, o: o}
-	b.plan = func(r *Result) (func() error, error) {
+	b.bulk.Plan = func(r *Result) (func() error, error) {
 		next, err := r.PlanResolve(request)
 		if err != nil {
 			return nil, err
@@ -156,8 +156,8 @@ func (o *Operator) announce(ctx context.Context, m deadletter.Message, reason st
 // Discard removes dead letters, and leaves the status of their claims unchanged. One whose call may have
 // succeeded must be selected explicitly.
 func (o *Operator) Discard(ctx context.Context, a Action) (deadletter.Progress, error) {
-	b := bulkRun{Action: a, o: o, onlyRemove: true}
-	b.plan = func(r *Result) (func() error, error) {
+	b := bulkRun{Action: a, o: o, bulk: deadletter.Bulk[*Result]{Discard: true}}
+	b.bulk.Plan = func(r *Result) (func() error, error) {
 		switch {
 		case len(a.IDs) > 0, a.Filter.Discards(r.Verdict, r.NeedsCheck()):
 			return func() error {

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"iter"
 	"slices"
 	"strings"
 
@@ -72,22 +72,14 @@ func (e RemovalError) Error() string {
 
 func (e RemovalError) Unwrap() error { return e.Err }
 
-// removalBatch is how many dead letters are removed together, at least.
-const removalBatch = 1000
-
-// bulkRun is one action in progress. It holds a page of messages and the IDs of
-// those that await their removal.
+// bulkRun feeds a deadletter.Bulk with the messages of an Action, a page at a time.
 type bulkRun struct {
 	Action
-	o          *Operator
-	plan       func(*Result) (apply func() error, err error) // as in deadletter.Bulk
-	oneRun     bool                                          // a claim id must not select several runs
-	onlyRemove bool                                          // the removal is the action
+	o      *Operator
+	bulk   deadletter.Bulk[*Result] // the caller sets Plan and Discard
+	oneRun bool                     // a claim id must not select several runs
 
-	progress   deadletter.Progress
-	unreported []*Result
-	done       map[delivery.Ref]string // IDs: applied and not yet removed
-	kept       int                     // messages ahead that stay, and that each removal has to lock
+	ahead      int // messages of the current queue that were read, and not yet passed to a removal
 	notRemoved RemovalError
 }
 
@@ -95,22 +87,22 @@ type bulkRun struct {
 func (b *bulkRun) run(ctx context.Context) (deadletter.Progress, error) {
 	r, err := b.o.read(ctx, b.Selection)
 	if err != nil {
-		return b.progress, err
+		return deadletter.Progress{}, err
 	}
 	defer r.warn()
-	b.done = map[delivery.Ref]string{}
+	b.bulk.DryRun, b.bulk.Fatal, b.bulk.Report, b.bulk.Ref = b.DryRun, stopsAction, b.report, (*Result).Ref
 	if len(b.IDs) > 0 {
 		err = b.runNamed(ctx, r)
 	} else {
 		err = b.runAll(ctx, r)
 	}
 	if err != nil && ctx.Err() != nil {
-		err = fmt.Errorf("interrupted after %d of %d dead letters: %w", b.progress.Handled(), b.progress.Total, ctx.Err())
+		err = fmt.Errorf("interrupted after %d of %d dead letters: %w", b.bulk.Handled(), b.bulk.Total, ctx.Err())
 	}
 	if b.notRemoved.Err != nil {
 		err = errors.Join(err, b.notRemoved)
 	}
-	return b.progress, err
+	return b.bulk.Progress, err
 }
 
 // runNamed reads every claim first, so that a wrong ID changes nothing.
@@ -127,10 +119,15 @@ func (b *bulkRun) runNamed(ctx context.Context, r *reader) error {
 			return ErrChanged
 		}
 	}
-	b.progress.Total = len(named)
+	b.bulk.Total = len(named)
 	for _, q := range r.queues {
-		err := b.apply(ctx, slices.DeleteFunc(slices.Clone(named), func(m deadletter.Message) bool { return m.Entity != q.entity }))
-		if b.remove(ctx, q); err != nil {
+		var own []*Result
+		for _, m := range named {
+			if m.Entity == q.entity {
+				own = append(own, &Result{Message: m})
+			}
+		}
+		if err := b.apply(ctx, q, deadletter.Each(own)); err != nil {
 			return err
 		}
 	}
@@ -151,101 +148,89 @@ func (b *bulkRun) runAll(ctx context.Context, r *reader) error {
 		if err != nil {
 			return err
 		}
-		b.progress.Total += extents[i].Count
+		b.bulk.Total += extents[i].Count
 	}
 	for i, q := range r.queues {
 		if extents[i].Count == 0 {
 			continue
 		}
-		b.kept = 0
-		err := r.scan(ctx, q, r.From, extents[i].Last, 0, func(page []delivery.Dead, others int) error {
-			page = slices.DeleteFunc(page, func(d delivery.Dead) bool { return !extents[i].Covers(d) })
+		if err := b.apply(ctx, q, b.within(ctx, r, q, extents[i])); err != nil {
+			return err
+		}
+	}
+	b.bulk.Total = b.bulk.Handled() // another tool may have removed some
+	return nil
+}
+
+// errStopped ends a scan whose reader has stopped.
+var errStopped = errors.New("stopped")
+
+// within returns the selected messages that an extent covers.
+func (b *bulkRun) within(ctx context.Context, r *reader, q entityQueue, extent deadletter.Extent) iter.Seq2[*Result, error] {
+	return func(yield func(*Result, error) bool) {
+		err := r.scan(ctx, q, r.From, extent.Last, 0, func(page []delivery.Dead, others int) error {
+			page = slices.DeleteFunc(page, func(d delivery.Dead) bool { return !extent.Covers(d) })
 			selected, err := r.judge(ctx, q, page)
 			if err != nil {
 				return err
 			}
-			b.progress.Total -= len(page) - len(selected)
-			b.kept += others + len(page) - len(selected)
-			if err = b.apply(ctx, selected); err == nil && b.removalDue(q) {
-				b.remove(ctx, q)
+			b.bulk.Total -= len(page) - len(selected)
+			b.ahead += others + len(page) - len(selected)
+			for _, m := range selected {
+				if b.ahead++; !yield(&Result{Message: m}, nil) {
+					return errStopped
+				}
 			}
-			return err
+			return nil
 		})
-		if b.remove(ctx, q); err != nil {
-			return err
+		if err != nil && !errors.Is(err, errStopped) {
+			yield(nil, err)
 		}
 	}
-	b.progress.Total = b.progress.Handled() // another tool may have removed some
+}
+
+// apply runs the action on messages of one queue. It removes them even after an interrupt, so
+// that repeating the action does not apply it to them again.
+func (b *bulkRun) apply(ctx context.Context, q entityQueue, messages iter.Seq2[*Result, error]) error {
+	b.ahead = 0
+	b.bulk.Remove = func(done []delivery.Ref) ([]delivery.Ref, error) {
+		left, err := b.o.remove(context.WithoutCancel(ctx), q, done)
+		b.ahead, b.notRemoved.Err = b.ahead-len(done), cmp.Or(b.notRemoved.Err, err)
+		for _, ref := range left {
+			b.notRemoved.IDs = append(b.notRemoved.IDs, q.prefix+deadletter.IDOf(ref).String())
+		}
+		return left, err
+	}
+	// A removal waits until it deletes at least as many messages as it merely locks, which keeps the
+	// whole cost linear. In an error queue a lock counts as a delivery, so others are locked only once.
+	b.bulk.RemovalDue = func(done int) bool {
+		kept := b.ahead - done
+		return len(b.IDs) == 0 && done >= max(deadletter.RemovalBatch, kept) && (kept == 0 && b.From == 0 || !q.Forwarded())
+	}
+	_, err := b.bulk.Run(ctx, messages)
+	return cmp.Or(err, ctx.Err())
+}
+
+func stopsAction(r deadletter.Result[*Result]) error {
+	_, unsendable := errors.AsType[unsendableError](r.Err)
+	_, claimChanged := errors.AsType[claim.ResolveError](r.Err)
+	if r.Outcome == deadletter.Failed && !unsendable && !claimChanged {
+		return fmt.Errorf("stopped at dead letter %s: %w", r.Item.ID, r.Err)
+	}
 	return nil
 }
 
-// removalDue waits until a removal deletes at least as many messages as it merely locks, which
-// keeps the whole cost linear. In an error queue a lock counts as a delivery, so others are
-// locked only once, at the end.
-func (b *bulkRun) removalDue(q entityQueue) bool {
-	return len(b.done) >= max(removalBatch, b.kept) && (b.kept == 0 && b.From == 0 || !q.Forwarded())
-}
-
-// apply handles dead letters one at a time, so that replays keep their order.
-func (b *bulkRun) apply(ctx context.Context, messages []deadletter.Message) error {
-	results := make([]*Result, len(messages))
-	for i, m := range messages {
-		results[i] = &Result{Message: m}
+func (b *bulkRun) report(r deadletter.Result[*Result], p deadletter.Progress) error {
+	result := *r.Item
+	result.Outcome, result.Err = r.Outcome, r.Err
+	_, result.Excluded = errors.AsType[excludedError](r.Err)
+	if errors.Is(r.Err, delivery.ErrRemovalUnconfirmed) {
+		result.Err = fmt.Errorf("it may not have been removed: %w", r.Err)
+	} else if r.Remains {
+		result.Err = fmt.Errorf("it was not removed: %w", r.Err)
 	}
-	if err := ctx.Err(); err != nil {
-		return err
+	if b.Report != nil {
+		b.Report(result, p)
 	}
-	_, err := deadletter.Bulk[*Result]{DryRun: b.DryRun, Plan: b.plan, After: func(r deadletter.Result[*Result]) error {
-		_, unsendable := errors.AsType[unsendableError](r.Err)
-		_, claimChanged := errors.AsType[claim.ResolveError](r.Err)
-		if r.Outcome == deadletter.Failed && !unsendable && !claimChanged {
-			return fmt.Errorf("stopped at dead letter %s: %w", r.Item.ID, r.Err)
-		}
-		r.Item.Outcome, r.Item.Err = r.Outcome, r.Err
-		_, r.Item.Excluded = errors.AsType[excludedError](r.Err)
-		if r.Outcome != deadletter.Done {
-			b.kept++
-		} else if !b.DryRun {
-			b.done[r.Item.Ref()] = r.Item.ID
-		}
-		// A discard waits for its removal, unless that would hold too many messages.
-		if b.unreported = append(b.unreported, r.Item); !b.onlyRemove || b.DryRun || len(b.unreported) > removalBatch+deadletter.MaxPage {
-			b.report()
-		}
-		return ctx.Err()
-	}}.Run(results)
-	return err
-}
-
-// remove deletes the dead letters that are done. It also does after an interrupt, so that
-// repeating the action does not apply it to them again.
-func (b *bulkRun) remove(ctx context.Context, q entityQueue) {
-	defer b.report()
-	if len(b.done) == 0 {
-		return
-	}
-	left, err := b.o.remove(context.WithoutCancel(ctx), q, slices.Collect(maps.Keys(b.done)))
-	b.notRemoved.Err = cmp.Or(b.notRemoved.Err, err)
-	for _, ref := range left {
-		b.notRemoved.IDs = append(b.notRemoved.IDs, b.done[ref])
-	}
-	clear(b.done)
-	outcome := "it was not removed"
-	if errors.Is(err, delivery.ErrRemovalUnconfirmed) {
-		outcome = "it may not have been removed"
-	}
-	for _, r := range b.unreported {
-		if slices.Contains(left, r.Ref()) {
-			r.Outcome, r.Err = deadletter.Failed, fmt.Errorf("%s: %w", outcome, err)
-		}
-	}
-}
-
-func (b *bulkRun) report() {
-	for _, r := range b.unreported {
-		if b.progress.Add(r.Outcome); b.Report != nil {
-			b.Report(*r, b.progress)
-		}
-	}
-	b.unreported = nil
+	return nil
 }
