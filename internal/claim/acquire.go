@@ -40,7 +40,7 @@ const (
 	Busy           // the claim is leased, not yet due, or waiting for another handler
 	Failed         // publish the stored failure, perhaps again
 	Rejected       // dead-letter the message; the execution is unaffected
-	Replaced       // drop the message: a later run or a repair has replaced it
+	Replaced       // drop the message: a later run, a repair or a wake-up has replaced it
 )
 
 // String returns the verdict attribute of logs and metrics. Queries depend on these values.
@@ -70,8 +70,19 @@ func Acquire(current *Claim, age time.Duration, req Request, owner string, p Pol
 		}
 		return a.create()
 	}
-	old := *current
+	if next, s, write = a.decide(*current); write {
+		req.handOver(current, &next)
+		s.Claim = next
+	}
+	return next, s, write
+}
+
+// decide is Acquire for a claim that exists.
+func (a *acquisition) decide(old Claim) (Claim, State, bool) {
+	req, p := &a.req, a.policy
 	switch {
+	case req.handedOver(&old):
+		return old, State{Kind: Replaced, Claim: old}, false
 	case !req.hasPayload(old.Fingerprint, old.Digits):
 		return a.otherPayload(old)
 	case req.bringsRepair(&old): // with the same fingerprint
@@ -84,12 +95,12 @@ func Acquire(current *Claim, age time.Duration, req Request, owner string, p Pol
 		return old, State{Kind: Cancelled, Claim: old}, false
 	case old.Status == StatusFailed && req.Run <= old.Run:
 		return old, State{Kind: Failed, Claim: old}, false
-	case old.leased(age, p):
+	case old.leased(a.age, p):
 		// A negative age means that the clock of Cosmos DB was set back. It does not
 		// make the lease longer.
-		return old, State{Kind: Busy, Wait: old.takeoverAge(p) - max(age, 0) + clockResolution, Claim: old}, false
+		return old, State{Kind: Busy, Wait: old.takeoverAge(p) - max(a.age, 0) + clockResolution, Claim: old}, false
 	case old.CancelRequested:
-		next = cancelled(old, owner, p)
+		next := cancelled(old, a.owner, p)
 		return next, State{Kind: Cancelled, Claim: next}, true
 	case req.Resubmitted && old.Replay(a.now) == ReplayNeedsAssertion:
 		return old, State{Kind: Failed, Claim: old}, false

@@ -48,6 +48,7 @@ type Claim struct {
 	Waiting         *Waiting  // read it through WaitingFor
 	Deadline        time.Time // replaces an earlier deadline; read it through Schedule
 	NotAfter        time.Time // replaces an earlier notAfter; read it through LastsUntil
+	Carrier         Carrier   // on an existing queue, once a wake-up has replaced the producer's message
 	CancelRequested bool      // no further call is authorised
 
 	// What it has done.

@@ -50,8 +50,8 @@
 //	C16  A workflow calls a step only after a confirmed write has stored every earlier result and
 //	     named that step as pending. A function that differs from the journal makes no call.
 //	C17  A signal is stored once, and at most one wait consumes it. A workflow never waits for
-//	     a stored signal unless a wake-up is due, or the relay still owes one. A wait times out only
-//	     after a write has shown that no signal was stored in time.
+//	     a stored signal unless a wake-up or a poll is due, or the relay or a failed sender still owes one.
+//	     A wait times out only after a write has shown that no signal was stored in time.
 //	C18  A workflow's message is dropped only if another acquired the claim last, and the claim waits,
 //	     or has failed under the message that was due. If that one's worker lost its lock and died before it scheduled the
 //	     retry, the reconciler resends the task. The claim outlasts its last timer, and a message
@@ -73,4 +73,7 @@
 //	     call. A key that a replay or repair has replaced is never shown for a later call.
 //	C26  Unless it is forced, a resolve never stores a non-empty object that sets no field of the
 //	     step's recorded example.
+//	C27  On an existing queue, a wake-up that writes the claim replaces the workflow's other
+//	     messages, which are dropped. A message that was dropped never replaces another, so an
+//	     unfinished workflow always has one, and a failed one has its dead letter.
 package claim

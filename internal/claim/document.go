@@ -69,6 +69,9 @@ type Document struct {
 	SignalsFrom int               `json:"signalsFrom,omitzero"`
 	NotAfter    time.Time         `json:"notAfter,omitzero"`
 
+	// This field requires format version 4.
+	Carrier Carrier `json:"carrier,omitzero"`
+
 	Unknown jsontext.Value `json:",embed"`
 }
 
@@ -77,7 +80,7 @@ func (c *Claim) document() Document {
 	return Document{
 		ID: c.ID, TaskType: c.TaskType, Fingerprint: c.Fingerprint, Digits: c.Digits, Origin: c.Origin, Status: c.Status, Run: c.Run,
 		Owner: c.Owner, Fence: c.Fence, Nonce: c.Nonce, HolderWrite: c.HolderWrite, LeaseSeconds: c.LeaseSeconds, Starts: c.Starts, Released: c.Released,
-		NotBefore: c.NotBefore, Waiting: c.Waiting, Deadline: c.Deadline, NotAfter: c.NotAfter, CancelRequested: c.CancelRequested,
+		NotBefore: c.NotBefore, Waiting: c.Waiting, Deadline: c.Deadline, NotAfter: c.NotAfter, Carrier: c.Carrier, CancelRequested: c.CancelRequested,
 		Result: c.Result, Attempts: c.Attempts, Warning: c.Warning, KeySeconds: c.KeySeconds, CallSeconds: c.CallSeconds,
 		Repairs: c.Repairs, ProvenRun: c.ProvenRun, TTL: c.TTL, Version: c.Version, Unknown: c.Unknown,
 
@@ -101,7 +104,7 @@ func (d Document) Claim() Claim {
 	return Claim{
 		ID: d.ID, TaskType: d.TaskType, Fingerprint: d.Fingerprint, Digits: d.Digits, Origin: d.Origin, Status: d.Status, Run: d.Run,
 		Owner: d.Owner, Fence: d.Fence, Nonce: d.Nonce, HolderWrite: d.HolderWrite, LeaseSeconds: d.LeaseSeconds, Starts: d.Starts, Released: d.Released,
-		NotBefore: d.NotBefore, Waiting: d.Waiting, Deadline: d.Deadline, NotAfter: d.NotAfter, CancelRequested: d.CancelRequested,
+		NotBefore: d.NotBefore, Waiting: d.Waiting, Deadline: d.Deadline, NotAfter: d.NotAfter, Carrier: d.Carrier, CancelRequested: d.CancelRequested,
 		Result: d.Result, Attempts: d.Attempts, Warning: d.Warning, KeySeconds: d.KeySeconds, CallSeconds: d.CallSeconds,
 		Repairs: d.Repairs, ProvenRun: d.ProvenRun, TTL: d.TTL, Version: d.Version, Unknown: d.Unknown,
 

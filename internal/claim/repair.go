@@ -84,15 +84,18 @@ func (r *Request) hasPayload(fingerprint, digits string) bool {
 	return r.Fingerprint == fingerprint && message.SameDigits(r.Digits, digits)
 }
 
+func (r *Request) hasReplacedPayload(c *Claim) bool {
+	return slices.ContainsFunc(c.Repairs, func(p Repair) bool { return r.hasPayload(p.Fingerprint, p.Digits) })
+}
+
 // otherPayload decides on a request whose payload is not the claim's (C7, C20, C21).
 func (a *acquisition) otherPayload(old Claim) (Claim, State, bool) {
 	req := &a.req
 	later := req.Run > old.Run
-	replaced := slices.ContainsFunc(old.Repairs, func(r Repair) bool { return req.hasPayload(r.Fingerprint, r.Digits) })
 	// Only an execution keeps a replaced payload, so on an existing queue this may be its last copy.
 	stillWanted := !req.Source.HasExecution && old.Status == StatusFailed && old.Effect() == journal.EffectNone
 	switch {
-	case replaced && !later && !stillWanted:
+	case req.hasReplacedPayload(&old) && !later && !stillWanted:
 		return old, State{Kind: Replaced, Claim: old}, false
 	case req.Repair == nil:
 	case later && a.tooOld():
@@ -114,7 +117,7 @@ func (a *acquisition) repair(old Claim) Claim {
 	next.Status, next.Starts, next.Deadline, next.Warning = StatusInProgress, 0, time.Time{}, ""
 	next.enterRun(a.req.Run)
 	// Repair.Run precedes the request's run if the repaired execution failed before a worker saw it.
-	next.Journal = journal.Journal{KeyRun: a.req.Run, Signals: old.Signals, SignalsFrom: a.req.Repair.Run}
+	next.Journal = journal.Journal{KeyRun: a.req.Run, Signals: old.Signals, SignalsFrom: cmp.Or(a.req.Repair.Run, a.req.Run)}
 	next.Fingerprint, next.Digits = a.req.Fingerprint, a.req.Digits
 	a.recordRepair(&next, old.Fingerprint, old.Digits)
 	return next

@@ -18,6 +18,7 @@ type Request struct {
 	Resumes  bool      // the message continues a workflow or a failed run, so it never creates the claim
 	Carrier  string    // the original id of the message
 	Signals  int       // in a wake-up: how many signals the claim held when it was sent
+	WakeUp   string    // the id of a wake-up on an existing queue
 
 	Now           func() time.Time
 	ReadFirst     bool          // a redelivery: a create would conflict anyway
@@ -61,13 +62,12 @@ type Source struct {
 	// HasExecution means that an execution starts every run, and retains every payload.
 	// Without one, the dead letter must record its claim and run.
 	HasExecution bool
-	HasSignals   bool
 	Expires      bool // a message's time to live ends a task that has not started
 }
 
 // The sources.
 var (
-	TaskQueue     = Source{HasReconciler: true, HasExecution: true, HasSignals: true}
+	TaskQueue     = Source{HasReconciler: true, HasExecution: true}
 	ExistingQueue = Source{Expires: true}
 )
 

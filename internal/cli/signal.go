@@ -10,8 +10,10 @@ import (
 
 	"oneeffect/client"
 	"oneeffect/internal/api"
+	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/message"
+	"oneeffect/internal/standalone"
 	"oneeffect/internal/wire"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -19,42 +21,86 @@ import (
 )
 
 func (a *app) signal() *cobra.Command {
-	var key string
+	var key, messageType string
 	var force bool
 	c := &cobra.Command{
-		Use: "signal ID|KEY NAME [VALUE]", Short: "Send a signal to the workflow of a running execution", Args: cobra.RangeArgs(2, 3),
+		Use: "signal ID|KEY NAME [VALUE]", Short: "Send a signal to a running workflow", Args: cobra.RangeArgs(2, 3),
 		ValidArgsFunction: func(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 			if len(args) > 0 {
 				return nil, cobra.ShellCompDirectiveNoFileComp
 			}
 			return a.completeIDs("RUNNING")(c, args, prefix)
 		},
-		Long: `Send a signal to the workflow of a running execution, which need not be waiting for it yet.
+		Long: `Send a signal to a running workflow, which need not be waiting for it yet.
 
 NAME is the name that the workflow passes to WaitForSignal. VALUE is JSON, @FILE, or - for
 standard input; the default is null. Repeating a NAME and --idempotency-key signals once.
-taskctl get shows the JSON that a waiting workflow expects.`,
-		Example: `  taskctl signal order-7 approval '{"approved":true}' --idempotency-key ticket-31`,
+taskctl get shows the JSON that a waiting workflow expects.
+
+` + sourceHelp,
+		Example: `  taskctl signal order-7 approval '{"approved":true}' --idempotency-key ticket-31
+  taskctl signal 1042 approval '{"approved":true}' --queue orders`,
 	}
-	c.Flags().StringVar(&key, "idempotency-key", "", "request key; signals with the same execution, name and key are delivered once")
+	c.Flags().StringVar(&key, "idempotency-key", "", "request key; signals with the same task, name and key are delivered once")
 	c.Flags().BoolVar(&force, "force", false, "send a VALUE that sets none of the fields that the workflow expects")
+	addMessageType(c, &messageType)
 	t := &target{app: a}
-	return t.run(c, func(c *cobra.Command, args []string) (err error) {
-		if err := message.CheckSignal(args[1]); err != nil {
+	return t.run(c, func(c *cobra.Command, args []string) error {
+		value, err := signalValue(c, args)
+		if err := cmp.Or(onlyOn(c, existingQueues, "message-type"), err); err != nil {
 			return err
 		}
-		s := client.Signal{Name: args[1], IdempotencyKey: cmp.Or(key, rand.Text())}
-		value := jsontext.Value("null")
-		if len(args) == 3 {
-			if value, err = readJSON(args[2], c.InOrStdin()); err != nil {
-				return err
-			}
+		return a.sendSignal(c.Context(), args[0], client.Signal{Name: args[1], IdempotencyKey: cmp.Or(key, rand.Text())}, value, force)
+	}, func(c *cobra.Command, args []string) error {
+		value, err := signalValue(c, args)
+		if err != nil {
+			return err
 		}
-		return a.sendSignal(c.Context(), args[0], s, value, force)
-	}, func(*cobra.Command, []string) error {
-		return command.Failed(errors.New("cannot signal a task of an existing queue: only the orchestrator has the payload with which a workflow is woken"),
-			"nothing was stored, and the wait ends at its timeout; submit a workflow that waits for signals through the orchestrator")
+		return t.withClaim(c.Context(), args[0], messageType, false, func(s claim.Stored) error {
+			return t.signalClaim(c.Context(), s.Claim.ID, standalone.SignalRequest{Name: args[1], Value: value, Key: cmp.Or(key, rand.Text()), Force: force})
+		})
 	})
+}
+
+// signalValue checks the arguments, and returns VALUE.
+func signalValue(c *cobra.Command, args []string) (jsontext.Value, error) {
+	if err := message.CheckSignal(args[1]); err != nil || len(args) < 3 {
+		return jsontext.Value("null"), err
+	}
+	return readJSON(args[2], c.InOrStdin())
+}
+
+// signalClaim signals a task of an existing queue.
+func (t *target) signalClaim(ctx context.Context, id string, request standalone.SignalRequest) error {
+	op, done, err := t.open(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	r, err := op.Signal(ctx, id, request)
+	switch e, failed := errors.AsType[standalone.SignalError](err); {
+	case err == nil:
+		return t.app.printSignal("claim", r)
+	case errors.Is(err, message.ErrUpgradeRequired):
+		return command.Failed(err, "nothing was sent")
+	case e.Unexpected:
+		return unexpectedSignal(err)
+	case failed && !e.Incomplete:
+		return command.Failed(errors.New(plain(err.Error())), "nothing was sent; "+commandLine("get", []string{id}, t.flags())+" shows the task")
+	case failed:
+		if cause, ok := errors.AsType[*command.Error](t.explain(err)); ok {
+			return &command.Error{Code: cause.Code, Err: err, Next: repeatSignal(request.Key) + cause.Next}
+		}
+	}
+	return t.explain(err)
+}
+
+func unexpectedSignal(err error) error {
+	return command.Usage(errors.New(plain(err.Error())), "nothing was sent: correct the value, or pass --force")
+}
+
+func repeatSignal(key string) string {
+	return "send it again with --idempotency-key " + shellWord(key) + ", which signals once; "
 }
 
 func (a *app) sendSignal(ctx context.Context, name string, s client.Signal, value jsontext.Value, force bool) error {
@@ -70,6 +116,11 @@ func (a *app) sendSignal(ctx context.Context, name string, s client.Signal, valu
 	if err != nil {
 		return adviseSignal(a.apiError(err), s.IdempotencyKey)
 	}
+	return a.printSignal("execution", r)
+}
+
+// printSignal prints a receipt. kind names what its id belongs to.
+func (a *app) printSignal(kind string, r client.SignalReceipt) error {
 	if r.Warning != "" {
 		fmt.Fprintln(a.Stderr, "warning:", plain(r.Warning))
 	}
@@ -77,7 +128,7 @@ func (a *app) sendSignal(ctx context.Context, name string, s client.Signal, valu
 	if r.Repeated {
 		result = "already accepted"
 	}
-	return a.Print(r, nil, [][]string{{"execution", plain(r.ExecutionID)}, {"signal", plain(r.Name)}, {"result", result}, {"at", formatTime(r.AcceptedAt)}})
+	return a.Print(r, nil, [][]string{{kind, plain(r.ExecutionID)}, {"signal", plain(r.Name)}, {"result", result}, {"at", formatTime(r.AcceptedAt)}})
 }
 
 // checkSignal rejects a value that the waiting workflow would read as empty. A caller who may
@@ -90,7 +141,7 @@ func (a *app) checkSignal(ctx context.Context, id, name string, value jsontext.V
 		return err
 	}
 	if err := wire.CheckSignal(e.Expected, name, value); err != nil {
-		return command.Usage(errors.New(plain(err.Error())), "nothing was sent: correct the value, or pass --force")
+		return unexpectedSignal(err)
 	}
 	return nil
 }
@@ -105,7 +156,7 @@ func adviseSignal(err error, key string) error {
 	case kind == api.KeyReused:
 		return &command.Error{Code: e.Code, Err: err, Next: "repeat the original value, or use another --idempotency-key for a separate signal"}
 	case ok && (!rejected || e.Code == command.ExitUnreachable): // it may have been accepted
-		return &command.Error{Code: e.Code, Err: err, Next: "send it again with --idempotency-key " + shellWord(key) + ", which signals once; " + e.Next}
+		return &command.Error{Code: e.Code, Err: err, Next: repeatSignal(key) + e.Next}
 	}
 	return err
 }

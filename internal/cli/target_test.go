@@ -81,7 +81,7 @@ func TestTarget_ExistingQueueByKey(t *testing.T) {
 		{"get both" + shop, command.ExitOK, "KEY CONSUMER"},
 		{"timeline both" + shop, command.ExitFailed, "pass a claim id"},
 		{"timeline 2" + shop, command.ExitOK, "ship FAILED"},
-		{"signal 2 approval" + shop, command.ExitFailed, "nothing was stored"},
+		{"signal 2 approval" + shop, command.ExitFailed, "is not a workflow"},
 		{"dead-letters list --causes" + shop, command.ExitOK, "taskctl dead-letters list --queue shop --type ship --failure OutcomeUnknown --cause 'no response'"},
 		{"dead-letters show 3" + shop, command.ExitOK, "id 2 key 3"},
 		{"dead-letters show --sequence=3 --body" + shop, command.ExitOK, `{"id":"3","n":2}`},

@@ -25,7 +25,7 @@ func (a *app) upgrade() *cobra.Command {
      of large payloads and fan-outs; release c56e1dc cannot handle it
   3  workflows, signals, when and compensate in handlers.yaml, and handlers with several
      non-idempotent steps; release c3542ac cannot handle it
-  4  records that no process of release 5082a43 remains
+  4  signals on an existing queue; release 5082a43 cannot handle it
 
 Run it after the last worker, projector and orchestrator of every earlier release has
 exited: they would mishandle those features. The upgrade cannot be undone.

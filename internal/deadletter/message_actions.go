@@ -48,6 +48,9 @@ func (m Message) Replay(o ReplayOptions) (delivery.Dead, error) {
 		if _, resumes := out.Properties[delivery.PropertyNotAfter]; resumes {
 			out.Properties[delivery.PropertyNotAfter] = "" // a workflow without a claim starts again
 		}
+		if out.Text(delivery.PropertyWakeUp) != "" {
+			out.Properties[delivery.PropertyWakeUp] = ""
+		}
 	}
 	out.OriginalEnqueuedAt = m.since
 	if o.Asserted {

@@ -70,6 +70,7 @@ type Delivery struct {
 	Lock                time.Duration // the entity's lock duration, as the receiver has observed it
 	Retries             int           // how often this delivery has been retried in place
 
+	Message  Encoder           // the whole message
 	Slot     *concurrency.Slot // lets the handler free its concurrency slot; may be nil
 	Shutdown <-chan struct{}   // closed when the process is asked to stop; may be nil
 }

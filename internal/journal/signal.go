@@ -1,8 +1,18 @@
 package journal
 
 import (
+	"cmp"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/internal/message"
 )
 
 // MaxSignals limits the signals of one task.
@@ -14,9 +24,37 @@ type Signal struct {
 	ID    string    `json:"id"` // the same for a repeated request
 	Name  string    `json:"name"`
 	Value string    `json:"value"` // JSON as text
-	At    time.Time `json:"at"`    // when the orchestrator accepted it
+	At    time.Time `json:"at"`    // when it was accepted, by the clock of Cosmos DB
 	By    string    `json:"by,omitzero"`
-	Run   int       `json:"run,omitzero"` // of the execution, when the orchestrator accepted it
+	Run   int       `json:"run,omitzero"` // of the task, when it was accepted
+}
+
+// ErrSignalTooLarge ends the error of a value that exceeds MaxValue.
+var ErrSignalTooLarge = errors.New("store the data elsewhere and send a reference")
+
+// NewSignal validates a request. An empty value is null. Requests with the same name and
+// key have the same ID, unless the key is empty.
+func NewSignal(name string, value jsontext.Value, key, by string) (Signal, error) {
+	if value = value.Clone(); len(value) == 0 {
+		value = jsontext.Value("null")
+	}
+	if err := message.CheckSignal(name); err != nil {
+		return Signal{}, err
+	}
+	if err := value.Compact(jsontext.AllowDuplicateNames(false), jsontext.AllowInvalidUTF8(false)); err != nil {
+		return Signal{}, fmt.Errorf("the signal's value is not one JSON value: %w", err)
+	}
+	if len(value) > MaxValue {
+		return Signal{}, fmt.Errorf("the signal's value has %d bytes, and the limit is %d: %w", len(value), MaxValue, ErrSignalTooLarge)
+	}
+	digest := sha256.Sum256([]byte(name + "\x00" + cmp.Or(key, rand.Text())))
+	return Signal{ID: base64.RawURLEncoding.EncodeToString(digest[:16]), Name: name, Value: string(value), By: by}, nil
+}
+
+// SameValue reports whether two signals have the same JSON, however it is spelled.
+func (s Signal) SameValue(other Signal) bool {
+	a, b := jsontext.Value(s.Value), jsontext.Value(other.Value)
+	return s.Value == other.Value || message.Digits(a) == message.Digits(b) && a.Canonicalize() == nil && b.Canonicalize() == nil && string(a) == string(b)
 }
 
 // RoomForSignal reports whether another signal of the given size fits the limits.

@@ -51,8 +51,17 @@ type Workflow struct {
 	// delivery of it may have been dropped already, so it may be unable to become the dead letter.
 	Overtook bool `json:"overtook,omitzero"`
 
+	// Message is set if a signal must wake the workflow with a copy of its message. It requires format version 4.
+	Message StoredMessage `json:"message,omitzero"`
+
 	// Changes counts what holders have staged, so that a repeated write applies nothing twice.
 	Changes int `json:"changes,omitzero"`
+}
+
+// StoredMessage refers to the stored copy of a message of an existing queue.
+type StoredMessage struct {
+	ID    string    `json:"id"`
+	Until time.Time `json:"until"` // when it expires
 }
 
 // Entry is something that a workflow has finished.

@@ -3,9 +3,6 @@ package orchestrator
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -32,9 +29,11 @@ type SignalRequest struct {
 // Signal commits a signal as an outbox entry, and succeeds once the claim shows it (E10). The receipt is
 // Repeated if an earlier request with the same name and key committed it, even if the execution has finished since.
 func (o *Orchestrator) Signal(ctx context.Context, id string, req SignalRequest) (r wire.SignalReceipt, err error) {
-	s, err := req.signal()
-	if err != nil {
-		return r, err
+	s, err := journal.NewSignal(req.Name, req.Value, req.Key, req.By)
+	if errors.Is(err, journal.ErrSignalTooLarge) {
+		return r, Rejection{TaskTooLarge, err.Error()}
+	} else if err != nil {
+		return r, Rejection{InvalidArgument, err.Error()}
 	}
 	if err := o.CheckUpgrade(ctx, message.Format3, "signals"); err != nil {
 		return r, err
@@ -138,37 +137,13 @@ func cannotSignal(id string, why error) error {
 	return Rejection{WrongState, fmt.Sprintf("cannot signal execution %q: %v", id, why)}
 }
 
-// signal validates the request.
-func (r SignalRequest) signal() (journal.Signal, error) {
-	value := r.Value.Clone()
-	if len(value) == 0 {
-		value = jsontext.Value("null")
-	}
-	if err := message.CheckSignal(r.Name); err != nil {
-		return journal.Signal{}, Rejection{InvalidArgument, err.Error()}
-	}
-	if err := value.Compact(jsontext.AllowDuplicateNames(false), jsontext.AllowInvalidUTF8(false)); err != nil {
-		return journal.Signal{}, Rejection{InvalidArgument, fmt.Sprintf("the signal's value is not one JSON value: %v", err)}
-	}
-	if len(value) > journal.MaxValue {
-		return journal.Signal{}, Rejection{TaskTooLarge, fmt.Sprintf("the signal's value has %d bytes, and the limit is %d: store the data elsewhere and send a reference", len(value), journal.MaxValue)}
-	}
-	key := r.Key
-	if key == "" {
-		key = rand.Text()
-	}
-	digest := sha256.Sum256([]byte(r.Name + "\x00" + key))
-	return journal.Signal{ID: base64.RawURLEncoding.EncodeToString(digest[:16]), Name: r.Name, Value: string(value), By: r.By}, nil
-}
-
 // checkRepeat rejects a request that uses the key of a signal with another value, or of one that
 // a repair withholds. earlier may be s itself, once that is stored.
 func checkRepeat(e execution.Execution, c *claim.Claim, earlier, s journal.Signal) error {
 	if e.Status == execution.Running && earlier.Run < min(s.Run, signalsFrom(e, c)) {
 		return Rejection{WrongState, fmt.Sprintf("signal %q with this key was sent before the payload was repaired: if it also applies to the new payload, send it with another key", s.Name)}
 	}
-	a, b := jsontext.Value(earlier.Value), jsontext.Value(s.Value)
-	if earlier.Value == s.Value || message.Digits(a) == message.Digits(b) && a.Canonicalize() == nil && b.Canonicalize() == nil && string(a) == string(b) {
+	if earlier.SameValue(s) {
 		return nil
 	}
 	return Rejection{IDReused, fmt.Sprintf("this Idempotency-Key was used for signal %q with another value: use a new key only if this is a separate signal", s.Name)}

@@ -123,7 +123,7 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 			return s, delivery.Abandon, nil
 		}
 		current.LockedAt, current.Received = d.BrokerNow(), time.Now()
-		current.ConsecutiveFailures, current.Hops = s.ConsecutiveFailures, s.Hops
+		current.ConsecutiveFailures, current.Hops, current.NotAfter = s.ConsecutiveFailures, s.Hops, message.Latest(current.NotAfter, s.NotAfter)
 		current.Retries++
 		select {
 		case <-s.Wake: // the cause of the wait has changed, so the backoff starts again

@@ -74,7 +74,7 @@ func (r *receiveLoop) newLockedMessage(m *azservicebus.ReceivedMessage, received
 		d.Body, d.bodyErr = nil, fmt.Errorf("the AMQP message cannot be decoded, because %s: correct its producer", message.Line(cause))
 	}
 	d.slot = concurrency.Slot{Limiter: r.slots, Size: len(d.Body), Stopping: r.stopping}
-	d.Slot = &d.slot
+	d.Slot, d.Message = &d.slot, d
 	return d
 }
 

@@ -15,8 +15,8 @@ import (
 	"oneeffect/internal/registry"
 )
 
-// Operator lists, replays, resolves and discards the dead letters of a standalone worker, for
-// taskctl and the console. It is safe for concurrent use.
+// Operator lists, replays, resolves and discards the dead letters of a standalone worker, and signals
+// its workflows, for taskctl and the console. It is safe for concurrent use.
 //
 // An error of Service Bus is a QueueError, and one of the caller's IDs is a SelectionError.
 type Operator struct {
@@ -46,6 +46,8 @@ type Bus interface {
 	FindDeadLetters(ctx context.Context, entity, errorQueue string) (delivery.DeadLetterQueue, error)
 	// Resubmit sends a copy of a dead letter to a queue.
 	Resubmit(ctx context.Context, queue string, d delivery.Dead) error
+	// SendStored sends a copy of a message that a worker has stored, with further properties.
+	SendStored(ctx context.Context, queue string, encoded []byte, properties map[string]string) error
 	// CheckResubmit predicts whether Resubmit would reject a dead letter, and sends nothing.
 	CheckResubmit(ctx context.Context, queue string, d delivery.Dead) error
 	// Oldest returns since when a message has waited in any of the entities, or zero if none does.
@@ -56,6 +58,8 @@ type Bus interface {
 type Claims interface {
 	claim.Store
 	Finder
+	// Message reads the message that a worker has stored for a waiting workflow.
+	Message(ctx context.Context, id string) ([]byte, error)
 	// RequireFormat returns an error unless the database has the format version of a feature.
 	RequireFormat(ctx context.Context, required int, feature string) error
 }

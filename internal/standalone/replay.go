@@ -16,6 +16,7 @@ import (
 func (c *Consumer) readReplay(t *worker.Task, d delivery.Delivery, body []byte) error {
 	run, _ := strconv.Atoi(property(d.Properties, delivery.PropertyRun))
 	t.Run = max(run, 1)
+	t.Signals, t.WakeUp = d.WakeUp()
 	claimID := d.RepairedClaim() // the claim that the message must belong to, if any
 	switch failed := d.FailedRun(); {
 	case !d.Resubmitted():
@@ -29,7 +30,7 @@ func (c *Consumer) readReplay(t *worker.Task, d delivery.Delivery, body []byte) 
 		}
 	case failed.Run == 0: // it was dead-lettered without a failure, so there is no run to reopen
 	case failed.Consumer != c.options.Consumer:
-		t.Run, claimID = 1, "" // another subscription's dead letter is a duplicate here
+		t.Run, t.Signals, t.WakeUp, claimID = 1, 0, "", "" // another subscription's dead letter is a duplicate here
 	default:
 		claimID, t.Resubmitted = failed.Claim, true
 		t.Run = min(failed.Run, execution.MaxRuns-1) + 1 // a tool may resubmit in a loop

@@ -100,7 +100,7 @@ func (a *attempt) claimRequest(ctx context.Context) claim.Request {
 		Replay:   claim.Replay{Run: t.Run, Asserted: t.Asserted, NewKey: t.NewKey, Repair: t.Repair, Resubmitted: t.Resubmitted},
 		Handler:  claim.Handler{NoHandler: a.handler == nil},
 		Source:   t.Source, Schedule: a.pausedSchedule(), NotAfter: t.NotAfter,
-		Resumes: t.NeedsClaim || t.Signals > 0 || !a.delivery.NotAfter.IsZero(), Carrier: a.delivery.OriginalID, Signals: t.Signals,
+		Resumes: t.NeedsClaim || t.Signals > 0 || !a.delivery.NotAfter.IsZero(), Carrier: a.delivery.OriginalID, Signals: t.Signals, WakeUp: t.WakeUp,
 		ReadFirst: a.delivery.Count > 1 || a.handler == nil, Now: a.delivery.BrokerClock(), Trace: observe.LinkTarget(ctx),
 	}
 	if a.handler != nil {

@@ -120,7 +120,7 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 	case state.Reason != "": // the task waits for another worker
 		return a.retryWith(outageBackoff)
 	}
-	return a.unlessExpired(&state.Claim, a.beforeNotAfter(delivery.RetryAfter(state.Wait)))
+	return a.unlessExpired(&state.Claim, a.beforeNotAfter(delivery.RetryAfter(a.untilNextPoll(state))))
 }
 
 var rejections = map[string]string{

@@ -128,6 +128,8 @@ func (a *attempt) logDelivery(ctx context.Context, state claim.State, s delivery
 	parked := state.Reason == claim.WaitHandlerChanged
 	if failed || parked || err != nil {
 		level = slog.LevelWarn
+	} else if a.lease == nil && a.polls(&state.Claim) {
+		level = slog.LevelDebug
 	}
 	if !a.Log.Enabled(ctx, level) {
 		return

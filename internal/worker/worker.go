@@ -29,6 +29,8 @@ type Worker struct {
 	// Format returns the database's format version, which may be stale if it is at least
 	// wanted. nil means the latest.
 	Format func(ctx context.Context, wanted int) (int, error)
+	// StoreMessage stores the message of a workflow that waits for a signal on an existing queue.
+	StoreMessage func(ctx context.Context, id string, encoded []byte, retention time.Duration) error
 	// Peers counts the live workers of the same source that have a type, and all of them. nil means that none has it.
 	Peers func(ctx context.Context, taskType string) (having, live int)
 
@@ -99,6 +101,8 @@ type Task struct {
 	NeedsClaim bool
 	// Resubmitted is set if another tool has sent a dead letter of that run again (claim/C22).
 	Resubmitted bool
+	// WakeUp accompanies Signals in a wake-up on an existing queue. It is that message's id (claim/C27).
+	WakeUp string
 	// Advice replaces the description of a dead letter, by reason.
 	Advice map[string]string
 }

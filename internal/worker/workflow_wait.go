@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// maxSleepInPlace limits a sleep that keeps its message locked.
+// maxSleepInPlace limits a wait that keeps its message locked.
 const maxSleepInPlace = time.Hour
 
 // wait serves a request to sleep or to wait for a signal.
@@ -38,18 +39,18 @@ func (f *flow) wait(ctx context.Context, r handler.Request) (handler.Reply, jour
 	if w.Until = now.Add(max(r.Wait, 0)); started {
 		w.Until = current.Workflow.Wait.Until
 	}
-	if d := f.checkWait(w, now); d.Action != journal.Continue {
+	if d := f.checkWait(ctx, w, now); d.Action != journal.Continue {
 		return handler.Reply{}, d
 	}
 	for saved := false; ; {
 		current = f.lease.Claim()
 		kind, signal, over := current.EndOfWait(w, now)
 		if !over {
-			return handler.Reply{}, f.suspend(w, now)
+			return handler.Reply{}, f.suspend(ctx, w, now)
 		}
 		if kind == journal.KindTimeout && !saved { // only a write reveals a signal that was stored since the last one (claim/C17)
 			if err := f.lease.Save(context.WithoutCancel(ctx)); err != nil {
-				return handler.Reply{}, journal.Decision{Action: journal.Wait, Pause: journal.Pause{NothingApplied: true, Description: message.Clip(err.Error(), journal.MaxSummary)}}
+				return handler.Reply{}, retryWait(err)
 			}
 			saved = true
 			continue
@@ -69,6 +70,11 @@ func (f *flow) wait(ctx context.Context, r handler.Request) (handler.Reply, jour
 	}
 }
 
+// retryWait releases the claim after an error of Cosmos DB, so that the next delivery asks for the wait again.
+func retryWait(err error) journal.Decision {
+	return journal.Decision{Action: journal.Wait, Pause: journal.Pause{NothingApplied: true, Description: message.Clip(err.Error(), journal.MaxSummary)}}
+}
+
 func readSignal(r handler.Request, s journal.Signal) error {
 	if r.Read == nil {
 		return nil
@@ -77,11 +83,16 @@ func readSignal(r handler.Request, s journal.Signal) error {
 }
 
 // checkWait stops a workflow that asks for a wait which its queue or the limits do not allow.
-func (f *flow) checkWait(w journal.Timer, now time.Time) journal.Decision {
+func (f *flow) checkWait(ctx context.Context, w journal.Timer, now time.Time) journal.Decision {
 	what := describe(w.Name, w.Kind)
+	if w.Kind == journal.KindSignal && !f.task.Source.HasExecution && f.Claims.RequireFormat != nil {
+		if err := f.Claims.RequireFormat(ctx, claim.SignalFormat, claim.SignalFeature); errors.Is(err, message.ErrUpgradeRequired) {
+			return f.stop("%s: %v; then replay the message", what, err)
+		} else if err != nil {
+			return retryWait(err)
+		}
+	}
 	switch {
-	case w.Kind == journal.KindSignal && !f.task.Source.HasSignals:
-		return f.stop("%s needs the orchestrator, and this worker reads an existing queue: submit the task to the orchestrator, or poll with Sleep and a read-only step", what)
 	case w.Until.After(now) && w.Until.Sub(f.lease.Claim().Workflow.StartedAt) > journal.MaxDuration:
 		return f.stop("%s would end more than %d days after the workflow started: shorten it, or continue in a new task", what, journal.MaxDuration/(24*time.Hour))
 	case w.Until.Sub(now) <= maxSleepInPlace:
@@ -94,9 +105,12 @@ func (f *flow) checkWait(w journal.Timer, now time.Time) journal.Decision {
 }
 
 // suspend releases the claim until the wait's end. The message's scheduled retry is the timer.
-func (f *flow) suspend(w journal.Timer, now time.Time) journal.Decision {
+func (f *flow) suspend(ctx context.Context, w journal.Timer, now time.Time) journal.Decision {
 	if why := f.tooLate(); why != "" {
 		return journal.Decision{Action: journal.Wait, Pause: journal.Pause{NothingApplied: true, Description: why}}
+	}
+	if err := f.prepareWakeUp(ctx, w, now); err != nil {
+		return retryWait(err)
 	}
 	f.lease.Stage(func(c *claim.Claim) { c.Suspend(w, f.Claims.Policy, now) })
 	f.lease.Extend(w.Until.Add(f.handler.DeadlineLength()))

@@ -188,7 +188,10 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 		Admission:  s.admission,
 		Format:     s.conns.Cosmos.Format,
 		Peers:      s.peers.count,
-		BusyWait:   t.BusyWait, PublishTimeout: t.PublishTimeout, CleanupTimeout: t.SettleTimeout, KeyMargin: t.KeyMargin,
+
+		StoreMessage: s.conns.Cosmos.Claims().StoreMessage,
+
+		BusyWait: t.BusyWait, PublishTimeout: t.PublishTimeout, CleanupTimeout: t.SettleTimeout, KeyMargin: t.KeyMargin,
 		Log:      s.deps.Log,
 		Counters: s.counters,
 	}

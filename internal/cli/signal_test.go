@@ -1,0 +1,53 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/internal/cli/command"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/message"
+	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/shape"
+	"oneeffect/test/fixture/services"
+)
+
+func TestSignal_FinishesAnApprovalOnAnExistingQueue(t *testing.T) {
+	t.Parallel()
+	s := startExisting(t)
+	approval := &handler.Handler{Type: "order", StepTimeout: time.Second, Workflow: func(ask handler.Ask, _ handler.Call) (handler.Outcome, error) {
+		ask(handler.Request{Kind: handler.AskSignal, Wait: 72 * time.Hour, Step: handler.Step{Name: "approval", Expects: shape.Example{JSON: `{"approved":false}`}}})
+		return handler.Outcome{Kind: handler.Applied}, nil
+	}}
+	startShipping(t, s, "w1", &countedShip{}, func(c *workersvc.Config) {
+		c.Topic, c.Subscription, c.RetryQueue, c.Handlers = "sales", "shipping", "retry", append(c.Handlers, approval)
+	})
+	sales, err := services.Open(s.Fixture, "shop").ServiceBus.Sender("sales")
+	s.Must(err)
+	s.Must(sales.Send(t.Context(), message.Message{ID: "m1", Subject: "order", Body: []byte(`{"id":7}`)}))
+	const source, approve = " --topic=sales --subscription=shipping", `signal 7 approval {"approved":true}`
+	await := func(text string) {
+		t.Helper()
+		for start := time.Now(); !strings.Contains(taskctl(t, s.env, strings.Fields("get 7"+source)...).words(), text); time.Sleep(20 * time.Millisecond) {
+			if time.Since(start) > time.Minute {
+				t.Fatalf("taskctl get never shows %q", text)
+			}
+		}
+	}
+	await("waiting signal")
+	runCases(t, s.env, []commandCase{
+		{"signal 8 approval" + source, command.ExitFailed, "no claim exists"},
+		{`signal 7 approval {"approve":true}` + source, command.ExitUsage, `write it like {"approved":false} next: nothing was sent: correct the value, or pass --force`},
+		{`signal 7 approval {` + source, command.ExitUsage, "JSON"},
+		{approve + " --retry-queue=" + source, command.ExitUsage, "-retry-queue QUEUE"},
+		{approve + " --message-type=order", command.ExitUsage, "applies only to an existing queue"},
+		{approve + " --idempotency-key=t1" + source, command.ExitOK, "signal approval result accepted"},
+	})
+	await("status COMPLETED")
+	runCases(t, s.env, []commandCase{
+		{approve + " --idempotency-key=t1" + source, command.ExitOK, "result already accepted"},
+		{"signal 7 approval --idempotency-key=t1" + source, command.ExitFailed, "with another value"},
+		{approve + source, command.ExitFailed, `cannot signal task "7": its task is COMPLETED`},
+	})
+}

@@ -1,0 +1,54 @@
+package cosmos
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
+
+	"oneeffect/internal/message"
+)
+
+// maxStoredMessage fits into an item of 2 MB as base64.
+const maxStoredMessage = 1 << 20
+
+// messageDocument is the message of a workflow that waits for a signal on an existing queue. It is an
+// item of its own, because every write of a claim is charged for its size.
+type messageDocument struct {
+	ID      string `json:"id"`
+	Message []byte `json:"message"`
+	TTL     int64  `json:"ttl"`
+}
+
+func messageItem(id string) string { return "~message:" + id } // no claim ID contains "~"
+
+// StoreMessage stores an encoded message for some time. No other message may have its id.
+func (s *ClaimStore) StoreMessage(ctx context.Context, id string, encoded []byte, retention time.Duration) error {
+	if len(encoded) > maxStoredMessage {
+		return fmt.Errorf("store message: %w: it has %d bytes, and the limit is %d", message.ErrRefused, len(encoded), maxStoredMessage)
+	}
+	item := messageItem(id)
+	document, err := encode(messageDocument{ID: item, Message: encoded, TTL: int64(retention / time.Second)})
+	if err != nil {
+		return err
+	}
+	return s.d.onItems(ctx, &operation{name: "store message", id: item, write: true, create: true}, containerClaims, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		_, err := items.UpsertItem(ctx, azcosmos.NewPartitionKeyString(item), document, nil)
+		return err
+	})
+}
+
+// Message reads what StoreMessage has stored.
+func (s *ClaimStore) Message(ctx context.Context, id string) ([]byte, error) {
+	var document messageDocument
+	item := messageItem(id)
+	err := s.d.onItems(ctx, &operation{name: "read message", id: item}, containerClaims, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		response, err := readItem(ctx, items, azcosmos.NewPartitionKeyString(item), item)
+		if err != nil {
+			return err
+		}
+		return unmarshal(response.Value, &document)
+	})
+	return document.Message, err
+}

@@ -1,0 +1,31 @@
+package delivery
+
+import (
+	"crypto/rand"
+	"strconv"
+	"strings"
+)
+
+// PropertyWakeUp marks a message of an existing queue that was sent for a signal, and its retries.
+const PropertyWakeUp = "oneeffect-wake-up"
+
+// NewWakeUp returns a unique value of PropertyWakeUp, for a claim that has this many signals.
+func NewWakeUp(signals int) string { return strconv.Itoa(signals) + " " + rand.Text() }
+
+// WakeUp returns the two parts of PropertyWakeUp, or zero values if the message has no valid one.
+func (m Metadata) WakeUp() (signals int, id string) {
+	number, id, _ := strings.Cut(m.Text(PropertyWakeUp), " ")
+	signals, err := strconv.Atoi(number)
+	if err != nil || signals < 1 || id == "" || len(id) > maxWakeUpID {
+		return 0, ""
+	}
+	return signals, id
+}
+
+const maxWakeUpID = 64
+
+// Encoder returns a received message, with its types and properties, in a form that can be
+// stored and sent again.
+type Encoder interface {
+	Encode() ([]byte, error)
+}

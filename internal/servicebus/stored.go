@@ -1,0 +1,67 @@
+package servicebus
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+	"github.com/Azure/go-amqp"
+
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
+)
+
+// Encode returns the message in AMQP's encoding, with its stand-ins, its original id and its
+// first enqueue time. The SDK does not export its own conversion.
+func (d *lockedMessage) Encode() ([]byte, error) {
+	m := d.sdk.RawAMQPMessage
+	p := value(m.Properties)
+	out := amqp.Message{
+		Annotations: copyMap(m.MessageAnnotations, copyValue), ApplicationProperties: copyMap(m.ApplicationProperties, copyValue),
+		Data: m.Body.Data, Value: copyValue(m.Body.Value),
+		Properties: &amqp.MessageProperties{
+			UserID: p.UserID, To: p.To, Subject: p.Subject, ReplyTo: p.ReplyTo, CorrelationID: p.CorrelationID,
+			ContentType: p.ContentType, ContentEncoding: p.ContentEncoding, CreationTime: p.CreationTime,
+			GroupID: p.GroupID, GroupSequence: p.GroupSequence, ReplyToGroupID: p.ReplyToGroupID,
+		},
+	}
+	for _, section := range m.Body.Sequence {
+		out.Sequence = append(out.Sequence, copyEach(section, copyValue))
+	}
+	if m.Header != nil {
+		out.Header = &amqp.MessageHeader{Durable: m.Header.Durable, Priority: m.Header.Priority}
+	}
+	if m.Footer != nil {
+		out.Footer = copyMap(m.Footer, copyValue)
+	}
+	setOrigin(out.ApplicationProperties, d.Metadata)
+	return out.MarshalBinary()
+}
+
+// SendStored is Resubmit for a message that Encode has returned. It sets the given oneeffect properties.
+func (c *Client) SendStored(ctx context.Context, queue string, encoded []byte, properties map[string]string) error {
+	var m amqp.Message
+	if err := m.UnmarshalBinary(encoded); err != nil {
+		return fmt.Errorf("%w: %w: %w", message.ErrRefused, delivery.ErrUndecodable, err)
+	}
+	p := value(m.Properties)
+	raw := &azservicebus.AMQPAnnotatedMessage{
+		MessageAnnotations: m.Annotations, ApplicationProperties: m.ApplicationProperties, Footer: m.Footer,
+		Body: azservicebus.AMQPAnnotatedMessageBody{Data: m.Data, Value: m.Value, Sequence: m.Sequence},
+		Properties: &azservicebus.AMQPAnnotatedMessageProperties{
+			UserID: p.UserID, To: p.To, Subject: p.Subject, ReplyTo: p.ReplyTo, CorrelationID: p.CorrelationID,
+			ContentType: p.ContentType, ContentEncoding: p.ContentEncoding, CreationTime: p.CreationTime,
+			GroupID: p.GroupID, GroupSequence: p.GroupSequence, ReplyToGroupID: p.ReplyToGroupID,
+		},
+	}
+	if m.Header != nil {
+		raw.Header = &azservicebus.AMQPAnnotatedMessageHeader{Durable: m.Header.Durable, Priority: m.Header.Priority}
+	}
+	received := &azservicebus.ReceivedMessage{ApplicationProperties: m.ApplicationProperties, RawAMQPMessage: raw}
+	d := delivery.Dead{Metadata: metadataOf(received), CorrelationID: correlationIDOf(received), Raw: raw}
+	d.OriginalEnqueuedAt, d.Properties = timeProperty(received, delivery.PropertyOriginalEnqueuedAt), map[string]any{}
+	for name, text := range properties {
+		d.Properties[name] = text
+	}
+	return c.Resubmit(ctx, queue, d)
+}

@@ -1,0 +1,135 @@
+package standalone
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
+)
+
+// SignalRequest is a value for the workflow of a task.
+type SignalRequest struct {
+	Name  string
+	Value jsontext.Value // empty: null
+	Key   string         // recognises a repeated request; may be empty
+	Force bool           // accept a value that sets none of the fields that the workflow expects
+}
+
+// SignalError is a signal that was rejected and not stored, unless it is Incomplete.
+type SignalError struct {
+	Err        error
+	Unexpected bool // SignalRequest.Force would let it pass
+	Incomplete bool // it may still take effect, and a repeat with the same key finishes the work
+}
+
+func (e SignalError) Error() string { return e.Err.Error() }
+func (e SignalError) Unwrap() error { return e.Err }
+
+// Signal succeeds once a claim has the signal and any wake-up is sent (claim/C17). The receipt is Repeated
+// if the claim already had one with the same name and key, even if the task has finished since.
+func (o *Operator) Signal(ctx context.Context, claimID string, r SignalRequest) (wire.SignalReceipt, error) {
+	s, err := journal.NewSignal(r.Name, r.Value, r.Key, o.Name)
+	if err != nil {
+		return wire.SignalReceipt{}, SignalError{Err: err}
+	}
+	if err := o.Claims.RequireFormat(ctx, claim.SignalFormat, claim.SignalFeature); err != nil {
+		return wire.SignalReceipt{}, err
+	}
+	read, err := o.Claims.Record(claimID).Read(ctx)
+	c := &read.Claim
+	if errors.Is(err, message.ErrNotFound) || err == nil && (c.Origin == nil || c.Origin.Consumer != o.ConsumerName()) {
+		return wire.SignalReceipt{}, cannotSignal(claimID, fmt.Errorf("consumer %q has no such claim: check the source, and that the message has run", o.ConsumerName()))
+	} else if err != nil {
+		return wire.SignalReceipt{}, err
+	}
+	s.At, s.Run = read.WrittenAt.Add(read.Age), c.Run
+	repeated := c.FindSignal(s.ID) != nil
+	if !repeated {
+		if c, err = o.storeSignal(ctx, c, s, r.Force); err != nil {
+			return wire.SignalReceipt{}, err
+		}
+	}
+	stored := *c.FindSignal(s.ID)
+	switch {
+	case c.Status == claim.StatusInProgress && c.Withholds(stored):
+		err = cannotSignal(c.Origin.Key, errors.New("the signal with this idempotency key was sent before the payload was repaired: if it also applies to the new payload, send it with another key"))
+	case !stored.SameValue(s):
+		err = cannotSignal(c.Origin.Key, fmt.Errorf("this idempotency key was used for signal %q with another value: use a new key only if this is a separate signal", s.Name))
+	default:
+		err = o.wake(ctx, c)
+	}
+	return wire.SignalReceipt{ExecutionID: claimID, Name: s.Name, SignalID: s.ID, AcceptedAt: stored.At, Repeated: repeated}, err
+}
+
+// storeSignal returns the claim with a signal that c lacks.
+func (o *Operator) storeSignal(ctx context.Context, c *claim.Claim, s journal.Signal, force bool) (*claim.Claim, error) {
+	task := claim.Execution{ID: c.ID, TaskType: c.TaskType, Fingerprint: c.Fingerprint, Run: c.Run}
+	if err := c.AcceptsSignal(task, s); err != nil {
+		return nil, cannotSignal(c.Origin.Key, err)
+	}
+	if c.Status == claim.StatusFailed {
+		return nil, cannotSignal(c.Origin.Key, errors.New("it is FAILED: replay or resolve it, then send the signal again"))
+	}
+	if err := wire.CheckSignal(c.Expected(), s.Name, []byte(s.Value)); err != nil && !force {
+		return nil, SignalError{Err: err, Unexpected: true}
+	}
+	if c.Workflow != nil && c.Workflow.Message.ID != "" {
+		if err := o.checkTarget(); err != nil {
+			return nil, err
+		}
+	}
+	manager := &claim.Manager{Store: o.Claims, Process: o.Name, Timeout: o.Timeout}
+	next, err := manager.Signal(ctx, task, s)
+	switch {
+	case err != nil:
+		return nil, SignalError{Err: fmt.Errorf("the signal may still take effect: %w", err), Incomplete: true}
+	case next.FindSignal(s.ID) == nil: // the task has just finished, or has no room left
+		return nil, cannotSignal(c.Origin.Key, next.AcceptsSignal(task, s))
+	}
+	return next, nil
+}
+
+func cannotSignal(task string, why error) error {
+	return SignalError{Err: fmt.Errorf("cannot signal task %q: %w", task, why)}
+}
+
+// wake sends the stored message of a workflow whose signal has arrived, unless it polls its claim. The
+// wake-up never starts a run or creates a claim, and has a new MessageId to pass duplicate detection.
+func (o *Operator) wake(ctx context.Context, c *claim.Claim) error {
+	if !c.NeedsWakeUp() || c.Workflow.Message.ID == "" {
+		return nil
+	}
+	if err := o.sendWakeUp(ctx, c); err != nil {
+		return SignalError{Err: fmt.Errorf("the signal is stored, but the workflow may not read it before its wait ends at %s: %w",
+			c.Workflow.Wait.Until.UTC().Format(time.RFC3339), err), Incomplete: true}
+	}
+	return nil
+}
+
+func (o *Operator) sendWakeUp(ctx context.Context, c *claim.Claim) error {
+	if err := o.checkTarget(); err != nil {
+		return err
+	}
+	encoded, err := o.Claims.Message(ctx, c.Workflow.Message.ID)
+	if err != nil {
+		return err
+	}
+	err = o.Bus.SendStored(context.WithoutCancel(ctx), o.Target(), encoded, map[string]string{
+		delivery.PropertyWakeUp:   delivery.NewWakeUp(len(c.Signals)),
+		delivery.PropertyNotAfter: c.NotAfter.UTC().Format(time.RFC3339Nano),
+		delivery.PropertyRun:      strconv.Itoa(c.Run),
+	})
+	if err != nil {
+		return QueueError{Entity: o.Target(), Send: true, Err: err}
+	}
+	return nil
+}
