@@ -32,6 +32,7 @@ type Offers struct {
 	AssertNewKey bool   // the assertion needs a new key
 	AssertLater  string // why the assertion is not accepted yet
 	Barred       bool   // no action starts another run
+	CannotSend   error  // why the actions that send a message are missing
 
 	Resolve, Repair, Discard, Cancel, Signal bool
 }
@@ -63,9 +64,15 @@ func SituationOf(v View) Situation {
 	return Situation{v, o}
 }
 
+// Source is what the actions on a task of an existing queue depend on.
+type Source struct {
+	Now         time.Time
+	ReplayDelay time.Duration // how long after a failure an assertion is rejected
+	CannotSend  error         // why no message can be sent to its workers, if that is so
+}
+
 // SituationOfMessage tries the rules of each action on a dead letter of an existing queue.
-// replayDelay is how long after a failure an assertion is rejected.
-func SituationOfMessage(m deadletter.Message, now time.Time, replayDelay time.Duration) Situation {
+func SituationOfMessage(m deadletter.Message, source Source) Situation {
 	permits := m.Permits()
 	o := Offers{Verdict: m.Verdict, Why: m.Why, Resolve: permits.Resolve, Repair: m.Repairable() == nil, Discard: true}
 	if m.Claim != nil && m.Claim.Effect() == journal.EffectCompensated {
@@ -75,24 +82,29 @@ func SituationOfMessage(m deadletter.Message, now time.Time, replayDelay time.Du
 	o.Replay, o.NewKey = permits.Replay && plainErr == nil, permits.NewKey
 	if o.Assert = permits.Assertion; o.Assert {
 		o.AssertNewKey = m.Claim != nil && m.Claim.StoredError()
-		if _, err := m.Replay(deadletter.ReplayOptions{Asserted: true, NewKey: o.AssertNewKey, ReplayDelay: replayDelay}); err != nil {
+		if _, err := m.Replay(deadletter.ReplayOptions{Asserted: true, NewKey: o.AssertNewKey, ReplayDelay: source.ReplayDelay}); err != nil {
 			o.AssertLater = err.Error()
 		}
 	}
-	return Situation{viewOfMessage(m, now), o}
+	v := viewOfMessage(m, source.Now)
+	continues := o.Resolve && (len(v.RemainingSteps) > 0 || v.Workflow != nil && v.FailedStep != "")
+	if source.CannotSend != nil && (o.Replay || o.Assert || o.Repair || continues) {
+		o = Offers{Verdict: o.Verdict, Why: o.Why, CannotSend: source.CannotSend, Resolve: o.Resolve && !continues, Discard: true}
+	}
+	return Situation{v, o}
 }
 
 // SituationOfClaim describes a task of an existing queue without reading a queue. It presumes
 // that a failed task has the dead letter of its last run, unless an operator has discarded that.
-func SituationOfClaim(s claim.Stored, now time.Time, replayDelay time.Duration) Situation {
+func SituationOfClaim(s claim.Stored, source Source) Situation {
 	c := &s.Claim
 	if c.Status != claim.StatusFailed || c.Failure == nil || c.Discarded() {
-		return Situation{View: viewOfClaim(c, now)}
+		return Situation{View: viewOfClaim(c, source.Now)}
 	}
 	m := deadletter.Message{Run: c.Run, Dead: delivery.Dead{Reason: c.Failure.Reason, Description: c.Failure.Description}}
-	m.OriginalEnqueuedAt = now
-	m.Judge(&s, now)
-	return SituationOfMessage(m, now, replayDelay)
+	m.OriginalEnqueuedAt = source.Now
+	m.Judge(&s, source.Now)
+	return SituationOfMessage(m, source)
 }
 
 // Next is the first thing that an operator should do about a task.
@@ -103,6 +115,7 @@ const (
 	NextNothing Next = iota
 	NextSignal       // send the awaited signal
 	NextCheck        // look for the doubted call at the downstream, and then resolve or assert
+	NextUnblock      // remove the cause of Offers.CannotSend
 	NextDiscard      // the work of the dead letter is done
 	NextRepair       // repair the payload if it is wrong, and otherwise replay
 	NextReplay       // fix the cause, and replay
@@ -118,14 +131,23 @@ func (s Situation) Next() Next {
 		return NextNothing
 	case o.Assert, o.Resolve && !o.Replay && s.Effect == journal.EffectUnknown:
 		return NextCheck
+	case o.CannotSend != nil:
+		return NextUnblock
 	case o.Verdict == deadletter.AlreadyDone && !o.Replay:
 		return NextDiscard
 	case o.Repair && s.FailedWith(message.DownstreamRejected, message.InvalidPayload, message.InvalidMessage):
 		return NextRepair
-	case o.Replay && (o.Verdict == deadletter.Safe || o.NeedsNewKey()):
+	case o.Replay && (o.NeedsNewKey() || s.StoppedByDownstream()):
 		return NextReplay
 	}
 	return NextJudge
+}
+
+// StoppedByDownstream reports whether the downstream is the cause, and a replay calls it again.
+func (s Situation) StoppedByDownstream() bool {
+	atCall := s.Workflow == nil || s.FailedStep != "" && s.Workflow.Compensating == ""
+	return s.Offers.Replay && s.Offers.Verdict == deadletter.Safe && !s.Offers.Assert && atCall &&
+		s.FailedWith(message.DownstreamRejected, message.AttemptsExhausted, message.DeadlinePassed)
 }
 
 // AwaitedSignal is the name of the signal that the workflow waits for, or "".
@@ -138,14 +160,6 @@ func (s Situation) Doubted() wire.StepSent {
 	}
 	sent, _ := wire.SentFor(s.Sent, s.FailedStep)
 	return sent
-}
-
-// Example returns the JSON that the awaited signal, or else a resolve, should have. It is empty if any value fits.
-func (s Situation) Example(signal bool) string {
-	if e := s.Expected; e != nil && (e.Signal != "") == signal && string(e.Example) != "null" {
-		return string(e.Example)
-	}
-	return ""
 }
 
 // FailedWith reports whether the last failure has one of the reasons.

@@ -158,6 +158,9 @@ func (v *View) addClaim(c *claim.Claim) {
 	v.Execution = orchestrator.Extended(v.Execution, c)
 	v.Attempts, v.Steps, v.Workflow = workerAttempts(c), c.Steps, diagram.WorkflowOf(c)
 	v.Sent, v.Expected = c.Sent(), c.Expected()
+	if v.Expected != nil && v.Expected.Signal == "" && v.Status != execution.Failed { // a resolve or replay has started the next run
+		v.Expected = nil
+	}
 	v.warn(c.Warning)
 	if v.Status != execution.Running {
 		v.warnOfSignals(c)

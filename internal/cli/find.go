@@ -91,13 +91,17 @@ func (t *target) findKey(ctx context.Context, key string, messageTypes []string)
 	if err := a.printMatches(f); err != nil || len(found) == 0 {
 		return cmp.Or(err, nothingStored(key, t.flags()))
 	}
-	a.printNextOfMatches(ctx, f, func(string) string { return t.flags() })
+	a.printNextOfMatches(ctx, f, func(string) claimSource { return t.claimSource() })
 	return nil
 }
 
 func nothingStored(key, sourceFlags string) error {
+	filter := "--key=" + shellWord(key)
+	if plain(key) != key { // it cannot be printed
+		filter = "--key KEY"
+	}
 	return command.Failed(fmt.Errorf("nothing is stored under the key %q", key), "check the spelling; a message that is still queued or was dead-lettered unprocessed has no record: see "+
-		commandLine("dead-letters list", nil, sourceFlags, "--key="+shellWord(plain(key)))+"; data of an earlier release may need --caller or --message-type")
+		commandLine("dead-letters list", nil, sourceFlags, filter)+"; data of an earlier release may need --caller or --message-type")
 }
 
 const messageTypeUsage = "the message's own type, such as its Subject, if no worker has recorded that type; not the handler's name"
@@ -119,7 +123,10 @@ func (a *app) findKey(ctx context.Context, key string, callers, messageTypes []s
 		}
 	}
 	if err := a.printMatches(f); err != nil || len(f.Executions)+len(f.Messages) > 0 {
-		a.printNextOfMatches(ctx, f, func(consumer string) string { return flagsOf(setupsOf(fleet, consumer)[0]) })
+		a.printNextOfMatches(ctx, f, func(consumer string) claimSource {
+			source := sourceOf(setupsOf(fleet, consumer)[0])
+			return claimSourceOf(source, fleet, source.Flags())
+		})
 		return err
 	}
 	if errors.Is(apiErr, errNoOrchestratorURL) && storeErr != nil {
@@ -232,7 +239,7 @@ func (r foundRecord) outcome() []string {
 	if c == nil {
 		return []string{plain(string(r.Receipt.Outcome)), "-", plain("receipt in " + r.Container), plain(fmt.Sprintf("%s, version %d%s", r.Entity, r.Receipt.Version, repairOf))}
 	}
-	text, advice := "effect: "+c.Effect(), ""
+	text, advice := "effect: "+effectText(c.Effect(), c.Status == claim.StatusInProgress), ""
 	switch waiting := c.WaitingFor(); {
 	case c.Result != nil:
 		text += detail(c.Result.Ref)

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -11,6 +12,9 @@ import (
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/registry"
+	"oneeffect/internal/standalone"
 	"oneeffect/internal/wire"
 )
 
@@ -26,9 +30,26 @@ func (a *app) namedExecution(e client.Execution, name string) namedTask {
 	return namedTask{Situation: api.SituationOf(v), name: printableOr(name, e.ExecutionID)}
 }
 
-// namedClaim returns a task of an existing queue.
-func namedClaim(s claim.Stored, name, sourceFlags string) namedTask {
-	return namedTask{api.SituationOfClaim(s, time.Now(), defaultReplaySettle), printableOr(name, s.Claim.ID), sourceFlags}
+// claimSource is an existing queue or subscription, as far as advice depends on it.
+type claimSource struct {
+	api.Source
+	flags string
+}
+
+// claimSourceOf predicts whether a command with these flags could send to the source's workers.
+func claimSourceOf(source standalone.Source, fleet registry.Fleet, flags string) claimSource {
+	registered, _ := fleet.RetryQueue(source.Entity()) // if the workers disagree, the command reports that
+	source.RetryQueue = cmp.Or(source.RetryQueue, registered)
+	s := claimSource{api.Source{Now: cmp.Or(fleet.Now, time.Now()), ReplayDelay: defaultReplaySettle}, flags}
+	if op := (standalone.Operator{Source: source, Fleet: fleet}); source.Entity() != "" {
+		s.CannotSend = op.CheckReplay(standalone.Action{}, deadletter.ReplayOptions{})
+	}
+	return s
+}
+
+// namedClaim returns a task of the source.
+func (s claimSource) namedClaim(stored claim.Stored, name string) namedTask {
+	return namedTask{api.SituationOfClaim(stored, s.Source), printableOr(name, stored.Claim.ID), s.flags}
 }
 
 // printableOr returns a name that can be copied from a terminal.
@@ -39,7 +60,7 @@ func printableOr(name, id string) string {
 	return cmp.Or(name, id)
 }
 
-// next returns advice, one line for each choice. A line ends with its command.
+// next returns advice, one line for each choice. A command ends its line.
 func (t namedTask) next() (lines []string) {
 	o, next := t.Offers, t.Next()
 	offer := func(offered bool, when, name string, flags ...string) {
@@ -47,30 +68,41 @@ func (t namedTask) next() (lines []string) {
 			lines = append(lines, when+": "+commandLine(name, []string{t.name}, append(append([]string{t.sourceFlags}, flags...), "--reason TEXT")...))
 		}
 	}
-	var like, value string
-	if example := t.Example(next == api.NextSignal); example != "" { // it stays out of the command, because its zero values would be accepted
+	var signal, like, value string
+	if next == api.NextSignal {
+		signal = t.AwaitedSignal()
+	}
+	if example := wire.ShapeOf(t.Expected, signal).JSON; example != "" { // it stays out of the command, because its zero values would be accepted
 		like, value = " (VALUE is like "+example+")", "--value VALUE"
 	}
 	newKey := map[bool]string{true: "--new-key"}
 	switch next {
 	case api.NextSignal:
-		return []string{"it waits for a signal" + like + ": " + commandLine("signal", []string{t.name, t.AwaitedSignal(), "VALUE"}, t.sourceFlags)}
+		return []string{"it waits for a signal" + like + ": " + commandLine("signal", []string{t.name, signal, "VALUE"}, t.sourceFlags)}
 	case api.NextCheck:
-		lines = []string{"the last call may have succeeded: look for its effect in the downstream" + detail(wire.Describe(t.Doubted().Sent))}
+		lines = []string{"the last call" + ofStep(t.FailedStep) + " may have succeeded: look for its effect in the downstream" + detail(wire.Describe(t.Doubted().Sent))}
 		offer(o.Resolve, "if it is there"+like, "resolve", "--result-ref REF", value)
 		offer(o.Assert, "if it is not", "dead-letters replay", "--assert-not-applied", newKey[o.AssertNewKey], "--run "+strconv.Itoa(t.Run))
-		offer(!o.Assert, "if it is not, the task cannot run again", "dead-letters discard")
-		if o.AssertLater != "" {
-			lines = append(lines, o.AssertLater)
-		}
+		offer(!o.Assert && o.CannotSend == nil, "if it is not, the task cannot run again", "dead-letters discard")
 	case api.NextDiscard:
 		offer(true, "its work is done", "dead-letters discard")
 	case api.NextRepair, api.NextReplay:
 		offer(o.Replay, "once the cause is fixed", "dead-letters replay", newKey[o.NeedsNewKey()])
 		offer(next == api.NextRepair, "if the payload is wrong", "dead-letters replay", "--payload @FILE")
 	case api.NextJudge:
-		return []string{"read its verdict: " + commandLine("dead-letters show", []string{t.name}, t.sourceFlags)}
-	case api.NextNothing:
+		lines = []string{flagNames.Replace(o.Why)}
+		offer(o.Resolve && value != "", "to supply the result of step "+t.FailedStep+like, "resolve", "--step "+shellWord(t.FailedStep), "--result-ref REF", value)
+		offer(o.Replay, "to replay it", "dead-letters replay")
+		offer(o.Discard, "to discard it", "dead-letters discard")
+	case api.NextNothing, api.NextUnblock:
+	}
+	switch {
+	case o.AssertLater != "":
+		lines = append(lines, "an assertion is rejected for now, because "+o.AssertLater)
+	case errors.Is(o.CannotSend, standalone.ErrNoTarget):
+		lines = append(lines, fmt.Sprintf("it cannot run again yet, because %v: %s", o.CannotSend, standalone.UseRetryQueue))
+	case o.CannotSend != nil:
+		lines = append(lines, fmt.Sprint("it cannot run again yet, because ", o.CannotSend))
 	}
 	return lines
 }
@@ -85,9 +117,8 @@ func (a *app) printNext(lines []string) {
 	}
 }
 
-// printNextOfMatches prints the next command for the first few results of a search. flagsOf
-// returns the source flags of a consumer.
-func (a *app) printNextOfMatches(ctx context.Context, f keyMatches, flagsOf func(consumer string) string) {
+// printNextOfMatches prints the next command for the first few results of a search.
+func (a *app) printNextOfMatches(ctx context.Context, f keyMatches, sourceOf func(consumer string) claimSource) {
 	if a.Output == command.JSON {
 		return
 	}
@@ -115,9 +146,9 @@ func (a *app) printNextOfMatches(ctx context.Context, f keyMatches, flagsOf func
 		switch {
 		case m.Claim == nil: // a receipt leaves nothing to do
 		case only:
-			show(namedClaim(m.stored(), m.Key, flagsOf(m.Consumer)))
+			show(sourceOf(m.Consumer).namedClaim(m.stored(), m.Key))
 		default:
-			show(namedClaim(m.stored(), m.Claim.ID, flagsOf(m.Consumer)))
+			show(sourceOf(m.Consumer).namedClaim(m.stored(), m.Claim.ID))
 		}
 	}
 }

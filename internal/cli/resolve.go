@@ -14,6 +14,7 @@ import (
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
+	"oneeffect/internal/wire"
 
 	"github.com/spf13/cobra"
 )
@@ -37,7 +38,7 @@ func (f *resolveFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.value, "value", "", "the step's result as JSON, for later steps that read it")
 	c.Flags().StringVar(&f.step, "step", "", "resolve only this step; the default is the step that failed")
 	c.Flags().BoolVar(&f.all, "all", false, "complete the task, because you have applied its remaining steps too")
-	c.Flags().BoolVar(&f.force, "force", false, "accept a --value that sets none of the fields that the handler expects")
+	c.Flags().BoolVar(&f.force, "force", false, "accept a --value that does not fit the example of the expected JSON, or is only that example")
 	markRequired(c, "result-ref")
 }
 
@@ -89,6 +90,12 @@ func (l *letters) resolve() *cobra.Command {
 		}
 		r.By, r.Reason, r.Now = l.app.ID, l.reason, time.Now().UTC()
 		return l.act(c.Context(), args, standalone.Pick{}, "resolved", func(op *standalone.Operator, a standalone.Action) (deadletter.Progress, error) {
+			if r.Value != nil && len(a.IDs) > 0 {
+				m, _ := op.Get(c.Context(), a.IDs[0]) // the resolve reports an error
+				if err := checkResult(m.Claim.Expected(), r); err != nil {
+					return deadletter.Progress{}, err
+				}
+			}
 			return op.Resolve(c.Context(), a, r)
 		})
 	})
@@ -106,6 +113,29 @@ func (l *letters) resolveTask(ctx context.Context, args []string, r claim.Resolv
 		}
 	}
 	return a.show(byIDOrKey(ctx, a, args[0], func(id string) (client.Execution, error) {
+		if r.Value != nil {
+			e, _ := a.api.Get(ctx, id) // the caller may lack the role read, and the resolve reports any other error
+			if err := checkResult(e.Expected, r); err != nil {
+				return client.Execution{}, err
+			}
+		}
 		return a.api.ResolveWith(ctx, id, client.ResolveOptions{Reason: l.reason, ResultRef: r.Ref, Value: json.RawMessage(r.Value), Step: r.Step, All: r.All, Force: r.Force})
 	}))
+}
+
+// checkResult rejects the mistakes of a person that the claim accepts from a program: a value of
+// the wrong type, and a copy of the example that get prints. e may be nil.
+func checkResult(e *wire.Expected, r claim.ResolveRequest) error {
+	if e == nil || r.Force || r.All || cmp.Or(r.Step, e.Step) != e.Step {
+		return nil
+	}
+	example := wire.ShapeOf(e, "")
+	err := example.CheckInput(r.Value)
+	if example.IsCopy(r.Value) {
+		err = errors.New("the value is only the example: fill in what the downstream has")
+	}
+	if err != nil {
+		return command.Failed(fmt.Errorf("later steps could not use the result, because %s, or pass --force", plain(err.Error())), "nothing was changed: correct --value")
+	}
+	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/wire"
 )
@@ -106,8 +107,16 @@ notAfter, when it can no longer be run or replayed.`,
 		return err
 	}, func(c *cobra.Command, args []string) error {
 		return t.withClaim(c.Context(), args[0], messageType, true, func(s claim.Stored) error {
-			err := a.showClaim(s, factRows(s.Claim.Sent(), s.Claim.Expected())...)
-			a.printNext(namedClaim(s, args[0], t.flags()).next())
+			task := t.claimSource().namedClaim(s, args[0])
+			facts := factRows(task.Sent, task.Expected)
+			if task.Key != "" {
+				facts = slices.Insert(facts, 0, []string{"key", plain(task.Key)})
+			}
+			if o := task.Offers; o.Verdict != "" {
+				facts = append(facts, []string{"replay", plain(o.Verdict + detail(o.Why))})
+			}
+			err := a.showClaim(s, facts...)
+			a.printNext(task.next())
 			return err
 		})
 	})
@@ -189,6 +198,14 @@ func factRows(sent []wire.StepSent, expected *wire.Expected) (rows [][]string) {
 	return rows
 }
 
+// effectText does not call a task partial while its steps are running as planned.
+func effectText(effect string, running bool) string {
+	if running && effect == journal.EffectPartial {
+		return "some steps so far"
+	}
+	return effect
+}
+
 // statusRows describes what an execution has done and what it is waiting for.
 func statusRows(e client.Execution) (rows [][]string) {
 	add := func(name, text string) {
@@ -198,7 +215,7 @@ func statusRows(e client.Execution) (rows [][]string) {
 	}
 	add("value", string(e.Result.Value))
 	add("value omitted", e.Result.Omitted)
-	add("effect", e.Effect)
+	add("effect", effectText(e.Effect, e.Status == client.Running))
 	add("run at", formatTime(e.RunAt))
 	add("waiting", e.Waiting.Reason+detail(e.Waiting.Description))
 	add(untilLabel(e.Waiting.Reason, "next attempt"), formatTime(e.Waiting.Until))

@@ -40,6 +40,7 @@ type target struct {
 	source     standalone.Source
 	consumer   string
 	errorQueue string
+	fleet      registry.Fleet // once the target is open
 }
 
 type runFunc func(c *cobra.Command, args []string) error
@@ -134,7 +135,7 @@ func (a *app) nameSources(ctx context.Context, err error) error {
 	}
 	var choices []string
 	for _, s := range a.registrations(ctx).Setups() {
-		if flags := plain(flagsOf(s)); s.Standalone() && !slices.Contains(choices, flags) {
+		if flags := plain(sourceOf(s).Flags()); s.Standalone() && !slices.Contains(choices, flags) {
 			choices = append(choices, flags)
 		}
 	}
@@ -145,10 +146,11 @@ func (a *app) nameSources(ctx context.Context, err error) error {
 	return &command.Error{Code: e.Code, Err: err, Next: "for an existing queue, add " + strings.Join(choices, ", or ") + "; for the orchestrator, " + e.Next}
 }
 
-// flagsOf returns the flags that select a registered source.
-func flagsOf(s registry.Setup) string {
-	return standalone.Source{Queue: s.Queue, Topic: s.Topic, Subscription: s.Subscription}.Flags()
+func sourceOf(s registry.Setup) standalone.Source {
+	return standalone.Source{Queue: s.Queue, Topic: s.Topic, Subscription: s.Subscription}
 }
+
+func (t *target) claimSource() claimSource { return claimSourceOf(t.source, t.fleet, t.flags()) }
 
 // flags returns the flags with which another command selects the same source.
 func (t *target) flags() string {
@@ -244,7 +246,7 @@ func (t *target) useRegistration(ctx context.Context, db *cosmos.Database, op *s
 	if op.Bus != nil && !t.changed("retry-queue") { // an empty value wins too
 		op.Source.RetryQueue, retryErr = op.Fleet.RetryQueue(source)
 	}
-	t.source, op.Announce = op.Source, op.Announce || op.Fleet.EventsTopic(source) != ""
+	t.source, t.fleet, op.Announce = op.Source, op.Fleet, op.Announce || op.Fleet.EventsTopic(source) != ""
 	if err := errors.Join(consumerErr, retryErr); err != nil {
 		return command.Usage(err, "taskctl workers lists them")
 	}
@@ -278,7 +280,7 @@ func (t *target) explain(err error) error {
 	case isAmbiguous:
 		return command.Failed(err, "pass the one that you mean as --sequence ID, or all of a key as --key: see "+t.listCommand())
 	case isSelection:
-		return command.Failed(err, t.listCommand()+" shows the keys, and the IDs for --sequence. For an overdue claim, first "+resendAdvice)
+		return command.Failed(err, t.listCommand()+" shows the keys; pass an ID such as 17-4f2a as --sequence ID. For an overdue claim, first "+resendAdvice)
 	case isRemoval:
 		next := "repeat a discard; otherwise wait until the tasks have finished, and discard what " + t.listCommand() + ` shows as "already done"`
 		if why := servicebus.WhyUnavailable(err); why != "" {

@@ -126,6 +126,8 @@ func TestResolve_RejectsAValueWithoutAnExpectedField(t *testing.T) {
 			{"get o1" + source, command.ExitOK, `expected value {"chargeId":""}`},
 			{"get o1" + source, command.ExitOK, `if it is there (VALUE is like {"chargeId":""}): taskctl resolve o1`},
 			{resolve, command.ExitFailed, `write it like {"chargeId":""}, or pass --force`},
+			{resolve + ` --value={"chargeId":""}`, command.ExitFailed, "only the example"},
+			{resolve + ` --value={"chargeId":42}`, command.ExitFailed, "wrong JSON type"},
 			{resolve + " --force", command.ExitOK, accepted},
 		})
 	}
@@ -168,8 +170,8 @@ func TestGet_AdvisesOnlyWhatCanWork(t *testing.T) {
 	for response, want := range map[string]string{
 		unknown + `"replay":{"verdict":"outcome unknown","noClaim":true}`:                                     "downstream next: if it is not: taskctl dead-letters replay",
 		unknown + `"replay":{"verdict":"horizon expired","barred":true}`:                                      "--result-ref REF --reason TEXT next: if it is not, the task cannot run again: taskctl dead-letters discard e1",
-		unknown + `"replay":{"verdict":"outcome unknown","tooEarly":true,"notBefore":"2031-03-30T10:00:00Z"}`: "next: its last call may still take effect: check the downstream again after 2031-03-30 10:00:00 UTC",
-		`"failure":{"reason":"IdempotencyKeyReused"},"replay":{"verdict":"safe"}`:                             "next: read its verdict",
+		unknown + `"replay":{"verdict":"outcome unknown","tooEarly":true,"notBefore":"2031-03-30T10:00:00Z"}`: "next: an assertion is rejected for now, because its last call may still take effect: check the downstream again after 2031-03-30 10:00:00 UTC",
+		`"failure":{"reason":"IdempotencyKeyReused"},"replay":{"verdict":"safe"}`:                             "only if it is a separate task next: to discard it: taskctl dead-letters discard e1 --reason TEXT",
 	} {
 		env, _ := stubAPI(t, http.StatusOK, "application/json", `{"executionId":"e1","status":"FAILED","run":1,`+response+"}")
 		runCases(t, env, []commandCase{{"get e1", command.ExitOK, want}})

@@ -79,7 +79,7 @@ func (s *Server) sendSignal(r *http.Request, id string, form url.Values) error {
 			return err
 		}
 		if err := wire.CheckSignal(v.Expected, signal.name, signal.value); err != nil {
-			return unexpectedSignal(err)
+			return unexpectedValue(err)
 		}
 	}
 	header := http.Header{}

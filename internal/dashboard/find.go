@@ -107,7 +107,7 @@ func claimTask(source Source, stored *claim.Stored, letters []deadletter.Message
 	if len(own) > 0 {
 		return messageTask(source, slices.MaxFunc(own, func(a, b deadletter.Message) int { return a.Run - b.Run }), rejectedForm{})
 	}
-	t := task{Situation: api.SituationOfClaim(*stored, source.Fleet.Now, source.ReplayDelay), Timeline: drawTimeline(api.TimelineOfClaim(*stored))}
+	t := task{Situation: api.SituationOfClaim(*stored, source.forActions()), Timeline: drawTimeline(api.TimelineOfClaim(*stored))}
 	if t.Failed() {
 		t.Offers, t.Instead = api.Offers{}, adviceMissing // every action needs the dead letter
 	}

@@ -28,18 +28,15 @@ func messageAddress(action, source, id string) string {
 	return strings.TrimSuffix(messagePath+"/"+action, "/") + "?" + url.Values{"source": {source}, "id": {id}}.Encode()
 }
 
-// messageTask describes a dead letter, without the actions that its source or a form cannot perform.
+// messageTask describes a dead letter, without a repair that a form cannot perform.
 func messageTask(source Source, m deadletter.Message, rejected rejectedForm) task {
 	t := task{
-		Situation: api.SituationOfMessage(m, source.Fleet.Now, source.ReplayDelay), Body: showBody(m.Dead, messageAddress("body", source.Name, m.ID)),
+		Situation: api.SituationOfMessage(m, source.forActions()), Body: showBody(m.Dead, messageAddress("body", source.Name, m.ID)),
 		address:  func(action string) string { return messageAddress(action, source.Name, m.ID) },
 		hidden:   func() []field { return []field{{"version", m.Version()}, {"nonce", rand.Text()}} },
 		rejected: rejected,
 	}
-	if err := source.CheckReplay(standalone.Action{}, deadletter.ReplayOptions{}); err != nil {
-		t.CannotSend = detailOf(queueProblem(err))
-		t.Offers = api.Offers{Verdict: m.Verdict, Why: m.Why, Resolve: t.Offers.Resolve, Discard: true}
-	} else if err := m.Repairable(); err != nil {
+	if err := m.Repairable(); err != nil {
 		t.CannotRepair = err.Error()
 	} else if text, readable := standalone.ReadableBody(m.Dead); !readable || len(text) > maxEditable {
 		t.CannotRepair, t.Offers.Repair = "a form cannot hold a binary or very large body", false

@@ -8,7 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/concurrency"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 	"oneeffect/internal/typestate"
@@ -37,6 +39,10 @@ type Source struct {
 	Projects    bool          // a registered worker has a projection
 	ReplayDelay time.Duration // before an assertion
 	Err         error         // why it cannot be operated
+}
+
+func (s Source) forActions() api.Source {
+	return api.Source{Now: s.Fleet.Now, ReplayDelay: s.ReplayDelay, CannotSend: s.CheckReplay(standalone.Action{}, deadletter.ReplayOptions{})}
 }
 
 // source returns the source with a name.

@@ -23,7 +23,7 @@ type task struct {
 	CanOperate bool
 	Instead    string // advice that replaces the usual one, because the task's message is missing
 
-	CannotSend, CannotRepair string // for a message: why those actions are not offered
+	CannotRepair string // for a message: why a repair is not offered
 
 	address  func(action string) string
 	hidden   func() []field // what every form of the task has
@@ -155,6 +155,11 @@ func (t task) Applied() string {
 // NeedsCheck reports whether the next action depends on what the operator finds at the downstream.
 func (t task) NeedsCheck() bool { return t.Next() == api.NextCheck }
 
+// Unblock is the advice if no message can be sent to the task's workers.
+func (t task) Unblock() string {
+	return "The task cannot run again yet, because " + inBrowserTerms.Replace(detailOf(queueProblem(t.Offers.CannotSend))) + "."
+}
+
 var waitAdvice = map[string]string{
 	api.WaitPaused:           "Resume the type when the reason for the pause is gone.",
 	claim.WaitSignal:         "Send the signal. Without it, the workflow continues when the wait times out.",
@@ -179,14 +184,14 @@ func (t task) Advice() string {
 		return "A cancel undoes nothing. Check the downstream, and undo what you do not want."
 	case !t.Failed():
 		return "Nothing."
+	case next == api.NextUnblock:
+		return t.Unblock()
 	case next == api.NextDiscard:
 		return "Discard this dead letter. Its work is done."
 	case next == api.NextRepair:
 		return "If the payload is wrong, repair it. Otherwise fix the cause, and replay."
-	case t.onlyNeedsReplay():
-		return "Fix the cause, and replay. A replay does not repeat what has been applied."
 	case next == api.NextReplay:
-		return "A replay does not repeat what has been applied."
+		return "Fix the cause, and replay. A replay does not repeat what has been applied."
 	}
 	return ""
 }
@@ -194,15 +199,8 @@ func (t task) Advice() string {
 // Why returns the server's advice, unless the page has already given it in its own words.
 func (t task) Why() string {
 	plainDoubt := t.Offers.Assert && t.Offers.Verdict == deadletter.OutcomeUnknown && !t.FailedWith(message.ClaimMissing)
-	if t.Discarded || plainDoubt || t.onlyNeedsReplay() {
+	if t.Discarded || t.Offers.CannotSend != nil || plainDoubt || t.StoppedByDownstream() {
 		return ""
 	}
 	return t.Offers.Why
-}
-
-// onlyNeedsReplay reports whether the downstream is the cause, and a replay calls it again.
-func (t task) onlyNeedsReplay() bool {
-	stoppedAtCall := t.Workflow == nil || t.FailedStep != "" && t.Workflow.Compensating == ""
-	return t.Offers.Replay && t.Offers.Verdict == deadletter.Safe && !t.Offers.Assert && stoppedAtCall &&
-		t.FailedWith(message.DownstreamRejected, message.AttemptsExhausted, message.DeadlinePassed)
 }

@@ -147,6 +147,7 @@ func TestTask_PrefillsAndChecksTheValueOfAResolve(t *testing.T) {
 			{"meant", example, []string{"unchanged", "yes"}, []string{"?done=resolve-running"}},
 			{"no-reason", `{"id":"ch_1"}`, []string{"reason", ""}, []string{"reason is required", "!" + anyway}},
 			{"guessed", `{"chargeId":"ch_1"}`, nil, []string{"sets none of the expected fields", "chargeId", anyway}},
+			{"mistyped", `{"id":42}`, nil, []string{"wrong JSON type", anyway}},
 			{"forced", `{"chargeId":"ch_1"}`, []string{"force", "yes"}, []string{"?done=resolve-running"}},
 			{"right", `{"id":"ch_1"}`, nil, []string{"?done=resolve-running"}},
 			{"all", example, []string{"all", "yes"}, []string{"?done=resolve"}},
@@ -156,7 +157,7 @@ func TestTask_PrefillsAndChecksTheValueOfAResolve(t *testing.T) {
 			})
 			page := d.page(test.id)
 			d.expect(page, html.EscapeString(example)+"</textarea>", "!"+anyway, `!name="unchanged"`)
-			d.expect(d.post("/executions/"+test.id+"/resolve", fill(page, "resolve"), append(test.fields, "resultRef", "ch_1", "value", test.value)...), test.want...)
+			d.expect(d.post("/executions/"+test.id+"/resolve", fill(page, "resolve"), append(test.fields, "resultRef", "ch_1", "step", "charge", "value", test.value)...), test.want...)
 		}
 	})
 }

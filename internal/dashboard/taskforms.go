@@ -1,7 +1,6 @@
 package dashboard
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/rand"
 	"errors"
@@ -70,16 +69,18 @@ type valueField struct {
 
 	Required       bool // the workflow would read no value as it reads the example
 	OfferUnchanged bool // the operator can confirm the values of the example
-	OfferForce     bool // the submitted value may set none of the expected fields
+	OfferForce     bool // the submitted value may not fit the example
 	Unchanged      bool // the rejected form had that confirmation
 }
 
 // ValueField prefills the value of a form with the JSON that the handler expects. The values of
 // an example can be a real response to a signal, such as false, but are seldom a step's result.
 func (t task) ValueField(action string) valueField {
-	f, signal := t.Form(action), action == "signal"
-	example := t.Example(signal)
-	v := valueField{Example: example, Text: example, Required: signal && hasValues(example), OfferUnchanged: (signal || f.Rejected) && hasValues(example)}
+	f, signal, example := t.Form(action), action == "signal", wire.ShapeOf(t.Expected, "")
+	if signal {
+		example = wire.ShapeOf(t.Expected, t.AwaitedSignal())
+	}
+	v := valueField{Example: example.JSON, Text: example.JSON, Required: signal && example.HasValues(), OfferUnchanged: (signal || f.Rejected) && example.HasValues()}
 	if !f.Rejected {
 		return v
 	}
@@ -89,17 +90,17 @@ func (t task) ValueField(action string) valueField {
 		v.OfferForce = wire.CheckSignal(t.Expected, strings.TrimSpace(f.Value("name")), []byte(v.Text)) != nil
 	case step != "" && step != t.FailedStep: // only the claim has the example of that step
 		v.OfferForce = v.Text != ""
-	case example != "":
-		v.OfferForce = shape.Example{JSON: example, CaseSensitive: t.Expected.CaseSensitive}.Check([]byte(v.Text)) != nil
+	default:
+		v.OfferForce = example.CheckInput([]byte(v.Text)) != nil
 	}
 	return v
 }
 
-// hasValues reports whether an example has values that a handler could act on.
-func hasValues(example string) bool { return example != "" && example != "{}" }
-
 // errUnedited rejects a form that still has the zero values that it was prefilled with.
 var errUnedited = invalid("the value is still the example, so nothing was changed: edit it, or select “Use the example unchanged” if you mean these values")
+
+// exampleOf returns what the value of a form was prefilled with.
+func exampleOf(form url.Values) shape.Example { return shape.Example{JSON: form.Get("example")} }
 
 // readValue reads the value of a resolve or a signal. It is nil if the field is empty.
 func readValue(form url.Values) (jsontext.Value, error) {
@@ -110,9 +111,7 @@ func readValue(form url.Values) (jsontext.Value, error) {
 	if !value.IsValid() {
 		return nil, invalid(`the value is not JSON: enter it as in ` + cmp.Or(form.Get("example"), `{"id": "ch_1"}`))
 	}
-	example, entered := jsontext.Value(form.Get("example")), value.Clone()
-	unedited := hasValues(string(example)) && example.Canonicalize() == nil && entered.Canonicalize() == nil && bytes.Equal(example, entered)
-	if unedited && form.Get("unchanged") != "yes" {
+	if exampleOf(form).IsCopy(value) && form.Get("unchanged") != "yes" {
 		return nil, errUnedited
 	}
 	return value, nil
@@ -122,10 +121,12 @@ func readValue(form url.Values) (jsontext.Value, error) {
 func readResolve(form url.Values) (wire.ResolveOptions, error) {
 	value, err := readValue(form)
 	r := wire.ResolveOptions{Reason: form.Get("reason"), ResultRef: form.Get("resultRef"), Value: []byte(value), All: form.Get("all") == "yes", Force: form.Get("force") == "yes"}
-	if !r.All {
-		r.Step = form.Get("step")
-	} else if errors.Is(err, errUnedited) { // no step is left to read it
-		err = nil
+	if r.All && (err == nil || errors.Is(err, errUnedited)) { // no step is left to read the value
+		return r, nil
+	}
+	r.Step = form.Get("step")
+	if misfit := exampleOf(form).CheckInput(value); misfit != nil && !r.Force && r.Step == form.Get("exampleStep") {
+		return r, unexpectedValue(misfit)
 	}
 	return r, err
 }
@@ -148,8 +149,8 @@ func readSignal(form url.Values) (s signalForm, err error) {
 	return s, err
 }
 
-// unexpectedSignal rejects a value that sets none of the fields that the workflow reads.
-func unexpectedSignal(err error) error { return invalid(err.Error() + ", or " + forceBox) }
+// unexpectedValue rejects a value that does not fit the example.
+func unexpectedValue(err error) error { return invalid(err.Error() + ", or " + forceBox) }
 
 // readPayload reads the repair form of an execution.
 func readPayload(form url.Values) ([]byte, error) {

@@ -10,6 +10,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -34,6 +36,51 @@ func (e Example) Check(value []byte) error {
 		return nil
 	}
 	return fmt.Errorf("the value sets none of the expected fields: write it like %s", e.JSON)
+}
+
+// CheckInput is Check for a value that a person has typed: it also rejects a wrong JSON type, which
+// the decoder would report only after the value is stored. null fits a map, an array and a field.
+func (e Example) CheckInput(value []byte) error {
+	want, got := decode([]byte(e.JSON)), decode(value)
+	isNull := string(bytes.TrimSpace(value)) == "null"
+	if isNull && want != nil && e.JSON != "{}" && e.JSON[0] != '[' || e.mistyped(want, got) {
+		return fmt.Errorf("the value has the wrong JSON type: write it like %s", e.JSON)
+	}
+	return e.Check(value)
+}
+
+// HasValues reports whether a handler could act on the example as if it were a real value.
+func (e Example) HasValues() bool { return e.JSON != "" && e.JSON != "{}" }
+
+// IsCopy reports whether value is the example with all its zero values.
+func (e Example) IsCopy(value []byte) bool {
+	return e.HasValues() && reflect.DeepEqual(decode([]byte(e.JSON)), decode(value))
+}
+
+func (e Example) mistyped(want, got any) bool {
+	if want == nil || got == nil || reflect.TypeOf(want) != reflect.TypeOf(got) {
+		return want != nil && got != nil
+	}
+	switch want := want.(type) {
+	case map[string]any:
+		fields, _ := got.(map[string]any)
+		for expected, inner := range want {
+			for name, value := range fields {
+				if e.names(name, expected) && e.mistyped(inner, value) {
+					return true
+				}
+			}
+		}
+	case []any:
+		items, _ := got.([]any)
+		return len(want) > 0 && slices.ContainsFunc(items, func(item any) bool { return e.mistyped(want[0], item) })
+	}
+	return false
+}
+
+// names reports whether the decoder reads a field with this name as the expected one.
+func (e Example) names(name, expected string) bool {
+	return name == expected || !e.CaseSensitive && strings.EqualFold(name, expected)
 }
 
 // decode returns nil for invalid JSON.
@@ -64,7 +111,7 @@ func (e Example) misses(want, got any) bool {
 func (e Example) setsAny(want, got map[string]any) bool {
 	for expected, inner := range want {
 		for name, value := range got {
-			if same := name == expected || !e.CaseSensitive && strings.EqualFold(name, expected); same && value != nil && !e.misses(inner, value) {
+			if e.names(name, expected) && value != nil && !e.misses(inner, value) {
 				return true
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -126,4 +127,21 @@ func FuzzCheck(f *testing.F) {
 			t.Errorf("%s is rejected, but decodes to %+v", value, decoded)
 		}
 	})
+}
+
+func TestCheckInput_AlsoRejectsAWrongType(t *testing.T) {
+	for example, values := range map[string]struct{ accepted, rejected string }{
+		`{"id":"","items":[{"n":0}]}`: {`{} {"ID":"1"} {"id":"1","items":null} {"items":[{"n":2}]}`, `"1" null [] {"id":42} {"ID":true} {"items":[{"n":"2"}]} {"other":1}`},
+		`{"id":null}`:                 {`{"id":42} {"id":"1"}`, `7 null`},
+		`false`:                       {`true false`, `"yes" 1 null`},
+		`[""]`:                        {`null [] ["a"]`, `[1] {}`},
+		`{}`:                          {`null {"a":1}`, `7`},
+		``:                            {`null 7 {}`, ``},
+	} {
+		for value := range strings.FieldsSeq(values.accepted + " " + values.rejected) {
+			if err := (Example{JSON: example}).CheckInput([]byte(value)); (err == nil) != slices.Contains(strings.Fields(values.accepted), value) {
+				t.Errorf("%s for %s: %v", value, example, err)
+			}
+		}
+	}
 }

@@ -17,14 +17,20 @@ type Expected struct {
 	CaseSensitive bool `json:"caseSensitive,omitzero"`
 }
 
-// CheckSignal returns an error if e describes the named signal, and value sets none of its
-// fields. e may be nil.
-func CheckSignal(e *Expected, name string, value []byte) error {
-	if e == nil || e.Signal == "" || e.Signal != name {
-		return nil
+// ShapeOf returns the example of the named signal, or for "" that of a resolve. If e is nil or
+// describes something else, the result accepts every value.
+func ShapeOf(e *Expected, signal string) shape.Example {
+	if e == nil || e.Signal != signal || string(e.Example) == "null" {
+		return shape.Example{}
 	}
-	if err := (shape.Example{JSON: string(e.Example), CaseSensitive: e.CaseSensitive}).Check(value); err != nil {
-		return fmt.Errorf("the workflow would read signal %q as empty, because %w", name, err)
+	return shape.Example{JSON: string(e.Example), CaseSensitive: e.CaseSensitive}
+}
+
+// CheckSignal returns an error if e describes the named signal, and value sets none of its
+// fields or has the wrong type. e may be nil.
+func CheckSignal(e *Expected, name string, value []byte) error {
+	if err := ShapeOf(e, name).CheckInput(value); err != nil && name != "" {
+		return fmt.Errorf("the workflow would ignore signal %q or read it as empty, because %w", name, err)
 	}
 	return nil
 }

@@ -289,7 +289,7 @@ func TestConsole_FollowsTheRegistrationOfAProjection(t *testing.T) {
 		})
 		c.send("shop", `{"id":"e1"}`)
 		c.expect(c.request("/sources", nil), "shop/subscriptions/stock", ">projection<")
-		c.expect(c.request("/message?id=1&"+source, nil), "Replay and repair are not available", "with -retry-queue", `!id="replay"`, `id="discard"`)
+		c.expect(c.request("/message?id=1&"+source, nil), "cannot run again yet", "with -retry-queue", `!id="replay"`, `id="discard"`)
 		stop()
 		start("retry", receipt.Replace([]byte("{}")))
 		c.expect(c.request("/find?key=e1", nil), "ProjectionFailed")
@@ -308,5 +308,11 @@ func TestConsole_ServesAGivenSourceWithoutAClaimsContainer(t *testing.T) {
 		c.expect(c.request("/", nil), "Paused types are not shown", `"Dead letters">0<`)
 		c.expect(c.request("/dead-letters?source=tasks", nil), "No dead letters.")
 		c.expect(f.Log.String(), "only the flags describe")
+	})
+}
+
+func TestFind_NamesWhatItHasNotSearched(t *testing.T) {
+	withConsole(t, func(c *console) {
+		c.expect(c.request("/find?key=an-execution", nil), "does not search an orchestrator", "taskctl find")
 	})
 }

@@ -1,0 +1,38 @@
+package api_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"oneeffect/internal/api"
+	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+func TestSituationOfClaim_Next(t *testing.T) {
+	now, noQueue := time.Date(2031, 3, 30, 10, 0, 0, 0, time.UTC), errors.New("no retry queue")
+	last, notLast := []journal.PlannedStep{{Name: "charge"}}, []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}}
+	for name, test := range map[string]struct {
+		plan           journal.Plan
+		reason, effect string
+		cannotSend     error
+		next           api.Next
+		resolve, sends bool
+	}{
+		"unknown":                   {journal.Plan{Steps: notLast}, message.OutcomeUnknown, journal.EffectUnknown, nil, api.NextCheck, true, true},
+		"unknown, but idempotent":   {journal.Plan{Steps: last, Idempotent: true}, message.AttemptsExhausted, journal.EffectUnknown, nil, api.NextReplay, true, true},
+		"rejected":                  {journal.Plan{Steps: last}, message.DownstreamRejected, journal.EffectNone, nil, api.NextRepair, true, true},
+		"no queue, and steps left":  {journal.Plan{Steps: notLast}, message.OutcomeUnknown, journal.EffectUnknown, noQueue, api.NextUnblock, false, false},
+		"no queue, in the last one": {journal.Plan{Steps: last}, message.OutcomeUnknown, journal.EffectUnknown, noQueue, api.NextCheck, true, false},
+	} {
+		c := claim.Claim{ID: "a", Status: claim.StatusFailed, Run: 1, Fence: 1, TTL: 3600, Journal: journal.Journal{
+			Plan: test.plan, Pending: journal.Pending{FirstCallAt: now}, Failure: &journal.Failure{Reason: test.reason, Outcome: test.effect},
+		}}
+		s := api.SituationOfClaim(claim.Stored{Claim: c}, api.Source{Now: now, ReplayDelay: time.Minute, CannotSend: test.cannotSend})
+		if o := s.Offers; s.Next() != test.next || o.Resolve != test.resolve || (o.Replay || o.Assert || o.Repair) != test.sends || !errors.Is(o.CannotSend, test.cannotSend) {
+			t.Errorf("%s: next is %d, with %+v", name, s.Next(), o)
+		}
+	}
+}
