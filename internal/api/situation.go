@@ -99,7 +99,8 @@ func SituationOfMessage(m deadletter.Message, source Source) Situation {
 func SituationOfClaim(s claim.Stored, source Source) Situation {
 	c := &s.Claim
 	if c.Status != claim.StatusFailed || c.Failure == nil || c.Discarded() {
-		return Situation{View: viewOfClaim(c, source.Now)}
+		v := viewOfClaim(c, source.Now)
+		return Situation{v, Offers{Signal: v.readsSignals()}}
 	}
 	m := deadletter.Message{Run: c.Run, Dead: delivery.Dead{Reason: c.Failure.Reason, Description: c.Failure.Description}}
 	m.OriginalEnqueuedAt = source.Now

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"oneeffect/emulator/control"
 	cosmosemulator "oneeffect/emulator/cosmos"
@@ -34,7 +35,11 @@ func startShop(t *testing.T, messages ...string) *system {
 	s.Must(err)
 	order := handler.Adapt(lostCharge{make(chan string, 2)})
 	order.Steps[0].Expects = shape.Example{JSON: `{"chargeId":""}`}
-	cfg.Handlers = []*handler.Handler{handler.Adapt(&failsOnce{}), order}
+	approve := &handler.Handler{Type: "approve", StepTimeout: time.Second, Workflow: func(ask handler.Ask, _ handler.Call) (handler.Outcome, error) {
+		ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: "approval", Expects: shape.Example{JSON: `{"approved":false}`}}, Wait: 72 * time.Hour})
+		return handler.Outcome{Kind: handler.Applied}, nil
+	}}
+	cfg.Handlers = []*handler.Handler{handler.Adapt(&failsOnce{}), order, approve}
 	service, err := workersvc.New(cfg, process.Deps{})
 	s.Must(err)
 	ctx, stop := context.WithCancel(t.Context())
@@ -176,4 +181,15 @@ func TestGet_AdvisesOnlyWhatCanWork(t *testing.T) {
 		env, _ := stubAPI(t, http.StatusOK, "application/json", `{"executionId":"e1","status":"FAILED","run":1,`+response+"}")
 		runCases(t, env, []commandCase{{"get e1", command.ExitOK, want}})
 	}
+}
+
+func TestFind_PrintsTheSignalCommandForAnExistingQueue(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `approve {"id":"9"}`)
+	const advice = `next: it waits for a signal (VALUE is like {"approved":false}): taskctl signal 9 approval VALUE --queue shop`
+	runCases(t, s.env, []commandCase{
+		{"find 9", command.ExitOK, advice},
+		{"get 9 --queue=shop", command.ExitOK, advice},
+		{`signal 9 approval {"approved":true} --queue shop`, command.ExitOK, "accepted"},
+	})
 }

@@ -73,19 +73,19 @@ func (s *Server) sendSignal(r *http.Request, id string, form url.Values) error {
 	if err != nil {
 		return err
 	}
-	if !signal.force && api.PrincipalOf(r.Context()).May(api.Read) { // the API only warns
+	if !signal.Force && api.PrincipalOf(r.Context()).May(api.Read) { // the API only warns
 		var v api.View
 		if err := s.get(r, executionPath(id), &v); err != nil {
 			return err
 		}
-		if err := wire.CheckSignal(v.Expected, signal.name, signal.value); err != nil {
+		if err := wire.CheckSignal(v.Expected, signal.Name, signal.Value); err != nil {
 			return unexpectedValue(err)
 		}
 	}
 	header := http.Header{}
-	if signal.key != "" {
-		header.Set("Idempotency-Key", signal.key)
+	if signal.Key != "" {
+		header.Set("Idempotency-Key", signal.Key)
 	}
-	_, err = s.call(r, http.MethodPost, executionPath(id)+"/signals/"+signal.name, header, signal.value, &wire.SignalReceipt{})
+	_, err = s.call(r, http.MethodPost, executionPath(id)+"/signals/"+signal.Name, header, signal.Value, &wire.SignalReceipt{})
 	return err
 }

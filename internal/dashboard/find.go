@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -15,11 +16,15 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-const findPath = "/find"
+const (
+	findPath       = "/find"
+	findSignalPath = findPath + "/signal"
+)
 
 type findPage struct {
 	layout
 	Key     string
+	Done    string      // the success message
 	Results []keyResult // of the sources that have the key, or could not be searched
 }
 
@@ -43,9 +48,17 @@ const (
 	adviceUnread  = "Its dead letters could not be read. Reload this page."
 )
 
-// find shows the claims, receipts and dead letters of a business key in every source.
-func (s *Server) find(w http.ResponseWriter, r *http.Request) {
-	data := findPage{layout: s.layout(r, "Find", findPath), Key: r.URL.Query().Get("key")}
+// find shows the claims, receipts and dead letters of a business key in every source, with
+// the error of a rejected signal, if any.
+func (s *Server) find(w http.ResponseWriter, r *http.Request, rejected rejectedForm) {
+	if s.showOnlyError(w, r, findPath, rejected) {
+		return
+	}
+	query := r.URL.Query()
+	data := findPage{layout: s.layout(r, "Find", findPath), Key: query.Get("key")}
+	if query.Get("done") == "signal" {
+		data.Done = confirmations["signal"]
+	}
 	var sources []Source
 	if data.Key != "" {
 		var err error
@@ -64,13 +77,18 @@ func (s *Server) find(w http.ResponseWriter, r *http.Request) {
 		}
 		result.layout = data.layout
 		for i := range result.Records {
-			result.Records[i].Task.CanOperate = data.CanOperate && result.Records[i].Task.address != nil
+			t := &result.Records[i].Task
+			t.CanOperate = data.CanOperate && t.address != nil
+			if c := result.Records[i].Claim; c != nil && c.Claim.ID == query.Get("claim") {
+				t.rejected = rejected
+			}
 		}
 		data.Results[i] = result
 		return nil
 	})
 	data.Results = slices.DeleteFunc(data.Results, keyResult.empty)
-	s.render(w, r, http.StatusOK, "find.html", data)
+	data.Problem = rejected.problem
+	s.render(w, r, rejected.status(), "find.html", data)
 }
 
 func (k keyResult) empty() bool { return len(k.Records)+len(k.DeadLetters) == 0 && k.Problem == "" }
@@ -86,7 +104,7 @@ func (s *Server) findIn(ctx context.Context, source Source, key string) (result 
 	for _, found := range records {
 		r := record{Found: found}
 		if found.Claim != nil {
-			r.Task = claimTask(source, found.Claim, letters, states)
+			r.Task = claimTask(source, key, found.Claim, letters, states)
 			if err != nil && r.Task.Instead != "" {
 				r.Task.Instead = adviceUnread
 			}
@@ -100,7 +118,7 @@ func (s *Server) findIn(ctx context.Context, source Source, key string) (result 
 }
 
 // claimTask describes a claim, with the actions of the dead letter of its last failure, if there is one.
-func claimTask(source Source, stored *claim.Stored, letters []deadletter.Message, states typestate.States) task {
+func claimTask(source Source, key string, stored *claim.Stored, letters []deadletter.Message, states typestate.States) task {
 	own := slices.DeleteFunc(slices.Clone(letters), func(m deadletter.Message) bool {
 		return m.ClaimID != stored.Claim.ID || m.NeverRan() || m.Verdict == deadletter.AlreadyDone
 	})
@@ -110,6 +128,11 @@ func claimTask(source Source, stored *claim.Stored, letters []deadletter.Message
 	t := task{Situation: api.SituationOfClaim(*stored, source.forActions()), Timeline: drawTimeline(api.TimelineOfClaim(*stored))}
 	if t.Failed() {
 		t.Offers, t.Instead = api.Offers{}, adviceMissing // every action needs the dead letter
+	} else if t.Offers.Signal {
+		t.address = func(string) string {
+			return findSignalPath + "?" + url.Values{"source": {source.Name}, "key": {key}, "claim": {stored.Claim.ID}}.Encode()
+		}
+		t.hidden = func() []field { return nil }
 	}
 	if _, overdue := stored.Overdue(claim.Circumstances{Now: source.Fleet.Now, Types: states, DeadLettered: len(letters) > 0}); overdue {
 		t.Instead = adviceOverdue

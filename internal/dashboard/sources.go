@@ -153,7 +153,9 @@ func (s *Server) routeQueues(w http.ResponseWriter, r *http.Request) bool {
 	case post && (path == sourcesPath+"/pause" || path == sourcesPath+"/resume"):
 		s.setPause(w, r, path == sourcesPath+"/pause")
 	case get && path == findPath:
-		s.find(w, r)
+		s.find(w, r, rejectedForm{})
+	case post && path == findSignalPath:
+		s.submitClaimSignal(w, r)
 	case get && path == messagePath:
 		s.showMessage(w, r, rejectedForm{})
 	case get && isMessage && action == "body":

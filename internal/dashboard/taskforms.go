@@ -10,6 +10,7 @@ import (
 
 	"oneeffect/internal/message"
 	"oneeffect/internal/shape"
+	"oneeffect/internal/standalone"
 	"oneeffect/internal/wire"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -131,20 +132,14 @@ func readResolve(form url.Values) (wire.ResolveOptions, error) {
 	return r, err
 }
 
-// signalForm is the content of the signal form of either kind of task.
-type signalForm struct {
-	name, key string
-	value     jsontext.Value
-	force     bool
-}
-
-func readSignal(form url.Values) (s signalForm, err error) {
-	s = signalForm{name: strings.TrimSpace(form.Get("name")), key: form.Get("key"), force: form.Get("force") == "yes"}
-	if err := message.CheckSignal(s.name); err != nil {
+// readSignal reads the signal form of either kind of task.
+func readSignal(form url.Values) (s standalone.SignalRequest, err error) {
+	s = standalone.SignalRequest{Name: strings.TrimSpace(form.Get("name")), Key: form.Get("key"), Force: form.Get("force") == "yes"}
+	if err := message.CheckSignal(s.Name); err != nil {
 		return s, invalid(err.Error())
 	}
-	if s.value, err = readValue(form); s.value == nil {
-		s.value = jsontext.Value("null")
+	if s.Value, err = readValue(form); s.Value == nil {
+		s.Value = jsontext.Value("null")
 	}
 	return s, err
 }

@@ -69,6 +69,7 @@ func withConsole(t *testing.T, test func(*console)) {
 	entities.Lock = time.Minute
 	entities.AddQueue("orders", false)
 	entities.AddQueue("retry", false)
+	entities.AddQueue("approvals", false)
 	entities.AddSubscription("shop", "stock")
 	fixture.Run(t, fixture.Options{ServiceBus: servicebus.Config{Namespace: entities.Config}}, func(t *testing.T, f *fixture.Fixture) {
 		c := &console{Fixture: f, t: t, conns: services.Open(f, "console")}

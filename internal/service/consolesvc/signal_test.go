@@ -1,0 +1,72 @@
+package consolesvc_test
+
+import (
+	"html"
+	"net/http"
+	"regexp"
+	"testing"
+	"time"
+
+	"oneeffect/internal/api"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/process"
+	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/shape"
+	"oneeffect/internal/standalone"
+	"oneeffect/test/fixture/services"
+)
+
+var signalAddress = regexp.MustCompile(`action="(/find/signal[^"]*)"`)
+
+// awaitApproval starts a workflow on the queue "approvals", and returns its page and the address of its form.
+func (c *console) awaitApproval() (page, address string) {
+	approve := &handler.Handler{Type: "approve", StepTimeout: time.Second, Workflow: func(ask handler.Ask, _ handler.Call) (handler.Outcome, error) {
+		ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: "approval", Expects: shape.Example{JSON: `{"approved":false}`}}, Wait: 72 * time.Hour})
+		return handler.Outcome{Kind: handler.Applied}, nil
+	}}
+	services.StartWorker(c.Fixture, "approver", func(cfg *workersvc.Config, _ *process.Deps) {
+		cfg.Queue, cfg.Format, cfg.Key, cfg.Type, cfg.Handlers = "approvals", "json", ".body.id", "approve", []*handler.Handler{approve}
+	})
+	c.send("approvals", `{"id":"a&b"}`)
+	page = c.request("/find?key=a%26b", nil)
+	c.expect(page, "Waiting for the signal “approval”", html.EscapeString(`{"approved":false}`)+"</textarea>", `!id="cancel"`)
+	return page, html.UnescapeString(signalAddress.FindStringSubmatch(page)[1])
+}
+
+func TestSignalForm_ChecksTheValueAndSignalsOnce(t *testing.T) {
+	withConsole(t, func(c *console) {
+		page, address := c.awaitApproval()
+		const anyway, sent = `name="force"`, "/find?done=signal&key=a%26b"
+		post := func(value string, fields ...string) string {
+			return c.request(address, fill(page, "signal", append(fields, "name", "approval", "value", value)...))
+		}
+		c.expect(post(`{"approved":false}`), "still the example", "!"+anyway)
+		c.expect(post(`{"approve":true}`), "sets none of the expected fields", "approve&#34;:true}</textarea>", anyway)
+		c.expect(post(`{"approved":"yes"}`), "wrong JSON type", anyway)
+		c.expect(post(`{"approve":true}`, "force", "yes"), sent)
+		time.Sleep(10 * time.Second)
+		c.expect(post(`{"approve":true}`, "force", "yes"), sent)
+		c.expect(post(`{"approved":true}`), "with another value")
+		c.expect(c.request(sent, nil), "Signal sent.", "The task completed", `!id="signal"`)
+		stored, err := c.conns.Cosmos.Claims().Record(standalone.ClaimID("approvals", "", "a&b")).Read(c.Context())
+		if s := stored.Claim.Signals; err != nil || len(s) != 1 || s[0].By != "ada" {
+			c.t.Errorf("signals %+v, %v", s, err)
+		}
+	})
+}
+
+func TestSignalForm_FollowsTheRoles(t *testing.T) {
+	withConsole(t, func(c *console) {
+		page, address := c.awaitApproval()
+		pages, role := c.pages, api.Read
+		c.pages = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if needed := api.Needs(r); needed != role {
+				c.t.Errorf("%s %s needs the role %s, want %s", r.Method, r.URL, needed, role)
+			}
+			pages.ServeHTTP(w, r.WithContext(api.WithPrincipal(r.Context(), api.Principal{Name: "bo", Roles: []api.Role{role}})))
+		})
+		c.expect(c.request("/find?key=a%26b", nil), "Waiting for the signal", `!id="signal"`)
+		role = api.Operate
+		c.expect(c.request(address, fill(page, "signal", "name", "approval", "value", "{")), "not JSON", "!What happened")
+	})
+}
