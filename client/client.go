@@ -11,11 +11,11 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"time"
 
 	"oneeffect/internal/backoff"
+	"oneeffect/internal/wire"
 
 	"github.com/go-json-experiment/json"
 )
@@ -123,7 +123,7 @@ func (c *Client) retryDelay(r request, tries int, err error) (wait time.Duration
 	}
 	wait = retryBackoff.Delay(tries - 1)
 	if problem, ok := errors.AsType[*Error](err); ok {
-		wait = max(wait, problem.retryAfter)
+		wait = max(wait, problem.RetryAfter())
 	}
 	return wait, r.retry && tries < maxTries
 }
@@ -186,11 +186,7 @@ func (c *Client) send(ctx context.Context, r request) (Response, error) {
 	case resp.StatusCode < http.StatusMultipleChoices:
 		return Response{Status: resp.StatusCode, ETag: resp.Header.Get("ETag"), Body: body}, nil
 	}
-	problem := &Error{}
-	_ = json.Unmarshal(body, problem) // a proxy's error page has only a status
-	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
-	problem.Status, problem.retryAfter = resp.StatusCode, time.Duration(min(seconds, 60))*time.Second
-	return Response{}, problem
+	return Response{}, wire.ErrorOf(resp, body)
 }
 
 func sleep(ctx context.Context, d time.Duration) error {

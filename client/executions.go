@@ -121,13 +121,7 @@ type ETag = wire.ETag
 type Eligibility = wire.Eligibility
 
 // BatchResult is the outcome of one submission of a batch.
-type BatchResult struct {
-	Status      int    `json:"status,omitzero"` // 201 if created, 200 if it existed
-	ExecutionID string `json:"executionId,omitzero"`
-	Problem     *Error `json:"problem,omitzero"`
-	Warning     string `json:"warning,omitzero"`
-	PreviousKey string `json:"previousKey,omitzero"` // set if the execution exists under one of PreviousKeys
-}
+type BatchResult = wire.BatchResult
 
 // Submit creates an execution, or returns the existing one with the same id or key.
 func (c *Client) Submit(ctx context.Context, s Submission) (Execution, error) {
@@ -277,16 +271,7 @@ func (c *Client) ListPage(ctx context.Context, o PageOptions) (p Page, err error
 // Notification is the JSON body of a message on the orchestrator's -notify-topic.
 // Delivery is at least once and unordered: deduplicate by ID.
 type Notification struct {
-	ID   string `json:"id"`
-	Type string `json:"type,omitzero"` // ExecutionCompleted, ExecutionFailed or ExecutionCancelled
-	Data struct {
-		ExecutionID     string    `json:"executionId,omitzero"`
-		OrchestrationID string    `json:"orchestrationId,omitzero"`
-		Type            string    `json:"type,omitzero"`
-		Status          Status    `json:"status,omitzero"`
-		Run             int       `json:"run,omitzero"`
-		EndedAt         time.Time `json:"endedAt,omitzero"`
-		ResultRef       string    `json:"resultRef,omitzero"`
-		Reason          string    `json:"reason,omitzero"`
-	} `json:"data"`
+	ID   string        `json:"id"`
+	Type string        `json:"type,omitzero"` // ExecutionCompleted, ExecutionFailed or ExecutionCancelled
+	Data wire.Finished `json:"data"`
 }

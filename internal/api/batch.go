@@ -13,6 +13,7 @@ import (
 
 	"oneeffect/internal/concurrency"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/wire"
 )
 
 const (
@@ -23,15 +24,6 @@ const (
 	batchTimeout     = 35 * time.Second // leaves one send timeout before the server's write timeout
 	batchItemForm    = `{"type":…, "payload":…, "tasks":[…], "executionId":…, "idempotencyKey":…, "previousKeys":[…], "runAt":…}`
 )
-
-// BatchResult is the outcome of one submission in a batch.
-type BatchResult struct {
-	Status      int              `json:"status"` // as for a single submission
-	ExecutionID string           `json:"executionId,omitzero"`
-	Problem     *ProblemDocument `json:"problem,omitzero"`
-	Warning     string           `json:"warning,omitzero"`
-	PreviousKey string           `json:"previousKey,omitzero"` // the key under which the execution exists, if it is one of previousKeys
-}
 
 // batchItems are undecoded submissions, so that an invalid one fails alone.
 type batchItems []jsontext.Value
@@ -62,12 +54,12 @@ func (srv *Server) batch(w http.ResponseWriter, r *http.Request) error {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), batchTimeout)
 	defer cancel()
-	results := make([]BatchResult, len(items))
+	results := make([]wire.BatchResult, len(items))
 	_ = concurrency.ForEach(len(items), batchConcurrency, func(i int) error { // errors are results
 		results[i] = srv.submitItem(ctx, items[i], key, i)
 		return nil
 	})
-	return writeJSON(w, http.StatusOK, map[string][]BatchResult{"results": results})
+	return writeJSON(w, http.StatusOK, map[string][]wire.BatchResult{"results": results})
 }
 
 func readBatch(r *http.Request) (items batchItems, key string, err error) {
@@ -92,15 +84,15 @@ func readBatch(r *http.Request) (items batchItems, key string, err error) {
 	return body.Executions, unquoteKey(key), nil
 }
 
-func (srv *Server) submitItem(ctx context.Context, text jsontext.Value, batchKey string, index int) BatchResult {
+func (srv *Server) submitItem(ctx context.Context, text jsontext.Value, batchKey string, index int) wire.BatchResult {
 	var item struct {
 		request
 		Key          string   `json:"idempotencyKey"`
 		PreviousKeys []string `json:"previousKeys"`
 	}
-	failed := func(err error) BatchResult {
+	failed := func(err error) wire.BatchResult {
 		p := srv.problemFor(ctx, "/v1/batches", err)
-		return BatchResult{Status: p.kind.Status(), ExecutionID: item.ExecutionID, Problem: new(p.document())}
+		return wire.BatchResult{Status: p.kind.Status(), ExecutionID: item.ExecutionID, Problem: new(p.document())}
 	}
 	switch err := decodeBody(text, &item, batchItemForm); {
 	case err != nil:
@@ -132,7 +124,7 @@ func (srv *Server) submitItem(ctx context.Context, text jsontext.Value, batchKey
 	if err != nil {
 		return failed(err)
 	}
-	result := BatchResult{Status: status, ExecutionID: stored.Execution.ExecutionID, PreviousKey: previous}
+	result := wire.BatchResult{Status: status, ExecutionID: stored.Execution.ExecutionID, PreviousKey: previous}
 	if keyless {
 		result.Warning = "repeating this batch would submit the task again: set executionId, idempotencyKey or the Idempotency-Key header"
 	}

@@ -3,7 +3,6 @@ package api
 import (
 	"fmt"
 	"net/http"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -80,13 +79,6 @@ func (srv *Server) discard(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return srv.respondChanged(w, r, stored)
-}
-
-// isDryRun reports whether a request is for the dry run of a replay. See isSignal.
-func isDryRun(r *http.Request) bool {
-	rest, ok := strings.CutPrefix(r.URL.EscapedPath(), "/v1/executions/")
-	_, action, _ := strings.Cut(rest, "/")
-	return ok && r.Method == http.MethodPost && action == "replay/dry-run"
 }
 
 func (srv *Server) replay(w http.ResponseWriter, r *http.Request) error {

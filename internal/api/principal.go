@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 )
 
 // Role permits a group of requests. No role implies another.
@@ -23,12 +24,26 @@ func Needs(r *http.Request) Role {
 	switch {
 	case read && (r.URL.Path == "/livez" || r.URL.Path == "/readyz"):
 		return "" // probes have no token
-	case read, isDryRun(r):
+	case read, postedAction(r) == "replay/dry-run":
 		return Read
 	case r.Method == http.MethodPost && (r.URL.Path == "/v1/executions" || r.URL.Path == "/v1/batches"), isSignal(r):
 		return Submit
 	}
 	return Operate
+}
+
+// postedAction returns the path of a POST after the id of an execution, or "". Like the mux, it
+// does not treat an escaped slash as a separator.
+func postedAction(r *http.Request) (action string) {
+	if rest, ok := strings.CutPrefix(r.URL.EscapedPath(), "/v1/executions/"); ok && r.Method == http.MethodPost {
+		_, action, _ = strings.Cut(rest, "/")
+	}
+	return action
+}
+
+func isSignal(r *http.Request) bool {
+	name, ok := strings.CutPrefix(postedAction(r), "signals/")
+	return ok && !strings.Contains(name, "/")
 }
 
 // Principal is the caller. Its name scopes idempotency keys and is recorded in histories,

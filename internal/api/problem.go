@@ -13,6 +13,7 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/wire"
 )
 
 // Problem is a problem type (RFC 9457). Its value is the end of the type URI. Clients
@@ -42,9 +43,6 @@ const (
 	Unavailable          Problem = "unavailable"   // the caller should retry
 )
 
-// problemType is the prefix of every type URI.
-const problemType = "urn:oneeffect:problem:"
-
 var problemStatuses = map[Problem]int{
 	InvalidRequest:       http.StatusBadRequest,
 	Unauthenticated:      http.StatusUnauthorized,
@@ -69,14 +67,6 @@ var problemStatuses = map[Problem]int{
 // Status returns the HTTP status of a problem type.
 func (p Problem) Status() int { return cmp.Or(problemStatuses[p], http.StatusInternalServerError) }
 
-// ProblemDocument is the body of an error response.
-type ProblemDocument struct {
-	Type   string `json:"type"`
-	Title  string `json:"title"`
-	Status int    `json:"status"`
-	Detail string `json:"detail"`
-}
-
 // WriteProblem responds with a problem document.
 func WriteProblem(w http.ResponseWriter, p Problem, detail string) {
 	body, err := json.Marshal(problem{p, detail}.document(), jsonAnyText)
@@ -96,8 +86,8 @@ type problem struct {
 
 func (p problem) Error() string { return p.detail }
 
-func (p problem) document() ProblemDocument {
-	return ProblemDocument{problemType + string(p.kind), http.StatusText(p.kind.Status()), p.kind.Status(), p.detail}
+func (p problem) document() wire.Error {
+	return wire.Error{Type: wire.ProblemType + string(p.kind), Title: http.StatusText(p.kind.Status()), Status: p.kind.Status(), Detail: p.detail}
 }
 
 var rejectionProblems = map[orchestrator.RejectionKind]Problem{

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
-	"strings"
 
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
@@ -32,12 +31,4 @@ func (srv *Server) signal(w http.ResponseWriter, r *http.Request) error {
 		status = http.StatusAccepted
 	}
 	return writeJSON(w, status, receipt)
-}
-
-// isSignal reports whether a request is for the signal route. Like the mux, it does not
-// treat an escaped slash as a separator.
-func isSignal(r *http.Request) bool {
-	rest, ok := strings.CutPrefix(r.URL.EscapedPath(), "/v1/executions/")
-	segments := strings.Split(rest, "/")
-	return ok && r.Method == http.MethodPost && len(segments) == 3 && segments[1] == "signals"
 }

@@ -13,6 +13,7 @@ import (
 	"oneeffect/internal/api"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/process"
+	"oneeffect/internal/wire"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 	"github.com/go-json-experiment/json"
@@ -114,7 +115,7 @@ type rejection struct{ response *client.Error }
 // kind is the name of the problem type, as listed in docs/api.md. It is empty if the
 // response did not come from the API.
 func (r rejection) kind() api.Problem {
-	return api.Problem(strings.TrimPrefix(r.response.Type, "urn:oneeffect:problem:"))
+	return api.Problem(strings.TrimPrefix(r.response.Type, wire.ProblemType))
 }
 
 func (r rejection) Unwrap() error { return r.response }

@@ -11,10 +11,11 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/api"
+	"oneeffect/internal/wire"
 )
 
 // problem is an error response from the API.
-type problem api.ProblemDocument
+type problem wire.Error
 
 func (p *problem) Error() string { return p.Title + ": " + p.Detail }
 

@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/observe"
+	"oneeffect/internal/wire"
 )
 
 const (
@@ -147,7 +148,7 @@ func (o *Orchestrator) publishNotice(ctx context.Context, entry execution.Entry,
 	ctx, cancel := o.followUp(ctx)
 	defer cancel()
 	if o.publish != nil {
-		m, err := notification(entry, subject).Message(entry.MessageID)
+		m, err := notification(entry, subject)
 		if err == nil {
 			err = o.publish(ctx, m)
 		}
@@ -158,11 +159,16 @@ func (o *Orchestrator) publishNotice(ctx context.Context, entry execution.Entry,
 	return o.Store.DeleteEntry(ctx, entry)
 }
 
-func notification(entry execution.Entry, subject *noticeSubject) message.Finished {
+var finishedTypes = map[execution.Status]string{
+	execution.Completed: "ExecutionCompleted", execution.Failed: "ExecutionFailed", execution.Cancelled: "ExecutionCancelled",
+}
+
+// notification returns a notice as a CloudEvent.
+func notification(entry execution.Entry, subject *noticeSubject) (message.Message, error) {
 	n := entry.Notice
-	f := message.Finished{
-		ExecutionID: entry.ExecutionID, Type: subject.taskType, Orchestration: subject.parent,
-		Status: string(n.Status), Run: entry.Run, EndedAt: n.EndedAt,
+	f := wire.Finished{
+		ExecutionID: entry.ExecutionID, Type: subject.taskType, OrchestrationID: subject.parent,
+		Status: n.Status, Run: entry.Run, EndedAt: n.EndedAt,
 	}
 	if f.Type == execution.TypeOrchestration {
 		f.Run = min(f.Run, subject.run) // an older orchestrator stores the run of the last child
@@ -173,5 +179,5 @@ func notification(entry execution.Entry, subject *noticeSubject) message.Finishe
 	if n.Failure != nil {
 		f.Reason = n.Failure.Reason
 	}
-	return f
+	return message.SealEvent(entry.MessageID, "/oneeffect/orchestrator", finishedTypes[f.Status], f.ExecutionID, f.EndedAt, f)
 }

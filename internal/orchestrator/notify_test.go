@@ -16,6 +16,7 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
 func TestNotify_EveryFinalState(t *testing.T) { // O5
@@ -56,9 +57,9 @@ func TestNotify_EveryFinalState(t *testing.T) { // O5
 				var got []string
 				for _, m := range topic.Sent() {
 					var event struct {
-						Data message.Finished `json:"data"`
+						Data wire.Finished `json:"data"`
 					}
-					if err := message.Decode(m.Body, &event); err != nil || !strings.EqualFold(m.Subject, "Execution"+event.Data.Status) || event.Data.Type == "" {
+					if err := message.Decode(m.Body, &event); err != nil || !strings.EqualFold(m.Subject, "Execution"+string(event.Data.Status)) || event.Data.Type == "" {
 						t.Errorf("%s: %s, %v", m.Subject, m.Body, err)
 					}
 					got = append(got, fmt.Sprintf("%s %s %d%s", event.Data.ExecutionID, event.Data.Status, event.Data.Run, event.Data.ResultRef))

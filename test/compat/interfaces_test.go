@@ -156,6 +156,9 @@ func describe(object types.Object) []string {
 
 // shape formats a type without parameter names.
 func shape(t types.Type) string {
+	if unnamed, ok := types.Unalias(t).(*types.Struct); ok {
+		t = unnamed
+	}
 	f, ok := t.(*types.Signature)
 	if !ok { // package client has an alias for each wire type, which describe checks field by field
 		return strings.ReplaceAll(t.String(), "oneeffect/internal/wire.", "oneeffect/client.")

@@ -1,0 +1,47 @@
+package client_test
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"oneeffect/client"
+	"oneeffect/internal/api"
+)
+
+// Execution and Page have types of their own, so the compiler does not tie them to the API's.
+func TestResponses_HaveOnlyFieldsOfTheAPI(t *testing.T) {
+	wantSubset(t, "Execution", reflect.TypeFor[client.Execution](), reflect.TypeFor[api.View]())
+	wantSubset(t, "Page", reflect.TypeFor[client.Page](), reflect.TypeFor[api.ListPage]())
+}
+
+// neverSet are fields of Summary and Cause that only their other uses set.
+var neverSet = map[string]bool{"Execution.reason": true, "Execution.etag": true, "Execution.failure.until": true}
+
+func wantSubset(t *testing.T, path string, part, whole reflect.Type) {
+	t.Helper()
+	sent := jsonFields(whole)
+	for name, field := range jsonFields(part) {
+		if at := path + "." + name; sent[name] != nil {
+			wantSubset(t, at, field, sent[name])
+		} else if !neverSet[at] {
+			t.Errorf("the API does not send %s", at)
+		}
+	}
+}
+
+// jsonFields returns the fields of a struct, or of the struct in a pointer, slice or map.
+func jsonFields(t reflect.Type) map[string]reflect.Type {
+	fields := map[string]reflect.Type{}
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Map:
+		return jsonFields(t.Elem())
+	case reflect.Struct:
+		for _, f := range reflect.VisibleFields(t) {
+			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "-" {
+				fields[name] = f.Type
+			}
+		}
+	}
+	return fields
+}

@@ -1,0 +1,61 @@
+package wire
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+)
+
+// ProblemType is the prefix of every Error.Type.
+const ProblemType = "urn:oneeffect:problem:"
+
+// What an Error unwraps to.
+var (
+	ErrNotFound    = errors.New("not found")
+	ErrKeyReused   = errors.New("key already used for a different request")
+	ErrNotPossible = errors.New("action not possible in the current state")
+	ErrUnavailable = errors.New("orchestrator unavailable")
+)
+
+var causes = map[string]error{"no-such-resource": ErrNotFound, "key-reused": ErrKeyReused, "not-possible": ErrNotPossible}
+
+// Error is an error response. Type is its RFC 9457 problem type, if any.
+type Error struct {
+	Type   string `json:"type,omitzero"`
+	Title  string `json:"title,omitzero"`
+	Status int    `json:"status,omitzero"`
+	Detail string `json:"detail,omitzero"`
+
+	retryAfter time.Duration
+}
+
+func (e *Error) Error() string {
+	return fmt.Sprintf("%s (HTTP %d)", cmp.Or(e.Detail, http.StatusText(e.Status)), e.Status)
+}
+
+// RetryAfter returns the wait that the response requested, up to a minute, or zero.
+func (e *Error) RetryAfter() time.Duration { return e.retryAfter }
+
+// Unwrap returns the matching error variable, such as ErrNotFound, or nil.
+func (e *Error) Unwrap() error {
+	switch e.Status {
+	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return ErrUnavailable
+	}
+	return causes[strings.TrimPrefix(e.Type, ProblemType)]
+}
+
+// ErrorOf returns the error of a response whose status is not a success.
+func ErrorOf(resp *http.Response, body []byte) *Error {
+	e := &Error{}
+	_ = json.Unmarshal(body, e) // a proxy's error page has only a status
+	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
+	e.Status, e.retryAfter = resp.StatusCode, time.Duration(min(seconds, 60))*time.Second
+	return e
+}
