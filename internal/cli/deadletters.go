@@ -97,7 +97,7 @@ func (l *letters) run(c *cobra.Command, onTasks, onQueue runFunc) *cobra.Command
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if v := l.filter.Verdict; v != "" && !slices.Contains(deadletter.Verdicts(), v) {
-			return command.Usage(fmt.Errorf("--verdict %q: use one of %q", v, deadletter.Verdicts()), "docs/replay.md describes each verdict")
+			return command.Usage(fmt.Errorf("--verdict %q: %s one of %q", v, l.wording("must be", "use"), deadletter.Verdicts()), "docs/replay.md describes each verdict")
 		}
 		if len(args) > 0 && len(l.sequences) > 0 {
 			return command.Usage(errors.New("--sequence cannot be combined with a key or id"), "pass one of them")
@@ -179,7 +179,7 @@ func (l *letters) printCauses(s deadletter.Summary) error {
 		if flags += " --failure " + shellWord(plain(f.Reason)); f.Cause != "" {
 			flags += " --cause " + shellWord(plain(f.Cause))
 		}
-		rows = append(rows, []string{fmt.Sprint(g.Count), plain(cmp.Or(f.Type, "-")), plain(f.Reason), formatTime(g.Newest), truncate(plain(g.Example), 160), l.listCommand() + " " + flags})
+		rows = append(rows, []string{fmt.Sprint(g.Count), plain(cmp.Or(f.Type, "-")), plain(f.Reason), formatTime(g.Newest), truncate(plain(g.Example), 160), commandLine("dead-letters list", nil, l.flags(), flags)})
 	}
 	if s.Truncated {
 		fmt.Fprintln(l.app.Stderr, "warning: there are too many groups to list: add a filter")

@@ -78,7 +78,7 @@ func (l *letters) listMessages(ctx context.Context, causes bool) error {
 func (l *letters) messageIDs(ctx context.Context, op *standalone.Operator, args []string, pick standalone.Pick) ([]string, error) {
 	for _, id := range l.sequences {
 		if _, err := deadletter.ParseID(strings.TrimPrefix(id, standalone.RetryPrefix)); err != nil {
-			return nil, command.Usage(fmt.Errorf("--sequence: %w", err), l.listCommand()+" shows the IDs")
+			return nil, command.Usage(fmt.Errorf("--sequence: %w", err), l.showsIDs())
 		}
 	}
 	switch {
@@ -126,7 +126,7 @@ func (l *letters) discardMessages(c *cobra.Command, args []string) error {
 // act runs an action, and prints each result. It fails if any selected dead letter was rejected.
 func (l *letters) act(ctx context.Context, args []string, pick standalone.Pick, done string, run func(*standalone.Operator, standalone.Action) (deadletter.Progress, error)) error {
 	if named := len(args)+len(l.sequences) > 0; named && l.all || !named && !l.all && !l.filtered() {
-		return command.Usage(errors.New("pass either IDs or --all; a filter without IDs implies --all"), l.listCommand()+" shows the keys, and the IDs for --sequence")
+		return command.Usage(errors.New("pass either IDs or --all; a filter without IDs implies --all"), l.showsIDs())
 	}
 	rejected := 0
 	err := l.withOperator(ctx, "RESULT", func(op *standalone.Operator, selection standalone.Selection, out *messageStream) (err error) {

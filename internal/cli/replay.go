@@ -219,6 +219,9 @@ func (b *replayBatch) predict(ctx context.Context, e record, o client.ReplayOpti
 		return notReplayed{notEligible, "the call" + ofStep(e.status.FailedStep) + " may have succeeded: check the downstream, then resolve or use --assert-not-applied --run " + strconv.Itoa(e.Run)}
 	case err != nil:
 		why := flagNames.Replace(strings.TrimPrefix(response.Detail, fmt.Sprintf("cannot replay execution %q: ", e.id)))
+		if state, ok := strings.CutPrefix(why, "it is "); ok {
+			why = "the execution is " + state
+		}
 		if b.asserted && advice.Verdict == deadletter.Safe && advice.NotBefore.IsZero() {
 			why += "; it is safe without --assert-not-applied: omit that"
 		}

@@ -172,7 +172,21 @@ func (t *target) flags() string {
 }
 
 // listCommand returns the command that lists the source's dead letters.
-func (t *target) listCommand() string { return commandLine("dead-letters list", nil, t.flags()) }
+func (t *target) listCommand() string {
+	return t.wording(commandLine("dead-letters list", nil, t.flags()), "taskctl standalone list")
+}
+
+func (t *target) showsIDs() string {
+	return t.listCommand() + t.wording(" shows the keys, and the IDs for --sequence", " shows the IDs")
+}
+
+// wording chooses a text for the command tree or for an alias, whose arguments are not keys.
+func (t *target) wording(tree, alias string) string {
+	if t.alias {
+		return alias
+	}
+	return tree
+}
 
 func (t *target) checkSource() error {
 	t.source.Queue = t.app.Queue
@@ -272,15 +286,16 @@ func (t *target) explain(err error) error {
 	case errors.Is(err, standalone.ErrNoTarget):
 		return command.Usage(err, standalone.UseRetryQueue)
 	case errors.Is(err, standalone.ErrBulkAssertion):
-		return command.Usage(errors.New("--assert-not-applied cannot be combined with --all, or with filters alone"), "check each message in the downstream, and pass its key, or its ID as --sequence")
+		return command.Usage(errors.New("--assert-not-applied cannot be combined with --all, or with filters alone"), t.wording("check each message in the downstream, and pass its key, or its ID as --sequence", "check each message in the downstream and pass its ID"))
 	case errors.Is(err, standalone.ErrBulkRepair):
-		return command.Usage(errors.New("--payload applies to one dead letter"), "pass one key, or one ID as --sequence")
+		return command.Usage(errors.New("--payload applies to one dead letter"), t.wording("pass one key, or one ID as --sequence", "pass one value from the ID column of "+t.listCommand()))
 	case isSelection && selection.AnotherRun:
-		return command.Failed(err, "check the downstream for the last run, and pass its ID as --sequence: see "+t.listCommand())
+		return command.Failed(err, "check the downstream for the last run, and pass its ID "+t.wording("as --sequence: see ", "from ")+t.listCommand())
 	case isAmbiguous:
 		return command.Failed(err, "pass the one that you mean as --sequence ID, or all of a key as --key: see "+t.listCommand())
 	case isSelection:
-		return command.Failed(err, t.listCommand()+" shows the keys; pass an ID such as 17-4f2a as --sequence ID. For an overdue claim, first "+resendAdvice)
+		next := t.wording(" shows the keys; pass an ID such as 17-4f2a as --sequence ID", " shows the IDs; pass the same --from and --retry-queue")
+		return command.Failed(err, t.listCommand()+next+". For an overdue claim, first "+resendAdvice)
 	case isRemoval:
 		next := "repeat a discard; otherwise wait until the tasks have finished, and discard what " + t.listCommand() + ` shows as "already done"`
 		if why := servicebus.WhyUnavailable(err); why != "" {
