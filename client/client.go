@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"oneeffect/internal/apierror"
 	"oneeffect/internal/backoff"
-	"oneeffect/internal/wire"
 
 	"github.com/go-json-experiment/json"
 )
@@ -186,7 +186,7 @@ func (c *Client) send(ctx context.Context, r request) (Response, error) {
 	case resp.StatusCode < http.StatusMultipleChoices:
 		return Response{Status: resp.StatusCode, ETag: resp.Header.Get("ETag"), Body: body}, nil
 	}
-	return Response{}, wire.ErrorOf(resp, body)
+	return Response{}, apierror.Of(resp, body)
 }
 
 func sleep(ctx context.Context, d time.Duration) error {

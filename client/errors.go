@@ -3,15 +3,15 @@ package client
 import (
 	"errors"
 
-	"oneeffect/internal/wire"
+	"oneeffect/internal/apierror"
 )
 
 // Errors to match with [errors.Is].
 var (
-	ErrNotFound    = wire.ErrNotFound
-	ErrKeyReused   = wire.ErrKeyReused   // the key was used for a different request
-	ErrNotPossible = wire.ErrNotPossible // in the current state
-	ErrUnavailable = wire.ErrUnavailable
+	ErrNotFound    = apierror.ErrNotFound
+	ErrKeyReused   = apierror.ErrKeyReused   // the key was used for a different request
+	ErrNotPossible = apierror.ErrNotPossible // in the current state
+	ErrUnavailable = apierror.ErrUnavailable
 
 	ErrInvalidHeader   = errors.New("invalid request header") // the request was not sent
 	ErrInvalidResponse = errors.New("invalid response from the orchestrator")
@@ -19,4 +19,4 @@ var (
 
 // Error is an error response, with its Status, its Detail, and its RFC 9457 problem Type, if any.
 // RetryAfter returns the wait that it requested.
-type Error = wire.Error
+type Error = apierror.Error

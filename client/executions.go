@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"oneeffect/internal/apierror"
 	"oneeffect/internal/wire"
 )
 
@@ -121,7 +122,7 @@ type ETag = wire.ETag
 type Eligibility = wire.Eligibility
 
 // BatchResult is the outcome of one submission of a batch.
-type BatchResult = wire.BatchResult
+type BatchResult = apierror.BatchResult
 
 // Submit creates an execution, or returns the existing one with the same id or key.
 func (c *Client) Submit(ctx context.Context, s Submission) (Execution, error) {

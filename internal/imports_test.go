@@ -27,6 +27,10 @@ var layers = map[string]layer{
 		allowed: []string{"shared types"}, forbidden: impure,
 		rule: "shared types import only each other, and do no I/O or logging",
 	},
+	"API errors": {
+		forbidden: []string{"flag", "net", "os", "os/signal"},
+		rule:      "the API and its client share these types, so they import nothing from this module",
+	},
 	"state machine": {
 		allowed: []string{"internal/journal", "shared types"}, forbidden: impure,
 		rule: "a state machine imports only shared types and the journal, and does no I/O or logging",
@@ -40,11 +44,11 @@ var layers = map[string]layer{
 		rule: "a service imports only state machines, shared types and diagram, never an adapter",
 	},
 	"api": {
-		allowed: []string{"service", "diagram", "state machine", "shared types"}, forbidden: []string{"flag", "net", "os", "os/signal"},
+		allowed: []string{"API errors", "service", "diagram", "state machine", "shared types"}, forbidden: []string{"flag", "net", "os", "os/signal"},
 		rule: "the API translates HTTP into the orchestrator's commands, and uses no adapter",
 	},
 	"dashboard": {
-		allowed: []string{"api", "service", "internal/standalone", "diagram", "state machine", "shared types"}, forbidden: []string{"flag", "net", "os", "os/signal"},
+		allowed: []string{"api", "API errors", "service", "internal/standalone", "diagram", "state machine", "shared types"}, forbidden: []string{"flag", "net", "os", "os/signal"},
 		rule: "the dashboard renders the responses of the API and of a standalone.Operator, and uses no adapter",
 	},
 	"adapter": {
@@ -92,7 +96,7 @@ var layers = map[string]layer{
 		rule: "the relay reaches an outbox only through its Source",
 	},
 	"client": {
-		allowed: []string{"shared types"},
+		allowed: []string{"API errors", "shared types"},
 		rule:    "the API client speaks HTTP and links no service code",
 	},
 	"example": {
@@ -123,7 +127,7 @@ var layers = map[string]layer{
 		rule: "a test helper does not depend on the product",
 	},
 	"command": {
-		allowed: []string{"wiring", "extension", "client", "internal/cli", "internal/cli/command", "internal/cli/drill", "internal/taskfile", "test/harness", "cmd/internal/process", "api", "auth", "process", "service", "diagram", "dashboard", "adapter", "state machine", "shared types", "support", "evidence"},
+		allowed: []string{"wiring", "extension", "client", "internal/cli", "internal/cli/command", "internal/cli/drill", "internal/taskfile", "test/harness", "cmd/internal/process", "api", "API errors", "auth", "process", "service", "diagram", "dashboard", "adapter", "state machine", "shared types", "support", "evidence"},
 		rule:    "a command imports product packages and never the emulator, which it runs as a separate process",
 	},
 	"worker benchmark": {
@@ -175,6 +179,7 @@ var architecture = []row{
 	{pkg: "internal/requestunits", layer: "shared types"},
 	{pkg: "internal/typestate", layer: "shared types"},
 	{pkg: "internal/wire", layer: "shared types"},
+	{pkg: "internal/apierror", layer: "API errors"},
 	{pkg: "internal/shape", layer: "shared types"},
 	{pkg: "internal/registry", layer: "shared types"},
 	{pkg: "internal/amqpvalue", layer: "shared types"},
@@ -320,7 +325,7 @@ var libraries = []struct {
 	{"google.golang.org/grpc", nil, "only tests receive exported telemetry"},
 	{"google.golang.org/protobuf", nil, "only tests decode exported telemetry"},
 
-	{"github.com/go-json-experiment/json", []string{"fixture API", "public API", "client", "extension", "wiring", "embedding", "shared types", "state machine", "diagram", "service", "api", "dashboard", "adapter", "evidence", "command", "worker benchmark", "emulator", "emulator/control"}, "this package does not handle JSON"},
+	{"github.com/go-json-experiment/json", []string{"fixture API", "public API", "API errors", "client", "extension", "wiring", "embedding", "shared types", "state machine", "diagram", "service", "api", "dashboard", "adapter", "evidence", "command", "worker benchmark", "emulator", "emulator/control"}, "this package does not handle JSON"},
 	{"go.yaml.in/yaml/v4", []string{"command", "internal/yamlhandler"}, "only handlers.yaml is YAML"},
 	{"golang.org/x/net/http", []string{"internal/yamlhandler", "internal/httpcall"}, "only downstream requests have declared headers and proxies"},
 	{"golang.org/x/net/html/charset", []string{"public API"}, "only the public API decodes responses for Go handlers"},

@@ -11,9 +11,9 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
+	"oneeffect/internal/apierror"
 	"oneeffect/internal/concurrency"
 	"oneeffect/internal/execution"
-	"oneeffect/internal/wire"
 )
 
 const (
@@ -54,12 +54,12 @@ func (srv *Server) batch(w http.ResponseWriter, r *http.Request) error {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), batchTimeout)
 	defer cancel()
-	results := make([]wire.BatchResult, len(items))
+	results := make([]apierror.BatchResult, len(items))
 	_ = concurrency.ForEach(len(items), batchConcurrency, func(i int) error { // errors are results
 		results[i] = srv.submitItem(ctx, items[i], key, i)
 		return nil
 	})
-	return writeJSON(w, http.StatusOK, map[string][]wire.BatchResult{"results": results})
+	return writeJSON(w, http.StatusOK, map[string][]apierror.BatchResult{"results": results})
 }
 
 func readBatch(r *http.Request) (items batchItems, key string, err error) {
@@ -84,15 +84,15 @@ func readBatch(r *http.Request) (items batchItems, key string, err error) {
 	return body.Executions, unquoteKey(key), nil
 }
 
-func (srv *Server) submitItem(ctx context.Context, text jsontext.Value, batchKey string, index int) wire.BatchResult {
+func (srv *Server) submitItem(ctx context.Context, text jsontext.Value, batchKey string, index int) apierror.BatchResult {
 	var item struct {
 		request
 		Key          string   `json:"idempotencyKey"`
 		PreviousKeys []string `json:"previousKeys"`
 	}
-	failed := func(err error) wire.BatchResult {
+	failed := func(err error) apierror.BatchResult {
 		p := srv.problemFor(ctx, "/v1/batches", err)
-		return wire.BatchResult{Status: p.kind.Status(), ExecutionID: item.ExecutionID, Problem: new(p.document())}
+		return apierror.BatchResult{Status: p.kind.Status(), ExecutionID: item.ExecutionID, Problem: new(p.document())}
 	}
 	switch err := decodeBody(text, &item, batchItemForm); {
 	case err != nil:
@@ -124,7 +124,7 @@ func (srv *Server) submitItem(ctx context.Context, text jsontext.Value, batchKey
 	if err != nil {
 		return failed(err)
 	}
-	result := wire.BatchResult{Status: status, ExecutionID: stored.Execution.ExecutionID, PreviousKey: previous}
+	result := apierror.BatchResult{Status: status, ExecutionID: stored.Execution.ExecutionID, PreviousKey: previous}
 	if keyless {
 		result.Warning = "repeating this batch would submit the task again: set executionId, idempotencyKey or the Idempotency-Key header"
 	}

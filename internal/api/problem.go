@@ -9,11 +9,11 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"oneeffect/internal/apierror"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
-	"oneeffect/internal/wire"
 )
 
 // Problem is a problem type (RFC 9457). Its value is the end of the type URI. Clients
@@ -86,8 +86,8 @@ type problem struct {
 
 func (p problem) Error() string { return p.detail }
 
-func (p problem) document() wire.Error {
-	return wire.Error{Type: wire.ProblemType + string(p.kind), Title: http.StatusText(p.kind.Status()), Status: p.kind.Status(), Detail: p.detail}
+func (p problem) document() apierror.Error {
+	return apierror.Error{Type: apierror.TypePrefix + string(p.kind), Title: http.StatusText(p.kind.Status()), Status: p.kind.Status(), Detail: p.detail}
 }
 
 var rejectionProblems = map[orchestrator.RejectionKind]Problem{

@@ -15,10 +15,10 @@ import (
 
 	"oneeffect/emulator/control"
 	"oneeffect/internal/api"
+	"oneeffect/internal/apierror"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
-	"oneeffect/internal/wire"
 	"oneeffect/test/fixture/apitest"
 )
 
@@ -93,10 +93,10 @@ func TestFormat1_RejectsWhatOldProcessesMishandle(t *testing.T) {
 	})
 }
 
-func postBatch(env *apitest.Env, items []string, header ...string) (results []wire.BatchResult, statuses []int) {
+func postBatch(env *apitest.Env, items []string, header ...string) (results []apierror.BatchResult, statuses []int) {
 	env.T.Helper()
 	w := env.Do(http.MethodPost, "/v1/batches", `{"executions":[`+strings.Join(items, ",")+`]}`, header...)
-	results = apitest.Decode[map[string][]wire.BatchResult](env.T, w, http.StatusOK)["results"]
+	results = apitest.Decode[map[string][]apierror.BatchResult](env.T, w, http.StatusOK)["results"]
 	for _, r := range results {
 		statuses = append(statuses, r.Status)
 	}

@@ -11,9 +11,9 @@ import (
 
 	"oneeffect/client"
 	"oneeffect/internal/api"
+	"oneeffect/internal/apierror"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/process"
-	"oneeffect/internal/wire"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 	"github.com/go-json-experiment/json"
@@ -115,7 +115,7 @@ type rejection struct{ response *client.Error }
 // kind is the name of the problem type, as listed in docs/api.md. It is empty if the
 // response did not come from the API.
 func (r rejection) kind() api.Problem {
-	return api.Problem(strings.TrimPrefix(r.response.Type, wire.ProblemType))
+	return api.Problem(strings.TrimPrefix(r.response.Type, apierror.TypePrefix))
 }
 
 func (r rejection) Unwrap() error { return r.response }

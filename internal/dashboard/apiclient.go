@@ -11,11 +11,11 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"oneeffect/internal/api"
-	"oneeffect/internal/wire"
+	"oneeffect/internal/apierror"
 )
 
 // problem is an error response from the API.
-type problem wire.Error
+type problem apierror.Error
 
 func (p *problem) Error() string { return p.Title + ": " + p.Detail }
 

@@ -71,15 +71,6 @@ type Call struct {
 	Sent           // empty for a poll or lookup, and if nothing was sent
 }
 
-// BatchResult is the outcome of one submission of a batch.
-type BatchResult struct {
-	Status      int    `json:"status,omitzero"` // 201 if created, 200 if it existed
-	ExecutionID string `json:"executionId,omitzero"`
-	Problem     *Error `json:"problem,omitzero"`
-	Warning     string `json:"warning,omitzero"`
-	PreviousKey string `json:"previousKey,omitzero"` // set if the execution exists under one of PreviousKeys
-}
-
 // Finished is the data of the notification that an execution has reached a final state. It carries no
 // payload, result value or error text: subscribers read those from the API. It is an alias
 // because client.Notification was released with an unnamed struct, tags included.

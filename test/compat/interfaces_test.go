@@ -161,7 +161,7 @@ func shape(t types.Type) string {
 	}
 	f, ok := t.(*types.Signature)
 	if !ok { // package client has an alias for each wire type, which describe checks field by field
-		return strings.ReplaceAll(t.String(), "oneeffect/internal/wire.", "oneeffect/client.")
+		return regexp.MustCompile(`internal/(wire|apierror)\.`).ReplaceAllString(t.String(), "client.")
 	}
 	list := func(tuple *types.Tuple) (all []string) {
 		for v := range tuple.Variables() {

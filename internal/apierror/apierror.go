@@ -1,4 +1,6 @@
-package wire
+// Package apierror declares the error response of the HTTP API, and the document that contains one.
+// The rules of package wire apply. It is separate because it needs net/http.
+package apierror
 
 import (
 	"cmp"
@@ -12,8 +14,8 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// ProblemType is the prefix of every Error.Type.
-const ProblemType = "urn:oneeffect:problem:"
+// TypePrefix is the prefix of every Error.Type.
+const TypePrefix = "urn:oneeffect:problem:"
 
 // What an Error unwraps to.
 var (
@@ -48,14 +50,23 @@ func (e *Error) Unwrap() error {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		return ErrUnavailable
 	}
-	return causes[strings.TrimPrefix(e.Type, ProblemType)]
+	return causes[strings.TrimPrefix(e.Type, TypePrefix)]
 }
 
-// ErrorOf returns the error of a response whose status is not a success.
-func ErrorOf(resp *http.Response, body []byte) *Error {
+// Of returns the error of a response whose status is not a success.
+func Of(resp *http.Response, body []byte) *Error {
 	e := &Error{}
 	_ = json.Unmarshal(body, e) // a proxy's error page has only a status
 	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
 	e.Status, e.retryAfter = resp.StatusCode, time.Duration(min(seconds, 60))*time.Second
 	return e
+}
+
+// BatchResult is the outcome of one submission of a batch.
+type BatchResult struct {
+	Status      int    `json:"status,omitzero"` // 201 if created, 200 if it existed
+	ExecutionID string `json:"executionId,omitzero"`
+	Problem     *Error `json:"problem,omitzero"`
+	Warning     string `json:"warning,omitzero"`
+	PreviousKey string `json:"previousKey,omitzero"` // set if the execution exists under one of PreviousKeys
 }
