@@ -7,6 +7,7 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/orchestrator"
 	"oneeffect/internal/typestate"
 	"oneeffect/internal/wire"
 )
@@ -20,7 +21,7 @@ func TestMergeMoments_StartsWithCreationDespiteClockSkew(t *testing.T) {
 }
 
 func TestBlockedByType_ExplainsAnOverdueRetry(t *testing.T) {
-	var o Server
+	o := Server{Orchestrator: &orchestrator.Orchestrator{}}
 	o.typeCache.set("", time.Hour, typestate.States{Reports: []typestate.Report{{Type: "t", State: typestate.Open}}})
 	for due, want := range map[time.Duration]string{time.Hour: "retrying", -time.Second: WaitBreakerOpen} {
 		if got := o.blockedByType(t.Context(), "t", &wire.Cause{Reason: "retrying", Until: time.Now().Add(due)}); got.Reason != want {
@@ -30,7 +31,7 @@ func TestBlockedByType_ExplainsAnOverdueRetry(t *testing.T) {
 }
 
 func TestBlockedByType_ExplainsADeferredTask(t *testing.T) {
-	var o Server
+	o := Server{Orchestrator: &orchestrator.Orchestrator{}}
 	o.typeCache.set("", time.Hour, typestate.States{Reports: []typestate.Report{{Type: "t", State: typestate.Deferring}}})
 	for taskType, want := range map[string]bool{"t": true, "other": false} {
 		if got := o.blockedByType(t.Context(), taskType, &wire.Cause{Reason: WaitQueued}); got.Reason != WaitQueued || strings.Contains(got.Description, "held back") != want {
