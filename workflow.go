@@ -120,7 +120,7 @@ var ErrSignalTimeout = errors.New("no signal arrived before the timeout")
 // consumed, which may have arrived earlier. It waits like [Workflow.Sleep], and returns
 // [ErrSignalTimeout] after timeout, or at once if that is not positive. A signal that does not
 // decode into S is recorded as ignored, and so is an empty one, unless S can be nil. Use
-// struct{} to accept any value. Signals need the orchestrator.
+// struct{} to accept any value. On an existing queue, it requires database format 4.
 //
 // A workflow may wait for the same name again. The journal records whether the signal or the
 // timeout won, and a signal that reaches the claim after the timeout stays for a later wait.

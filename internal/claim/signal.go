@@ -51,6 +51,17 @@ func afterTimeout(c *Claim, name string) string {
 	return fmt.Sprintf(" after its wait for signal %q timed out", name)
 }
 
+// SignalWarning returns why the name of a new signal may be a mistake, or "". c may be nil.
+func (c *Claim) SignalWarning(s journal.Signal) string {
+	if c == nil || c.Workflow == nil || c.Workflow.Wait == nil || c.Signalled() || c.FindSignal(s.ID) != nil {
+		return ""
+	}
+	if w := c.Workflow.Wait; w.Kind == journal.KindSignal && w.Name != s.Name {
+		return fmt.Sprintf("the workflow waits for signal %q, not %q, which is stored for a later wait", w.Name, s.Name)
+	}
+	return ""
+}
+
 // Signal decides how to store a signal in the claim of an execution, once (C17). current is
 // the stored claim, or nil. As with Cancel, a holder is not fenced: its next write conflicts,
 // and it finds the signal when it reads back.

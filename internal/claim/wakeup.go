@@ -21,9 +21,9 @@ type Carrier struct {
 // handedOver reports whether a message is not needed, because another carries the workflow.
 func (r *Request) handedOver(c *Claim) bool {
 	switch {
-	case r.WakeUp == c.Carrier.WakeUp, r.Run > c.Run, !r.Resumes:
+	case r.WakeUp == c.Carrier.WakeUp, r.Run > c.Run:
 		return false
-	case !r.hasPayload(c.Fingerprint, c.Digits) && !r.hasReplacedPayload(c):
+	case !r.hasPayload(c.Fingerprint, c.Digits) && (!r.Resumes || !r.hasReplacedPayload(c)): // otherPayload decides
 		return false
 	case r.WakeUp == "": // a later resend may replace a carrier that is lost
 		return r.Schedule.QueuedAt.Before(c.Carrier.Since)

@@ -138,7 +138,7 @@ func TestSignal_RejectsAValueWithoutAnExpectedField(t *testing.T) {
 		t.Fatalf("%d signals are stored", n)
 	}
 	runCases(t, env, []commandCase{
-		{`signal order other {"approve":true}`, command.ExitOK, "accepted"},
+		{`signal order other {"approve":true}`, command.ExitOK, `waits for signal "approval", not "other"`},
 		{`signal order approval {"approve":true} --force`, command.ExitOK, "accepted"},
 		{`signal order approval {"approved":true}`, command.ExitOK, "accepted"},
 	})

@@ -62,7 +62,7 @@ type signalling struct {
 	written  bool // this request has or may have committed the entry
 	repeated bool // an earlier request has
 
-	warning string // of the value
+	warning string // of the name or value
 }
 
 func (op *signalling) run(ctx context.Context, load loader) error {
@@ -78,6 +78,7 @@ func (op *signalling) run(ctx context.Context, load loader) error {
 		if err != nil {
 			return err
 		}
+		op.warning = c.SignalWarning(op.signal)
 		if err := wire.CheckSignal(c.Expected(), op.signal.Name, []byte(op.signal.Value)); err != nil {
 			op.warning = "the signal was accepted, but " + err.Error()
 		}

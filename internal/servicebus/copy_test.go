@@ -120,8 +120,16 @@ func TestCopy_KeepsEveryTypeInEverySection(t *testing.T) { // S12
 				w.replayOne()
 				w.wantCopy("replay", sent, wire.peekOne("orders"))
 				replay := settle(delivery.Done())
+				stored, err := first.Message.Encode()
+				w.Must(err)
+				w.Must(w.client.SendStored(t.Context(), "orders", stored, map[string]string{delivery.PropertyWakeUp: delivery.NewWakeUp(2)}))
+				w.wantCopy("wake-up", sent, wire.peekOne("orders"))
+				wakeUp := settle(delivery.Done())
+				if signals, _ := wakeUp.WakeUp(); signals != 2 || !wakeUp.OriginalEnqueuedAt.Equal(first.OriginalEnqueuedAt) {
+					t.Errorf("the wake-up is for %d signals, and was first enqueued at %v", signals, wakeUp.OriginalEnqueuedAt)
+				}
 
-				for _, d := range []delivery.Delivery{first, retry, replay} {
+				for _, d := range []delivery.Delivery{first, retry, replay, wakeUp} {
 					if idType := []string{"", "ulong", "uuid", "binary"}[seed%4]; d.OriginalID != first.MessageID || d.OriginalIDType != idType || !bytes.Equal(d.Body, first.Body) {
 						t.Errorf("%s has the original id %q of type %q, want %q of type %q and the same body", d.MessageID, d.OriginalID, d.OriginalIDType, first.MessageID, idType)
 					}

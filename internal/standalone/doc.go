@@ -8,7 +8,7 @@
 // without a key is dead-lettered. A message's age counts from its first enqueue, and
 // one that may have outlived its claim runs only on an operator's assertion.
 //
-// A scheduled retry or a replay copies the producer's whole message, with these differences:
+// A scheduled retry, a replay or a wake-up copies the producer's whole message, with these differences:
 //
 //   - The MessageId is new. oneeffect-original-id has the original as text, and
 //     oneeffect-original-id-type its type if it was no string.
@@ -16,6 +16,7 @@
 //   - The time to live is the queue's default. A retry has the original's expiry in
 //     oneeffect-expires-at.
 //   - The trace context is that of the send, if tracing is on.
+//   - A wake-up, which a signal sends, has oneeffect-wake-up, and so have its retries.
 //
 // Release c3542ac read some keys and bodies differently. Its records are found under the former
 // id, even without -type-from. An unfinished run keeps its payload, and a replay gets the

@@ -52,7 +52,7 @@ func (o *Operator) Signal(ctx context.Context, claimID string, r SignalRequest) 
 		return wire.SignalReceipt{}, err
 	}
 	s.At, s.Run = read.WrittenAt.Add(read.Age), c.Run
-	repeated := c.FindSignal(s.ID) != nil
+	repeated, warning := c.FindSignal(s.ID) != nil, c.SignalWarning(s)
 	if !repeated {
 		if c, err = o.storeSignal(ctx, c, s, r.Force); err != nil {
 			return wire.SignalReceipt{}, err
@@ -67,7 +67,7 @@ func (o *Operator) Signal(ctx context.Context, claimID string, r SignalRequest) 
 	default:
 		err = o.wake(ctx, c)
 	}
-	return wire.SignalReceipt{ExecutionID: claimID, Name: s.Name, SignalID: s.ID, AcceptedAt: stored.At, Repeated: repeated}, err
+	return wire.SignalReceipt{ExecutionID: claimID, Name: s.Name, SignalID: s.ID, AcceptedAt: stored.At, Repeated: repeated, Warning: warning}, err
 }
 
 // storeSignal returns the claim with a signal that c lacks.

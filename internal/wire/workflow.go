@@ -79,6 +79,6 @@ type SignalReceipt struct {
 	AcceptedAt  time.Time `json:"acceptedAt"`
 	Repeated    bool      `json:"repeated"` // an earlier request with this key was accepted
 
-	// Warning is set if the workflow waits for this signal, and the value sets no field that it reads.
+	// Warning is set if the workflow waits for another signal, or the value sets no field that it reads.
 	Warning string `json:"warning,omitzero"`
 }

@@ -93,6 +93,8 @@
 //     its wait ended beats the timeout, even a timeout of zero (orchestrator/E10).
 //   - The task queue drops a message of an earlier run. An existing queue lets it continue the
 //     claim's run. A failed run has its dead letter, or a message that will become it (claim/C24).
+//   - On an existing queue, a timer and a wake-up never both become dead letters of one run, and the
+//     workflow keeps a message without any reconciler (claim/C27).
 //   - A function that guards a change with Patched matches every journal that it and the earlier
 //     function have written, and can finish it alone (worker/W10).
 //   - A resolve or a corrected value neither repeats nor skips a step. A list, in either stored form,

@@ -96,6 +96,7 @@ const (
 	signalNotStored
 	earlierRunActs
 	deadLetterMissing
+	secondDeadLetter
 	functionDiffers
 	resolveRefused
 
@@ -113,8 +114,8 @@ var violations = [...]string{
 	"a call precedes the write that names it", "a recorded result is lost", "a compensation runs although an effect is not recorded",
 	"a step is applied after a compensation", "a signal is lost", "a signal is consumed twice", "a stored signal has no wake-up",
 	"the claim expires before its timer", "a signal is acknowledged before the claim has it",
-	"a message of an earlier run is not dropped", "a failed run gets no dead letter", "the newest function differs from the journal",
-	"a list's resolve is refused or needs another run",
+	"a message of an earlier run is not dropped", "a failed run gets no dead letter", "a timer and a wake-up are both dead-lettered",
+	"the newest function differs from the journal", "a list's resolve is refused or needs another run",
 	"a claim is taken over during its lease", "a lease outlasts its holder's last write",
 }
 

@@ -208,7 +208,7 @@ func (m *flowModel) explore(limit int) (f report) {
 	var known table[flowState]
 	initial := flowState{run: 1}
 	initial.enqueue(flowMessage{run: 1})
-	if m.existing {
+	if m.twice {
 		initial.enqueue(flowMessage{run: 1})
 	}
 	known.add(initial, 0)

@@ -169,6 +169,22 @@ var flowMutants = []struct {
 	}, leftoverTimer, 0, deadLetterMissing},
 	{"an existing queue drops a message of an earlier run", swapQueueRule, existingQueue, 0, taskLost},
 	{"a dead letter keeps the run of its message", func(r *flowRules) { r.settle = func(s *delivery.Settlement) { s.Run = 0 } }, existingQueue, 0, deadLetterMissing},
+	{"a wake-up does not replace the timer", func(r *flowRules) {
+		r.write = func(_, next *claim.Claim) { next.Carrier = claim.Carrier{} }
+		r.decode = func(t *worker.Task) { t.WakeUp = "" }
+	}, queueSignal, 0, secondDeadLetter},
+	{"a wake-up replaces that of a later signal", reading(func(c *claim.Claim) {
+		if c.Carrier.WakeUp != "" {
+			c.Carrier.Signals = len(c.Signals)
+		}
+	}), queueVotes, 0, wakeUpLost},
+	{"a replay does not become the carrier", func(r *flowRules) {
+		r.write = func(old, next *claim.Claim) {
+			if old != nil && old.Run < next.Run {
+				next.Carrier.WakeUp = "another"
+			}
+		}
+	}, queueSignal, 1, taskLost},
 
 	{"a recorded patch is never declined", func(r *flowRules) { r.patched = func(reply, earlier bool) bool { return reply || earlier } }, replacedStep, 0, functionDiffers},
 	{"a patch applies to a task that has passed it", func(r *flowRules) { r.patched = func(_, _ bool) bool { return true } }, replacedStep, 0, neverFinishes},

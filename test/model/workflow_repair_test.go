@@ -18,14 +18,14 @@ func (m *flowModel) runsLeft(s *flowState) bool {
 // replay starts the next run with the given message.
 func (s *flowState) replay(message flowMessage) {
 	s.run, s.reported = s.run+1, false
-	message.run = s.run
+	message.run, message.signals, message.sender, message.resumes = s.run, s.letter.signals, s.letter.sender, s.letter.resumes
 	s.enqueue(message)
 }
 
 // repair replays or resolves a failed run. That is no fault, but the runs are limited. An operator
 // waits for calls in flight, and asserts or resolves only what is true.
 func (m *flowModel) repair(s flowState, c *claim.Claim) {
-	if !m.runsLeft(&s) {
+	if !m.runsLeft(&s) || m.wakesExisting() && !s.reported {
 		return
 	}
 	m.step(s, "an operator replays", noWorker, func(t *flowState) { t.replay(flowMessage{}) })

@@ -30,7 +30,8 @@ type flowState struct {
 	queue  [6]flowMessage // sorted; the zero value is no message
 	signal [2]relay
 
-	committedAt uint8 // the hour of a requested signal, while it is in the outbox
+	letter      flowMessage // on an existing queue with signals: the id of the newest dead letter, which a replay has too
+	committedAt uint8       // the hour of a requested signal, while it is in the outbox
 
 	effects  flowEffects
 	keyKnown [len(flowSteps)]uint8 // bit i: the key of run i
@@ -172,7 +173,7 @@ func (cs *claims) id(c claim.Claim) claimID {
 	c.Owner, c.Nonce, c.Fence, c.Starts, c.Attempts = "", "", min(c.Fence, 1), min(c.Starts, 1), nil
 	c.HolderWrite = claim.HolderWrite{}
 	c.Pending.Unrecorded, c.Pending.Retries = min(c.Pending.Unrecorded, 2), 0
-	times := []*time.Time{&c.NotBefore, &c.NotAfter, &c.Deadline, &c.Pending.FirstCallAt}
+	times := []*time.Time{&c.NotBefore, &c.NotAfter, &c.Deadline, &c.Pending.FirstCallAt, &c.Carrier.Since}
 	if c.Failure != nil {
 		c.Failure = &journal.Failure{Reason: c.Failure.Reason, Outcome: c.Failure.Outcome}
 	}
@@ -182,7 +183,10 @@ func (cs *claims) id(c claim.Claim) claimID {
 		for i := range w.Entries {
 			w.Entries[i].At = 0
 		}
-		if times = append(times, &w.ChangedAt); w.Wait != nil {
+		if w.Message.ID != "" {
+			w.Message.ID = taskID
+		}
+		if times = append(times, &w.ChangedAt, &w.Message.Until); w.Wait != nil {
 			w.Wait = new(*w.Wait)
 			times = append(times, &w.Wait.Until)
 		}
@@ -235,7 +239,7 @@ func (m *flowModel) describe(s flowState) string {
 				fmt.Fprintf(&b, ", %s %s", cmp.Or(e.Kind, "step"), e.Name)
 			}
 			pending, _, _ := c.Binding()
-			fmt.Fprintf(&b, ", pending %q, carrier %q", pending, c.Workflow.Carrier)
+			fmt.Fprintf(&b, ", pending %q, carrier %q", pending, cmp.Or(c.Workflow.Carrier, c.Carrier.WakeUp))
 		}
 		if waiting := c.WaitingFor(); waiting != nil {
 			fmt.Fprintf(&b, ", waiting: %s", waiting.Reason)

@@ -100,7 +100,7 @@ func (m *flowModel) serve(s flowState, w int) {
 		m.fault(s, "settles, but its lock has expired:", w, func(t *flowState) { t.unlock(w); m.settle(t, w, r) })
 	}
 	m.fault(s, "crashes", w, func(t *flowState) {
-		t.orphaned = t.orphaned || t.worker[w].unlocked && m.requests[t.worker[w].node].kind == settles
+		t.orphaned = t.orphaned || !m.wakesExisting() && t.worker[w].unlocked && m.requests[t.worker[w].node].kind == settles
 		t.unlock(w)
 		m.exit(t, w)
 	})
@@ -171,10 +171,17 @@ func (m *flowModel) settle(t *flowState, w int, r request) {
 		t.enqueue(retry)
 	}
 	if worker := t.worker[w]; r.action == delivery.DeadLetter && !worker.unlocked && cmp.Or(r.run, worker.message.run) == t.run {
+		if id := (flowMessage{signals: worker.message.signals, sender: worker.message.sender, resumes: worker.message.resumes}); m.wakesExisting() {
+			m.require(t, !t.reported || t.letter.id() == id.id(), secondDeadLetter)
+			t.letter = id
+		}
 		t.reported = true
 	}
 	m.exit(t, w)
 }
+
+// wakesExisting reports whether signals are sent to an existing queue, where no reconciler replaces a message.
+func (m *flowModel) wakesExisting() bool { return m.existing && m.signals > 0 }
 
 // unlock returns the message of worker w to the queue.
 func (s *flowState) unlock(w int) {
@@ -243,7 +250,11 @@ func (m *flowModel) relay(s flowState, i int) {
 				m.update(t, next)
 			}
 			if t.signal[i] = after; after != interrupted && m.rules.wakes(&next) {
-				t.enqueue(flowMessage{run: t.run, signals: uint8(len(next.Signals)), sender: uint8(2*i) + uint8(after), resumes: true})
+				wakeUp := flowMessage{run: t.run, signals: uint8(len(next.Signals)), sender: uint8(2*i) + uint8(after), resumes: true}
+				if m.existing {
+					wakeUp.run = uint8(next.Run)
+				}
+				t.enqueue(wakeUp)
 			}
 		}
 	}
@@ -251,6 +262,7 @@ func (m *flowModel) relay(s flowState, i int) {
 	case r == interrupted:
 		m.step(s, "the relay starts again", noWorker, relay(relayedAgain))
 	case m.only >= 0 || m.ended(&s):
+	case m.existing && (s.cur.claim == 0 || m.claims.get(s.cur.claim).Status == claim.StatusFailed): // standalone.Operator rejects it
 	case r == relayed:
 		m.fault(s, "the relay repeats a signal", noWorker, relay(relayedAgain))
 	case r == unsent && (i == 0 || s.signal[0] != unsent):
@@ -261,7 +273,7 @@ func (m *flowModel) relay(s flowState, i int) {
 
 // lose removes a message from an existing queue, if the claim is in the newest run and another message remains.
 func (m *flowModel) lose(s flowState) {
-	if c := m.claims.get(s.cur.claim); !m.existing || m.only >= 0 || c == nil || c.Run < int(s.run) || !s.idle() || len(s.messages()) < 2 {
+	if c := m.claims.get(s.cur.claim); !m.twice || m.only >= 0 || c == nil || c.Run < int(s.run) || !s.idle() || len(s.messages()) < 2 {
 		return
 	}
 	for i := range s.messages() {

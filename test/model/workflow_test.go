@@ -25,7 +25,8 @@ type flowCase struct {
 
 	requested bool // the signal is sent with Orchestrator.Signal
 	outlived  bool // the reconciler may find a run past notAfter
-	existing  bool // the task is sent twice to an existing queue, which may lose one of its messages
+	existing  bool // the task is sent to an existing queue
+	twice     bool // twice, and that queue may lose one of its messages
 	resolves  bool // a call may fail its run without a fault, there is a third run, and resolves have values
 }
 
@@ -49,7 +50,10 @@ var (
 	requestedSignal = flowCase{description: "a request for a signal", functions: []flowFunction{chargeAndWait(time.Hour)}, signals: 1, requested: true, spared: 1}
 	zeroTimeout     = flowCase{description: "a wait with a timeout of zero", functions: []flowFunction{chargeAndWait(0)}, signals: 1, requested: true, spared: 1}
 	leftoverTimer   = flowCase{description: "a timer outlives its run", functions: []flowFunction{waitAndShip}, signals: 1, outlived: true, spared: 1}
-	existingQueue   = flowCase{description: "a duplicate on an existing queue", functions: []flowFunction{shipAndFail}, existing: true, spared: 1}
+	existingQueue   = flowCase{description: "a duplicate on an existing queue", functions: []flowFunction{shipAndFail}, existing: true, twice: true, spared: 1}
+
+	queueSignal = flowCase{description: "a signal on an existing queue", functions: []flowFunction{waitAndShip}, signals: 1, existing: true}
+	queueVotes  = flowCase{description: "a failure after two signals on an existing queue", functions: []flowFunction{votesAndFails}, signals: 2, existing: true, spared: 1}
 
 	replacedStep = flowCase{
 		description: "a patch replaces a step", functions: []flowFunction{betweenSleeps(false), betweenSleeps(true)}, compatible: true, spared: 1,
@@ -71,7 +75,7 @@ var (
 
 	flowCases = []flowCase{
 		compensations, sleepAndSignal, signalOrTimeout, twoSignals, lostVote, changedFunction,
-		requestedSignal, zeroTimeout, leftoverTimer, existingQueue, replacedStep, insertedStep,
+		requestedSignal, zeroTimeout, leftoverTimer, existingQueue, queueSignal, queueVotes, replacedStep, insertedStep,
 		resolvedList, resolvedListed, resolvedFunction,
 	}
 )
@@ -212,7 +216,7 @@ func (c flowCase) explore(t *testing.T, r flowRules, faults int, wanted violatio
 	return f
 }
 
-// C12, C13, C15 to C19, C24, W10 and E10 hold in every interleaving within the limits.
+// C12, C13, C15 to C19, C24, C27, W10 and E10 hold in every interleaving within the limits.
 func TestWorkflow_HoldsInEveryInterleaving(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test-long runs it")

@@ -136,6 +136,9 @@ func (x *rerun) handle() {
 	}}
 	if m.existing {
 		task.Source, task.Origin = claim.ExistingQueue, &claim.Origin{}
+		if msg.signals > 0 {
+			task.WakeUp = msg.id()
+		}
 	}
 	m.rules.decode(&task)
 	h := &handler.Handler{Workflow: x.function, Retry: handler.RetryPolicy{Attempts: 1, BackoffMax: time.Second}}
@@ -150,8 +153,10 @@ func (x *rerun) handle() {
 		Claims:    &claim.Manager{Store: x, Timeout: time.Minute, Policy: flowPolicy, Clock: x.clock},
 		Handlers:  map[string]*handler.Handler{"": h},
 		KeyMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
+
+		StoreMessage: func(context.Context, string, []byte, time.Duration) error { return nil },
 	}
-	d := delivery.Delivery{Count: 1, LockedAt: at(x.root.hour), Received: time.Now()}
+	d := delivery.Delivery{Count: 1, Message: x, LockedAt: at(x.root.hour), Received: time.Now()}
 	if d.OriginalID = msg.id(); !msg.again {
 		d.MessageID = d.OriginalID
 	}
@@ -192,6 +197,8 @@ func (x *rerun) clock() claim.Reading {
 	now := time.Now().Add(x.stalled)
 	return claim.Reading{Monotonic: now, Wall: now}
 }
+
+func (x *rerun) Encode() ([]byte, error) { return nil, nil }
 
 func (x *rerun) Record(string) claim.Record { return x }
 
