@@ -52,7 +52,7 @@ var (
 	leftoverTimer   = flowCase{description: "a timer outlives its run", functions: []flowFunction{waitAndShip}, signals: 1, outlived: true, spared: 1}
 	existingQueue   = flowCase{description: "a duplicate on an existing queue", functions: []flowFunction{shipAndFail}, existing: true, twice: true, spared: 1}
 
-	queueSignal = flowCase{description: "a signal on an existing queue", functions: []flowFunction{waitAndShip}, signals: 1, existing: true}
+	queueSignal = flowCase{description: "a signal on an existing queue", functions: []flowFunction{waitAndShip}, signals: 1, existing: true, spared: 1}
 	queueVotes  = flowCase{description: "a failure after two signals on an existing queue", functions: []flowFunction{votesAndFails}, signals: 2, existing: true, spared: 1}
 
 	replacedStep = flowCase{

@@ -18,6 +18,11 @@ var authorityMutants = []mutant{
 		"worker.TestLeftover_ChangesNothingInALaterRun",
 	},
 	{
+		"C27", "a resend is dropped, although the wake-up may be lost", "claim/wakeup.go",
+		`return r.Schedule.QueuedAt.Before(c.Carrier.Since)`, `return true`,
+		"claim.TestAcquire_DropsOnlyMessagesThatAWakeUpHasReplaced",
+	},
+	{
 		"C24", "a dead letter names an earlier run than its failure", "worker/settle.go",
 		`s.Run = c.Run`, `s.Run = a.task.Run`,
 		"worker.TestLeftover_OnAnExistingQueueReportsTheClaimsRun",

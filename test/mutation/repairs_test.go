@@ -19,12 +19,12 @@ var repairMutants = []mutant{
 	},
 	{
 		"C20", "a signal for the replaced payload reaches the repaired run", "claim/repair.go",
-		`, SignalsFrom: a.req.Repair.Run`, ``,
+		`, SignalsFrom: cmp.Or(a.req.Repair.Run, a.req.Run)`, ``,
 		"claim.TestRepair_WithholdsOnlySignalsOfEarlierRuns",
 	},
 	{
 		"C21", "a late original is dead-lettered as a conflict", "claim/repair.go",
-		`case replaced && !later && !stillWanted:`, `case replaced && false && !stillWanted:`,
+		`case req.hasReplacedPayload(&old) && !later && !stillWanted:`, `case req.hasReplacedPayload(&old) && false && !stillWanted:`,
 		"claim.TestRepair_DecidesOtherMessages",
 	},
 	{

@@ -9,7 +9,7 @@ var table = slices.Concat(workerMutants, workflowMutants, authorityMutants, reco
 var workerMutants = []mutant{
 	{
 		"C1", "a valid lease is taken over", "claim/acquire.go",
-		`case old.leased(age, p):`, `case old.leased(age, p) && age < 0:`,
+		`case old.leased(a.age, p):`, `case old.leased(a.age, p) && a.age < 0:`,
 		"claim.TestManager_LeasedClaimIsBusy",
 	},
 	{
@@ -229,7 +229,7 @@ var workerMutants = []mutant{
 	},
 	{
 		"W3", "waiting increases the delivery count", "worker/settle.go",
-		`a.beforeNotAfter(delivery.RetryAfter(state.Wait))`, `delivery.Redeliver()`,
+		`a.beforeNotAfter(delivery.RetryAfter(a.untilNextPoll(state)))`, `delivery.Redeliver()`,
 		"worker.TestSettlement_CoversEveryState",
 	},
 	{
