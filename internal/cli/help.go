@@ -1,12 +1,15 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/content"
 )
 
 // helpWidth is the width of help if the output is no terminal, or a wider one.
@@ -35,8 +38,26 @@ func widthOf(c *cobra.Command) int {
 	return helpWidth
 }
 
-// printUsage replaces cobra's usage, which repeats the connection flags for every command.
-func printUsage(c *cobra.Command) error {
+// reflow wraps the paragraphs of a description that are too wide, except the indented ones.
+func reflow(text string, width int) string {
+	paragraphs := strings.Split(strings.TrimSpace(text), "\n\n")
+	for i, p := range paragraphs {
+		tooWide := slices.ContainsFunc(strings.Split(p, "\n"), func(line string) bool { return len(content.Wrap(line, width)) > 1 })
+		if tooWide && !strings.Contains("\n"+p, "\n ") {
+			paragraphs[i] = strings.Join(content.Wrap(p, width), "\n")
+		}
+	}
+	return strings.Join(paragraphs, "\n\n")
+}
+
+// printHelp replaces cobra's help, whose description ignores the width of the terminal.
+func printHelp(c *cobra.Command, _ []string) {
+	width := widthOf(c)
+	fmt.Fprintf(c.OutOrStdout(), "%s\n\n%s", reflow(cmp.Or(c.Long, c.Short), width), usage(c, width))
+}
+
+// usage replaces cobra's, which repeats the connection flags for every command.
+func usage(c *cobra.Command, width int) string {
 	var b strings.Builder
 	if c.HasAvailableSubCommands() {
 		fmt.Fprintf(&b, "Usage:\n  %s COMMAND\n", c.CommandPath())
@@ -68,8 +89,7 @@ func printUsage(c *cobra.Command) error {
 	} else if c.Parent().HasParent() {
 		flags.AddFlagSet(c.Parent().PersistentFlags())
 	}
-	fmt.Fprintf(&b, "\nFlags:\n%s", flags.FlagUsagesWrapped(widthOf(c)))
+	fmt.Fprintf(&b, "\nFlags:\n%s", flags.FlagUsagesWrapped(width))
 	b.WriteString("\n-o json prints JSON. \"taskctl help connection\" lists the connection flags.\n")
-	_, err := fmt.Fprint(c.OutOrStderr(), b.String())
-	return err
+	return b.String()
 }

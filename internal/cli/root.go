@@ -106,7 +106,7 @@ see "taskctl help connection" for any other.
 		}
 	}
 	root.AddCommand(a.version(), a.standalone(), connectionHelp())
-	root.SetUsageFunc(printUsage)
+	root.SetHelpFunc(printHelp)
 	return root
 }
 

@@ -30,7 +30,7 @@ func TestOf_ShowsALongKeyWhole(t *testing.T) { // G1
 	line.Type, line.Claim.Sent[0].Key = strings.Repeat("t", 200), key
 	d := diagram.Of(line)
 	for _, drawing := range []string{diagram.Text(d, 0), diagram.Text(d, 40), diagram.SVG(d)} {
-		if !strings.Contains(drawing, "Idempotency-Key: "+key+" ") {
+		if !strings.Contains(strings.Join(strings.Fields(drawing), " "), "Idempotency-Key: "+key+" ") {
 			t.Errorf("the key is cut:\n%s", drawing)
 		}
 	}
@@ -43,5 +43,18 @@ func TestOf_DrawsNoOrchestratorForAnExistingQueue(t *testing.T) { // G1
 	text := diagram.Text(diagram.Of(line), 40)
 	if strings.Contains(text, "Orchestrator") || strings.Contains(text, "TaskFailed") || !strings.Contains(text, "Operator → Idempotency store: claim FAILED → COMPLETED") {
 		t.Error(text)
+	}
+}
+
+func TestText_WrapsALongLabel(t *testing.T) {
+	line := drawn()
+	line.Standalone, line.Type = true, strings.Repeat("long ", 20)
+	for _, columns := range []int{80, 100, 120} {
+		_, text, _ := strings.Cut(diagram.Text(diagram.Of(line), columns), "\n")
+		for row := range strings.Lines(text) {
+			if len([]rune(row)) > columns+1 || strings.Contains(row, "taskExecutionId") {
+				t.Errorf("in %d columns: %s", columns, row)
+			}
+		}
 	}
 }

@@ -162,6 +162,9 @@ func (s *story) granted(i int, m Moment) {
 	}
 	w := s.worker(m.Owner)
 	deliver := Arrow{At: m.At, Reply: true, Label: "deliver taskExecutionId " + s.id + " · attempt 1"}
+	if s.t.Standalone {
+		deliver.Label = "deliver the message · attempt 1"
+	}
 	take := Arrow{At: m.At, Label: fmt.Sprintf("claim %s · IN_PROGRESS%s", s.id, s.lease(m))}
 	if b := s.before; b != nil {
 		deliver.Label = "deliver " + s.id + " again"

@@ -14,7 +14,7 @@ const (
 	svgPitch  = 176 // between lifelines
 	svgHead   = 56  // of the lifelines' names
 	svgRow    = 42
-	svgLetter = 6.1 // the width of a letter, as a rule
+	svgLetter = 6.8 // the width of a letter in a wide fallback font
 )
 
 // SVG draws a diagram for a page. It has classes and no colours: those are the

@@ -2,9 +2,12 @@ package diagram
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"oneeffect/internal/content"
 )
 
 // gutter is what stands left of the lifelines: a number and a time.
@@ -20,8 +23,11 @@ func Text(d Diagram, columns int) string {
 	}
 	b.WriteByte('\n')
 	c := newCanvas(d)
+	if c.room = math.MaxInt; columns > 0 {
+		c.room = max(columns-gutter, leastRoom)
+	}
 	if columns > 0 && c.width > columns {
-		list(&b, d)
+		list(&b, d, c.room)
 	} else {
 		c.draw(&b, d)
 	}
@@ -29,10 +35,10 @@ func Text(d Diagram, columns int) string {
 }
 
 // list is the diagram without lifelines.
-func list(b *strings.Builder, d Diagram) {
+func list(b *strings.Builder, d Diagram, room int) {
 	for i, a := range d.Arrows {
 		leftOut(b, d, i)
-		fmt.Fprintf(b, "%s %s\n", aside(a), Sentence(d, a))
+		fmt.Fprintf(b, "%s %s\n", aside(a), strings.Join(content.Wrap(Sentence(d, a), room), "\n"+strings.Repeat(" ", gutter)))
 	}
 }
 
@@ -83,9 +89,13 @@ func words(a Arrow) string {
 type canvas struct {
 	at    []int // the column of each
 	width int
+	room  int // for one line of a label
 }
 
-const least = 12 // columns between lifelines
+const (
+	least     = 12 // columns between lifelines
+	leastRoom = 60 // for a label
+)
 
 func newCanvas(d Diagram) canvas {
 	c := canvas{at: make([]int, len(d.Lifelines))}
@@ -121,12 +131,18 @@ func (c canvas) arrow(b *strings.Builder, a Arrow) {
 	from, to := c.at[a.From], c.at[a.To]
 	left, right := min(from, to), max(from, to)
 	says := c.blank(true)
-	label := a.Label + words(a)
+	labels := content.Wrap(a.Label+words(a), c.room)
+	for _, start := range labels[:len(labels)-1] {
+		line(b, put(c.blank(true), gutter, start))
+	}
+	label := labels[len(labels)-1]
 	x := left + 2
 	length := utf8.RuneCountInString(label)
 	over := x + length - c.width
-	beside := over <= 0
+	beside := over <= 0 && len(labels) == 1
 	switch {
+	case len(labels) > 1:
+		x = gutter
 	case !beside && a.Self() && left-1-length >= gutter:
 		x, beside = left-1-length, true // on its other side, beside the mark
 	case !beside:

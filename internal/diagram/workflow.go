@@ -53,11 +53,11 @@ func (s *story) omittedCalls(m Moment) {
 
 // suspended draws an attempt that ended in a sleep or a wait for a signal.
 func (s *story) suspended(w who, m Moment, newest bool) {
-	label := "release " + s.id + " · " + m.Wait
+	var until string
 	if c := s.t.Claim; newest && c.Status == claim.StatusInProgress && !c.NotBefore.IsZero() {
-		label += ", until " + c.NotBefore.UTC().Format(time.DateTime)
+		until = ", until " + c.NotBefore.UTC().Format(time.DateTime)
 	}
-	s.add(w, claims, Arrow{Label: label})
+	s.add(w, claims, Arrow{Label: plain("release "+s.id+" · "+m.Wait, maxLabel-len(until)-1) + until}) // the time is never cut
 }
 
 // effectOf states the effect of a workflow that has failed in the given attempt.
