@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -75,13 +76,17 @@ func (t namedTask) next() (lines []string) {
 	if example := wire.ShapeOf(t.Expected, signal).JSON; example != "" { // it stays out of the command, because its zero values would be accepted
 		like, value = " (VALUE is like "+example+")", "--value VALUE"
 	}
+	resolve := []string{"--result-ref REF", value}
+	if t.FailedStep != "" { // without it, a second operator's command would resolve the next step that fails
+		resolve = slices.Insert(resolve, 0, "--step "+shellWord(t.FailedStep))
+	}
 	newKey := map[bool]string{true: "--new-key"}
 	switch next {
 	case api.NextSignal:
 		return []string{"it waits for a signal" + like + ": " + commandLine("signal", []string{t.name, signal, "VALUE"}, t.sourceFlags)}
 	case api.NextCheck:
 		lines = []string{"the last call" + ofStep(t.FailedStep) + " may have succeeded: look for its effect in the downstream" + detail(wire.Describe(t.Doubted().Sent))}
-		offer(o.Resolve, "if it is there"+like, "resolve", "--result-ref REF", value)
+		offer(o.Resolve, "if it is there"+like, "resolve", resolve...)
 		offer(o.Assert, "if it is not", "dead-letters replay", "--assert-not-applied", newKey[o.AssertNewKey], "--run "+strconv.Itoa(t.Run))
 		offer(!o.Assert && o.CannotSend == nil, "if it is not, the task cannot run again", "dead-letters discard")
 	case api.NextDiscard:
@@ -91,7 +96,7 @@ func (t namedTask) next() (lines []string) {
 		offer(next == api.NextRepair, "if the payload is wrong", "dead-letters replay", "--payload @FILE")
 	case api.NextJudge:
 		lines = []string{flagNames.Replace(o.Why)}
-		offer(o.Resolve && value != "", "to supply the result of step "+t.FailedStep+like, "resolve", "--step "+shellWord(t.FailedStep), "--result-ref REF", value)
+		offer(o.Resolve && value != "", "to supply the result of step "+t.FailedStep+like, "resolve", resolve...)
 		offer(o.Replay, "to replay it", "dead-letters replay")
 		offer(o.Discard, "to discard it", "dead-letters discard")
 	case api.NextNothing, api.NextUnblock:

@@ -90,7 +90,7 @@ func (l *letters) resolve() *cobra.Command {
 		}
 		r.By, r.Reason, r.Now = l.app.ID, l.reason, time.Now().UTC()
 		return l.act(c.Context(), args, standalone.Pick{}, "resolved", func(op *standalone.Operator, a standalone.Action) (deadletter.Progress, error) {
-			if r.Value != nil && len(a.IDs) > 0 {
+			if len(a.IDs) > 0 {
 				m, _ := op.Get(c.Context(), a.IDs[0]) // the resolve reports an error
 				if err := checkResult(m.Claim.Expected(), r); err != nil {
 					return deadletter.Progress{}, err
@@ -113,18 +113,16 @@ func (l *letters) resolveTask(ctx context.Context, args []string, r claim.Resolv
 		}
 	}
 	return a.show(byIDOrKey(ctx, a, args[0], func(id string) (client.Execution, error) {
-		if r.Value != nil {
-			e, _ := a.api.Get(ctx, id) // the caller may lack the role read, and the resolve reports any other error
-			if err := checkResult(e.Expected, r); err != nil {
-				return client.Execution{}, err
-			}
+		e, _ := a.api.Get(ctx, id) // the caller may lack the role read, and the resolve reports any other error
+		if err := checkResult(e.Expected, r); err != nil {
+			return client.Execution{}, err
 		}
 		return a.api.ResolveWith(ctx, id, client.ResolveOptions{Reason: l.reason, ResultRef: r.Ref, Value: json.RawMessage(r.Value), Step: r.Step, All: r.All, Force: r.Force})
 	}))
 }
 
-// checkResult rejects the mistakes of a person that the claim accepts from a program: a value of
-// the wrong type, and a copy of the example that get prints. e may be nil.
+// checkResult rejects the mistakes of a person that the claim accepts from a program: a value that
+// is empty or of the wrong type, and a copy of the example that get prints. e may be nil.
 func checkResult(e *wire.Expected, r claim.ResolveRequest) error {
 	if e == nil || r.Force || r.All || cmp.Or(r.Step, e.Step) != e.Step {
 		return nil

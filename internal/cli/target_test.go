@@ -132,6 +132,8 @@ func TestResolve_RejectsAValueWithoutAnExpectedField(t *testing.T) {
 			{"get o1" + source, command.ExitOK, `if it is there (VALUE is like {"chargeId":""}): taskctl resolve o1`},
 			{resolve, command.ExitFailed, `write it like {"chargeId":""}, or pass --force`},
 			{resolve + ` --value={"chargeId":""}`, command.ExitFailed, "only the example"},
+			{resolve + " --value={}", command.ExitFailed, "the value is empty"},
+			{resolve + " --value=", command.ExitFailed, `the value is empty: write it like {"chargeId":""}`},
 			{resolve + ` --value={"chargeId":42}`, command.ExitFailed, "wrong JSON type"},
 			{resolve + " --force", command.ExitOK, accepted},
 		})
@@ -144,6 +146,8 @@ func TestGet_ShowsOnlyRecordedKeys(t *testing.T) {
 	env, _ := stubAPI(t, http.StatusOK, "application/json", failed+sent+"}")
 	runCases(t, env, []commandCase{
 		{"get e1", command.ExitOK, "sent key step charge: Idempotency-Key: k1 sent key step ship: X-Key: k2 at POST https://c.example (this call may not have been made)"},
+		{"get e1", command.ExitOK, `the last call of step "ship" may have succeeded`},
+		{"get e1", command.ExitOK, "taskctl resolve e1 --step ship --result-ref REF"},
 		{"get e1", command.ExitOK, "in the downstream: X-Key: k2 at POST https://c.example next:"},
 	})
 	env, _ = stubAPI(t, http.StatusOK, "application/json", failed+"}")

@@ -47,7 +47,8 @@ func TestSignalForm_SendsTheExampleOnlyIfConfirmed(t *testing.T) {
 				c.Workflow.Wait.Expects.JSON = example
 			})
 			page, address := d.page(id), "/executions/"+id+"/signal"
-			d.expect(page, `name="unchanged"`, " required>"+html.EscapeString(example))
+			d.expect(page, `name="unchanged"`)
+			d.expect(d.post(address, fill(page, "signal"), "name", "approval", "value", ""), "the value is empty", `name="force"`)
 			d.expect(d.post(address, fill(page, "signal"), "name", "approval", "value", " "+example+"\r\n"), "still the example", `name="unchanged"`)
 			if c, err := d.Claims.Read(t.Context(), id); err != nil || len(c.Signals) != 0 {
 				t.Errorf("the unedited example was sent: %+v, %v", c, err)

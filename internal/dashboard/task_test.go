@@ -119,7 +119,7 @@ func TestTask_NamesTheKeyToLookFor(t *testing.T) {
 		unknown := journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown}
 		d.failAt("a", unknown, nil)
 		page := answers(d.page("a"))
-		d.expect(page, "Confirmed: step “reserve”. Step “charge” may or may not have been applied.", "Look for this key at this downstream.",
+		d.expect(page, "Confirmed: step “reserve”. Step “charge” may or may not have been applied.", "Look for this key, sent by step “charge”, at this downstream.",
 			"<dt>Request-Id</dt><dd><code>k-charge<", "<code>POST https://bank.example/charges<", "Idempotency-Key: k-reserve", ">not run<",
 			"<button>It is there<", "<button disabled>It is not there<", "!assertNothingApplied", "Ada",
 			"!fence", "!lease", "!owner", "!ETag", "!verdict", "!claim")
@@ -130,7 +130,7 @@ func TestTask_NamesTheKeyToLookFor(t *testing.T) {
 		d.expect(d.post("/executions/a/replay", fill(d.page("a"), "assert")), "/executions/a?done=replay")
 
 		d.failAt("b", unknown, func(c *claim.Claim) { c.Attempts[0].Calls = nil })
-		d.expect(answers(d.page("b")), "Look for this task at the downstream.", "No idempotency key is recorded", "!<code>b")
+		d.expect(answers(d.page("b")), "Look for the effect of step “charge” at the downstream.", "No idempotency key is recorded", "!<code>b")
 	})
 }
 
@@ -147,6 +147,7 @@ func TestTask_PrefillsAndChecksTheValueOfAResolve(t *testing.T) {
 			{"meant", example, []string{"unchanged", "yes"}, []string{"?done=resolve-running"}},
 			{"no-reason", `{"id":"ch_1"}`, []string{"reason", ""}, []string{"reason is required", "!" + anyway}},
 			{"guessed", `{"chargeId":"ch_1"}`, nil, []string{"sets none of the expected fields", "chargeId", anyway}},
+			{"empty", "", nil, []string{"the value is empty", anyway}},
 			{"mistyped", `{"id":42}`, nil, []string{"wrong JSON type", anyway}},
 			{"forced", `{"chargeId":"ch_1"}`, []string{"force", "yes"}, []string{"?done=resolve-running"}},
 			{"right", `{"id":"ch_1"}`, nil, []string{"?done=resolve-running"}},

@@ -68,7 +68,6 @@ type valueField struct {
 	Example string // empty if any value fits
 	Text    string
 
-	Required       bool // the workflow would read no value as it reads the example
 	OfferUnchanged bool // the operator can confirm the values of the example
 	OfferForce     bool // the submitted value may not fit the example
 	Unchanged      bool // the rejected form had that confirmation
@@ -81,11 +80,14 @@ func (t task) ValueField(action string) valueField {
 	if signal {
 		example = wire.ShapeOf(t.Expected, t.AwaitedSignal())
 	}
-	v := valueField{Example: example.JSON, Text: example.JSON, Required: signal && example.HasValues(), OfferUnchanged: (signal || f.Rejected) && example.HasValues()}
+	v := valueField{Example: example.JSON, Text: example.JSON, OfferUnchanged: (signal || f.Rejected) && example.HasValues()}
 	if !f.Rejected {
 		return v
 	}
 	v.Text, v.Unchanged = f.Value("value"), f.Value("unchanged") == "yes"
+	if text := jsontext.Value(strings.TrimSpace(v.Text)); len(text) > 0 && !text.IsValid() {
+		return v
+	}
 	switch step := f.Value("step"); {
 	case signal:
 		v.OfferForce = wire.CheckSignal(t.Expected, strings.TrimSpace(f.Value("name")), []byte(v.Text)) != nil
@@ -126,7 +128,7 @@ func readResolve(form url.Values) (wire.ResolveOptions, error) {
 		return r, nil
 	}
 	r.Step = form.Get("step")
-	if misfit := exampleOf(form).CheckInput(value); misfit != nil && !r.Force && r.Step == form.Get("exampleStep") {
+	if misfit := exampleOf(form).CheckInput(value); err == nil && misfit != nil && !r.Force && r.Step == form.Get("exampleStep") {
 		return r, unexpectedValue(misfit)
 	}
 	return r, err

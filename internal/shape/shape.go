@@ -38,13 +38,16 @@ func (e Example) Check(value []byte) error {
 	return fmt.Errorf("the value sets none of the expected fields: write it like %s", e.JSON)
 }
 
-// CheckInput is Check for a value that a person has typed: it also rejects a wrong JSON type, which
-// the decoder would report only after the value is stored. null fits a map, an array and a field.
+// CheckInput is Check for a value that a person has typed. It also rejects an empty value, and a wrong JSON
+// type, which the decoder would report only after the value is stored. null fits a map, an array and a field.
 func (e Example) CheckInput(value []byte) error {
 	want, got := decode([]byte(e.JSON)), decode(value)
-	isNull := string(bytes.TrimSpace(value)) == "null"
-	if isNull && want != nil && e.JSON != "{}" && e.JSON[0] != '[' || e.mistyped(want, got) {
+	fields, isObject := got.(map[string]any)
+	switch {
+	case e.mistyped(want, got):
 		return fmt.Errorf("the value has the wrong JSON type: write it like %s", e.JSON)
+	case e.HasValues() && e.JSON[0] != '[' && (got == nil || isObject && len(fields) == 0):
+		return fmt.Errorf("the value is empty: write it like %s", e.JSON)
 	}
 	return e.Check(value)
 }

@@ -131,7 +131,7 @@ func FuzzCheck(f *testing.F) {
 
 func TestCheckInput_AlsoRejectsAWrongType(t *testing.T) {
 	for example, values := range map[string]struct{ accepted, rejected string }{
-		`{"id":"","items":[{"n":0}]}`: {`{} {"ID":"1"} {"id":"1","items":null} {"items":[{"n":2}]}`, `"1" null [] {"id":42} {"ID":true} {"items":[{"n":"2"}]} {"other":1}`},
+		`{"id":"","items":[{"n":0}]}`: {`{"ID":"1"} {"id":"1","items":null} {"items":[{"n":2}]}`, `{} "1" null [] {"id":42} {"ID":true} {"items":[{"n":"2"}]} {"other":1}`},
 		`{"id":null}`:                 {`{"id":42} {"id":"1"}`, `7 null`},
 		`false`:                       {`true false`, `"yes" 1 null`},
 		`[""]`:                        {`null [] ["a"]`, `[1] {}`},

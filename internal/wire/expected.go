@@ -26,8 +26,8 @@ func ShapeOf(e *Expected, signal string) shape.Example {
 	return shape.Example{JSON: string(e.Example), CaseSensitive: e.CaseSensitive}
 }
 
-// CheckSignal returns an error if e describes the named signal, and value sets none of its
-// fields or has the wrong type. e may be nil.
+// CheckSignal returns an error if e describes the named signal, and value is empty, sets none of
+// its fields or has the wrong type. e may be nil.
 func CheckSignal(e *Expected, name string, value []byte) error {
 	if err := ShapeOf(e, name).CheckInput(value); err != nil && name != "" {
 		return fmt.Errorf("the workflow would ignore signal %q or read it as empty, because %w", name, err)
