@@ -228,6 +228,8 @@ func (b *replayBatch) predict(ctx context.Context, e record, o client.ReplayOpti
 		return notReplayed{notEligible, why}
 	case repairs:
 		row.Detail = "with the new payload, under new idempotency keys"
+	case advice.Verdict == deadletter.Inert && advice.Why != deadletter.WhyUncompensated: // its run would do nothing
+		return notReplayed{notEligible, advice.Why}
 	case !b.newKey && advice.Verdict == deadletter.RejectionStored:
 		row.Detail = expectRejection
 	case plainReplay && (advice.Verdict != deadletter.Safe || !advice.NotBefore.IsZero()):

@@ -293,6 +293,8 @@ func (t *target) explain(err error) error {
 		return command.Failed(err, "check the downstream for the last run, and pass its ID "+t.wording("as --sequence: see ", "from ")+t.listCommand())
 	case isAmbiguous:
 		return command.Failed(err, "pass the one that you mean as --sequence ID, or all of a key as --key: see "+t.listCommand())
+	case isSelection && selection.Run > 0:
+		return command.Failed(err, "that run may have been replayed before: "+commandLine("get", []string{selection.ID}, t.flags())+" shows the last one")
 	case isSelection:
 		next := t.wording(" shows the keys; pass an ID such as 17-4f2a as --sequence ID", " shows the IDs; pass the same --from and --retry-queue")
 		return command.Failed(err, t.listCommand()+next+". For an overdue claim, first "+resendAdvice)

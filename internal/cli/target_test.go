@@ -93,6 +93,7 @@ func TestTarget_ExistingQueueByKey(t *testing.T) {
 		{"dead-letters show 1" + shop, command.ExitFailed, `no dead letter has the key or claim id "1"`},
 		{"dead-letters show --sequence=1-zzzz" + shop, command.ExitUsage, "is not the ID of a dead letter"},
 		{"dead-letters replay 3 --run=2 --reason=r" + shop, command.ExitFailed, "no dead letter of run 2"},
+		{"dead-letters replay 3 --run=2 --reason=r" + shop, command.ExitFailed, "next: that run may have been replayed before: taskctl get 3 --queue shop"},
 		{"dead-letters replay 3 --run=1 --assert-not-applied --replay-settle=0s --dry-run" + shop, command.ExitOK, "DETAIL 2 3 ship OutcomeUnknown would be replayed"},
 		{"dead-letters replay --all --through=3 --reason=r" + shop, command.ExitUsage, "only to the orchestrator's task queue"},
 		{"dead-letters discard 3 --dry-run" + shop, command.ExitOK, "3 3 ship IdempotencyKeyReused would be discarded"},

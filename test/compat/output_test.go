@@ -138,7 +138,7 @@ var varying = []rewrite{
 	{``, `\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z| UTC)?|\d\d:\d\d:\d\d(\.\d+)?`, "TIME"},
 	{``, `127\.0\.0\.1:\d+`, "ADDRESS"},
 	{``, `[0-9a-f]{8}-[0-9a-f]{4}-0000-0000-[0-9a-f]{12}`, "ETAG"},
-	{`^find|claim`, `\b(\d+m)?\d+s\b`, "AGE"},
+	{`^find|claim|^standalone.*--assert`, `\b(\d+m)?\d+s\b`, "AGE"},
 	{``, `ageSeconds: \w+`, "AGE"},
 	{``, `[ \t]+`, " "},
 	{``, ` \n`, "\n"},
@@ -149,14 +149,16 @@ var intended = []rewrite{
 	// The ID of a dead letter has a check value.
 	{``, `(^|[\s":])(\d+)-[0-9a-f]{4}([\s",:])`, "$1$2$3"},
 	// Advice names the next command and the existing queues, and no hidden command.
-	{`^(get|find)`, `(?m)^next: (once the cause|if the payload|the last call|its last call|if it is|read its verdict|it waits for|for details).*\n`, ""},
+	{`^(get|find) [^n]`, `(?m)^next: .*\n`, ""}, // for a task that exists
 	{`^(get|resolve) nothing`, `for an existing queue, add --queue jobs; for the orchestrator, `, ""},
 	{`^find nothing`, `dead-letters list --key=nothing`, "standalone list --key"},
+	// A healthy waiting workflow does not read "partial".
+	{`waiting|sleeping`, `some steps so far`, "partial"},
 	// A timeline shows no key that was not recorded, and marks what it infers.
 	{`^timeline`, ` · Idempotency-Key: \S+|, inferred| \[inferred\]|│`, ""},
-	// The orchestrator gives the reasons of a dry run. The release also predicted two results wrongly.
+	// The orchestrator gives the reasons of a dry run. The release predicted a replay that it rejects.
 	{`^dead-letters replay (unknown --|partial --payload).*--dry-run`, `(left run 1 |detail: ).*`, "$1"},
-	{`^dead-letters replay (undone|rejected --assert-not-applied) --dry-run`, `would be replayed|left|(run 1 |detail: |dead-letters: ).*`, "$1"},
+	{`^dead-letters replay rejected --assert-not-applied --dry-run`, `would be replayed|left|(run 1 |detail: |dead-letters: ).*`, "$1"},
 	// A task of an existing queue may be overdue, or may have lost its dead letter.
 	{`^find`, `this status stays until a replay starts`, "if it has no dead letter and no queued replay, a resend recreates the dead letter"},
 	{`^standalone`, `warning: no overdue claim matches.*\n|\. For an overdue claim, .*`, ""},
@@ -265,16 +267,24 @@ func operatorOf(t *testing.T, v version, data string) func(args []string) output
 	}
 }
 
-// differences compares with the release's output. JSON may have further fields.
-func (o output) differences(command string, released output) (all []string) {
-	clean := func(text string) string {
-		for _, r := range slices.Concat(varying, intended, varying) {
-			if regexp.MustCompile(r.commands).MatchString(command) {
-				text = regexp.MustCompile(r.pattern).ReplaceAllString(text, r.with)
-			}
+// cleaner returns the function that applies a command's rewrites.
+func cleaner(command string) func(string) string {
+	rewrites := slices.DeleteFunc(slices.Concat(varying, intended, varying), func(r rewrite) bool { return !regexp.MustCompile(r.commands).MatchString(command) })
+	patterns := make([]*regexp.Regexp, len(rewrites))
+	for i, r := range rewrites {
+		patterns[i] = regexp.MustCompile(r.pattern)
+	}
+	return func(text string) string {
+		for i, pattern := range patterns {
+			text = pattern.ReplaceAllString(text, rewrites[i].with)
 		}
 		return text
 	}
+}
+
+// differences compares with the release's output. JSON may have further fields.
+func (o output) differences(command string, released output) (all []string) {
+	clean := cleaner(command)
 	all = slices.Concat(changedLines("exit", released.exit, o.exit), changedLines("stderr", clean(released.stderr), clean(o.stderr)))
 	before, now := jsonFields(released.stdout), jsonFields(o.stdout)
 	if before == nil {
