@@ -189,6 +189,20 @@ func TestBulk_RejectsTheIDOfAnotherMessage(t *testing.T) {
 	})
 }
 
+func TestBulk_EndsAfterTheLastNamedDeadLetter(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		for _, id := range []string{"a", "b", "c"} {
+			deadLettered(env, id, message.DownstreamRejected, "")
+		}
+		for ids, continues := range map[string]bool{`"1"`: false, `"1","2"`: true} {
+			w := env.Do(http.MethodPost, "/v1/dead-letters/replay", `{"dryRun":true,"limit":1,"filter":{"ids":[`+ids+`]}}`)
+			if page := apitest.Decode[wire.BulkResponse](t, w, http.StatusOK); page.Done != 1 || (page.Next != nil) != continues {
+				t.Errorf("ids %s: %+v", ids, page)
+			}
+		}
+	})
+}
+
 // stalledQueue is a queue whose removals outlast their request.
 type stalledQueue struct{ *apitest.DeadLetterQueue }
 
