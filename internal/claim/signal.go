@@ -90,9 +90,13 @@ func Signal(current *Claim, e Execution, s journal.Signal, p Policy) (next Claim
 
 // NeedsWakeUp reports whether the workflow's signal has arrived and no worker has noticed.
 // Its timer may be days away, so a message must be sent.
-func (c *Claim) NeedsWakeUp() bool {
-	waiting := c.WaitingFor()
-	return waiting != nil && waiting.Reason == WaitSignal && c.Signalled()
+func (c *Claim) NeedsWakeUp() bool { return c.AwaitsSignal() && c.Signalled() }
+
+// AwaitsSignal reports whether the claim is released for a wait for a signal. The note of a discard
+// hides that reason, but does not end the wait.
+func (c *Claim) AwaitsSignal() bool {
+	waiting, w := c.WaitingFor(), c.Workflow
+	return waiting != nil && (waiting.Reason == WaitSignal || waiting.Reason == WaitDiscarded && w != nil && w.Wait != nil && w.Wait.Kind == journal.KindSignal)
 }
 
 // Signal stores a signal if the claim can take it, and returns the claim. Repeating it is harmless.

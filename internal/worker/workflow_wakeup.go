@@ -54,8 +54,7 @@ func (a *attempt) storeMessage(ctx context.Context, id string, retention time.Du
 
 // polls reports whether the claim waits for a signal that no wake-up will announce.
 func (a *attempt) polls(c *claim.Claim) bool {
-	w := c.WaitingFor()
-	return !a.task.Source.HasExecution && w != nil && w.Reason == claim.WaitSignal && c.Workflow.Message.ID == ""
+	return !a.task.Source.HasExecution && c.AwaitsSignal() && c.Workflow.Message.ID == ""
 }
 
 // untilNextPoll returns when a busy claim is requested again.
