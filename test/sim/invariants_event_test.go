@@ -233,7 +233,7 @@ func (i *inspection) mayRelease(e *control.Event) bool {
 		return false
 	}
 	failed := slices.ContainsFunc(i.h.events, func(v control.Event) bool {
-		return v.Seq < e.Seq && v.Service == "vendor" && v.Client == e.Client && v.Kind != string(succeeds)
+		return v.Seq < e.Seq && v.Client == e.Client && (v.Service == "vendor" && v.Kind != string(succeeds) || v.Kind == "rule-reached" && v.Service == "servicebus")
 	})
 	refused := slices.ContainsFunc(i.h.plan.Outages, func(o vendorOutage) bool { // the vendor records no refused connection
 		return o.Status == 0 && !i.now.at.Before(i.h.events[0].At.Add(o.From))
