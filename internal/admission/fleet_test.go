@@ -364,6 +364,21 @@ func TestPause_LengthensNoLaterDeferral(t *testing.T) {
 	})
 }
 
+// The idle workers use up the hops of the tasks for which the busy one has no slot.
+func TestHandOn_BacklogOfABusyWorkerReturnsSoon(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.respond = func(http.ResponseWriter, *http.Request, string) int {
+			time.Sleep(4 * time.Second)
+			return http.StatusOK
+		}
+		w.replicas(0, 2, healthy)
+		w.replica("worker-2", idempotent)
+		time.Sleep(time.Second)
+		w.submit("flaky", "f", 80)
+		w.wantEffects(80*time.Second, 80) // twice the time that it needs alone
+	})
+}
+
 func TestHandOn_SingleTasksTakeAboutASecond(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.replica("worker-0", healthy)
@@ -383,10 +398,10 @@ func TestHandOn_BacksOffIfTheLiveWorkerHasCrashed(t *testing.T) {
 		w.emulators.Hub.Isolate("worker-1")
 		w.replica("worker-0", healthy)
 		w.submit("flaky", "f", 1)
-		time.Sleep(40 * time.Second)
+		time.Sleep(135 * time.Second) // it still counts as live
 		retries := slices.DeleteFunc(w.emulators.Hub.Events(0), func(e control.Event) bool { return e.Kind != "scheduled" })
-		if len(retries) != 5+1 {
-			t.Errorf("%d scheduled retries, want five hops and a backoff", len(retries))
+		if len(retries) != 5*(5+1) {
+			t.Errorf("%d scheduled retries, want five rounds of five hops and a backoff", len(retries))
 		}
 	})
 }

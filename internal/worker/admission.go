@@ -64,7 +64,7 @@ func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitte
 	}
 	required, feature := a.handler.Format()
 	if err := a.requireFormat(ctx, required, feature); err != nil {
-		return a.postpone(ctx, "UpgradeRequired", fmt.Sprintf("the handler of %q: %v", a.task.Type, err)), false
+		return a.postpone(ctx, handlerBackoff, "UpgradeRequired", fmt.Sprintf("the handler of %q: %v", a.task.Type, err)), false
 	}
 	if expired || a.Admission == nil {
 		return later, true // the claim decides

@@ -17,9 +17,10 @@ import (
 // The backoffs of deliveries that make no progress. An outage of an hour costs a task about
 // twenty scheduled retries, and its end is noticed within five minutes.
 var (
-	handlerBackoff = backoff.Policy{Min: time.Minute, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}      // until a worker with the handler receives the task
-	outageBackoff  = backoff.Policy{Min: 10 * time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25} // after an error of Cosmos DB or the topic
-	wakeUpBackoff  = backoff.Policy{Min: time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}      // until the claim shows the signal
+	handlerBackoff = backoff.Policy{Min: time.Minute, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}                // until a worker with the handler receives the task
+	handOnBackoff  = backoff.Policy{Min: 2 * time.Second, Max: 4 * time.Minute, Factor: 3, Early: 0.25, Late: 0.25} // after the hops to a live worker, which may only be busy
+	outageBackoff  = backoff.Policy{Min: 10 * time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}           // after an error of Cosmos DB or the topic
+	wakeUpBackoff  = backoff.Policy{Min: time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}                // until the claim shows the signal
 	publishBackoff = backoff.Policy{Min: time.Second, Max: time.Second, Early: 0.25, Late: 0.25}
 )
 
@@ -141,7 +142,7 @@ func hopLimit(live int) int {
 func (a *attempt) handOn(ctx context.Context, maxHops int) delivery.Settlement {
 	description := fmt.Sprintf("no handler for task type %q here: the task waits for a live worker that has it", a.task.Type)
 	if a.delivery.Hops >= maxHops {
-		return a.postpone(ctx, message.UnknownTaskType, description)
+		return a.postpone(ctx, handOnBackoff, message.UnknownTaskType, description)
 	}
 	s := delivery.RetryAfter(time.Second)
 	s.Yield, s.Hops, s.ConsecutiveFailures = true, a.delivery.Hops+1, a.delivery.ConsecutiveFailures
@@ -156,12 +157,12 @@ func (a *attempt) postponeUnknownType(ctx context.Context, err error) delivery.S
 	if err != nil {
 		description = message.Line(description + "; " + err.Error())
 	}
-	return a.postpone(ctx, message.UnknownTaskType, description)
+	return a.postpone(ctx, handlerBackoff, message.UnknownTaskType, description)
 }
 
 // postpone retries a task that this worker cannot run, until its notAfter (W3).
-func (a *attempt) postpone(ctx context.Context, reason, description string) delivery.Settlement {
-	s := a.retryWith(handlerBackoff)
+func (a *attempt) postpone(ctx context.Context, p backoff.Policy, reason, description string) delivery.Settlement {
+	s := a.retryWith(p)
 	if a.redundant() {
 		s = delivery.Done()
 	}

@@ -19,7 +19,7 @@ const (
 )
 
 const (
-	maxHops    = 5 // of a second each; a backoff of minutes follows
+	maxHops    = 5 // of a second each; a backoff follows
 	handOnTime = 10 * second
 	noticeTime = 15 * second // until the API knows of a new worker
 )
