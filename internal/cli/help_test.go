@@ -37,8 +37,7 @@ func TestHelp_GroupsCommandsAndListsConnectionFlagsOnce(t *testing.T) {
 func TestHelp_ReflowsForANarrowTerminal(t *testing.T) {
 	eachCommand((&app{}).root(), func(c *cobra.Command) {
 		for line := range strings.Lines(reflow(c.Long, 80) + "\n" + usage(c, 80)) {
-			preformatted := line[0] == ' ' && strings.Contains(c.Example+c.Long, strings.TrimSpace(line))
-			if utf8.RuneCountInString(line) > 81 && !preformatted {
+			if utf8.RuneCountInString(line) > 81 && !strings.Contains(c.Example, strings.TrimSpace(line)) { // an example is copied whole
 				t.Errorf("%s: too wide: %s", c.CommandPath(), line)
 			}
 		}

@@ -42,7 +42,7 @@ taskctl get shows the JSON that a waiting workflow expects.
   taskctl signal 1042 approval '{"approved":true}' --queue orders`,
 	}
 	c.Flags().StringVar(&key, "idempotency-key", "", "request key; signals with the same task, name and key are delivered once")
-	c.Flags().BoolVar(&force, "force", false, "send a VALUE that sets none of the fields that the workflow expects")
+	c.Flags().BoolVar(&force, "force", false, "send a VALUE that does not fit the example of the JSON that the workflow expects")
 	addMessageType(c, &messageType)
 	t := &target{app: a}
 	return t.run(c, func(c *cobra.Command, args []string) error {

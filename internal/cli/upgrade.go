@@ -21,10 +21,10 @@ func (a *app) upgrade() *cobra.Command {
 		Use: "upgrade", Short: "Raise the database to format version 4", Args: cobra.NoArgs,
 		Long: `Raise the database to format version 4. Each version includes the earlier ones:
 
-  2  scheduled tasks, pause, polling, 64-bit numbers in payloads, and cheaper storage
-     of large payloads and fan-outs; release c56e1dc cannot handle it
-  3  workflows, signals, when and compensate in handlers.yaml, and handlers with several
-     non-idempotent steps; release c3542ac cannot handle it
+  2  scheduled tasks, pause, polling, 64-bit numbers in payloads, and cheaper
+     storage of large payloads and fan-outs; release c56e1dc cannot handle it
+  3  workflows, signals, when and compensate in handlers.yaml, and handlers
+     with several non-idempotent steps; release c3542ac cannot handle it
   4  signals on an existing queue; release 5082a43 cannot handle it
 
 Run it after the last worker, projector and orchestrator of every earlier release has

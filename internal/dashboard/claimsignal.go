@@ -8,6 +8,7 @@ import (
 
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
+	"oneeffect/internal/wire"
 )
 
 // submitClaimSignal sends the signal form of a task of an existing queue, and returns to its search.
@@ -15,33 +16,34 @@ func (s *Server) submitClaimSignal(w http.ResponseWriter, r *http.Request) {
 	if !readForm(w, r) {
 		return
 	}
-	if err := s.signalClaim(r); err != nil {
+	receipt, err := s.signalClaim(r)
+	if err != nil {
 		s.find(w, r, rejectedForm{"signal", r.PostForm, s.problemOf(r, err)})
 		return
 	}
-	http.Redirect(w, r, findPath+"?"+url.Values{"key": {r.URL.Query().Get("key")}, "done": {"signal"}}.Encode(), http.StatusSeeOther)
+	http.Redirect(w, r, findPath+"?"+url.Values{"key": {r.URL.Query().Get("key")}, "done": {signalDone(receipt)}}.Encode(), http.StatusSeeOther)
 }
 
-func (s *Server) signalClaim(r *http.Request) error {
+func (s *Server) signalClaim(r *http.Request) (receipt wire.SignalReceipt, _ error) {
 	id := r.URL.Query().Get("claim")
 	if message.CheckExecutionID(id) != nil {
-		return invalid("the form is incomplete; reload the page")
+		return receipt, invalid("the form is incomplete; reload the page")
 	}
 	source, sourceErr := s.source(r, r.URL.Query().Get("source"))
 	signal, err := readSignal(r.PostForm)
 	if err := cmp.Or(sourceErr, err); err != nil {
-		return err
+		return receipt, err
 	}
-	_, err = source.Signal(r.Context(), id, signal)
+	receipt, err = source.Signal(r.Context(), id, signal)
 	switch e, rejected := errors.AsType[standalone.SignalError](err); {
 	case err == nil:
 		s.logAction(r, "signal", source, id, 1)
 	case e.Unexpected:
-		return unexpectedValue(err)
+		return receipt, unexpectedValue(err)
 	case e.Incomplete: // the form retains its idempotency key
-		return unavailable(err.Error() + "; send this form again, which signals once")
+		return receipt, unavailable(err.Error() + "; send this form again, which signals once")
 	case rejected, errors.Is(err, message.ErrUpgradeRequired):
-		return &problem{Status: http.StatusConflict, Title: "Rejected", Detail: err.Error()}
+		return receipt, &problem{Status: http.StatusConflict, Title: "Rejected", Detail: err.Error()}
 	}
-	return queueProblem(err)
+	return receipt, queueProblem(err)
 }

@@ -21,9 +21,9 @@ func (s *Server) submitAction(w http.ResponseWriter, r *http.Request, escaped, a
 	if !readForm(w, r) {
 		return
 	}
-	done := action
+	var done string
 	if action == "signal" {
-		err = s.sendSignal(r, id, r.PostForm)
+		done, err = s.sendSignal(r, id, r.PostForm)
 	} else {
 		done, err = s.changeExecution(r, id, action, r.PostForm)
 	}
@@ -68,24 +68,33 @@ func (s *Server) changeExecution(r *http.Request, id, action string, form url.Va
 	return action, err
 }
 
-func (s *Server) sendSignal(r *http.Request, id string, form url.Values) error {
+func (s *Server) sendSignal(r *http.Request, id string, form url.Values) (done string, _ error) {
 	signal, err := readSignal(form)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if !signal.Force && api.PrincipalOf(r.Context()).May(api.Read) { // the API only warns
 		var v api.View
 		if err := s.get(r, executionPath(id), &v); err != nil {
-			return err
+			return "", err
 		}
 		if err := wire.CheckSignal(v.Expected, signal.Name, signal.Value); err != nil {
-			return unexpectedValue(err)
+			return "", unexpectedValue(err)
 		}
 	}
 	header := http.Header{}
 	if signal.Key != "" {
 		header.Set("Idempotency-Key", signal.Key)
 	}
-	_, err = s.call(r, http.MethodPost, executionPath(id)+"/signals/"+signal.Name, header, signal.Value, &wire.SignalReceipt{})
-	return err
+	var receipt wire.SignalReceipt
+	_, err = s.call(r, http.MethodPost, executionPath(id)+"/signals/"+signal.Name, header, signal.Value, &receipt)
+	return signalDone(receipt), err
+}
+
+// signalDone returns the name of a signal's confirmation.
+func signalDone(r wire.SignalReceipt) string {
+	if r.Warning != "" {
+		return "signal-doubtful"
+	}
+	return "signal"
 }

@@ -56,9 +56,7 @@ func (s *Server) find(w http.ResponseWriter, r *http.Request, rejected rejectedF
 	}
 	query := r.URL.Query()
 	data := findPage{layout: s.layout(r, "Find", findPath), Key: query.Get("key")}
-	if query.Get("done") == "signal" {
-		data.Done = confirmations["signal"]
-	}
+	data.Done = confirmations[query.Get("done")]
 	var sources []Source
 	if data.Key != "" {
 		var err error

@@ -43,7 +43,7 @@ func TestSignalForm_ChecksTheValueAndSignalsOnce(t *testing.T) {
 		c.expect(post(`{"approved":false}`), "still the example", "!"+anyway)
 		c.expect(post(`{"approve":true}`), "sets none of the expected fields", "approve&#34;:true}</textarea>", anyway)
 		c.expect(post(`{"approved":"yes"}`), "wrong JSON type", anyway)
-		c.expect(post(`{"approve":true}`, "force", "yes"), sent)
+		c.expect(post(`{"approve":true}`, "force", "yes"), "/find?done=signal")
 		time.Sleep(10 * time.Second)
 		c.expect(post(`{"approve":true}`, "force", "yes"), sent)
 		c.expect(post(`{"approved":true}`), "with another value")
@@ -68,5 +68,13 @@ func TestSignalForm_FollowsTheRoles(t *testing.T) {
 		c.expect(c.request("/find?key=a%26b", nil), "Waiting for the signal", `!id="signal"`)
 		role = api.Operate
 		c.expect(c.request(address, fill(page, "signal", "name", "approval", "value", "{")), "not JSON", "!What happened")
+	})
+}
+
+func TestSignalForm_ReportsAMistypedName(t *testing.T) {
+	withConsole(t, func(c *console) {
+		page, address := c.awaitApproval()
+		next := c.request(address, fill(page, "signal", "name", "aproval", "value", `{"approved":true}`))
+		c.expect(c.request(next, nil), "is not what the workflow was waiting for", "Waiting for the signal “approval”")
 	})
 }
