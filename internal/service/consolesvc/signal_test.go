@@ -74,7 +74,7 @@ func TestSignalForm_FollowsTheRoles(t *testing.T) {
 func TestSignalForm_ReportsAMistypedName(t *testing.T) {
 	withConsole(t, func(c *console) {
 		page, address := c.awaitApproval()
-		next := c.request(address, fill(page, "signal", "name", "aproval", "value", `{"approved":true}`))
+		next := c.request(address, fill(page, "signal", "name", "approve", "value", `{"approved":true}`))
 		c.expect(c.request(next, nil), "is not what the workflow was waiting for", "Waiting for the signal “approval”")
 	})
 }
