@@ -58,11 +58,10 @@ func (s *system) answersAt(page string) {
 	s.t.Helper()
 	last := "nothing"
 	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		r, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, page+"/", nil)
+		r, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, page+"/readyz", nil)
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		r.Header.Set("Accept", "text/html")
 		answer, err := http.DefaultTransport.RoundTrip(r) // which follows no redirect
 		if err != nil {
 			s.t.Fatal(err)
