@@ -40,7 +40,7 @@ func TestSignal_FinishesAnApprovalOnAnExistingQueue(t *testing.T) {
 		{"signal 8 approval" + source, command.ExitFailed, "no claim exists"},
 		{`signal 7 approval {"approve":true}` + source, command.ExitUsage, `write it like {"approved":false} next: nothing was sent: correct the value, or pass --force`},
 		{`signal 7 approval {` + source, command.ExitUsage, "JSON"},
-		{"signal 7 aproval" + source, command.ExitOK, `the workflow waits for signal "approval", not "aproval"`},
+		{"signal 7 approve" + source, command.ExitOK, `the workflow waits for signal "approval", not "approve"`},
 		{approve + " --retry-queue=" + source, command.ExitUsage, "-retry-queue QUEUE"},
 		{approve + " --message-type=order", command.ExitUsage, "applies only to an existing queue"},
 		{approve + " --idempotency-key=t1" + source, command.ExitOK, "signal approval result accepted"},
