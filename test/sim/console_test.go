@@ -17,6 +17,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/diagram"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 )
@@ -182,6 +183,7 @@ func (c queueConsole) get(id string) (taskReport, bool) {
 	}
 	r.effect, r.run, r.steps = current.Effect(), current.Run, slices.Sorted(maps.Keys(current.Steps))
 	if current.Workflow != nil {
+		r.journal, r.warnings = diagram.WorkflowOf(current).Entries, unreadSignals(current)
 		for _, entry := range current.Workflow.Entries {
 			if entry.Rejection == nil {
 				r.steps = append(r.steps, entry.Name)

@@ -54,7 +54,7 @@ func (sender *signalSender) all() []sentSignal {
 
 func init() {
 	register(feature{
-		name: signalling, chance: 0.75, requires: []string{workflows, orchestrated}, stage: stagePrograms,
+		name: signalling, chance: 0.75, requires: []string{workflows}, stage: stagePrograms,
 		checks: []string{checkSignal, checkWins}, counts: []string{repeatsSignal, signalsLate},
 		generate: func(c *choice) {
 			c.eachProgram(func(c *choice, t *taskSpec) {
@@ -93,6 +93,9 @@ func (c *choice) await(t *taskSpec, n int) {
 	i := instruction{Op: opAwait, Optional: !c.oneIn(3), Signal: "reply", Wait: oneOf(c, 0, c.time(0, time.Minute), c.time(0, 3*time.Minute), c.time(0, 10*time.Minute))}
 	if c.oneIn(3) { // its timer is left over, and arrives after a night if at all
 		i.Signal, i.Wait = fmt.Sprint("approval-", n), oneOf(c, endlessWait, c.time(4*time.Hour, 23*time.Hour))
+		if c.plan.waitsInPlace() {
+			i.Wait = 55 * time.Minute
+		}
 		c.signal(signalPlan{Task: t.ID, Name: i.Signal}, c.soonAfter(t.At))
 	}
 	for range c.IntN(3) {
@@ -135,7 +138,7 @@ func (s *simulation) sendSignal(st step) {
 // signalNearEnd sends a signal at the step's Jump from the timeout of the next wait, under the step's rule if it has one.
 func (s *simulation) signalNearEnd(st step) {
 	for ; s.ctx.Err() == nil; time.Sleep(3 * second) {
-		c := s.h.claim(st.Target)
+		c := s.h.claim(s.claimID(st.Target))
 		if c == nil || c.doc == nil || c.doc.Workflow.Wait.Kind != "signal" {
 			continue
 		}
@@ -166,19 +169,23 @@ func (s *simulation) signal(n int) bool {
 	if sent.Malformed {
 		body = "[" + body + "]"
 	}
-	status, response := s.exchangeWith(http.MethodPost, "/v1/executions/"+sent.Task+"/signals/"+sent.Name, body, http.Header{"Idempotency-Key": {sent.Value}})
+	send := s.signalAPI
+	if s.plan.has(existingQueue) {
+		send = s.signalQueue
+	}
+	status, detail := send(sent, body)
 	s.note(signals, sent.Task, sent.Name+" "+sent.Value, status)
 	switch status {
 	case http.StatusOK:
 		s.count(repeatsSignal)
 	case http.StatusAccepted:
 	case http.StatusBadRequest, http.StatusUnprocessableEntity:
-		s.reportProblem(fmt.Sprintf("%s of %s: %s", sent.Value, sent.Task, response))
+		s.reportProblem(fmt.Sprintf("%s of %s: %s", sent.Value, sent.Task, detail))
 		return false
 	case http.StatusConflict:
 		sender.mu.Lock()
 		defer sender.mu.Unlock()
-		sender.sent[n].refusal = detailOf(response)
+		sender.sent[n].refusal = detail
 		return false
 	default:
 		return false
@@ -187,6 +194,11 @@ func (s *simulation) signal(n int) bool {
 	defer sender.mu.Unlock()
 	sender.sent[n].accepted = cmp.Or(sender.sent[n].accepted, time.Now())
 	return true
+}
+
+func (s *simulation) signalAPI(sent sentSignal, value string) (status int, detail string) {
+	status, response := s.exchangeWith(http.MethodPost, "/v1/executions/"+sent.Task+"/signals/"+sent.Name, value, http.Header{"Idempotency-Key": {sent.Value}})
+	return status, detailOf(response)
 }
 
 // resendSignals repeats the signals of running tasks that have not been accepted, as a webhook's

@@ -65,6 +65,7 @@ type document struct {
 		}
 	} `json:"workflow"`
 	Signals []struct{ Value string } `json:"signals"`
+	Carrier *struct{}                `json:"carrier"` // on an existing queue
 
 	// What the product reports about this version of a claim. Both are checked against the ledger.
 	effect string

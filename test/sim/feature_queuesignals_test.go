@@ -1,0 +1,80 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/standalone"
+	"oneeffect/test/fixture/services"
+)
+
+// queueSignals is on wherever the signals go to an existing queue. signalFaults makes their requests fail.
+const queueSignals, signalFaults = "queue-signals", "queue-signal-faults"
+
+const (
+	signalsQueue = "a signal is sent to an existing queue"
+	failsSignal  = "a fault meets taskctl signal"
+)
+
+// signalClient names the connections of taskctl signal.
+const signalClient = "taskctl"
+
+func init() {
+	register(feature{name: queueSignals, requires: []string{signalling, existingQueue}, ambient: true, counts: []string{signalsQueue}})
+	register(feature{
+		name: signalFaults, chance: 0.5, requires: []string{queueSignals}, causes: azureFails, stage: stageFaults, counts: []string{failsSignal},
+		generate: func(c *choice) {
+			for _, command := range c.plan.Steps {
+				if command.Kind == signals && c.oneIn(3) {
+					rule := c.commandFault()
+					if rule.Match.Client = signalClient; rule.Match.Entity == "executions" {
+						rule.Match.Entity, rule.Match.Operation = "claims", "read"
+					}
+					c.add(step{At: max(command.At-time.Millisecond, 0), For: c.time(2*second, 70*second), Kind: failsSignal, Rule: rule})
+				}
+			}
+		},
+	})
+}
+
+// waitsInPlace reports whether a wait keeps its message locked, and so is limited to an hour.
+func (p *plan) waitsInPlace() bool { return p.has(sessions) || p.has(noRetryQueue) }
+
+// signalQueue does what taskctl signal does, and returns the result as the API would.
+func (s *simulation) signalQueue(sent sentSignal, value string) (status int, detail string) {
+	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
+	defer cancel()
+	conns, op := services.Open(s.Fixture, signalClient), s.taskOperator()
+	defer func() { _ = conns.Close(context.WithoutCancel(ctx), consoleTimeout) }() // a fault may have closed a connection
+	if op.Bus, op.Claims = conns.ServiceBus, conns.Cosmos.Claims(); !s.takesReplays() {
+		op.Source.RetryQueue = ""
+	}
+	r, err := op.Signal(ctx, s.claimID(sent.Task), standalone.SignalRequest{Name: sent.Name, Value: []byte(value), Key: sent.Value, Force: sent.Malformed})
+	switch e, failed := errors.AsType[standalone.SignalError](err); {
+	case failed && !e.Incomplete:
+		return http.StatusConflict, err.Error()
+	case errors.Is(err, standalone.ErrNoTarget):
+		return http.StatusBadRequest, err.Error()
+	case err != nil:
+		return http.StatusServiceUnavailable, err.Error()
+	case r.Repeated:
+		return http.StatusOK, ""
+	}
+	s.count(signalsQueue)
+	return http.StatusAccepted, ""
+}
+
+// unreadSignals returns what taskctl get shows about the signals that a workflow has not read, as the API's warnings.
+func unreadSignals(c *claim.Claim) (warnings []string) {
+	names := c.Ignored()
+	for _, s := range c.Unconsumed() {
+		names = append(names, s.Name)
+	}
+	for _, name := range names {
+		warnings = append(warnings, `signal "`+name+`" not consumed`)
+	}
+	return warnings
+}
