@@ -17,6 +17,8 @@ import (
 const (
 	// sessionWait is how long Service Bus waits for a session that has messages.
 	sessionWait = 20 * time.Second
+	// shortestAccept spaces the accepts if Service Bus reports a timeout without waiting.
+	shortestAccept = time.Second
 	// sessionResponse is how much longer its response may take. See earlyDeadline.
 	sessionResponse = sessionWait / 2
 	// sessionIdle is how long an empty session is kept, in addition to two round trips.
@@ -149,7 +151,7 @@ func interrupted(err error) bool {
 func (r *receiveLoop) accept(ctx context.Context, client *sdkClient) (*session, error) {
 	limited, cancel := context.WithTimeout(ctx, sessionWait+sessionResponse)
 	defer cancel()
-	request := earlyDeadline{limited}
+	request, began := earlyDeadline{limited}, time.Now()
 	next := func(sdk *azservicebus.Client) (*azservicebus.SessionReceiver, error) {
 		if r.Queue != "" {
 			return sdk.AcceptNextSessionForQueue(request, r.Queue, nil)
@@ -172,6 +174,7 @@ func (r *receiveLoop) accept(ctx context.Context, client *sdkClient) (*session, 
 	case limited.Err() != nil:
 		return nil, errNoResponse
 	case codeOf(err) == azservicebus.CodeTimeout:
+		_ = message.Pause(ctx, time.Until(began.Add(shortestAccept))) // the caller checks ctx
 		return nil, errNoSession
 	}
 	return nil, translate("accept a session of "+r.entity, err)

@@ -252,6 +252,24 @@ func TestSession_LockIsNotUnderestimated(t *testing.T) { // S11
 }
 
 // Every accept succeeds, so only the sessions themselves show the outage.
+func TestSession_AcceptThatTimesOutAtOnceIsNotRepeatedAtOnce(t *testing.T) { // S11
+	inBubble(t, func(t *testing.T, w *world) {
+		r := w.sessions(1)
+		w.client = w.dial("sender")
+		defer w.run(r, complete)()
+		time.Sleep(time.Second)
+		rule := w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:timeout", Times: 200, Match: control.Match{Operation: "attach", Entity: r.Queue}})
+		time.Sleep(time.Minute)
+		if n := len(slices.DeleteFunc(w.Hub.Events(0), func(e control.Event) bool { return e.Kind != "rule-reached" })); n == 0 || n > 60 {
+			t.Errorf("%d accepts in a minute", n)
+		}
+		w.Disarm(rule)
+		w.sendTo("a", "82f3")
+		time.Sleep(5 * time.Second)
+		w.settled("82f3")
+	})
+}
+
 func TestSession_IsNotReadyWhileItsLinksKeepClosing(t *testing.T) { // S8
 	for _, do := range []string{"detach", "end", "close"} {
 		for _, slots := range []int{1, 8} {
