@@ -92,9 +92,7 @@ func (l *letters) resolve() *cobra.Command {
 		return l.act(c.Context(), args, standalone.Pick{}, "resolved", func(op *standalone.Operator, a standalone.Action) (deadletter.Progress, error) {
 			if len(a.IDs) > 0 {
 				m, _ := op.Get(c.Context(), a.IDs[0]) // the resolve reports an error
-				if err := checkResult(m.Claim.Expected(), r); err != nil {
-					return deadletter.Progress{}, err
-				}
+				l.app.warnOfResult(m.Claim.Expected(), r)
 			}
 			return op.Resolve(c.Context(), a, r)
 		})
@@ -114,26 +112,23 @@ func (l *letters) resolveTask(ctx context.Context, args []string, r claim.Resolv
 	}
 	return a.show(byIDOrKey(ctx, a, args[0], func(id string) (client.Execution, error) {
 		e, _ := a.api.Get(ctx, id) // the caller may lack the role read, and the resolve reports any other error
-		if err := checkResult(e.Expected, r); err != nil {
-			return client.Execution{}, err
-		}
+		a.warnOfResult(e.Expected, r)
 		return a.api.ResolveWith(ctx, id, client.ResolveOptions{Reason: l.reason, ResultRef: r.Ref, Value: json.RawMessage(r.Value), Step: r.Step, All: r.All, Force: r.Force})
 	}))
 }
 
-// checkResult rejects the mistakes of a person that the claim accepts from a program: a value that
-// is empty or of the wrong type, and a copy of the example that get prints. e may be nil.
-func checkResult(e *wire.Expected, r claim.ResolveRequest) error {
-	if e == nil || r.Force || r.All || cmp.Or(r.Step, e.Step) != e.Step {
-		return nil
-	}
+// warnOfResult names the likely mistakes that the claim accepts, because a program may mean them: a value
+// that is empty or of the wrong type, and a copy of the example that get prints. e may be nil.
+func (a *app) warnOfResult(e *wire.Expected, r claim.ResolveRequest) {
 	example := wire.ShapeOf(e, "")
+	if e == nil || r.Force || r.All || cmp.Or(r.Step, e.Step) != e.Step || example.Check(r.Value) != nil {
+		return
+	}
 	err := example.CheckInput(r.Value)
 	if example.IsCopy(r.Value) {
-		err = errors.New("the value is only the example: fill in what the downstream has")
+		err = errors.New("the value is only the example")
 	}
 	if err != nil {
-		return command.Failed(fmt.Errorf("later steps could not use the result, because %s, or pass --force", plain(err.Error())), "nothing was changed: correct --value")
+		fmt.Fprintln(a.Stderr, "warning: later steps may be unable to use the result, because", plain(err.Error()))
 	}
-	return nil
 }

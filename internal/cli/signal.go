@@ -57,6 +57,7 @@ taskctl get shows the JSON that a waiting workflow expects.
 			return err
 		}
 		return t.withClaim(c.Context(), args[0], messageType, false, func(s claim.Stored) error {
+			force := force || !setsNoField(s.Claim.Expected(), args[1], value)
 			return t.signalClaim(c.Context(), s.Claim.ID, standalone.SignalRequest{Name: args[1], Value: value, Key: cmp.Or(key, rand.Text()), Force: force})
 		})
 	})
@@ -140,10 +141,15 @@ func (a *app) checkSignal(ctx context.Context, id, name string, value jsontext.V
 	} else if err != nil {
 		return err
 	}
-	if err := wire.CheckSignal(e.Expected, name, value); err != nil {
-		return unexpectedSignal(err)
+	if setsNoField(e.Expected, name, value) {
+		return unexpectedSignal(wire.CheckSignal(e.Expected, name, value))
 	}
 	return nil
+}
+
+// setsNoField reports the one misfit that taskctl rejects. A program may mean any other, so that gets a warning.
+func setsNoField(e *wire.Expected, name string, value jsontext.Value) bool {
+	return wire.ShapeOf(e, name).Check(value) != nil
 }
 
 // adviseSignal replaces advice that is written for submissions.

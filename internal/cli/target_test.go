@@ -132,12 +132,20 @@ func TestResolve_RejectsAValueWithoutAnExpectedField(t *testing.T) {
 			{"get o1" + source, command.ExitOK, `expected value {"chargeId":""}`},
 			{"get o1" + source, command.ExitOK, `if it is there (VALUE is like {"chargeId":""}): taskctl resolve o1`},
 			{resolve, command.ExitFailed, `write it like {"chargeId":""}, or pass --force`},
-			{resolve + ` --value={"chargeId":""}`, command.ExitFailed, "only the example"},
-			{resolve + " --value={}", command.ExitFailed, "the value is empty"},
-			{resolve + " --value=", command.ExitFailed, `the value is empty: write it like {"chargeId":""}`},
-			{resolve + ` --value={"chargeId":42}`, command.ExitFailed, "wrong JSON type"},
 			{resolve + " --force", command.ExitOK, accepted},
 		})
+	}
+}
+
+// Released programs may send these values.
+func TestResolve_WarnsOfADoubtfulValue(t *testing.T) {
+	t.Parallel()
+	for value, warning := range map[string]string{`{"chargeId":""}`: "only the example", "{}": "the value is empty", `{"chargeId":42}`: "wrong JSON type"} {
+		s := startShop(t, `order {"id":"o1"}`)
+		got := taskctl(t, s.env, "resolve", "o1", "--queue=shop", "--result-ref=ch_1", "--reason=r", "--value="+value)
+		if got.code != command.ExitOK || !strings.Contains(got.errOut, warning) {
+			t.Errorf("%s: %+v", value, got)
+		}
 	}
 }
 
