@@ -110,6 +110,26 @@ func TestFleet_DoesNotReportAdoptedBreakers(t *testing.T) {
 	})
 }
 
+func TestFleet_ShowsAnAdoptedBreakerOnceItsWorkerHasGone(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.failFor(time.Hour, http.StatusGatewayTimeout)
+		w.submit("flaky", "f", 40)
+		for n := range 6 { // each new worker makes a trial, so the next must wait for longer
+			stop := w.replica(fmt.Sprint("worker-", n), nonIdempotent)
+			time.Sleep(time.Minute)
+			stop()
+		}
+		w.replica("last", nonIdempotent)
+		w.submit("flaky", "g", 1)
+		time.Sleep(10 * time.Second)
+		states, err := w.conns.Cosmos.Types().States(t.Context())
+		w.must(err)
+		if open := states.Breakers("flaky"); len(open) != 1 || open[0].Worker != "last" || open[0].State != typestate.Open {
+			t.Errorf("the breakers are %+v, of the reports %+v", open, states.Reports)
+		}
+	})
+}
+
 func TestFleet_BrokenWorkerStopsNoOther(t *testing.T) {
 	for name, handlers := range map[string]string{"idempotent": idempotent, "non-idempotent": nonIdempotent, "health check": checked} {
 		t.Run(name, func(t *testing.T) {

@@ -190,7 +190,7 @@ func (c *Controller) reporter() func(context.Context) error {
 		stamped := slices.Clone(reports)
 		for i := range stamped {
 			stamped[i].Worker, stamped[i].Source = c.options.Worker, c.options.Source
-			stamped[i].ExpiresAt = now.Add(reportLife+c.options.Poll).UTC()
+			stamped[i].ExpiresAt = now.Add(reportLife + c.options.Poll).UTC()
 		}
 		if err := c.options.Store.Report(untraced(ctx), c.options.Worker, stamped); err != nil {
 			return err

@@ -118,10 +118,8 @@ func (srv *Server) typeView(ctx context.Context, p typestate.Pause, states types
 }
 
 func breakersOf(states typestate.States, taskType string) (open []wire.Breaker) {
-	for _, r := range states.Reports {
-		if r.Type == taskType && r.State != typestate.Deferring {
-			open = append(open, wire.Breaker{Worker: r.Worker, Type: r.Type, Step: r.Step, State: r.State, Cause: string(r.Cause), Since: r.Since, ExpiresAt: r.ExpiresAt})
-		}
+	for _, r := range states.Breakers(taskType) {
+		open = append(open, wire.Breaker{Worker: r.Worker, Type: r.Type, Step: r.Step, State: r.State, Cause: string(r.Cause), Since: r.Since, ExpiresAt: r.ExpiresAt})
 	}
 	return open
 }

@@ -54,6 +54,29 @@ type Report struct {
 type States struct {
 	Pauses  []Pause
 	Reports []Report
+	Outages []Outage
+}
+
+// Breakers returns the open breakers and Retry-Afters of a type. If the workers that opened a
+// shared breaker have gone, it returns those that hold tasks back because of it.
+func (s States) Breakers(taskType string) (own []Report) {
+	var adopted []Report
+	for _, r := range s.Reports {
+		shared := slices.IndexFunc(s.Outages, func(o Outage) bool { return o.Type == r.Type && o.Source == r.Source && o.State == Open })
+		switch {
+		case r.Type != taskType:
+		case r.State != Deferring:
+			own = append(own, r)
+		case shared >= 0:
+			o := s.Outages[shared]
+			r.Step, r.State, r.Cause, r.Since = o.Step, o.State, o.Cause, o.Since
+			adopted = append(adopted, r)
+		}
+	}
+	if own == nil {
+		return adopted
+	}
+	return own
 }
 
 // Of leaves out the reports of workers that read another source.
