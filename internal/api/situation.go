@@ -126,7 +126,7 @@ const (
 // Next selects the advice among the offers.
 func (s Situation) Next() Next {
 	switch o := s.Offers; {
-	case o.Signal && s.AwaitedSignal() != "":
+	case o.Signal && s.needsSignal():
 		return NextSignal
 	case o.Verdict == "", s.Discarded:
 		return NextNothing
@@ -153,6 +153,16 @@ func (s Situation) StoppedByDownstream() bool {
 
 // AwaitedSignal is the name of the signal that the workflow waits for, or "".
 func (s Situation) AwaitedSignal() string { return diagram.AwaitedSignal(s.Workflow) }
+
+// needsSignal reports whether a signal would still end the wait: none has arrived, and it has not timed out.
+func (s Situation) needsSignal() bool {
+	name := s.AwaitedSignal()
+	if name == "" || slices.ContainsFunc(s.Workflow.Signals, func(stored wire.StoredSignal) bool { return stored.Name == name }) {
+		return false
+	}
+	until := s.Workflow.Pending.Until
+	return until.IsZero() || time.Now().Before(until)
+}
 
 // Doubted returns the call that the operator must look for. Its fields are empty unless recorded.
 func (s Situation) Doubted() wire.StepSent {

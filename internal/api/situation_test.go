@@ -9,6 +9,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
 func TestSituationOfClaim_Next(t *testing.T) {
@@ -33,6 +34,22 @@ func TestSituationOfClaim_Next(t *testing.T) {
 		s := api.SituationOfClaim(claim.Stored{Claim: c}, api.Source{Now: now, ReplayDelay: time.Minute, CannotSend: test.cannotSend})
 		if o := s.Offers; s.Next() != test.next || o.Resolve != test.resolve || (o.Replay || o.Assert || o.Repair) != test.sends || !errors.Is(o.CannotSend, test.cannotSend) {
 			t.Errorf("%s: next is %d, with %+v", name, s.Next(), o)
+		}
+	}
+}
+
+func TestSituation_AsksForASignalOnlyWhileItWouldEndTheWait(t *testing.T) {
+	for name, test := range map[string]struct {
+		left   time.Duration
+		stored string
+		next   api.Next
+	}{"waiting": {time.Hour, "other", api.NextSignal}, "signalled": {time.Hour, "approval", api.NextNothing}, "timed out": {-time.Hour, "other", api.NextNothing}} {
+		s := api.Situation{Offers: api.Offers{Signal: true}}
+		s.Workflow = &wire.Workflow{
+			Pending: wire.PendingEntry{Name: "approval", Kind: "signal", Until: time.Now().Add(test.left)}, Signals: []wire.StoredSignal{{Name: test.stored}},
+		}
+		if s.Next() != test.next {
+			t.Errorf("%s: next is %d", name, s.Next())
 		}
 	}
 }

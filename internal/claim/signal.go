@@ -29,6 +29,8 @@ func (c *Claim) AcceptsSignal(e Execution, s journal.Signal) error {
 		return fmt.Errorf("its task is %s, so no workflow would read the signal: check the id", c.Status)
 	case c.CancelRequested:
 		return errors.New("it or its parent was cancelled, so no workflow would read the signal: check the id")
+	case c.Workflow != nil && c.Workflow.Undoing != "" && c.Status == StatusFailed:
+		return fmt.Errorf("it is FAILED%s and has started its compensations, so it reads no more signals, even after a replay: check its effect", afterTimeout(c, s.Name))
 	case c.Workflow != nil && c.Workflow.Undoing != "":
 		return errors.New("its compensations have started, so it reads no more signals, even after a replay: let them finish, then check its effect")
 	case c.Run >= e.Run && c.FunctionFailed():
@@ -51,13 +53,26 @@ func afterTimeout(c *Claim, name string) string {
 	return fmt.Sprintf(" after its wait for signal %q timed out", name)
 }
 
-// SignalWarning returns why the name of a new signal may be a mistake, or "". c may be nil.
+// SignalWarning returns why the workflow may never read a new signal, or "". The claim may already
+// have the signal, and may be nil.
 func (c *Claim) SignalWarning(s journal.Signal) string {
-	if c == nil || c.Workflow == nil || c.Workflow.Wait == nil || c.Signalled() || c.FindSignal(s.ID) != nil {
+	if c == nil || c.Workflow == nil {
 		return ""
 	}
-	if w := c.Workflow.Wait; w.Kind == journal.KindSignal && w.Name != s.Name {
-		return fmt.Sprintf("the workflow waits for signal %q, not %q, which is stored for a later wait", w.Name, s.Name)
+	var wait journal.Timer
+	if w := c.Workflow.Wait; w != nil && w.Kind == journal.KindSignal {
+		wait = *w
+	}
+	first := slices.IndexFunc(c.Signals, func(other journal.Signal) bool { return other.Name == s.Name && !c.Withholds(other) })
+	switch next, queued := c.SignalAt(len(c.Workflow.Entries), s.Name); {
+	case queued && next.ID != s.ID:
+		return fmt.Sprintf("an earlier signal %q is read first, so this one is stored for a later wait", s.Name)
+	case wait.Name == s.Name && s.At.After(wait.Until):
+		return fmt.Sprintf("the wait for signal %q timed out at %s, so this one is stored for a later wait", s.Name, wait.Until.UTC().Format(time.RFC3339))
+	case wait.Name != s.Name && wait.Name != "" && !c.Signalled():
+		return fmt.Sprintf("the workflow waits for signal %q, not %q, which is stored for a later wait", wait.Name, s.Name)
+	case wait.Name != s.Name && first >= 0 && c.Signals[first].ID != s.ID:
+		return fmt.Sprintf("the workflow has already read a signal %q, so this one is stored for a later wait", s.Name)
 	}
 	return ""
 }

@@ -1,6 +1,7 @@
 package claim_test
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -138,5 +139,34 @@ func TestLease_IsNotExtendedByOtherWriters(t *testing.T) { // C23
 				t.Errorf("the holder is alive: %t, and after its first lease the claim is %s", alive, state.Kind)
 			}
 		})
+	}
+}
+
+func TestSignalWarning_NamesWhyASignalMayNotBeRead(t *testing.T) {
+	until := time.Date(2031, 3, 30, 10, 0, 0, 0, time.UTC)
+	wait, earlier := &journal.Timer{Name: "approval", Kind: journal.KindSignal, Until: until}, []journal.Signal{{ID: "earlier", Name: "approval"}}
+	read := []journal.Entry{{Name: "approval", Kind: journal.KindSignal}}
+	for _, test := range []struct {
+		workflow journal.Workflow
+		stored   []journal.Signal
+		name     string
+		late     time.Duration
+		want     string
+	}{
+		{journal.Workflow{Wait: wait}, nil, "approval", 0, ""},
+		{journal.Workflow{}, nil, "approval", 0, ""},
+		{journal.Workflow{Wait: wait, Entries: read}, earlier, "approval", 0, ""},
+		{journal.Workflow{Wait: wait}, nil, "approve", 0, "waits for signal"},
+		{journal.Workflow{Wait: wait}, nil, "approval", time.Second, "timed out"},
+		{journal.Workflow{Wait: wait}, earlier, "approval", 0, "read first"},
+		{journal.Workflow{Entries: read}, earlier, "approval", 0, "already read"},
+	} {
+		s := journal.Signal{ID: "new", Name: test.name, At: until.Add(test.late)}
+		for _, signals := range [][]journal.Signal{test.stored, append(slices.Clip(test.stored), s)} {
+			c := claim.Claim{Journal: journal.Journal{Workflow: &test.workflow, Signals: signals}}
+			if got := c.SignalWarning(s); !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
+				t.Errorf("%+v: %q, want %q", c.Journal, got, test.want)
+			}
+		}
 	}
 }

@@ -296,7 +296,7 @@ func (t *target) explain(err error) error {
 	case isSelection && selection.Run > 0:
 		return command.Failed(err, "that run may have been replayed before: "+commandLine("get", []string{selection.ID}, t.flags())+" shows the last one")
 	case isSelection:
-		next := t.wording(" shows the keys; pass an ID such as 17-4f2a as --sequence ID", " shows the IDs; pass the same --from and --retry-queue")
+		next := t.wording(" shows the keys, and taskctl get a task that has no dead letter any more; pass an ID such as 17-4f2a as --sequence ID", " shows the IDs; pass the same --from and --retry-queue")
 		return command.Failed(err, t.listCommand()+next+". For an overdue claim, first "+resendAdvice)
 	case isRemoval:
 		next := "repeat a discard; otherwise wait until the tasks have finished, and discard what " + t.listCommand() + ` shows as "already done"`

@@ -78,7 +78,9 @@ func (op *signalling) run(ctx context.Context, load loader) error {
 		if err != nil {
 			return err
 		}
-		op.warning = c.SignalWarning(op.signal)
+		if op.warning = ""; c.FindSignal(op.signal.ID) == nil {
+			op.warning = c.SignalWarning(op.signal)
+		}
 		if err := wire.CheckSignal(c.Expected(), op.signal.Name, []byte(op.signal.Value)); err != nil {
 			op.warning = "the signal was accepted, but " + err.Error()
 		}

@@ -52,13 +52,14 @@ func (o *Operator) Signal(ctx context.Context, claimID string, r SignalRequest) 
 		return wire.SignalReceipt{}, err
 	}
 	s.At, s.Run = read.WrittenAt.Add(read.Age), c.Run
-	repeated, warning := c.FindSignal(s.ID) != nil, c.SignalWarning(s)
+	repeated, warning := c.FindSignal(s.ID) != nil, ""
 	if !repeated {
-		if misfit := wire.CheckSignal(c.Expected(), s.Name, []byte(s.Value)); misfit != nil {
-			warning = "the signal was accepted, but " + misfit.Error()
-		}
 		if c, err = o.storeSignal(ctx, c, s, r.Force); err != nil {
 			return wire.SignalReceipt{}, err
+		}
+		warning = c.SignalWarning(*c.FindSignal(s.ID))
+		if misfit := wire.CheckSignal(c.Expected(), s.Name, []byte(s.Value)); misfit != nil {
+			warning = "the signal was accepted, but " + misfit.Error()
 		}
 	}
 	stored := *c.FindSignal(s.ID)

@@ -79,6 +79,6 @@ type SignalReceipt struct {
 	AcceptedAt  time.Time `json:"acceptedAt"`
 	Repeated    bool      `json:"repeated"` // an earlier request with this key was accepted
 
-	// Warning is set if the workflow waits for another signal, or the value sets no field that it reads.
+	// Warning is set if no present wait would read the signal, or the value does not fit it.
 	Warning string `json:"warning,omitzero"`
 }
