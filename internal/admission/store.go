@@ -204,11 +204,14 @@ func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, t := range c.types {
-		before := len(reports)
+		before, deferring := len(reports), typestate.Report{Type: t.name, State: typestate.Deferring}
 		for _, b := range t.breakers {
 			switch {
 			case (b.adopted || c.stopped) && t.reportsOpen(now, b):
-				t.heldAt = now // only a running worker whose calls failed reports the breaker
+				t.heldAt = now // only a running worker whose calls failed reports the breaker as open
+				if !c.stopped {
+					deferring.Step, deferring.Cause = b.step.Name, b.cause
+				}
 			case t.reportsOpen(now, b):
 				reports = append(reports, typestate.Report{Type: t.name, Step: b.step.Name, State: typestate.Open, Cause: b.cause, Since: b.openedAt.UTC()})
 			}
@@ -217,7 +220,7 @@ func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 			reports = append(reports, typestate.Report{Type: t.name, State: typestate.Throttled, Cause: message.FailureThrottled, Since: t.throttle.since.UTC()})
 		}
 		if len(reports) == before && (now.Sub(t.heldAt) < quiet || len(t.queue) > 0) {
-			reports = append(reports, typestate.Report{Type: t.name, State: typestate.Deferring})
+			reports = append(reports, deferring)
 		}
 	}
 	return reports

@@ -51,14 +51,14 @@ func (s *TypeStore) Share(ctx context.Context, change func(typestate.Shared) []t
 	return typestate.Shared{Pauses: list.entries, Outages: list.outages, Now: list.at}, err
 }
 
-// States returns the pauses, the outages and the workers' unexpired reports, in two point reads.
+// States returns the pauses and the workers' unexpired reports, in two point reads.
 func (s *TypeStore) States(ctx context.Context) (typestate.States, error) {
-	pauses, err := s.pauses.read(ctx)
+	pauses, err := s.Pauses(ctx)
 	if err != nil {
 		return typestate.States{}, err
 	}
 	reports, err := s.reports.read(ctx)
-	return typestate.States{Pauses: pauses.entries, Outages: pauses.outages, Reports: slices.DeleteFunc(reports.entries, reportExpired)}, err
+	return typestate.States{Pauses: pauses, Reports: slices.DeleteFunc(reports.entries, reportExpired)}, err
 }
 
 // SetPause pauses or resumes a type. It is safe to repeat. A pause requires format

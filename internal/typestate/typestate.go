@@ -45,7 +45,7 @@ type Report struct {
 	Type      string               `json:"type"`
 	Step      string               `json:"step,omitzero"`
 	State     string               `json:"state"`
-	Cause     message.FailureClass `json:"cause,omitzero"`
+	Cause     message.FailureClass `json:"cause,omitzero"` // with Deferring: that of an adopted breaker
 	Since     time.Time            `json:"since,omitzero"`
 	ExpiresAt time.Time            `json:"expiresAt"` // the report is ignored afterwards: its worker has gone
 }
@@ -54,7 +54,6 @@ type Report struct {
 type States struct {
 	Pauses  []Pause
 	Reports []Report
-	Outages []Outage
 }
 
 // Breakers returns the open breakers and Retry-Afters of a type. If the workers that opened a
@@ -62,14 +61,12 @@ type States struct {
 func (s States) Breakers(taskType string) (own []Report) {
 	var adopted []Report
 	for _, r := range s.Reports {
-		shared := slices.IndexFunc(s.Outages, func(o Outage) bool { return o.Type == r.Type && o.Source == r.Source && o.State == Open })
 		switch {
 		case r.Type != taskType:
 		case r.State != Deferring:
 			own = append(own, r)
-		case shared >= 0:
-			o := s.Outages[shared]
-			r.Step, r.State, r.Cause, r.Since = o.Step, o.State, o.Cause, o.Since
+		case r.Cause != "":
+			r.State = Open
 			adopted = append(adopted, r)
 		}
 	}
