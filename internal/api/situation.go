@@ -32,6 +32,7 @@ type Offers struct {
 	AssertNewKey bool   // the assertion needs a new key
 	AssertLater  string // why the assertion is not accepted yet
 	Barred       bool   // no action starts another run
+	Wake         bool   // a repeated signal sends the wake-up, which its first sender may have failed to send
 	CannotSend   error  // why the actions that send a message are missing
 
 	Resolve, Repair, Discard, Cancel, Signal bool
@@ -100,7 +101,7 @@ func SituationOfClaim(s claim.Stored, source Source) Situation {
 	c := &s.Claim
 	if c.Status != claim.StatusFailed || c.Failure == nil || c.Discarded() {
 		v := viewOfClaim(c, source.Now)
-		return Situation{v, Offers{Signal: v.readsSignals()}}
+		return Situation{v, Offers{Signal: v.readsSignals(), Wake: c.NeedsWakeUp() && c.Workflow.Message.ID != ""}}
 	}
 	m := deadletter.Message{Run: c.Run, Dead: delivery.Dead{Reason: c.Failure.Reason, Description: c.Failure.Description}}
 	m.OriginalEnqueuedAt = source.Now
@@ -115,6 +116,7 @@ type Next int
 const (
 	NextNothing Next = iota
 	NextSignal       // send the awaited signal
+	NextWake         // repeat the stored signal, unless a worker continues soon
 	NextCheck        // look for the doubted call at the downstream, and then resolve or assert
 	NextUnblock      // remove the cause of Offers.CannotSend
 	NextDiscard      // the work of the dead letter is done
@@ -128,6 +130,8 @@ func (s Situation) Next() Next {
 	switch o := s.Offers; {
 	case o.Signal && s.needsSignal():
 		return NextSignal
+	case o.Wake:
+		return NextWake
 	case o.Verdict == "", s.Discarded:
 		return NextNothing
 	case o.Assert, o.Resolve && !o.Replay && s.Effect == journal.EffectUnknown:

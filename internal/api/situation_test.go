@@ -53,3 +53,16 @@ func TestSituation_AsksForASignalOnlyWhileItWouldEndTheWait(t *testing.T) {
 		}
 	}
 }
+
+// An existing queue has no relay that would send the wake-up later.
+func TestSituationOfClaim_AdvisesRepeatingASignalThatHasWokenNoWorker(t *testing.T) {
+	for stored, want := range map[string]api.Next{"copy": api.NextWake, "": api.NextNothing} {
+		c := claim.Claim{ID: "a", Status: claim.StatusInProgress, Released: true, Waiting: &claim.Waiting{Reason: claim.WaitSignal}, Journal: journal.Journal{
+			Workflow: &journal.Workflow{Wait: &journal.Timer{Name: "approval", Kind: journal.KindSignal}, Message: journal.StoredMessage{ID: stored}},
+			Signals:  []journal.Signal{{Name: "approval", Value: "true"}},
+		}}
+		if got := api.SituationOfClaim(claim.Stored{Claim: c}, api.Source{}).Next(); got != want {
+			t.Errorf("with the stored message %q, next is %d", stored, got)
+		}
+	}
+}

@@ -84,6 +84,9 @@ func (t namedTask) next() (lines []string) {
 	switch next {
 	case api.NextSignal:
 		return []string{"it waits for a signal" + like + ": " + commandLine("signal", []string{t.name, signal, "VALUE"}, t.sourceFlags)}
+	case api.NextWake:
+		return []string{"its signal is stored; if no worker continues within a minute, the wake-up was not sent, so repeat it, with the same --idempotency-key if you have that: " +
+			commandLine("signal", []string{t.name, t.AwaitedSignal(), "VALUE"}, t.sourceFlags)}
 	case api.NextCheck:
 		lines = []string{"the last call" + ofStep(t.FailedStep) + " may have succeeded: look for its effect in the downstream" + detail(wire.Describe(t.Doubted().Sent))}
 		offer(o.Resolve, "if it is there"+like, "resolve", resolve...)

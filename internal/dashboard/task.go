@@ -162,7 +162,7 @@ func (t task) Unblock() string {
 
 var waitAdvice = map[string]string{
 	api.WaitPaused:           "Resume the type when the reason for the pause is gone.",
-	claim.WaitSignal:         "Send the signal. Without it, the workflow continues when the wait times out.",
+	claim.WaitSignal:         "Send the signal. Without it, the wait times out, and the workflow may then fail and undo its steps.",
 	claim.WaitNoHandler:      "Start a worker that has a handler for this type.",
 	claim.WaitHandlerChanged: "Deploy the handler that started this task.",
 }
@@ -178,6 +178,8 @@ func (t task) Advice() string {
 		return "Open each failed task."
 	case t.Status == execution.Running && t.Waiting != nil && waitAdvice[t.Waiting.Reason] != "":
 		return waitAdvice[t.Waiting.Reason]
+	case next == api.NextWake:
+		return "If no worker continues within a minute, the wake-up was not sent: send the signal again. This wait reads the first value."
 	case t.Status == execution.Running:
 		return "Nothing. It continues by itself."
 	case t.Status == execution.Cancelled && t.Effect != journal.EffectNone:
