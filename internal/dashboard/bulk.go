@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"oneeffect/internal/deadletter"
+	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json"
 )
@@ -45,7 +46,9 @@ type bulkPage struct {
 // Inert returns the filter for the inert messages that a replay has skipped, or nil. They
 // run once a worker can read and handle them.
 func (p bulkPage) Inert() *deadletter.Filter {
-	isInert := func(r result) bool { return r.Verdict == deadletter.Inert }
+	isInert := func(r result) bool {
+		return r.Verdict == deadletter.Inert && (r.Reason == message.InvalidMessage || r.Reason == message.UnknownTaskType)
+	}
 	if p.Source == "" || p.Action != "replay" || p.Filter.Verdict != "" || !slices.ContainsFunc(p.Listed[deadletter.Skipped], isInert) {
 		return nil
 	}
