@@ -103,6 +103,9 @@ func (s *Server) findIn(ctx context.Context, source Source, key string) (result 
 		r := record{Found: found}
 		if found.Claim != nil {
 			r.Task = claimTask(source, key, found.Claim, letters, states)
+			if stored, err := source.StoredMessage(ctx, &found.Claim.Claim); err == nil { // the page works without it
+				r.Task.Body = showBody(stored, "")
+			}
 			if err != nil && r.Task.Instead != "" {
 				r.Task.Instead = adviceUnread
 			}

@@ -40,9 +40,21 @@ func (d *lockedMessage) Encode() ([]byte, error) {
 
 // SendStored is Resubmit for a message that Encode has returned. It sets the given oneeffect properties.
 func (c *Client) SendStored(ctx context.Context, queue string, encoded []byte, properties map[string]string) error {
+	d, err := c.ReadStored(encoded)
+	if err != nil {
+		return err
+	}
+	for name, text := range properties {
+		d.Properties[name] = text
+	}
+	return c.Resubmit(ctx, queue, d)
+}
+
+// ReadStored decodes a message that Encode has returned. It makes no request.
+func (*Client) ReadStored(encoded []byte) (delivery.Dead, error) {
 	var m amqp.Message
 	if err := m.UnmarshalBinary(encoded); err != nil {
-		return fmt.Errorf("%w: %w: %w", message.ErrRefused, delivery.ErrUndecodable, err)
+		return delivery.Dead{}, fmt.Errorf("%w: %w: %w", message.ErrRefused, delivery.ErrUndecodable, err)
 	}
 	p := value(m.Properties)
 	raw := &azservicebus.AMQPAnnotatedMessage{
@@ -60,8 +72,6 @@ func (c *Client) SendStored(ctx context.Context, queue string, encoded []byte, p
 	received := &azservicebus.ReceivedMessage{ApplicationProperties: m.ApplicationProperties, RawAMQPMessage: raw}
 	d := delivery.Dead{Metadata: metadataOf(received), CorrelationID: correlationIDOf(received), Raw: raw}
 	d.OriginalEnqueuedAt, d.Properties = timeProperty(received, delivery.PropertyOriginalEnqueuedAt), map[string]any{}
-	for name, text := range properties {
-		d.Properties[name] = text
-	}
-	return c.Resubmit(ctx, queue, d)
+	d.Body, _ = anyBodyOf(received) // the worker has read it
+	return d, nil
 }

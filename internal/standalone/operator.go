@@ -48,6 +48,8 @@ type Bus interface {
 	Resubmit(ctx context.Context, queue string, d delivery.Dead) error
 	// SendStored sends a copy of a message that a worker has stored, with further properties.
 	SendStored(ctx context.Context, queue string, encoded []byte, properties map[string]string) error
+	// ReadStored decodes such a message.
+	ReadStored(encoded []byte) (delivery.Dead, error)
 	// CheckResubmit predicts whether Resubmit would reject a dead letter, and sends nothing.
 	CheckResubmit(ctx context.Context, queue string, d delivery.Dead) error
 	// Oldest returns since when a message has waited in any of the entities, or zero if none does.

@@ -74,6 +74,19 @@ func (o *Operator) Signal(ctx context.Context, claimID string, r SignalRequest) 
 	return wire.SignalReceipt{ExecutionID: claimID, Name: s.Name, SignalID: s.ID, AcceptedAt: stored.At, Repeated: repeated, Warning: warning}, err
 }
 
+// StoredMessage returns the message of a workflow that waits for a signal, so that an operator can see
+// what they approve. The error is message.ErrNotFound if the worker has stored none.
+func (o *Operator) StoredMessage(ctx context.Context, c *claim.Claim) (delivery.Dead, error) {
+	if !c.AwaitsSignal() || c.Workflow == nil || c.Workflow.Message.ID == "" {
+		return delivery.Dead{}, message.ErrNotFound
+	}
+	encoded, err := o.Claims.Message(ctx, c.Workflow.Message.ID)
+	if err != nil {
+		return delivery.Dead{}, err
+	}
+	return o.Bus.ReadStored(encoded)
+}
+
 // storeSignal returns the claim with a signal that c lacks.
 func (o *Operator) storeSignal(ctx context.Context, c *claim.Claim, s journal.Signal, force bool) (*claim.Claim, error) {
 	task := claim.Execution{ID: c.ID, TaskType: c.TaskType, Fingerprint: c.Fingerprint, Run: c.Run}
