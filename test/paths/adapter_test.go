@@ -129,6 +129,11 @@ func (c taskctl) overdue() (keys string, err error) {
 	return keys, err
 }
 
+func (c taskctl) signal(order, name, value, key string) (client.SignalReceipt, error) {
+	op := standalone.Operator{Source: standalone.Source{Queue: c.queue}, Consumer: existingQueue, Bus: c.conns.ServiceBus, Claims: c.conns.Cosmos.Claims(), Timeout: time.Minute}
+	return op.Signal(c.ctx, claimID(order), standalone.SignalRequest{Name: name, Value: []byte(value), Key: key})
+}
+
 // claim returns what the claim of an order reports. Only a dead letter makes it FAILED.
 func (c taskctl) claim(order string) (report, error) {
 	r := report{status: running, effect: none}

@@ -3,6 +3,7 @@ package paths
 import (
 	"context"
 	"errors"
+	"strconv"
 	"strings"
 	"time"
 
@@ -90,7 +91,7 @@ var operatedWorkflowScenarios = []scenario{
 		},
 	},
 	{
-		name: "signal precedes a scheduled start", needs: needs(signals), handler: shipIfApproved, want: done("charge ship"),
+		name: "signal precedes a scheduled start", needs: needs(signalAPI), handler: shipIfApproved, want: done("charge ship"),
 		play: func(s *system) {
 			_, err := s.orchestrator().Submit(s.Context(), client.Submission{ExecutionID: "a", Type: orderType, Payload: body("a"), RunAt: time.Now().Add(60 * day)})
 			s.must(err)
@@ -100,7 +101,7 @@ var operatedWorkflowScenarios = []scenario{
 		},
 	},
 	{
-		name: "compensated is not replayed in bulk", needs: needs(signals), handler: shipIfApproved,
+		name: "compensated is not replayed in bulk", needs: needs(signalAPI), handler: shipIfApproved,
 		want: outcome{failed, "WorkflowFailed", "compensated", inert, "charge refund"},
 		play: func(s *system) {
 			s.submit("a")
@@ -174,7 +175,7 @@ var operatedWorkflowScenarios = []scenario{
 		},
 	},
 	{
-		name: "signal does not replace a lost claim", needs: needs(signals), handler: shipIfApproved,
+		name: "signal does not replace a lost claim", needs: needs(signalAPI), handler: shipIfApproved,
 		want: outcome{failed, "ClaimMissing", unknown, needsCheck, "charge"},
 		play: func(s *system) {
 			s.submit("a")
@@ -344,6 +345,11 @@ var operatedWorkflowScenarios = []scenario{
 
 func (s *system) signal(order string, approved bool) client.SignalReceipt {
 	s.Helper()
+	if o, ok := s.operator.(queueOperator); ok {
+		r, err := o.signal(order, "approval", strconv.FormatBool(approved), "event-1")
+		s.must(err)
+		return r
+	}
 	r, err := s.orchestrator().Signal(s.Context(), order, client.Signal{Name: "approval", Value: approved, IdempotencyKey: "event-1"})
 	s.must(err)
 	return r

@@ -158,7 +158,7 @@ var repairScenarios = []scenario{
 		},
 	},
 	{
-		name: "earlier signals are withheld", needs: needs(signals), want: done("charge"),
+		name: "earlier signals are withheld", needs: needs(signalAPI), want: done("charge"),
 		handler: workflow(func(wf *flow) (resource, error) {
 			if _, err := oneeffect.WaitForSignal[bool](wf, "approval", 50*time.Minute); err != nil {
 				return resource{}, err

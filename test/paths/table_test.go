@@ -50,10 +50,11 @@ var (
 	accessTokens    = &feature{"Access tokens", inYAML, "The handler gets its own"}
 	conditions      = &feature{"`when` and `compensate`", inYAML, "Write a workflow"}
 	workflows       = &feature{"Workflows", inGo, "Use `when` and `compensate`"}
-	signals         = &feature{"Signals", func(p path) bool { return inGo(p) && withOrchestrator(p) }, "In a workflow, poll with `Sleep` and a read-only step"}
+	signals         = &feature{"Signals", inGo, "Write a Go workflow"}
+	signalAPI       = &feature{"Signals through the API, also before a task starts", func(p path) bool { return inGo(p) && withOrchestrator(p) }, "Use `taskctl signal` or the console, once the message has run"}
 	severalRequests = &feature{"SDKs and several requests in a step", inGo, "Each request is a step"}
 
-	features = []*feature{cancelling, fanOut, notifications, pausing, deadlines, awaitingHandler, polling, accessTokens, conditions, workflows, signals, severalRequests}
+	features = []*feature{cancelling, fanOut, notifications, pausing, deadlines, awaitingHandler, polling, accessTokens, conditions, workflows, signals, signalAPI, severalRequests}
 )
 
 // scenario is one row of the table.

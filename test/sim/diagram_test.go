@@ -65,13 +65,16 @@ func (w *world) diagram() picture.Diagram {
 	return picture.Of(line)
 }
 
+// unwrapped joins the lines of a diagram, whose labels are wrapped to its width.
+func unwrapped(text string) string { return strings.Join(strings.Fields(text), " ") }
+
 // Cosmos DB and the orchestrator's memory hold enough to show every fault, as SVG and as text (G1).
 func TestDiagram_ShowsEveryFault(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		runWithTakeover(w)
 		drawn := w.diagram()
 		svg := picture.SVG(drawn)
-		wide, narrow := picture.Text(drawn, 0), picture.Text(drawn, 40)
+		wide, narrow := picture.Text(drawn, 0), unwrapped(picture.Text(drawn, 40))
 		for name, mark := range map[string]struct{ svg, label, text string }{
 			"crash":       {`mark-crash"`, "stopped before recording a result", "[crash, inferred]"},
 			"lock expiry": {`mark-expired"`, "deliver 82f3 again · lease expired", "[expired]"},
@@ -120,7 +123,7 @@ func runWithFencedOwner(w *world) {
 func TestDiagram_ShowsRejectedWrite(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		runWithFencedOwner(w)
-		text := picture.Text(w.diagram(), 40)
+		text := unwrapped(picture.Text(w.diagram(), 40))
 		for _, want := range []string{
 			"worker-1: recorded no result before its lease expired [expired]", "worker-1 → Idempotency store: write under fence 1 → rejected: claim taken over [fenced]",
 			"worker-1 → Service Bus: TaskCompleted again · complete message [duplicate]", "Cosmos DB → Orchestrator: already COMPLETED → no-op, message settled [duplicate]",
