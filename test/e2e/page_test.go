@@ -158,6 +158,15 @@ func (s *system) refused() {
 	b.says("h1 .status", "FAILED")
 	s.submit(`{"executionId":"letter-8","type":"unknown.type","payload":{}}`)
 	c := open(s.t, s.page+"/executions/letter-8")
+	c.until(`document.querySelector("#cancel")`)
+	const moved = `(() => {
+		const top = () => document.querySelector("#cancel").getBoundingClientRect().top, before = top();
+		document.querySelector("#changed").hidden = false;
+		return top() !== before;
+	})()`
+	if evaluate[bool](c, moved) {
+		s.t.Error("the notice of a change moves the buttons under the pointer")
+	}
 	c.do(chromedp.Click(chromedp.CSS("#cancel summary")), chromedp.SendKeys(chromedp.CSS(`form[action$="/cancel"] input[name="reason"]`), "nobody can do it"), chromedp.Click(chromedp.CSS(`form[action$="/cancel"] button`)))
 	c.until(`document.querySelector(".done")?.innerText.includes("Execution cancelled")`)
 	c.says("h1 .status", "CANCELLED")
