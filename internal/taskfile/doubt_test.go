@@ -86,9 +86,10 @@ func TestOpen_RejectsAnObjectAroundAList(t *testing.T) {
 			t.Errorf("as JSON Lines: got %q, %v", got, err)
 		}
 	}
-	const order = `{"id":1,"order":{"items":` + list + `}}`
-	if got, err := rows(order, Options{Type: "t"}); err != nil || len(got) != 1 {
-		t.Errorf("a payload with a list: got %q, %v", got, err)
+	for _, order := range []string{`{"id":1,"order":{"items":` + list + `}}`, `{"order":{"items":` + list + `}}`, `{"_id":"A1","value":` + list + `}`} {
+		if got, err := rows(order, Options{Type: "t"}); err != nil || len(got) != 1 {
+			t.Errorf("the payload %s: got %q, %v", order, got, err)
+		}
 	}
 }
 

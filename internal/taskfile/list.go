@@ -24,7 +24,7 @@ type wrapper struct {
 var (
 	annotation = regexp.MustCompile(`^@?odata\.|^@?nextLink$`)
 	// metadata matches the other fields that describe a list, such as those of PowerShell and Cosmos DB.
-	metadata = regexp.MustCompile(`(?i)^(count|_.*)$`)
+	metadata = regexp.MustCompile(`(?i)^(count|_count|_rid)$`)
 )
 
 // maxNesting limits the objects around a list. OData 2 has two.
@@ -64,8 +64,10 @@ func (w *wrapper) readObject(d *jsontext.Decoder, path string) error {
 			return errNoWrapper
 		case d.PeekKind() == '[':
 			w.field, err = path+name, w.readArray(d)
-		default:
+		case name == "d": // OData 2
 			err = w.readObject(d, path+name+".")
+		default:
+			return errNoWrapper
 		}
 		if err != nil {
 			return err
