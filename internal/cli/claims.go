@@ -150,7 +150,7 @@ func (a *app) showClaim(s claim.Stored, facts ...[]string) error {
 		{"age", s.Age.Round(time.Second).String()},
 		{"lease", leaseState(s)},
 		{"idempotent", idempotence(&c)},
-		{"effect", effectText(c.Effect(), c.Status == claim.StatusInProgress)},
+		{"effect", c.Effect()},
 		{"first call", formatTime(c.Pending.FirstCallAt)},
 		{"starts", strconv.Itoa(c.Starts)},
 	}

@@ -50,7 +50,7 @@ func (l *letters) overdue(ctx context.Context, op *standalone.Operator) (views [
 // discardOverdue gives up the overdue claims that match the filter.
 func (l *letters) discardOverdue(ctx context.Context, op *standalone.Operator) error {
 	views := l.overdue(ctx, op)
-	if l.matchedOverdue = len(views) > 0; !l.matchedOverdue {
+	if l.matchedOverdue = len(views) > 0; !l.matchedOverdue && !l.alias {
 		op.Warn(fmt.Sprintf("no overdue claim matches: a claim whose message is gone can be discarded %.0f minutes after it was due", claim.OverdueAfter.Minutes()))
 	}
 	for _, v := range views {

@@ -129,9 +129,11 @@ func TestSignal_RejectsAValueWithoutAnExpectedField(t *testing.T) {
 		apitest.AwaitsApproval(c)
 		c.Workflow.Wait.Expects = journal.Example{JSON: `{"approved":false}`}
 	})
-	runCases(t, env, []commandCase{
+	s := startSystem(t, nil, "")
+	s.setUp(t)
+	runCases(t, append(s.env, env...), []commandCase{
 		{"get order", command.ExitOK, `expected signal approval {"approved":false}`},
-		{"get order", command.ExitOK, `(VALUE is like {"approved":false}): taskctl signal order approval VALUE`},
+		{"find order", command.ExitOK, `(VALUE is like {"approved":false}): taskctl signal order approval VALUE`},
 		{`signal order approval {"approve":true}`, command.ExitUsage, `write it like {"approved":false} next: nothing was sent: correct the value, or pass --force`},
 	})
 	if n := len(o.Claim("order").Signals); n != 0 {

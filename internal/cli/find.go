@@ -239,7 +239,7 @@ func (r foundRecord) outcome() []string {
 	if c == nil {
 		return []string{plain(string(r.Receipt.Outcome)), "-", plain("receipt in " + r.Container), plain(fmt.Sprintf("%s, version %d%s", r.Entity, r.Receipt.Version, repairOf))}
 	}
-	text, advice := "effect: "+effectText(c.Effect(), c.Status == claim.StatusInProgress), ""
+	text, advice := "effect: "+c.Effect(), ""
 	switch waiting := c.WaitingFor(); {
 	case c.Result != nil:
 		text += detail(c.Result.Ref)

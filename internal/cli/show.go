@@ -17,7 +17,6 @@ import (
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
-	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/wire"
 )
@@ -80,10 +79,10 @@ func (a *app) read(ctx context.Context, id string) (record, error) {
 func (a *app) get() *cobra.Command {
 	t, messageType := &target{app: a}, ""
 	c := &cobra.Command{
-		Use: "get ID|KEY", Aliases: []string{"show"}, Short: "Show one task, and what to do next", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
+		Use: "get ID|KEY", Aliases: []string{"show"}, Short: "Show one task", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeIDs(),
 		Long: `Show a task's status, the keys that it sent, its attempts and history, and the steps
 of a workflow. KEY is the idempotency key of its submission, or the key of its message.
-An execution or claim with that id comes first.
+An execution or claim with that id comes first. taskctl find prints the next command.
 
 JSON output is the API response, with its ETag in the etag field, or for an existing
 queue the claim.
@@ -101,10 +100,7 @@ notAfter, when it can no longer be run or replayed.`,
 		if err == nil && e.ExecutionID == args[0] {
 			a.mentionKey(c.Context(), args[0])
 		}
-		if err = a.show(e, err); err == nil {
-			a.printNext(a.namedExecution(e, args[0]).next())
-		}
-		return err
+		return a.show(e, err)
 	}, func(c *cobra.Command, args []string) error {
 		return t.withClaim(c.Context(), args[0], messageType, true, func(s claim.Stored) error {
 			task := t.claimSource().namedClaim(s, args[0])
@@ -198,14 +194,6 @@ func factRows(sent []wire.StepSent, expected *wire.Expected) (rows [][]string) {
 	return rows
 }
 
-// effectText does not call a task partial while its steps are running as planned.
-func effectText(effect string, running bool) string {
-	if running && effect == journal.EffectPartial {
-		return "some steps so far"
-	}
-	return effect
-}
-
 // statusRows describes what an execution has done and what it is waiting for.
 func statusRows(e client.Execution) (rows [][]string) {
 	add := func(name, text string) {
@@ -215,7 +203,7 @@ func statusRows(e client.Execution) (rows [][]string) {
 	}
 	add("value", string(e.Result.Value))
 	add("value omitted", e.Result.Omitted)
-	add("effect", effectText(e.Effect, e.Status == client.Running))
+	add("effect", e.Effect)
 	add("run at", formatTime(e.RunAt))
 	add("waiting", e.Waiting.Reason+detail(e.Waiting.Description))
 	add(untilLabel(e.Waiting.Reason, "next attempt"), formatTime(e.Waiting.Until))

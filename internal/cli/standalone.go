@@ -5,9 +5,16 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/deadletter"
 
 	"github.com/spf13/cobra"
 )
+
+// aliasVerdicts is in the order in which release 5082a43 printed them.
+var aliasVerdicts = []deadletter.Verdict{
+	deadletter.Safe, deadletter.Inert, deadletter.AlreadyDone, deadletter.PayloadConflict,
+	deadletter.RejectionStored, deadletter.HandlerChanged, deadletter.OutcomeUnknown, deadletter.HorizonExpired,
+}
 
 // standalone returns the commands that release 5082a43 had for existing queues. Their source may
 // come from the environment, and an argument is the ID or number of a dead letter, or a claim id.

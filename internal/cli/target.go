@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"oneeffect/client"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/deadletter"
@@ -126,11 +125,11 @@ func (a *app) registrations(ctx context.Context) (fleet registry.Fleet) {
 	return fleet
 }
 
-// nameSources adds the existing queues to the advice if the orchestrator did not respond, or has no
-// such task. It acts on none of them, because the same key may be another task there.
+// nameSources adds the existing queues to the advice if the orchestrator did not respond.
+// It acts on none of them, because the same key may be another task there.
 func (a *app) nameSources(ctx context.Context, err error) error {
 	e, ok := errors.AsType[*command.Error](err)
-	if !ok || !errors.Is(err, errNoOrchestrator) && !errors.Is(err, client.ErrNotFound) {
+	if !ok || !errors.Is(err, errNoOrchestrator) {
 		return err
 	}
 	var choices []string
@@ -296,8 +295,8 @@ func (t *target) explain(err error) error {
 	case isSelection && selection.Run > 0:
 		return command.Failed(err, "that run may have been replayed before: "+commandLine("get", []string{selection.ID}, t.flags())+" shows the last one")
 	case isSelection:
-		next := t.wording(" shows the keys, and taskctl get a task that has no dead letter any more; pass an ID such as 17-4f2a as --sequence ID", " shows the IDs; pass the same --from and --retry-queue")
-		return command.Failed(err, t.listCommand()+next+". For an overdue claim, first "+resendAdvice)
+		next := " shows the keys, and taskctl get a task that has no dead letter any more; pass an ID such as 17-4f2a as --sequence ID. For an overdue claim, first " + resendAdvice
+		return command.Failed(err, t.listCommand()+t.wording(next, " shows the IDs; pass the same --from and --retry-queue"))
 	case isRemoval:
 		next := "repeat a discard; otherwise wait until the tasks have finished, and discard what " + t.listCommand() + ` shows as "already done"`
 		if why := servicebus.WhyUnavailable(err); why != "" {

@@ -130,7 +130,7 @@ func TestResolve_RejectsAValueWithoutAnExpectedField(t *testing.T) {
 		resolve := `resolve o1 --result-ref=ch_1 --reason=r --value={"id":"ch_1"}` + source
 		runCases(t, append(s.env, env...), []commandCase{
 			{"get o1" + source, command.ExitOK, `expected value {"chargeId":""}`},
-			{"get o1" + source, command.ExitOK, `if it is there (VALUE is like {"chargeId":""}): taskctl resolve o1`},
+			{"find o1" + source, command.ExitOK, `if it is there (VALUE is like {"chargeId":""}): taskctl resolve o1`},
 			{resolve, command.ExitFailed, `write it like {"chargeId":""}, or pass --force`},
 			{resolve + " --force", command.ExitOK, accepted},
 		})
@@ -149,18 +149,20 @@ func TestResolve_WarnsOfADoubtfulValue(t *testing.T) {
 	}
 }
 
-func TestGet_ShowsOnlyRecordedKeys(t *testing.T) {
+func TestGetAndFind_ShowOnlyRecordedKeys(t *testing.T) {
+	s := startSystem(t, nil, "")
+	s.setUp(t)
 	const failed = `{"executionId":"e1","status":"FAILED","run":2,"failedStep":"ship","replay":{"verdict":"outcome unknown"}`
 	const sent = `,"sent":[{"step":"charge","key":"k1","keyIn":"Idempotency-Key"},{"step":"ship","key":"k2","keyIn":"X-Key","downstream":"POST https://c.example","unconfirmed":true}]`
 	env, _ := stubAPI(t, http.StatusOK, "application/json", failed+sent+"}")
-	runCases(t, env, []commandCase{
+	runCases(t, append(s.env, env...), []commandCase{
 		{"get e1", command.ExitOK, "sent key step charge: Idempotency-Key: k1 sent key step ship: X-Key: k2 at POST https://c.example (this call may not have been made)"},
-		{"get e1", command.ExitOK, `the last call of step "ship" may have succeeded`},
-		{"get e1", command.ExitOK, "taskctl resolve e1 --step ship --result-ref REF"},
-		{"get e1", command.ExitOK, "in the downstream: X-Key: k2 at POST https://c.example next:"},
+		{"find e1", command.ExitOK, `the last call of step "ship" may have succeeded`},
+		{"find e1", command.ExitOK, "taskctl resolve e1 --step ship --result-ref REF"},
+		{"find e1", command.ExitOK, "in the downstream: X-Key: k2 at POST https://c.example next:"},
 	})
 	env, _ = stubAPI(t, http.StatusOK, "application/json", failed+"}")
-	runCases(t, env, []commandCase{{"get e1", command.ExitOK, "in the downstream next:"}})
+	runCases(t, append(s.env, env...), []commandCase{{"find e1", command.ExitOK, "in the downstream next:"}})
 }
 
 func TestTarget_QueueFlagMayNameTheTaskQueue(t *testing.T) {
@@ -183,7 +185,9 @@ func TestTarget_QueueFlagMayNameTheTaskQueue(t *testing.T) {
 	}
 }
 
-func TestGet_AdvisesOnlyWhatCanWork(t *testing.T) {
+func TestFind_AdvisesOnlyWhatCanWork(t *testing.T) {
+	s := startSystem(t, nil, "")
+	s.setUp(t)
 	const unknown = `"effect":"unknown","failure":{"reason":"OutcomeUnknown"},`
 	for response, want := range map[string]string{
 		unknown + `"replay":{"verdict":"outcome unknown","noClaim":true}`:                                     "downstream next: if it is not: taskctl dead-letters replay",
@@ -192,7 +196,7 @@ func TestGet_AdvisesOnlyWhatCanWork(t *testing.T) {
 		`"failure":{"reason":"IdempotencyKeyReused"},"replay":{"verdict":"safe"}`:                             "only if it is a separate task next: to discard it: taskctl dead-letters discard e1 --reason TEXT",
 	} {
 		env, _ := stubAPI(t, http.StatusOK, "application/json", `{"executionId":"e1","status":"FAILED","run":1,`+response+"}")
-		runCases(t, env, []commandCase{{"get e1", command.ExitOK, want}})
+		runCases(t, append(s.env, env...), []commandCase{{"find e1", command.ExitOK, want}})
 	}
 }
 

@@ -1,11 +1,9 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,9 +20,9 @@ func (a *app) workers() *cobra.Command {
 of the last 30 days. A warning names each type or source that has work and no live worker,
 and gives the cause of each stalled worker.
 
-VERSION is that of the program, and LIBRARY that of oneeffect. MAX DB FORMAT is the highest
-database format version that the process handles. A worker of release 5082a43 registers only
-VERSION, and its start erases the other two from every row for up to a minute.
+VERSION is that of the program. JSON output also has libraryVersion, that of oneeffect, and
+maxFormatVersion, the highest database format that the process handles. A worker of release
+5082a43 registers neither, and its start erases both from every worker for up to a minute.
 
 The list comes from the orchestrator. It comes from Cosmos DB and Service Bus if only
 --cosmos-endpoint is set, or if no orchestrator responds and --orchestrator-url is not set
@@ -94,11 +92,7 @@ func (a *app) showWorkers(report registry.Report) error {
 		if w.Cause != "" {
 			fmt.Fprintln(a.Stderr, "warning:", plain("worker "+w.ID+" is "+w.State+": "+w.Cause))
 		}
-		maxFormat := "-"
-		if w.MaxFormatVersion != 0 {
-			maxFormat = strconv.Itoa(w.MaxFormatVersion)
-		}
-		row := []string{w.Source, w.ID, state, registry.Program(w), formatTime(w.LastSeen), w.Format, w.Key, w.RetryQueue, strings.Join(registry.Runs(w), ", "), cmp.Or(w.LibraryVersion, "-"), maxFormat}
+		row := []string{w.Source, w.ID, state, registry.Program(w), formatTime(w.LastSeen), w.Format, w.Key, w.RetryQueue, strings.Join(registry.Runs(w), ", ")}
 		for i, cell := range row {
 			row[i] = truncate(plain(cell), 120)
 		}
@@ -113,5 +107,5 @@ func (a *app) showWorkers(report registry.Report) error {
 	if len(rows) == 0 && a.Output != command.JSON {
 		fmt.Fprintln(a.Stderr, "No worker has registered in the last 30 days. Workers of c3542ac and earlier do not register.")
 	}
-	return a.Print(report, []string{"SOURCE", "WORKER", "STATE", "VERSION", "LAST SEEN", "FORMAT", "KEY", "RETRY QUEUE", "TYPES", "LIBRARY", "MAX DB FORMAT"}, rows)
+	return a.Print(report, []string{"SOURCE", "WORKER", "STATE", "VERSION", "LAST SEEN", "FORMAT", "KEY", "RETRY QUEUE", "TYPES"}, rows)
 }

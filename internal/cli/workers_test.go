@@ -66,7 +66,7 @@ func TestWorkers_WithAndWithoutAnOrchestrator(t *testing.T) {
 			t.Errorf("the versions are missing: %+v", w)
 		}
 	}
-	s.expect(t, "workers", command.ExitOK, "live, UpgradeRequired", "v1 0123456789ab ", ".body.id", "ship, projection into balances  v0.4.1   4\n", "worker w1 postpones ship")
+	s.expect(t, "workers", command.ExitOK, "live, UpgradeRequired", "v1 0123456789ab ", ".body.id", "ship, projection into balances\n", "worker w1 postpones ship")
 
 	s.expect(t, "standalone claim --queue orders 1", command.ExitFailed, `no claim exists for consumer "shop"`)
 	s.register("w2", registry.Setup{Queue: "orders", Format: "json", Consumer: "other"})

@@ -148,24 +148,16 @@ var varying = []rewrite{
 var intended = []rewrite{
 	// The ID of a dead letter has a check value.
 	{``, `(^|[\s":])(\d+)-[0-9a-f]{4}([\s",:])`, "$1$2$3"},
-	// Advice names the next command and the existing queues, and no hidden command.
-	{`^(get|find) [^n]`, `(?m)^next: .*\n`, ""}, // for a task that exists
-	{`^(get|resolve) nothing`, `for an existing queue, add --queue jobs; for the orchestrator, `, ""},
+	// find prints the next command, which is not a hidden one.
+	{`^find [^n]`, `(?m)^next: .*\n`, ""}, // for a task that exists
 	{`^find nothing`, `dead-letters list --key=nothing`, "standalone list --key"},
-	// A healthy waiting workflow does not read "partial".
-	{`waiting|sleeping`, `some steps so far`, "partial"},
 	// A timeline shows no key that was not recorded, and marks what it infers.
 	{`^timeline`, ` · Idempotency-Key: \S+|, inferred| \[inferred\]|│`, ""},
 	// The orchestrator gives the reasons of a dry run. The release predicted a replay that it rejects.
 	{`^dead-letters replay (unknown --|partial --payload).*--dry-run`, `(left run 1 |detail: ).*`, "$1"},
 	{`^dead-letters replay rejected --assert-not-applied --dry-run`, `would be replayed|left|(run 1 |detail: |dead-letters: ).*`, "$1"},
-	// A task of an existing queue may be overdue, or may have lost its dead letter.
+	// The release advised waiting for a replay, which a task that has lost its dead letter cannot get.
 	{`^find`, `this status stays until a replay starts`, "if it has no dead letter and no queued replay, a resend recreates the dead letter"},
-	{`^standalone`, `warning: no overdue claim matches.*\n|\. For an overdue claim, .*`, ""},
-	// Workers register their library version and highest format.
-	{`^workers`, `(?m) (LIBRARY MAX DB FORMAT|- -)$`, ""},
-	// Every command lists the verdicts in one order.
-	{`^standalone list .*nonsense`, `\[.*\]`, ""},
 }
 
 // Each version's taskctl and orchestrator get a copy of the release's data, and the same commands.
