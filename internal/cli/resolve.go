@@ -38,7 +38,7 @@ func (f *resolveFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.value, "value", "", "the step's result as JSON, for later steps that read it")
 	c.Flags().StringVar(&f.step, "step", "", "resolve only this step; the default is the step that failed")
 	c.Flags().BoolVar(&f.all, "all", false, "complete the task, because you have applied its remaining steps too")
-	c.Flags().BoolVar(&f.force, "force", false, "accept a --value that does not fit the example of the expected JSON, or is only that example")
+	c.Flags().BoolVar(&f.force, "force", false, "accept a --value that is a non-empty object and sets no expected field, and warn of no other")
 	markRequired(c, "result-ref")
 }
 

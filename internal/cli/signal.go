@@ -42,7 +42,7 @@ taskctl get shows the JSON that a waiting workflow expects.
   taskctl signal 1042 approval '{"approved":true}' --queue orders`,
 	}
 	c.Flags().StringVar(&key, "idempotency-key", "", "request key; signals with the same task, name and key are delivered once")
-	c.Flags().BoolVar(&force, "force", false, "send a VALUE that does not fit the example of the JSON that the workflow expects")
+	c.Flags().BoolVar(&force, "force", false, "send a VALUE that is a non-empty object and sets no expected field")
 	addMessageType(c, &messageType)
 	t := &target{app: a}
 	return t.run(c, func(c *cobra.Command, args []string) error {
@@ -57,7 +57,6 @@ taskctl get shows the JSON that a waiting workflow expects.
 			return err
 		}
 		return t.withClaim(c.Context(), args[0], messageType, false, func(s claim.Stored) error {
-			force := force || !setsNoField(s.Claim.Expected(), args[1], value)
 			return t.signalClaim(c.Context(), s.Claim.ID, standalone.SignalRequest{Name: args[1], Value: value, Key: cmp.Or(key, rand.Text()), Force: force})
 		})
 	})
@@ -141,15 +140,10 @@ func (a *app) checkSignal(ctx context.Context, id, name string, value jsontext.V
 	} else if err != nil {
 		return err
 	}
-	if setsNoField(e.Expected, name, value) {
-		return unexpectedSignal(wire.CheckSignal(e.Expected, name, value))
+	if err := wire.CheckSignalFields(e.Expected, name, value); err != nil {
+		return unexpectedSignal(err)
 	}
 	return nil
-}
-
-// setsNoField reports the one misfit that taskctl rejects. A program may mean any other, so that gets a warning.
-func setsNoField(e *wire.Expected, name string, value jsontext.Value) bool {
-	return wire.ShapeOf(e, name).Check(value) != nil
 }
 
 // adviseSignal replaces advice that is written for submissions.

@@ -5,13 +5,37 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/shape"
+	"oneeffect/test/fixture/apitest"
 	"oneeffect/test/fixture/services"
 )
+
+// Released programs may send these values, and both kinds of source treat them alike.
+func TestSignal_WarnsOfADoubtfulValue(t *testing.T) {
+	t.Parallel()
+	for value, warning := range map[string]string{"{}": "the value is empty", `{"approved":"yes"}`: "wrong JSON type"} {
+		s := startShop(t, `approve {"id":"9"}`)
+		o, env := startOrchestrator(t)
+		o.CreateRunning("9", 1)
+		o.PutClaim("9", func(c *claim.Claim) {
+			apitest.AwaitsApproval(c)
+			c.Workflow.Wait.Expects = journal.Example{JSON: `{"approved":false}`}
+		})
+		signal := "signal 9 approval " + value
+		runCases(t, append(s.env, env...), []commandCase{{signal, command.ExitOK, warning}, {signal + " --queue=shop", command.ExitOK, warning}})
+	}
+}
+
+func TestForce_HelpStatesTheCheckThatItSkips(t *testing.T) {
+	const check = "is a non-empty object and sets no expected field"
+	runCases(t, nil, []commandCase{{"resolve --help", command.ExitOK, check}, {"signal --help", command.ExitOK, check}})
+}
 
 func TestSignal_FinishesAnApprovalOnAnExistingQueue(t *testing.T) {
 	t.Parallel()

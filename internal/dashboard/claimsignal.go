@@ -34,6 +34,15 @@ func (s *Server) signalClaim(r *http.Request) (receipt wire.SignalReceipt, _ err
 	if err := cmp.Or(sourceErr, err); err != nil {
 		return receipt, err
 	}
+	if !signal.Force { // Signal only warns of an empty or mistyped value
+		stored, err := source.Claims.Record(id).Read(r.Context())
+		if err != nil && !errors.Is(err, message.ErrNotFound) {
+			return receipt, queueProblem(err)
+		}
+		if err := wire.CheckSignal(stored.Claim.Expected(), signal.Name, signal.Value); err != nil {
+			return receipt, unexpectedValue(err)
+		}
+	}
 	receipt, err = source.Signal(r.Context(), id, signal)
 	switch e, rejected := errors.AsType[standalone.SignalError](err); {
 	case err == nil:

@@ -96,7 +96,7 @@ func (o *Operator) storeSignal(ctx context.Context, c *claim.Claim, s journal.Si
 	if c.Status == claim.StatusFailed {
 		return nil, cannotSignal(c.Origin.Key, errors.New("it is FAILED: replay or resolve it, then send the signal again"))
 	}
-	if err := wire.CheckSignal(c.Expected(), s.Name, []byte(s.Value)); err != nil && !force {
+	if err := wire.CheckSignalFields(c.Expected(), s.Name, []byte(s.Value)); err != nil && !force {
 		return nil, SignalError{Err: err, Unexpected: true}
 	}
 	if c.Workflow != nil && c.Workflow.Message.ID != "" {

@@ -29,8 +29,18 @@ func ShapeOf(e *Expected, signal string) shape.Example {
 // CheckSignal returns an error if e describes the named signal, and value is empty, sets none of
 // its fields or has the wrong type. e may be nil.
 func CheckSignal(e *Expected, name string, value []byte) error {
-	if err := ShapeOf(e, name).CheckInput(value); err != nil && name != "" {
-		return fmt.Errorf("the workflow would ignore signal %q or read it as empty, because %w", name, err)
+	return signalMisfit(name, ShapeOf(e, name).CheckInput(value))
+}
+
+// CheckSignalFields is the part of CheckSignal that no program can mean: a non-empty object that sets
+// no expected field.
+func CheckSignalFields(e *Expected, name string, value []byte) error {
+	return signalMisfit(name, ShapeOf(e, name).Check(value))
+}
+
+func signalMisfit(name string, cause error) error {
+	if cause == nil || name == "" {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("the workflow would ignore signal %q or read it as empty, because %w", name, cause)
 }
