@@ -164,8 +164,8 @@ func (s Situation) needsSignal() bool {
 	if name == "" || slices.ContainsFunc(s.Workflow.Signals, func(stored wire.StoredSignal) bool { return stored.Name == name }) {
 		return false
 	}
-	until := s.Workflow.Pending.Until
-	return until.IsZero() || time.Now().Before(until)
+	// A wait that is over by the store's clock has another reason. A worker that waits in place ends the wait itself.
+	return s.Waiting == nil || s.Waiting.Reason == claim.WaitSignal || s.Waiting.Reason == claim.WaitDiscarded
 }
 
 // Doubted returns the call that the operator must look for. Its fields are empty unless recorded.

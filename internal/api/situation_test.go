@@ -9,7 +9,6 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
-	"oneeffect/internal/wire"
 )
 
 func TestSituationOfClaim_Next(t *testing.T) {
@@ -38,18 +37,28 @@ func TestSituationOfClaim_Next(t *testing.T) {
 	}
 }
 
-func TestSituation_AsksForASignalOnlyWhileItWouldEndTheWait(t *testing.T) {
+// The source's clock decides whether the wait has timed out, and not that of the process.
+func TestSituationOfClaim_AsksForASignalOnlyWhileItWouldEndTheWait(t *testing.T) {
 	for name, test := range map[string]struct {
-		left   time.Duration
-		stored string
-		next   api.Next
-	}{"waiting": {time.Hour, "other", api.NextSignal}, "signalled": {time.Hour, "approval", api.NextNothing}, "timed out": {-time.Hour, "other", api.NextNothing}} {
-		s := api.Situation{Offers: api.Offers{Signal: true}}
-		s.Workflow = &wire.Workflow{
-			Pending: wire.PendingEntry{Name: "approval", Kind: "signal", Until: time.Now().Add(test.left)}, Signals: []wire.StoredSignal{{Name: test.stored}},
-		}
-		if s.Next() != test.next {
-			t.Errorf("%s: next is %d", name, s.Next())
+		left    time.Duration
+		stored  string
+		inPlace bool
+		next    api.Next
+	}{
+		"waiting": {time.Minute, "other", false, api.NextSignal}, "signalled": {time.Minute, "approval", false, api.NextNothing},
+		"in place": {time.Minute, "other", true, api.NextSignal}, "signalled in place": {time.Minute, "approval", true, api.NextNothing},
+		"timed out": {-time.Minute, "other", false, api.NextNothing},
+	} {
+		for _, skew := range []time.Duration{-time.Hour, time.Hour} {
+			now := time.Now().Add(skew)
+			until := now.Add(test.left)
+			c := claim.Claim{ID: "a", Status: claim.StatusInProgress, Released: !test.inPlace, NotBefore: until, Waiting: &claim.Waiting{Reason: claim.WaitSignal}, Journal: journal.Journal{
+				Workflow: &journal.Workflow{Wait: &journal.Timer{Name: "approval", Kind: journal.KindSignal, Until: until}},
+				Signals:  []journal.Signal{{Name: test.stored, Value: "true"}},
+			}}
+			if got := api.SituationOfClaim(claim.Stored{Claim: c}, api.Source{Now: now}).Next(); got != test.next {
+				t.Errorf("%s, with a skew of %v: next is %d", name, skew, got)
+			}
 		}
 	}
 }

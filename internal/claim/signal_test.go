@@ -142,6 +142,24 @@ func TestLease_IsNotExtendedByOtherWriters(t *testing.T) { // C23
 	}
 }
 
+func TestAcceptsSignal_AdvisesWaitingOnlyForCompensationsThatRun(t *testing.T) {
+	timeout := []journal.Entry{{Name: "vote", Kind: journal.KindTimeout}}
+	for _, test := range []struct {
+		status  claim.Status
+		entries []journal.Entry
+		want    string
+	}{
+		{claim.StatusInProgress, nil, "let them finish"},
+		{claim.StatusFailed, nil, "it is FAILED and has started its compensations"},
+		{claim.StatusFailed, timeout, `it is FAILED after its wait for signal "vote" timed out and has started its compensations`},
+	} {
+		c := claim.Claim{Status: test.status, Journal: journal.Journal{Workflow: &journal.Workflow{Undoing: "declined", Entries: test.entries}}}
+		if err := c.AcceptsSignal(claim.Execution{}, vote("late")); err == nil || !strings.Contains(err.Error(), test.want) {
+			t.Errorf("%s: got %v, want %q", test.status, err, test.want)
+		}
+	}
+}
+
 func TestSignalWarning_NamesWhyASignalMayNotBeRead(t *testing.T) {
 	until := time.Date(2031, 3, 30, 10, 0, 0, 0, time.UTC)
 	wait, earlier := &journal.Timer{Name: "approval", Kind: journal.KindSignal, Until: until}, []journal.Signal{{ID: "earlier", Name: "approval"}}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"oneeffect/internal/deadletter"
-	"oneeffect/internal/message"
 
 	"github.com/go-json-experiment/json"
 )
@@ -46,13 +45,15 @@ type bulkPage struct {
 // Inert returns the filter for the inert messages that a replay has skipped, or nil. They
 // run once a worker can read and handle them.
 func (p bulkPage) Inert() *deadletter.Filter {
-	isInert := func(r result) bool {
-		return r.Verdict == deadletter.Inert && (r.Reason == message.InvalidMessage || r.Reason == message.UnknownTaskType)
-	}
-	if p.Source == "" || p.Action != "replay" || p.Filter.Verdict != "" || !slices.ContainsFunc(p.Listed[deadletter.Skipped], isInert) {
+	skipped := p.Listed[deadletter.Skipped]
+	i := slices.IndexFunc(skipped, func(r result) bool { return r.awaitsWorker(p.Source) })
+	if i < 0 || p.Action != "replay" || p.Filter.Verdict != "" {
 		return nil
 	}
 	p.Filter.Verdict = deadletter.Inert
+	if slices.ContainsFunc(skipped, func(r result) bool { return r.isSpent(p.Source) }) { // the verdict alone would select it too
+		p.Filter.Reason = skipped[i].Reason
+	}
 	return &p.Filter
 }
 

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"oneeffect/internal/deadletter"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 	"oneeffect/internal/wire"
 )
@@ -38,6 +40,16 @@ type letterRow struct {
 // HasReplayForm reports whether the row itself offers a replay. An assertion is made only on the
 // linked page, which shows what to look for.
 func (l letterRow) HasReplayForm() bool { return l.ExecutionID != "" && l.Verdict == deadletter.Safe }
+
+// awaitsWorker reports whether an inert message of an existing queue runs once a worker can read and handle it.
+func (l letterRow) awaitsWorker(source string) bool {
+	return source != "" && l.Verdict == deadletter.Inert && (l.Reason == message.InvalidMessage || l.Reason == message.UnknownTaskType)
+}
+
+// isSpent reports whether it is inert for a reason that no bulk replay changes, such as a compensated task.
+func (l letterRow) isSpent(source string) bool {
+	return l.Verdict == deadletter.Inert && !l.awaitsWorker(source)
+}
 
 // Only selects this message alone.
 func (l letterRow) Only() deadletter.Filter {
@@ -85,18 +97,28 @@ func (p deadLettersPage) Link(group deadletter.Filter) string {
 type bulkTarget struct {
 	Source string
 	Filter deadletter.Filter
+	spent  bool // isSpent is known to hold for the whole selection
 }
 
 // CanReplay is false if a bulk replay would skip the whole selection.
 func (t bulkTarget) CanReplay() bool {
 	needsAssertion := execution.UncertainReason(t.Filter.Reason) && t.Filter.Verdict == ""
-	return !needsAssertion && (t.Source != "" || !t.Filter.Unreadable)
+	return !t.spent && !needsAssertion && (t.Source != "" || !t.Filter.Unreadable)
 }
 
-// Within narrows a group to the current filter.
-func (p deadLettersPage) Within(group deadletter.Filter) bulkTarget {
+// Within narrows a group of count dead letters to the current filter. Only the rows of this page have verdicts.
+func (p deadLettersPage) Within(group deadletter.Filter, count int) bulkTarget {
 	group.Key, group.Verdict, group.Since, group.Until = p.Filter.Key, p.Filter.Verdict, p.Filter.Since, p.Filter.Until
-	return bulkTarget{p.Source, group}
+	rows, spent := 0, 0
+	for _, l := range p.DeadLetters {
+		if group.Matches(delivery.Dead{Reason: l.Reason, Description: l.Description, EnqueuedAt: l.EnqueuedAt}, l.Type) {
+			if rows++; l.isSpent(p.Source) {
+				spent++
+			}
+		}
+	}
+	whole := p.Next == "" && p.Query.Get("from") == "" || rows == count && !p.Groups.Truncated
+	return bulkTarget{p.Source, group, whole && rows > 0 && spent == rows}
 }
 
 // sectionOf returns the navigation entry of a source's dead letters.

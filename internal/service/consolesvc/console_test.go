@@ -22,6 +22,7 @@ import (
 	"oneeffect/internal/api"
 	"oneeffect/internal/embedded"
 	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/process"
 	"oneeffect/internal/receipt"
@@ -251,6 +252,37 @@ func TestConsole_ConcurrentActionsEmptyTheQueue(t *testing.T) {
 		c.expectEffects(120)
 		c.expect(c.request("/dead-letters?source=orders", nil), "1 in total", "after the preview")
 		c.expect(c.Log.String(), "discard", "incident 12")
+	})
+}
+
+// A compensated task is inert like an unreadable message, but no change of the worker lets it run again.
+func TestConsole_OffersNoReplayOfACompensatedTask(t *testing.T) {
+	withConsole(t, func(c *console) {
+		const list, button, inert = "/dead-letters?source=orders", "Replay…", "Replay the inert ones"
+		preview := func(filter string) string {
+			return c.request("/dead-letters/replay", url.Values{"source": {"orders"}, "filter": {filter}})
+		}
+		c.send("orders", `{"id":1}`)
+		c.expect(c.request(list, nil), button)
+		record := c.conns.Cosmos.Claims().Record(standalone.ClaimID("orders", "", "1"))
+		stored, err := record.Read(c.Context())
+		c.Must(err)
+		stored.Claim.Failure.Outcome = journal.EffectCompensated
+		_, err = record.Replace(c.Context(), stored.Claim, stored.ETag)
+		c.Must(err)
+		c.expect(c.request(list, nil), ">inert</span>", "Discard…", "!"+button)
+		c.expect(c.request(list+"&verdict=inert", nil), "Discard…", "!"+button)
+		c.expect(preview("{}"), "0 to replay, 1 skipped", "!"+inert)
+
+		c.send("orders", "not JSON")
+		if n := strings.Count(c.request(list, nil), button); n != 2 {
+			c.t.Errorf("%d replay buttons, want one for the unreadable message and one for all matches", n)
+		}
+		offer := regexp.MustCompile(`value="([^"]*)">` + inert).FindStringSubmatch(preview("{}"))
+		if offer == nil {
+			c.t.Fatal("the preview does not offer to replay the unreadable message")
+		}
+		c.expect(preview(html.UnescapeString(offer[1])), "1 to replay, 0 skipped")
 	})
 }
 
