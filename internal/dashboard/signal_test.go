@@ -60,3 +60,15 @@ func TestSignalForm_SendsTheExampleOnlyIfConfirmed(t *testing.T) {
 		}
 	})
 }
+
+// In a session, the worker holds the claim while it waits, so no reason for waiting is recorded.
+func TestTask_AsksForTheSignalOfAWaitInPlace(t *testing.T) {
+	withDashboard(t, func(_ *testing.T, d *testDashboard) {
+		d.CreatePrint("a")
+		d.PutPrintClaim("a", func(c *claim.Claim) {
+			apitest.AwaitsApproval(c)
+			c.Released, c.LeaseSeconds = false, 60
+		})
+		d.expect(d.page("a"), "Waiting for the signal “approval”", "Send the signal.", "!It continues by itself")
+	})
+}

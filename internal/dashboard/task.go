@@ -77,9 +77,9 @@ func (t task) Headline() string {
 		return "At least one of its tasks failed"
 	case t.Failed():
 		return cmp.Or(failureHeadlines[cmp.Or(t.Failure, &execution.Failure{}).Reason], "The message was dead-lettered")
-	case t.Waiting == nil:
+	case t.Waiting == nil && t.Next() != api.NextSignal:
 		return "The task is running"
-	case t.Waiting.Reason == claim.WaitSignal:
+	case t.Waiting == nil, t.Waiting.Reason == claim.WaitSignal: // a wait in place has no recorded reason
 		return "Waiting for the signal “" + diagram.AwaitedSignal(t.Workflow) + "”"
 	case t.Waiting.Reason == claim.WaitSleeping && t.Workflow != nil:
 		return "Sleeping at “" + t.Workflow.Pending.Name + "”"
@@ -162,7 +162,6 @@ func (t task) Unblock() string {
 
 var waitAdvice = map[string]string{
 	api.WaitPaused:           "Resume the type when the reason for the pause is gone.",
-	claim.WaitSignal:         "Send the signal. Without it, the wait times out, and the workflow may then fail and undo its steps.",
 	claim.WaitNoHandler:      "Start a worker that has a handler for this type.",
 	claim.WaitHandlerChanged: "Deploy the handler that started this task.",
 }
@@ -178,6 +177,8 @@ func (t task) Advice() string {
 		return "Open each failed task."
 	case t.Status == execution.Running && t.Waiting != nil && waitAdvice[t.Waiting.Reason] != "":
 		return waitAdvice[t.Waiting.Reason]
+	case next == api.NextSignal:
+		return "Send the signal. Without it, the wait times out, and the workflow may then fail and undo its steps."
 	case next == api.NextWake:
 		return "If no worker continues within a minute, the wake-up was not sent: send the signal again. This wait reads the first value."
 	case t.Status == execution.Running:
