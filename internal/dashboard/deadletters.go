@@ -148,16 +148,12 @@ func parseFilter(form url.Values) (f deadletter.Filter, err error) {
 
 func (s *Server) deadLetters(w http.ResponseWriter, r *http.Request) {
 	form := r.URL.Query()
-	data := deadLettersPage{Done: form.Get("done"), Did: messageConfirmations[form.Get("did")], To: form.Get("to"), Query: form}
+	data := deadLettersPage{Done: form.Get("done"), Did: messageConfirmations[form.Get("did")], To: form.Get("to"), Query: form, Verdicts: deadletter.Verdicts()}
 	for _, name := range []string{"done", "did", "to"} {
 		form.Del(name)
 	}
 	data.Source = form.Get("source")
 	data.layout = s.layout(r, "Dead letters", sectionOf(data.Source))
-	data.Verdicts = []deadletter.Verdict{
-		deadletter.Safe, deadletter.OutcomeUnknown, deadletter.RejectionStored, deadletter.HandlerChanged,
-		deadletter.AlreadyDone, deadletter.HorizonExpired, deadletter.PayloadConflict, deadletter.Inert,
-	}
 	queue, err := s.letterQueue(r, data.Source)
 	filter, filterErr := parseFilter(form)
 	var next string
