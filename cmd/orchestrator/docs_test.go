@@ -148,12 +148,14 @@ func (s *system) expand(text string) string {
 // newSystem builds the other binaries and starts the emulator.
 func newSystem(t *testing.T) *system {
 	t.Helper()
-	ctx, cancel := context.WithTimeoutCause(t.Context(), 3*time.Minute, errors.New("the test timed out after three minutes"))
-	t.Cleanup(cancel)
-	s := &system{t: t, ctx: ctx, bin: t.TempDir(), documented: map[string]string{}, variables: map[string]string{}}
-	if err := testbin.Build(ctx, s.bin, "oneeffect/emulator", "oneeffect/cmd/worker", "oneeffect/cmd/projector"); err != nil {
+	bin := t.TempDir()
+	if err := testbin.Build(t.Context(), bin, "oneeffect/emulator", "oneeffect/cmd/worker", "oneeffect/cmd/projector"); err != nil {
 		t.Fatal(err)
 	}
+	// The limit starts after the build, which takes minutes with an empty cache.
+	ctx, cancel := context.WithTimeoutCause(t.Context(), 3*time.Minute, errors.New("the test timed out after three minutes"))
+	t.Cleanup(cancel)
+	s := &system{t: t, ctx: ctx, bin: bin, documented: map[string]string{}, variables: map[string]string{}}
 	s.emulator = s.launch("emulator", nil, "-amqp=127.0.0.1:0", "-cosmos=127.0.0.1:0", "-downstream=127.0.0.1:0", "-control=127.0.0.1:0")
 	s.documented["http://127.0.0.1:8084"] = "http://" + s.emulator.Control
 	db, err := cosmos.Open(cosmos.Options{Endpoint: "http://" + s.emulator.Cosmos, Key: emulator.EmulatorKey, ApplicationID: "test", Timeout: 10 * time.Second})

@@ -35,12 +35,14 @@ type binaries struct {
 
 func startBinaries(t *testing.T) *binaries {
 	t.Helper()
-	ctx, cancel := context.WithTimeoutCause(t.Context(), 4*time.Minute, errors.New("the test exceeded four minutes"))
-	t.Cleanup(cancel)
-	p := &binaries{t: t, ctx: ctx, bin: t.TempDir()}
-	if err := testbin.Build(ctx, p.bin, "oneeffect/emulator", "oneeffect/cmd/worker", "oneeffect/cmd/orchestrator", "oneeffect/cmd/taskctl"); err != nil {
+	bin := t.TempDir()
+	if err := testbin.Build(t.Context(), bin, "oneeffect/emulator", "oneeffect/cmd/worker", "oneeffect/cmd/orchestrator", "oneeffect/cmd/taskctl"); err != nil {
 		t.Fatal(err)
 	}
+	// The limit starts after the build, which takes minutes with an empty cache.
+	ctx, cancel := context.WithTimeoutCause(t.Context(), 4*time.Minute, errors.New("the test exceeded four minutes"))
+	t.Cleanup(cancel)
+	p := &binaries{t: t, ctx: ctx, bin: bin}
 	p.emulator = p.launch("emulator", "-amqp=127.0.0.1:0", "-cosmos=127.0.0.1:0", "-downstream=127.0.0.1:0", "-control=127.0.0.1:0")
 	p.env = process.Environment{
 		"PATH=" + p.bin + ":" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "TERM=xterm",
