@@ -90,7 +90,7 @@ func (s *simulation) checkCancelled(task string) {
 	waited := "" // a call that was authorised before the cancel, and waited in the middleware or for its token
 	for _, w := range stateOf[unrulyMiddleware](s).history(task, waitsEarly) {
 		if !w.at.After(at) {
-			waited = w.step
+			waited = originalName(w.step)
 		}
 	}
 	for _, request := range s.vendor.requests(task) {
