@@ -399,6 +399,21 @@ func TestHandOn_BacklogOfABusyWorkerReturnsSoon(t *testing.T) {
 	})
 }
 
+func TestHandOn_TwoWorkersDoNotStayInStep(t *testing.T) {
+	for offset := 100 * time.Millisecond; offset < 1500*time.Millisecond; offset += 200 * time.Millisecond {
+		inWorld(t, func(_ *testing.T, w *world) {
+			w.replica("worker-0", healthy)
+			time.Sleep(time.Second)
+			w.replica("worker-1", idempotent)
+			time.Sleep(20 * time.Second)
+			w.submit("flaky", "f", 1)
+			time.Sleep(offset)
+			w.submit("healthy", "h", 1)
+			w.wantEffects(5*time.Second, 2)
+		})
+	}
+}
+
 func TestHandOn_SingleTasksTakeAboutASecond(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.replica("worker-0", healthy)
@@ -420,8 +435,18 @@ func TestHandOn_BacksOffIfTheLiveWorkerHasCrashed(t *testing.T) {
 		w.submit("flaky", "f", 1)
 		time.Sleep(135 * time.Second) // it still counts as live
 		retries := slices.DeleteFunc(w.emulators.Hub.Events(0), func(e control.Event) bool { return e.Kind != "scheduled" })
-		if len(retries) != 5*(5+1) {
-			t.Errorf("%d scheduled retries, want five rounds of five hops and a backoff", len(retries))
+		if len(retries) < 4*(5+1) {
+			t.Fatalf("%d scheduled retries, want at least four rounds of five hops and a backoff", len(retries))
+		}
+		backoff := 2 * time.Second
+		for n := 1; n < len(retries); n++ {
+			least, most := time.Second, 3*time.Second // the receiver may rest
+			if n%(5+1) == 0 {
+				least, most, backoff = backoff*3/4, backoff*5/4+time.Second/2, 3*backoff
+			}
+			if gap := retries[n].At.Sub(retries[n-1].At); gap < least-time.Millisecond || gap > most {
+				t.Errorf("retry %d follows after %v, want %v to %v", n, gap, least, most)
+			}
 		}
 	})
 }

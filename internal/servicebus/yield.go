@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"oneeffect/internal/backoff"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 )
@@ -20,6 +21,10 @@ const (
 	// yieldRest outlasts the delay of a task that is handed on.
 	yieldRest = 1500 * time.Millisecond
 )
+
+// handOnRest is at least twice the delay of a task that is handed on, and varies. Otherwise two
+// receivers can stay in step, so that each task returns while its own worker rests.
+var handOnRest = backoff.Policy{Min: 2 * time.Second, Max: 2 * time.Second, Late: 0.25}
 
 // releaseRests are the rests after a receiver has abandoned a message that would wait in place, by
 // its delivery count. A message returns if the other receivers were busy throughout the rest.
@@ -64,7 +69,7 @@ func (y *yielder) request(gaveAway bool) {
 	}
 	y.spentAt, y.lastAt, y.requested = now.Add(spent+yieldInterval), now, true
 	if gaveAway && now.Sub(time.Unix(0, y.own.Load())) > yieldRest {
-		y.restUntil = now.Add(yieldRest)
+		y.restUntil = now.Add(handOnRest.Delay(0))
 	}
 	if y.interrupt != nil {
 		y.interrupt()

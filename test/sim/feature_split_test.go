@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -21,13 +22,14 @@ const (
 const (
 	maxHops    = 5 // of a second each; a backoff follows
 	handOnTime = 10 * second
+	missedTime = 45 * second // for a task that misses its worker in every hop, or finds it busy
 	noticeTime = 15 * second // until the API knows of a new worker
 )
 
-const runsOutOfHops = "a task misses its worker in every hop"
-
-// splitPlan has the only one of the plan's slots whose workers have a type, by type.
-type splitPlan struct{ Only map[string]string }
+type splitPlan struct {
+	Only map[string]string // the only one of the plan's slots whose workers have a type, by type
+	Busy bool              // the feature's tasks are slow, and five times as many as the slots
+}
 
 func (p *plan) isSplit(taskType string) bool { return planned[splitPlan](p).Only[taskType] != "" }
 
@@ -76,7 +78,16 @@ func (c *choice) splitTypes() {
 	// The last task arrives while no worker has its handler.
 	away := from + c.time(2*time.Minute, 5*time.Minute)
 	c.add(step{At: away, For: c.time(5*second, 20*second), Kind: terminates, Target: owner})
-	shared := *c.ownType(oneOf(c, goLists, yamlLists), oneOf(c, endpoints(splitTypes)...), append(every(oneOf(c, 0, 2*second, 20*second), 4, from), away+3*second)...)
+	busy, times := c.oneIn(3), every(oneOf(c, 0, 2*second, 20*second), 4, from)
+	if planning[splitPlan](c).Busy = busy; busy {
+		times = every(0, 5*c.plan.Slots, from)
+	}
+	shared := *c.ownType(oneOf(c, goLists, yamlLists), oneOf(c, endpoints(splitTypes)...), append(times, away+3*second)...)
+	for n := range times {
+		if busy {
+			c.script(c.plan.Specs[fmt.Sprint(splitTypes, n)], func(vendorStep, []mishap) []mishap { return []mishap{{Does: succeedsSlowly, Takes: 4 * second}} })
+		}
+	}
 	only[splitTypes], c.plan.Types["everywhere"] = owner, &shared // a worker without any handler exits
 }
 
@@ -93,9 +104,6 @@ func (s *simulation) checkHandOn() {
 			continue
 		}
 		due := e.At.Add(handOnTime)
-		if due.After(s.start.Add(faultPhase)) || s.unhindered(splitTypes, e.At, due).Before(due) {
-			continue
-		}
 		hops, crowded := 0, false
 		for _, other := range s.h.events {
 			if other.Kind == "delivered" && isWorker(other.Client) && other.Seq > e.Seq && !other.At.After(due) {
@@ -105,8 +113,10 @@ func (s *simulation) checkHandOn() {
 			}
 		}
 		// A worker cannot choose the next receiver. Among several, other messages may always take the turn of the right one.
-		if hops > maxHops && crowded && s.plan.Workers > 2 {
-			s.count(runsOutOfHops)
+		if planned[splitPlan](s.plan).Busy || hops > maxHops && crowded && s.plan.Workers > 2 {
+			due = e.At.Add(missedTime)
+		}
+		if due.After(s.start.Add(faultPhase)) || s.unhindered(splitTypes, e.At, due).Before(due) {
 			continue
 		}
 		called := slices.ContainsFunc(calls, func(v visit) bool { return v.task == t.ID && !v.sent.After(due) })
