@@ -25,6 +25,7 @@ type inPlaceWorld struct {
 	*fixture.Fixture
 	register func(w *oneeffect.Worker, call func(context.Context, intTask) (int, error), health oneeffect.Option)
 	workers  int
+	second   bool          // workers also have the type "other", which always works
 	takes    time.Duration // each request
 	down     atomic.Bool   // every request gets 503
 
@@ -60,7 +61,7 @@ func inPlace(t *testing.T, handler string, sessions bool, test func(*inPlaceWorl
 }
 
 // start starts a worker whose requests get the status.
-func (w *inPlaceWorld) start(status int) {
+func (w *inPlaceWorld) start(status int) (stop func()) {
 	w.workers++
 	var at process.Settings
 	deps := services.Connect(w.Fixture, &at, fmt.Sprint("worker-", w.workers))
@@ -88,15 +89,25 @@ func (w *inPlaceWorld) start(status int) {
 		}
 		return 0, err
 	}, oneeffect.WithHealthCheck(request))
-	w.Go(worker.Run)
+	if w.second {
+		oneeffect.Handle(worker, "other", idempotent, func(context.Context, intTask) (int, error) { return 0, nil })
+	}
+	stopped, stop := context.WithCancel(w.Context())
+	w.Go(func(ctx context.Context) error {
+		defer context.AfterFunc(ctx, stop)()
+		return worker.Run(stopped)
+	})
+	return stop
 }
 
-func (w *inPlaceWorld) produce(n int) {
+func (w *inPlaceWorld) produce(n int) { w.produceType("t", 0, n) }
+
+func (w *inPlaceWorld) produceType(taskType string, first, n int) {
 	sender, err := w.ServiceBusSDK("test").NewSender("in", nil)
 	w.Must(err)
 	for i := range n {
-		id := fmt.Sprint(i)
-		w.Must(sender.SendMessage(w.Context(), &azservicebus.Message{MessageID: &id, SessionID: &id, Subject: new("t"), Body: []byte(id)}, nil))
+		id := fmt.Sprint(first + i)
+		w.Must(sender.SendMessage(w.Context(), &azservicebus.Message{MessageID: &id, SessionID: &id, Subject: &taskType, Body: []byte(id)}, nil))
 	}
 	w.Must(sender.Close(w.Context()))
 }
@@ -174,6 +185,66 @@ func TestInPlace_OutageSpendsAtMostOneDelivery(t *testing.T) { // worker/W3
 			}
 		})
 	}
+}
+
+// replaceWorkers starts a worker every 8 seconds, and stops each after 24.
+func (w *inPlaceWorld) replaceWorkers(d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(8 * time.Second) {
+		time.AfterFunc(24*time.Second, w.start(http.StatusOK))
+	}
+}
+
+func TestInPlace_WorkersThatComeAndGoLeaveDeliveries(t *testing.T) { // worker/W3
+	const tasks = 20
+	for name, c := range map[string]struct {
+		second, sessions bool
+		deliveries       int
+	}{"one type": {false, false, 8}, "two types": {true, false, 8}, "sessions": {true, true, 1}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inPlace(t, "idempotent", c.sessions, func(w *inPlaceWorld) {
+				w.second = c.second
+				w.down.Store(true)
+				w.produce(tasks)
+				w.replaceWorkers(6 * time.Minute)
+				if _, deliveries := w.settled(""); deliveries > c.deliveries {
+					t.Errorf("up to %d deliveries, want at most %d", deliveries, c.deliveries)
+				}
+				w.down.Store(false)
+				w.start(http.StatusOK)
+				time.Sleep(7 * time.Minute)
+				if completed, _ := w.settled("completed"); completed != tasks {
+					t.Errorf("%d of %d tasks have completed", completed, tasks)
+				}
+			})
+		})
+	}
+}
+
+func TestInPlace_WorkerThatStaysKeepsRunningOtherTypes(t *testing.T) {
+	inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
+		w.second = true
+		w.down.Store(true)
+		w.produce(10)
+		for range 4 {
+			stop := w.start(http.StatusOK)
+			time.Sleep(20 * time.Second)
+			stop()
+		}
+		w.start(http.StatusOK) // gets the fifth deliveries
+		time.Sleep(10 * time.Second)
+		w.start(http.StatusOK)
+		w.produceType("other", 100, 10)
+		time.Sleep(10 * time.Second)
+		for _, e := range w.Hub.Events(0) {
+			if e.Kind == "delivered" && e.Client == "worker-6" {
+				t.Errorf("the new worker gets %s", e.Key)
+			}
+		}
+		if completed, deliveries := w.settled("completed"); completed != 10 || deliveries != 5 {
+			t.Errorf("%d tasks of the other type have completed, with up to %d deliveries; want 10 and 5", completed, deliveries)
+		}
+	})
 }
 
 func TestInPlace_FlappingDownstreamLeavesNoLongDeferral(t *testing.T) {

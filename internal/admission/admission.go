@@ -39,7 +39,8 @@
 // closed and opened again. That is how the fleet leaves a broken worker behind.
 //
 // A task that waits in place is out of the other workers' reach. So a worker whose own calls fail
-// releases one at intervals of up to a minute, and all of them once it fails alone.
+// releases one at intervals of up to a minute, and all of them once it fails alone. A worker that
+// holds one with few deliveries left records itself in the outage as the only receiver.
 //
 // # Deferral and limits
 //
@@ -108,12 +109,14 @@ type Controller struct {
 	unstored chan struct{} // has a value while an outage must be stored
 	storing  chan struct{} // has a value during a request for the outages, so that responses apply in order
 
-	yield atomic.Bool // see Yields
+	yield  atomic.Bool   // see Yields
+	closed chan struct{} // see Closed
 
-	mu      sync.Mutex // guards the fields below, and every taskType and breaker
-	known   bool       // the pauses are known
-	stopped bool
-	changed chan struct{} // closed at the next change; nil while no Gate waits
+	mu       sync.Mutex // guards the fields below, and every taskType and breaker
+	known    bool       // the pauses are known
+	excluded bool       // another worker was the holder at the last poll
+	stopped  bool
+	changed  chan struct{} // closed at the next change; nil while no Gate waits
 }
 
 // New returns a controller. With a Store, it admits nothing until Start has read the pauses.
@@ -128,6 +131,7 @@ func New(o Options) (*Controller, error) {
 	}
 	c := &Controller{options: o, byName: make(map[string]*taskType), loaded: make(chan struct{}), known: o.Store == nil || o.IgnorePauses}
 	c.process, c.unstored, c.storing = rand.Text()[:12], make(chan struct{}, 1), make(chan struct{}, 1)
+	c.closed = make(chan struct{}, 1)
 	for _, name := range slices.Sorted(maps.Keys(o.Handlers)) {
 		t := newTaskType(c, name, o.Handlers[name])
 		c.types, c.byName[name] = append(c.types, t), t
@@ -164,6 +168,10 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.De
 	case ReasonOpen:
 		s.Yield = offered
 		s = p.Postpone(ctx, s)
+	case ReasonThrottled:
+		c.mu.Lock()
+		p.claimSource()
+		c.mu.Unlock()
 	case ReasonPaused: // its short deferrals must not lengthen a backoff after the resume
 		s.ConsecutiveFailures = max(d.ConsecutiveFailures, 1)
 	}
@@ -174,8 +182,19 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.De
 // Gate blocks while no task type can run, so that a backlog stays in the queue, or until
 // ctx is cancelled. It reports whether a type can run.
 func (c *Controller) Gate(ctx context.Context) (open bool) {
+	return c.await(ctx, func(now time.Time) time.Duration { return max(c.idleFor(now), c.excludedFor(now)) })
+}
+
+// await blocks until left is not positive, or ctx is cancelled. It calls left with c.mu held.
+func (c *Controller) await(ctx context.Context, left func(now time.Time) time.Duration) (open bool) {
 	for {
-		wait, changed := c.idleFor()
+		c.mu.Lock()
+		wait := left(time.Now())
+		if wait > 0 && c.changed == nil {
+			c.changed = make(chan struct{})
+		}
+		changed := c.changed
+		c.mu.Unlock()
 		if wait <= 0 {
 			return true
 		}
@@ -188,22 +207,16 @@ func (c *Controller) Gate(ctx context.Context) (open bool) {
 	}
 }
 
-// idleFor returns how long no type can run, unless changed is closed first.
-func (c *Controller) idleFor() (wait time.Duration, changed <-chan struct{}) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := time.Now()
+// idleFor returns how long no type can run, unless something changes. The caller holds c.mu.
+func (c *Controller) idleFor(now time.Time) (wait time.Duration) {
 	for _, t := range c.types {
 		h := t.hold(now, "", t.always)
 		if h.reason == "" && len(t.queue) < min(t.concurrency(now), c.options.Slots) {
-			return 0, nil
+			return 0
 		}
 		wait = min(cmp.Or(wait, maxDeferral), cmp.Or(h.left, maxDeferral))
 	}
-	if c.changed == nil {
-		c.changed = make(chan struct{})
-	}
-	return wait, c.changed
+	return wait
 }
 
 // notify wakes Gate. The caller holds c.mu.

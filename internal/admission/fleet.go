@@ -95,7 +95,7 @@ func (t *taskType) receive(shared typestate.Shared, now time.Time) {
 			o = &outage{seenAt: now}
 		}
 		o.Outage, t.outages[key] = stored, o
-		o.Until = now.Add(stored.Until.Sub(shared.Now))
+		o.Until, o.HeldUntil = now.Add(stored.Until.Sub(shared.Now)), now.Add(stored.HeldUntil.Sub(shared.Now))
 		for rank, due := range stored.Trials {
 			o.Trials[rank] = now.Add(due.Sub(shared.Now))
 		}
@@ -171,6 +171,14 @@ func (l *outageList) merge(t *taskType, now time.Time) (stored []func()) {
 	if until := t.throttle.until; t.throttle.unshared {
 		l.extendThrottle(t, l.now.Add(until.Sub(now)))
 		stored = append(stored, func() { t.throttle.unshared = t.throttle.until.After(until) })
+	}
+	if until := t.holdsUntil; until.After(now) {
+		l.hold(t, l.now.Add(until.Sub(now)))
+		stored = append(stored, func() {
+			if t.holdsUntil.Equal(until) {
+				t.holdsUntil = time.Time{}
+			}
+		})
 	}
 	return stored
 }

@@ -34,6 +34,7 @@ type permit struct {
 	inPlace    bool            // its retries keep the message locked
 	releasable bool            // it can be given back all the same
 	offerable  bool            // that is free, or spends the first delivery
+	arrivedAs  int             // its delivery count, if it may wait in place and has not done so yet
 	wakeHeld   <-chan struct{} // phaseChanged when the task arrived
 
 	requests int       // made so far
@@ -47,7 +48,9 @@ func (p *permit) enter(ctx context.Context, d delivery.Delivery) hold {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	p.inPlace, p.releasable, p.offerable = d.InPlace, d.Releasable(), d.InSession || d.Count == 1
-	p.wakeHeld = p.phaseChanged
+	if p.wakeHeld = p.phaseChanged; d.InPlace && d.Retries == 0 {
+		p.arrivedAs = d.Count
+	}
 	if p.seenAt = time.Now(); p.tokens != nil {
 		p.tokens.SetClock(d.BrokerNow(), p.seenAt)
 	}

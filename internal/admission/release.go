@@ -20,6 +20,7 @@ func (p *permit) Postpone(ctx context.Context, s delivery.Settlement) delivery.S
 	defer p.c.mu.Unlock()
 	if s.Reason == ReasonOpen || slices.ContainsFunc(p.breakers, (*breaker).open) {
 		s.Wake = p.wakeHeld
+		p.claimSource()
 	}
 	return s
 }

@@ -169,6 +169,7 @@ func (c *Controller) apply(ctx context.Context, shared typestate.Shared) {
 			c.options.Log.LogAttrs(ctx, slog.LevelInfo, "task type resumed", slog.String("type", t.name))
 		}
 	}
+	c.followHolder(ctx)
 	if !c.known {
 		c.known = true
 		close(c.loaded)
@@ -219,7 +220,7 @@ func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 		if now.Before(t.throttle.until) {
 			reports = append(reports, typestate.Report{Type: t.name, State: typestate.Throttled, Cause: message.FailureThrottled, Since: t.throttle.since.UTC()})
 		}
-		if len(reports) == before && (now.Sub(t.heldAt) < quiet || len(t.queue) > 0) {
+		if len(reports) == before && (now.Sub(t.heldAt) < quiet || len(t.queue) > 0 || now.Before(t.adoptedUntil)) {
 			reports = append(reports, deferring)
 		}
 	}
@@ -227,7 +228,8 @@ func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 }
 
 // reportsOpen reports whether b is open and holds tasks back. Without tasks a breaker
-// has no trial that could close it, and its alert would never clear.
+// has no trial that could close it, and its alert would never clear. Until a trial is due, Gate
+// may hide the tasks.
 func (t *taskType) reportsOpen(now time.Time, b *breaker) bool {
-	return b.open() && !b.outdated && (t.running > 0 || now.Sub(t.seenAt) < quiet)
+	return b.open() && !b.outdated && (t.running > 0 || now.Sub(t.seenAt) < quiet || t.fleetWait(b, "", now) > 0)
 }

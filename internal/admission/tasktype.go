@@ -57,6 +57,7 @@ type taskType struct {
 	outages  map[outageKey]*outage // that the workers of this source share
 
 	phaseChanged chan struct{} // closed and replaced by wakeOnChange
+	holdsUntil   time.Time     // see claimSource; zero once it is stored
 
 	seenAt time.Time // when a task last arrived
 	heldAt time.Time // when tasks were last held back

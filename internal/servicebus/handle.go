@@ -120,6 +120,9 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 			if d.slot.LockExpired() {
 				return s, delivery.Leave, errLockExpired
 			}
+			if d.released = current.InSession && r.isStopping(); d.released {
+				return s, delivery.Leave, nil
+			}
 			return s, delivery.Abandon, nil
 		}
 		current.LockedAt, current.Received = d.BrokerNow(), time.Now()

@@ -78,6 +78,7 @@ func (r *receiveLoop) run(ctx context.Context) error {
 	var watchers sync.WaitGroup
 	watchers.Go(func() { r.cancelAfterGrace(ctx, stop, drained) })
 	watchers.Go(func() { r.watchThrottle(work, drained) })
+	watchers.Go(func() { r.yield.follow(r.GateClosed, drained) })
 	r.deliveries.Go(func() { r.returnStranded(work) })
 	r.receive(ctx, work)
 	r.stopReceiving(work)
@@ -152,8 +153,7 @@ func (r *receiveLoop) reserve(ctx context.Context, limit int) int {
 	free := r.slots.Acquire(wait)
 	r.yield.rest(wait)
 	wanted := min(free, limit)
-	// The gate does not hold back a receiver that is not attached, so that it becomes ready.
-	if wanted > 0 && r.Gate != nil && r.attached.Load() && !r.Gate(wait) {
+	if wanted > 0 && !r.passesGate(wait) {
 		wanted = 0
 	}
 	if wanted = max(wanted, credit); ctx.Err() != nil {
@@ -161,6 +161,11 @@ func (r *receiveLoop) reserve(ctx context.Context, limit int) int {
 	}
 	r.slots.Free(free - wanted)
 	return wanted
+}
+
+// passesGate does not hold back a receiver that is not attached, so that it becomes ready.
+func (r *receiveLoop) passesGate(ctx context.Context) bool {
+	return r.Gate == nil || !r.attached.Load() || r.Gate(ctx)
 }
 
 // noWait is a cancelled context.
@@ -202,7 +207,8 @@ const (
 
 // receiveMessages waits for messages. It returns neither messages nor an error if none arrived.
 func (r *receiveLoop) receiveMessages(ctx context.Context, limit int) ([]*azservicebus.ReceivedMessage, error) {
-	if err := r.attach(ctx); err != nil {
+	fresh := r.link.attachedAt.IsZero()
+	if err := r.attach(ctx); err != nil || fresh && !r.passesGate(noWait) {
 		return nil, err
 	}
 	if time.Since(r.standby.attachedAt) > standbyRefresh {

@@ -86,6 +86,18 @@ func (y *yielder) stepAside(d time.Duration) {
 	}
 }
 
+// follow makes the receiver give up its credit at each value of closed, until done is closed.
+func (y *yielder) follow(closed, done <-chan struct{}) {
+	for {
+		select {
+		case <-closed:
+			y.stepAside(0)
+		case <-done:
+			return
+		}
+	}
+}
+
 // due reports whether the receiver must yield before a receive call, which a later request interrupts.
 func (y *yielder) due(interrupt context.CancelFunc) bool {
 	y.mu.Lock()

@@ -32,6 +32,11 @@ type Outage struct {
 	Only string `json:"only,omitzero"`
 	// Trials has the earliest time of the next trial, by rank.
 	Trials [Ranks]time.Time `json:"trials,omitzero"`
+
+	// Holder is a process that holds a message in place which has few deliveries left. No other
+	// process requests messages before HeldUntil.
+	Holder    string    `json:"holder,omitzero"`
+	HeldUntil time.Time `json:"heldUntil,omitzero"`
 }
 
 // Shared is what workers poll.

@@ -115,7 +115,7 @@ func (s *simulation) ownOutage(feature string) (o vendorOutage, from, until time
 
 func (c *choice) scaleDuringOutage() {
 	c.plan.Slots = min(c.plan.Slots, 2)
-	s, from := oneOf(c, endpoints(fleet)[1:]...), c.time(20*second, 2*time.Minute)
+	s, from := oneOf(c, endpoints(fleet)...), c.time(20*second, 2*time.Minute)
 	o := vendorOutage{
 		Feature: fleet, Step: s.name, From: from, Until: from + c.time(3*time.Minute, 6*time.Minute), HidesHealth: s.checked() && c.oneIn(4),
 		Status: oneOf(c, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout), Takes: oneOf(c, 0, 0, c.time(second, 15*second)),
@@ -126,6 +126,13 @@ func (c *choice) scaleDuringOutage() {
 	for n := range oneOf(c, 4, 10, maxFleet) {
 		at := max(from+c.time(-20*second, 80*second), 0)
 		c.add(step{At: at, For: c.time(10*second, 3*time.Minute), Kind: scalesOut, Target: fmt.Sprint("worker-", 101+n), Body: oneOf(c, terminates, terminates, kills)})
+	}
+	if s.idempotent || c.oneIn(3) { // no worker outlasts the outage
+		for _, slot := range c.plan.processes()[:c.plan.Workers] {
+			for at := from + c.time(5*second, 20*second); at < o.Until; at += c.time(15*second, 30*second) {
+				c.add(step{At: at, For: second, Kind: terminates, Target: slot})
+			}
+		}
 	}
 }
 
@@ -198,6 +205,9 @@ func (s *simulation) checkTrials() {
 	failed := map[string]map[string]bool{} // tasks, by worker
 	trials := 0
 	for _, v := range calls {
+		if v.step.idempotent { // its trials dead-letter nothing
+			break
+		}
 		if failed[v.worker] == nil {
 			failed[v.worker] = map[string]bool{}
 		}
@@ -218,7 +228,13 @@ func (s *simulation) checkTrials() {
 	// A worker that is killed may leave a task with an unknown outcome before its call.
 	until = s.calm(fleet, from, until)
 	for _, e := range s.h.events {
-		if e.Kind == "settled" && e.Disposition == "dead-lettered" && isWorker(e.Client) && s.plan.Tasks[e.CorrelationID] == fleet && !e.At.Before(from) && e.At.Before(until) && !s.cancelledWith(e.CorrelationID) {
+		if s.plan.Tasks[e.CorrelationID] != fleet || e.At.Before(from) || !e.At.Before(until) {
+			continue
+		}
+		if e.Kind == "dead-lettered" {
+			s.expect(checkTrials, e.Reason != "MaxDeliveryCountExceeded", "%s has no delivery left at %s, because workers came and went while it waited", e.CorrelationID, clockTime(e.At))
+		}
+		if e.Kind == "settled" && e.Disposition == "dead-lettered" && isWorker(e.Client) && !s.cancelledWith(e.CorrelationID) {
 			called := slices.ContainsFunc(calls, func(v visit) bool { return v.task == e.CorrelationID && !v.sent.After(e.At) })
 			killed := slices.ContainsFunc(s.claimsOf(e.CorrelationID), func(v claimVersion) bool {
 				l := s.h.lives[pod(v.Owner)]

@@ -120,7 +120,7 @@ func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 	s.receiver = servicebus.Receiver{
 		Client: s.conns.ServiceBus, Queue: s.cfg.QueueName(), Slots: s.cfg.Slots,
 		LockDuration: cmp.Or(s.cfg.Lock, constraints.MaxLock), SettleTimeout: s.timing.SettleTimeout, Grace: s.timing.Drain(),
-		Gate: s.admission.Gate, Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
+		Gate: s.admission.Gate, GateClosed: s.admission.Closed(), Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
 	}
 	if s.cfg.PausePoll > 0 { // a worker that shares no outages acts alone
 		s.receiver.Yield = s.admission.Yields
