@@ -16,6 +16,7 @@ import (
 	"oneeffect"
 	"oneeffect/emulator/servicebus/broker"
 	"oneeffect/internal/process"
+	"oneeffect/internal/typestate"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 )
@@ -25,9 +26,10 @@ type inPlaceWorld struct {
 	*fixture.Fixture
 	register func(w *oneeffect.Worker, call func(context.Context, intTask) (int, error), health oneeffect.Option)
 	workers  int
-	second   bool          // workers also have the type "other", which always works
-	takes    time.Duration // each request
-	down     atomic.Bool   // every request gets 503
+	options  []oneeffect.Option // of the type "other"
+	second   bool               // workers also have the type "other", which always works
+	takes    time.Duration      // each request
+	down     atomic.Bool        // every request gets 503
 
 	mu       sync.Mutex
 	effects  map[int]int
@@ -90,14 +92,13 @@ func (w *inPlaceWorld) start(status int) (stop func()) {
 		return 0, err
 	}, oneeffect.WithHealthCheck(request))
 	if w.second {
-		oneeffect.Handle(worker, "other", idempotent, func(context.Context, intTask) (int, error) { return 0, nil })
+		oneeffect.Handle(worker, "other", idempotent, func(context.Context, intTask) (int, error) { return 0, nil }, w.options...)
 	}
-	stopped, stop := context.WithCancel(w.Context())
-	w.Go(func(ctx context.Context) error {
-		defer context.AfterFunc(ctx, stop)()
-		return worker.Run(stopped)
-	})
-	return stop
+	return w.Go(worker.Run)
+}
+
+func (w *inPlaceWorld) pause(taskType string, paused bool) {
+	w.Must(w.OpenCosmos("operator").Types().SetPause(w.Context(), typestate.Pause{Type: taskType, Paused: paused}))
 }
 
 func (w *inPlaceWorld) produce(n int) { w.produceType("t", 0, n) }
@@ -219,6 +220,53 @@ func TestInPlace_WorkersThatComeAndGoLeaveDeliveries(t *testing.T) { // worker/W
 			})
 		})
 	}
+}
+
+func TestInPlace_PauseAndRateLimitLeaveDeliveries(t *testing.T) { // worker/W3
+	for name, holdBack := range map[string]func(*inPlaceWorld){
+		"pause": func(w *inPlaceWorld) { w.pause("other", true) },
+		"rate":  func(w *inPlaceWorld) { w.options = append(w.options, oneeffect.WithFleetRate(1, 30*time.Second)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
+				const tasks = 20
+				w.second = true
+				holdBack(w)
+				w.produceType("other", 0, tasks)
+				w.replaceWorkers(6 * time.Minute)
+				w.pause("other", false)
+				w.start(http.StatusOK)
+				time.Sleep(15 * time.Minute)
+				if completed, deliveries := w.settled("completed"); completed != tasks || deliveries > 9 {
+					t.Errorf("%d of %d tasks have completed, with up to %d deliveries", completed, tasks, deliveries)
+				}
+			})
+		})
+	}
+}
+
+func TestInPlace_OthersReceiveOnceTheHolderHasRunItsTasks(t *testing.T) {
+	inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
+		w.second = true
+		w.pause("t", true)
+		w.produce(10)
+		for range 4 {
+			stop := w.start(http.StatusOK)
+			time.Sleep(20 * time.Second)
+			stop()
+		}
+		stop := w.start(http.StatusOK)
+		time.Sleep(5 * time.Second)
+		w.start(http.StatusOK)
+		w.pause("t", false)
+		time.Sleep(20 * time.Second)
+		stop()
+		w.produceType("other", 100, 10)
+		if time.Sleep(10 * time.Second); w.finished() != 20 {
+			t.Errorf("%d of 20 tasks have finished", w.finished())
+		}
+	})
 }
 
 func TestInPlace_WorkerThatStaysKeepsRunningOtherTypes(t *testing.T) {

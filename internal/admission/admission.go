@@ -40,7 +40,7 @@
 //
 // A task that waits in place is out of the other workers' reach. So a worker whose own calls fail
 // releases one at intervals of up to a minute, and all of them once it fails alone. A worker that
-// holds one with few deliveries left records itself in the outage as the only receiver.
+// holds one with few deliveries left records itself among the outages as the only receiver.
 //
 // # Deferral and limits
 //
@@ -162,16 +162,15 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.De
 		p.held = true // so the task fails with its deadline, without a call
 		return p, delivery.Settlement{}
 	}
+	c.mu.Lock()
+	p.waits()
+	c.mu.Unlock()
 	s := delivery.RetryAfter(min(t.deferral(h, d.ConsecutiveFailures), task.NotAfter.Sub(d.BrokerNow())))
 	s.ConsecutiveFailures, s.Reason, s.Description = d.ConsecutiveFailures+1, h.reason, descriptions[h.reason]
 	switch h.reason {
 	case ReasonOpen:
 		s.Yield = offered
 		s = p.Postpone(ctx, s)
-	case ReasonThrottled:
-		c.mu.Lock()
-		p.claimSource()
-		c.mu.Unlock()
 	case ReasonPaused: // its short deferrals must not lengthen a backoff after the resume
 		s.ConsecutiveFailures = max(d.ConsecutiveFailures, 1)
 	}

@@ -95,7 +95,7 @@ func (t *taskType) receive(shared typestate.Shared, now time.Time) {
 			o = &outage{seenAt: now}
 		}
 		o.Outage, t.outages[key] = stored, o
-		o.Until, o.HeldUntil = now.Add(stored.Until.Sub(shared.Now)), now.Add(stored.HeldUntil.Sub(shared.Now))
+		o.Until = now.Add(stored.Until.Sub(shared.Now))
 		for rank, due := range stored.Trials {
 			o.Trials[rank] = now.Add(due.Sub(shared.Now))
 		}
@@ -152,11 +152,21 @@ func (l *outageList) add(t *taskType, key outageKey, cause message.FailureClass)
 	return &l.entries[len(l.entries)-1]
 }
 
+func (l *outageList) remove(t *taskType, key outageKey) {
+	if o := l.find(t, key); o != nil {
+		id := o.ID
+		l.entries = slices.DeleteFunc(l.entries, func(o typestate.Outage) bool { return o.ID == id })
+	}
+}
+
 // merge adds what the worker has learnt about a type, and has not stored yet. It returns the
 // functions to call once the list is stored. The caller holds c.mu.
 func (l *outageList) merge(t *taskType, now time.Time) (stored []func()) {
 	for _, o := range t.outages {
-		l.entries = slices.DeleteFunc(l.entries, func(stored typestate.Outage) bool { return o.refuted && stored.ID == o.ID })
+		if o.refuted { // the tasks can run, so a holder that has gone delays them for nothing
+			l.remove(t, outageKey{o.State, o.Step})
+			l.remove(t, heldKey)
+		}
 	}
 	for _, b := range t.breakers {
 		if o := l.find(t, b.key()); o != nil && o.Trials == b.unused.after {
@@ -172,14 +182,7 @@ func (l *outageList) merge(t *taskType, now time.Time) (stored []func()) {
 		l.extendThrottle(t, l.now.Add(until.Sub(now)))
 		stored = append(stored, func() { t.throttle.unshared = t.throttle.until.After(until) })
 	}
-	if until := t.holdsUntil; until.After(now) {
-		l.hold(t, l.now.Add(until.Sub(now)))
-		stored = append(stored, func() {
-			if t.holdsUntil.Equal(until) {
-				t.holdsUntil = time.Time{}
-			}
-		})
-	}
+	l.hold(t, now)
 	return stored
 }
 

@@ -103,7 +103,7 @@ func TestFleet_DoesNotReportAdoptedBreakers(t *testing.T) {
 		time.Sleep(time.Minute)
 		states, err := w.conns.Cosmos.Types().States(t.Context())
 		w.must(err)
-		open := slices.DeleteFunc(states.Reports, func(r typestate.Report) bool { return r.State != typestate.Open })
+		open := slices.DeleteFunc(slices.Clone(states.Reports), func(r typestate.Report) bool { return r.State != typestate.Open })
 		if len(open) != 1 || open[0].Worker != "worker-0" || len(states.Of("another-queue").Reports) > 0 {
 			t.Errorf("open breakers are %+v", open)
 		}

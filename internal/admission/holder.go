@@ -21,37 +21,52 @@ const lateDelivery = 5
 // holderBackoff is how long the worker that gets a late delivery is the only one to receive.
 var holderBackoff = backoff.Policy{Min: time.Minute, Max: maxDeferral}
 
-// claimSource makes the worker the only receiver, if the task waits in place after a late delivery.
-// The caller holds c.mu.
-func (p *permit) claimSource() {
-	if p.arrivedAs >= lateDelivery {
-		p.holdsUntil = message.Latest(p.holdsUntil, time.Now().Add(holderBackoff.Delay(p.arrivedAs-lateDelivery)))
+var heldKey = outageKey{state: typestate.Held}
+
+// holding is what makes the worker the only receiver of its source.
+type holding struct {
+	late       map[string]bool // the tasks that wait in place after a late delivery
+	holdsUntil time.Time
+}
+
+// waits records that the task is going to wait. The caller holds c.mu.
+func (p *permit) waits() {
+	if !p.inPlace || p.deliveries < lateDelivery {
+		return
+	}
+	now := time.Now()
+	if !now.Before(p.holdsUntil) {
+		p.late = map[string]bool{}
+	}
+	if p.late[p.task] = true; p.arrived {
+		p.holdsUntil = message.Latest(p.holdsUntil, now.Add(holderBackoff.Delay(p.deliveries-lateDelivery)))
 		p.c.shareSoon()
 	}
 }
 
-// hold records the worker as the holder in the type's outages, unless its source has another.
-func (l *outageList) hold(t *taskType, until time.Time) {
+// hold stores or removes the worker's hold for a type. A source has one holder at a time. The caller holds c.mu.
+func (l *outageList) hold(t *taskType, now time.Time) {
 	source, self := l.c.options.Source, l.c.process
 	if slices.ContainsFunc(l.entries, func(o typestate.Outage) bool {
-		return o.Source == source && o.Holder != self && l.now.Before(o.HeldUntil)
+		return o.Source == source && o.State == typestate.Held && o.Only != self
 	}) {
 		return
 	}
-	for i := range l.entries {
-		if o := &l.entries[i]; o.Source == source && o.Type == t.name {
-			o.Holder, o.HeldUntil = self, message.Latest(o.HeldUntil, until)
-		}
+	switch o, until := l.find(t, heldKey), l.now.Add(t.holdsUntil.Sub(now)); {
+	case len(t.late) == 0:
+		l.remove(t, heldKey)
+	case o == nil && until.Sub(l.now) >= minSharedDelay:
+		l.add(t, heldKey, "").Until = until
+	case o != nil && until.Sub(o.Until) >= minSharedDelay:
+		o.Until = until
 	}
 }
 
 // excludedFor returns how long only another worker may receive. The caller holds c.mu.
 func (c *Controller) excludedFor(now time.Time) (wait time.Duration) {
 	for _, t := range c.types {
-		for _, o := range t.outages {
-			if o.Holder != "" && o.Holder != c.process && !o.ignored {
-				wait = max(wait, min(o.HeldUntil.Sub(now), o.Until.Sub(now)))
-			}
+		if o := t.outages[heldKey]; o != nil && o.Only != c.process {
+			wait = max(wait, o.Until.Sub(now))
 		}
 	}
 	return wait
@@ -62,7 +77,7 @@ func (c *Controller) followHolder(ctx context.Context) {
 	wait := c.excludedFor(time.Now())
 	if wait > 0 && !c.excluded {
 		c.options.Log.LogAttrs(ctx, slog.LevelWarn, "receiving left to another worker", slog.Duration("delay", wait),
-			slog.String("remedy", "messages that wait in place for an outage have few deliveries left: stop replacing workers until it ends, and give a subscription without sessions a retry queue"))
+			slog.String("remedy", "messages that wait in place have few deliveries left: stop replacing workers until they have run, and give a subscription without sessions a retry queue"))
 	}
 	if c.excluded = wait > 0; c.excluded {
 		signal(c.closed)

@@ -34,7 +34,8 @@ type permit struct {
 	inPlace    bool            // its retries keep the message locked
 	releasable bool            // it can be given back all the same
 	offerable  bool            // that is free, or spends the first delivery
-	arrivedAs  int             // its delivery count, if it may wait in place and has not done so yet
+	deliveries int             // of its message
+	arrived    bool            // it has not been retried in place yet
 	wakeHeld   <-chan struct{} // phaseChanged when the task arrived
 
 	requests int       // made so far
@@ -48,9 +49,7 @@ func (p *permit) enter(ctx context.Context, d delivery.Delivery) hold {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	p.inPlace, p.releasable, p.offerable = d.InPlace, d.Releasable(), d.InSession || d.Count == 1
-	if p.wakeHeld = p.phaseChanged; d.InPlace && d.Retries == 0 {
-		p.arrivedAs = d.Count
-	}
+	p.wakeHeld, p.deliveries, p.arrived = p.phaseChanged, d.Count, d.Retries == 0
 	if p.seenAt = time.Now(); p.tokens != nil {
 		p.tokens.SetClock(d.BrokerNow(), p.seenAt)
 	}
@@ -190,6 +189,7 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	}
 	if o.Cause != handler.NotSent {
 		p.requests, p.unused = p.requests+1, time.Time{}
+		delete(p.late, p.task) // until it waits again
 	}
 	if o.Cause != handler.NotSent && p.tokens != nil {
 		p.tokens.Called(now.Sub(p.started))

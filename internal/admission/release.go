@@ -20,8 +20,8 @@ func (p *permit) Postpone(ctx context.Context, s delivery.Settlement) delivery.S
 	defer p.c.mu.Unlock()
 	if s.Reason == ReasonOpen || slices.ContainsFunc(p.breakers, (*breaker).open) {
 		s.Wake = p.wakeHeld
-		p.claimSource()
 	}
+	p.waits()
 	return s
 }
 

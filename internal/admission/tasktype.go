@@ -46,6 +46,7 @@ type taskType struct {
 	listed   []*breaker // of the declared steps that are not compensations, in order
 	always   []*breaker // those of listed that no payload skips
 	limiter
+	holding
 
 	pause      typestate.Pause
 	pausedAt   time.Time // zero unless paused
@@ -57,7 +58,6 @@ type taskType struct {
 	outages  map[outageKey]*outage // that the workers of this source share
 
 	phaseChanged chan struct{} // closed and replaced by wakeOnChange
-	holdsUntil   time.Time     // see claimSource; zero once it is stored
 
 	seenAt time.Time // when a task last arrived
 	heldAt time.Time // when tasks were last held back

@@ -15,6 +15,10 @@ const (
 	Ranks
 )
 
+// Held is the state of an Outage in which only one process may receive from the source, because
+// it holds a message in place that has few deliveries left.
+const Held = "held"
+
 // Outage is an open circuit breaker or a Retry-After that the workers of a source share. Its
 // times are by the clock of Cosmos DB.
 type Outage struct {
@@ -22,7 +26,7 @@ type Outage struct {
 	Source string               `json:"source"`
 	Type   string               `json:"type"`
 	Step   string               `json:"step,omitzero"`
-	State  string               `json:"state"` // Open or Throttled
+	State  string               `json:"state"` // Open, Throttled or Held
 	Cause  message.FailureClass `json:"cause"`
 	Since  time.Time            `json:"since"`
 	Until  time.Time            `json:"until"` // the end of the Retry-After, or when an open breaker without trials is dropped
@@ -32,11 +36,6 @@ type Outage struct {
 	Only string `json:"only,omitzero"`
 	// Trials has the earliest time of the next trial, by rank.
 	Trials [Ranks]time.Time `json:"trials,omitzero"`
-
-	// Holder is a process that holds a message in place which has few deliveries left. No other
-	// process requests messages before HeldUntil.
-	Holder    string    `json:"holder,omitzero"`
-	HeldUntil time.Time `json:"heldUntil,omitzero"`
 }
 
 // Shared is what workers poll.
