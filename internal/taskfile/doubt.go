@@ -109,7 +109,8 @@ func (s sheet) describesColumns(first []string, rest []record) bool {
 
 // totalWords label a total in the languages of common spreadsheets.
 var totalWords = strings.Fields(`total totals subtotal subtotals sum summe gesamt gesamtsumme gesamtergebnis zwischensumme insgesamt
-	totaal totale totalt totaux somme somma soma suma summa razem celkem összesen yhteensä toplam итого всего 合計 合计 总计 總計 小計 小计 합계`)
+	totaal totale totalt totaux somme somma soma suma summa razem celkem összesen yhteensä toplam итого всего 合計 合计 总计 總計 小計 小计 합계
+	average count durchschnitt mittelwert anzahl`)
 
 // totalLabel reports whether text is the label of a total, and whether it has such a word.
 func totalLabel(text string) (is, contains bool) {

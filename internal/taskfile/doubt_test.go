@@ -16,6 +16,7 @@ func TestOpen_RejectsADoubtfulRow(t *testing.T) {
 		"id,who,net\nP1,Ada,7\nP2,Bo,8\n,,7.5\n":                  "line 4, the last row, looks like a total",
 		"id,who,net\nP1,Ada,7\nP2,Bo,8\n,,=SUM(C2:C3)\n":          "line 4, the last row, looks like a total",
 		"id;net\nP1;1.000,50 €\nP2;2,25 €\nYekun;1.002,75 €\n":    "line 4, the last row, looks like a total",
+		"id,net\nP1,7\nP2,8\nAverage,7.5\n":                       "line 4, the last row, looks like a total",
 		"who;net\nAda;7\nBo;8\nSumme:;99\n":                       "line 4, the last row, looks like a total",
 		"who,net\nAda,7\nBo,8\nTotal (net),15\n":                  "line 4, the last row, looks like a total",
 		"who\nAda\nBo\nGrand Total\n":                             "line 4, the last row, looks like a total",
