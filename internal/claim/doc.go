@@ -72,7 +72,7 @@
 //	C25  A step's key is shown only if a worker has recorded it, or stored its form before the
 //	     call. A key that a replay or repair has replaced is never shown for a later call.
 //	C26  Unless it is forced, a resolve never stores a non-empty object that sets no field of the
-//	     step's recorded example.
+//	     step's recorded example, nor that example itself if it has an empty string.
 //	C27  On an existing queue, a wake-up that writes the claim replaces the workflow's other
 //	     messages, which are dropped. A message that was dropped never replaces another, so an
 //	     unfinished workflow always has one, and a failed one has its dead letter.

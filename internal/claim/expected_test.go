@@ -19,6 +19,8 @@ func TestResolve_RejectsAGuessedValue(t *testing.T) { // C26
 		{value: `{"id":"1"}`, write: true},
 		{value: `{}`, write: true},
 		{value: `{"paymentId":"1"}`},
+		{value: `{"id": ""}`},
+		{value: `{"id":""}`, force: true, write: true},
 		{value: `{"paymentId":"1"}`, force: true, write: true},
 		{value: `{"paymentId":"1"}`, all: true, write: true}, // no step reads it
 	} {

@@ -38,7 +38,7 @@ func (f *resolveFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.value, "value", "", "the step's result as JSON, for later steps that read it")
 	c.Flags().StringVar(&f.step, "step", "", "resolve only this step; the default is the step that failed")
 	c.Flags().BoolVar(&f.all, "all", false, "complete the task, because you have applied its remaining steps too")
-	c.Flags().BoolVar(&f.force, "force", false, "accept a --value that is a non-empty object and sets no expected field, and warn of no other")
+	c.Flags().BoolVar(&f.force, "force", false, "accept a --value that is a non-empty object and sets no expected field, or is the unedited example; print no warning")
 	markRequired(c, "result-ref")
 }
 
@@ -121,7 +121,7 @@ func (l *letters) resolveTask(ctx context.Context, args []string, r claim.Resolv
 // that is empty or of the wrong type, and a copy of the example that get prints. e may be nil.
 func (a *app) warnOfResult(e *wire.Expected, r claim.ResolveRequest) {
 	example := wire.ShapeOf(e, "")
-	if e == nil || r.Force || r.All || cmp.Or(r.Step, e.Step) != e.Step || example.Check(r.Value) != nil {
+	if e == nil || r.Force || r.All || cmp.Or(r.Step, e.Step) != e.Step || example.CheckResult(r.Value) != nil {
 		return
 	}
 	err := example.CheckInput(r.Value)

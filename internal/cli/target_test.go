@@ -132,6 +132,7 @@ func TestResolve_RejectsAValueWithoutAnExpectedField(t *testing.T) {
 			{"get o1" + source, command.ExitOK, `expected value {"chargeId":""}`},
 			{"find o1" + source, command.ExitOK, `if it is there (VALUE is like {"chargeId":""}): taskctl resolve o1`},
 			{resolve, command.ExitFailed, `write it like {"chargeId":""}, or pass --force`},
+			{`resolve o1 --result-ref=ch_1 --reason=r --value={"chargeId":""}` + source, command.ExitFailed, "fill in its empty strings, or pass --force"},
 			{resolve + " --force", command.ExitOK, accepted},
 		})
 	}
@@ -140,7 +141,7 @@ func TestResolve_RejectsAValueWithoutAnExpectedField(t *testing.T) {
 // Released programs may send these values.
 func TestResolve_WarnsOfADoubtfulValue(t *testing.T) {
 	t.Parallel()
-	for value, warning := range map[string]string{`{"chargeId":""}`: "only the example", "{}": "the value is empty", `{"chargeId":42}`: "wrong JSON type"} {
+	for value, warning := range map[string]string{"{}": "the value is empty", `{"chargeId":42}`: "wrong JSON type"} {
 		s := startShop(t, `order {"id":"o1"}`)
 		got := taskctl(t, s.env, "resolve", "o1", "--queue=shop", "--result-ref=ch_1", "--reason=r", "--value="+value)
 		if got.code != command.ExitOK || !strings.Contains(got.errOut, warning) {

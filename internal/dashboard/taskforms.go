@@ -127,7 +127,7 @@ func readResolve(form url.Values) (wire.ResolveOptions, error) {
 	if r.All && (err == nil || errors.Is(err, errUnedited)) { // no step is left to read the value
 		return r, nil
 	}
-	r.Step = form.Get("step")
+	r.Step, r.Force = form.Get("step"), r.Force || form.Get("unchanged") == "yes" && exampleOf(form).IsCopy(value)
 	if misfit := exampleOf(form).CheckInput(value); err == nil && misfit != nil && !r.Force && r.Step == form.Get("exampleStep") {
 		return r, unexpectedValue(misfit)
 	}

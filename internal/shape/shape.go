@@ -9,6 +9,7 @@ package shape
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -36,6 +37,15 @@ func (e Example) Check(value []byte) error {
 		return nil
 	}
 	return fmt.Errorf("the value sets none of the expected fields: write it like %s", e.JSON)
+}
+
+// CheckResult is Check for the result of a step. It also rejects the example itself if that has an empty
+// string, which later steps would use as an id. False or zero can be a real result.
+func (e Example) CheckResult(value []byte) error {
+	if e.IsCopy(value) && strings.Contains(e.JSON, `:""`) {
+		return errors.New("the value is only the example: fill in its empty strings")
+	}
+	return e.Check(value)
 }
 
 // CheckInput is Check for a value that a person has typed. It also rejects an empty value, and a wrong JSON
