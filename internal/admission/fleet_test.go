@@ -124,7 +124,7 @@ func TestFleet_ShowsAnAdoptedBreakerOnceItsWorkerHasGone(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		states, err := w.conns.Cosmos.Types().States(t.Context())
 		w.must(err)
-		if open := states.Breakers("flaky"); len(open) != 1 || open[0].Worker != "last" || open[0].State != typestate.Open {
+		if open := states.Breakers("flaky"); len(open) != 1 || open[0].Worker != "last" || open[0].State != typestate.Open || !open[0].Adopted {
 			t.Errorf("the breakers are %+v, of the reports %+v", open, states.Reports)
 		}
 	})

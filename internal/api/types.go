@@ -119,7 +119,7 @@ func (srv *Server) typeView(ctx context.Context, p typestate.Pause, states types
 
 func breakersOf(states typestate.States, taskType string) (open []wire.Breaker) {
 	for _, r := range states.Breakers(taskType) {
-		open = append(open, wire.Breaker{Worker: r.Worker, Type: r.Type, Step: r.Step, State: r.State, Cause: string(r.Cause), Since: r.Since, ExpiresAt: r.ExpiresAt})
+		open = append(open, wire.Breaker{Worker: r.Worker, Type: r.Type, Step: r.Step, State: r.State, Cause: string(r.Cause), Since: r.Since, ExpiresAt: r.ExpiresAt, Adopted: r.Adopted})
 	}
 	return open
 }

@@ -89,7 +89,11 @@ func (a *app) showTypes(types ...client.TaskType) error {
 			if b.Cause == b.State {
 				b.Cause = ""
 			}
-			breakers = append(breakers, b.State+" on "+b.Worker+detail(b.Cause))
+			where := " on "
+			if b.Adopted {
+				where = ", adopted by "
+			}
+			breakers = append(breakers, b.State+where+b.Worker+detail(b.Cause))
 		}
 		rows = append(rows, []string{plain(t.Type), state, truncate(plain(strings.Join(breakers, "; ")), 120)})
 		for _, w := range t.Warnings {

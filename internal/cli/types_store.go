@@ -91,7 +91,7 @@ func storedType(name string, states typestate.States, registered []string) clien
 	p := states.Pause(name)
 	t := client.TaskType{Type: name, Paused: p.Paused, By: p.By, Reason: p.Reason}
 	for _, r := range states.Breakers(name) {
-		t.Breakers = append(t.Breakers, client.Breaker{Worker: r.Worker, Step: r.Step, State: r.State, Cause: string(r.Cause)})
+		t.Breakers = append(t.Breakers, client.Breaker{Worker: r.Worker, Step: r.Step, State: r.State, Cause: string(r.Cause), Adopted: r.Adopted})
 	}
 	if !slices.Contains(registered, name) {
 		t.Warnings = append(t.Warnings, "no registered worker has a handler of this type: check the spelling and --cosmos-database")

@@ -48,6 +48,8 @@ type Report struct {
 	Cause     message.FailureClass `json:"cause,omitzero"` // with Deferring: that of an adopted breaker
 	Since     time.Time            `json:"since,omitzero"`
 	ExpiresAt time.Time            `json:"expiresAt"` // the report is ignored afterwards: its worker has gone
+
+	Adopted bool `json:"-"` // set by Breakers: the worker's own calls have not failed
 }
 
 // States is the state of all task types that are, or were, held back.
@@ -66,7 +68,7 @@ func (s States) Breakers(taskType string) (own []Report) {
 		case r.State != Deferring:
 			own = append(own, r)
 		case r.Cause != "":
-			r.State = Open
+			r.State, r.Adopted = Open, true
 			adopted = append(adopted, r)
 		}
 	}

@@ -23,7 +23,8 @@ type Breaker struct {
 	State     string    `json:"state"` // open or throttled
 	Cause     string    `json:"cause,omitzero"`
 	Since     time.Time `json:"since,omitzero"`
-	ExpiresAt time.Time `json:"expiresAt"` // the report is ignored afterwards: its worker has gone
+	ExpiresAt time.Time `json:"expiresAt"`        // the report is ignored afterwards: its worker has gone
+	Adopted   bool      `json:"adopted,omitzero"` // from another worker; this one's own calls have not failed
 }
 
 // Expiry is the earliest time at which a limit affects a task of a paused type.
