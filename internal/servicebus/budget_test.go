@@ -62,6 +62,19 @@ func TestBudget_CommandsOutlastThrottling(t *testing.T) {
 	})
 }
 
+func TestResubmit_InterruptEndsOnlyTheRepeats(t *testing.T) {
+	withBudget(t, 0, 1, 5*time.Minute, func(t *testing.T, f *fixture.Fixture, c *Client) {
+		all, err := c.DeadLetters("tasks").Browse(t.Context(), 0, 1)
+		f.Must(err)
+		f.Must(c.Resubmit(noWait, "tasks", all[0]))
+		f.Arm(control.Rule{Match: control.Match{Operation: "send"}, Do: "answer", Condition: string(condServerBusy)})
+		began := time.Now()
+		if err := c.Resubmit(noWait, "tasks", all[0]); err == nil || time.Since(began) > DefaultSendTimeout+time.Second {
+			t.Errorf("got %v after %v, want the error of one attempt", err, time.Since(began))
+		}
+	})
+}
+
 // At 20 credits a second, the 300th dead letter is further away than a lock lasts.
 func TestBudget_RemovalFinishesWithinItsLocks(t *testing.T) {
 	withBudget(t, 100, 300, 10*time.Second, func(t *testing.T, f *fixture.Fixture, c *Client) {

@@ -134,19 +134,21 @@ func (s *Sender) Resubmit(ctx context.Context, d delivery.Dead) error {
 	return err
 }
 
-// Resubmit is Sender.Resubmit for a queue. It keeps to the budget, and outlasts throttling.
+// Resubmit is Sender.Resubmit for a queue. It keeps to the budget, and outlasts throttling. Cancelling
+// ctx ends only the repeats: one attempt always finishes, so that it is known whether the message was sent.
 func (c *Client) Resubmit(ctx context.Context, queue string, d delivery.Dead) error {
 	s, err := c.Sender(queue)
 	if err != nil {
 		return err
 	}
-	if err := c.Pace(ctx, 1); err != nil {
+	attempt := context.WithoutCancel(ctx)
+	if err := c.Pace(attempt, 1); err != nil {
 		return err
 	}
 	return untilAdmitted(ctx, func() (bool, error) {
 		t := NewThrottle()
 		defer c.watchBusy(t)()
-		err := s.Resubmit(ctx, d)
+		err := s.Resubmit(attempt, d)
 		return errors.Is(err, message.ErrUnknown) && len(t.signals) > 0, err
 	})
 }

@@ -177,9 +177,8 @@ func (o *Operator) Discard(ctx context.Context, a Action) (deadletter.Progress, 
 	return b.run(ctx)
 }
 
-// send finishes even after an interrupt, so that it is known whether the message was sent.
 func (o *Operator) send(ctx context.Context, m delivery.Dead) error {
-	return o.sendError(o.Bus.Resubmit(context.WithoutCancel(ctx), o.Target(), m))
+	return o.sendError(o.Bus.Resubmit(ctx, o.Target(), m))
 }
 
 // predictSend returns the error that sending m would cause, if that is the message's own fault.

@@ -140,7 +140,7 @@ func (o *Operator) sendWakeUp(ctx context.Context, c *claim.Claim) error {
 	if err != nil {
 		return err
 	}
-	err = o.Bus.SendStored(context.WithoutCancel(ctx), o.Target(), encoded, map[string]string{
+	err = o.Bus.SendStored(ctx, o.Target(), encoded, map[string]string{
 		delivery.PropertyWakeUp:   delivery.NewWakeUp(len(c.Signals)),
 		delivery.PropertyNotAfter: c.NotAfter.UTC().Format(time.RFC3339Nano),
 		delivery.PropertyRun:      strconv.Itoa(c.Run),
