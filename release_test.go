@@ -172,6 +172,30 @@ func TestInPlace_BrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) { // worker
 	}
 }
 
+func TestInPlace_RestartedBrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) { // worker/W3
+	for _, handler := range []string{"idempotent", "health check"} {
+		for _, restarts := range []int{2, 4} {
+			inPlace(t, handler, false, func(w *inPlaceWorld) {
+				w.second = true
+				w.produce(20)
+				for range restarts {
+					stop := w.start(http.StatusUnauthorized)
+					time.Sleep(15 * time.Second)
+					stop()
+				}
+				w.start(http.StatusUnauthorized)
+				time.Sleep(15 * time.Second)
+				w.start(http.StatusOK)
+				w.start(http.StatusOK)
+				time.Sleep(8 * time.Minute)
+				if completed, _ := w.settled("completed"); completed != 20 {
+					t.Errorf("%s, %d restarts: %d of 20 tasks have completed", handler, restarts, completed)
+				}
+			})
+		}
+	}
+}
+
 func TestInPlace_OutageSpendsAtMostOneDelivery(t *testing.T) { // worker/W3
 	for workers, want := range map[int]int{1: 1, 3: 2} {
 		inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
@@ -284,6 +308,10 @@ func TestInPlace_WorkerThatStaysKeepsRunningOtherTypes(t *testing.T) {
 		w.start(http.StatusOK)
 		w.produceType("other", 100, 10)
 		time.Sleep(10 * time.Second)
+		states, err := w.OpenCosmos("operator").Types().States(w.Context())
+		if w.Must(err); len(states.Warnings("t")) != 1 || len(states.Warnings("other")) != 0 {
+			t.Errorf("the operator is told %q", states.Warnings("t"))
+		}
 		for _, e := range w.Hub.Events(0) {
 			if e.Kind == "delivered" && e.Client == "worker-6" {
 				t.Errorf("the new worker gets %s", e.Key)

@@ -92,6 +92,7 @@ type Options struct {
 	Peers func(ctx context.Context, taskType string) (having, live int)
 
 	IgnorePauses bool // Store only receives reports
+	Schedules    bool // the worker has a queue for retries, so it neither becomes nor follows a holder
 
 	Log   *slog.Logger // optional
 	Meter metric.Meter // optional
@@ -162,17 +163,17 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.De
 		p.held = true // so the task fails with its deadline, without a call
 		return p, delivery.Settlement{}
 	}
-	c.mu.Lock()
-	p.waits()
-	c.mu.Unlock()
 	s := delivery.RetryAfter(min(t.deferral(h, d.ConsecutiveFailures), task.NotAfter.Sub(d.BrokerNow())))
 	s.ConsecutiveFailures, s.Reason, s.Description = d.ConsecutiveFailures+1, h.reason, descriptions[h.reason]
-	switch h.reason {
-	case ReasonOpen:
-		s.Yield = offered
-		s = p.Postpone(ctx, s)
-	case ReasonPaused: // its short deferrals must not lengthen a backoff after the resume
+	if h.reason == ReasonPaused { // its short deferrals must not lengthen a backoff after the resume
 		s.ConsecutiveFailures = max(d.ConsecutiveFailures, 1)
+	}
+	if s.Yield = offered; h.reason == ReasonOpen {
+		s = p.Postpone(ctx, s)
+	} else {
+		c.mu.Lock()
+		p.waits()
+		c.mu.Unlock()
 	}
 	observe.Count(ctx, c.instruments.deferrals, keyType.String(t.name), keyReason.String(h.reason))
 	return nil, s

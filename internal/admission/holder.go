@@ -31,7 +31,7 @@ type holding struct {
 
 // waits records that the task is going to wait. The caller holds c.mu.
 func (p *permit) waits() {
-	if !p.inPlace || p.deliveries < lateDelivery {
+	if p.c.options.Schedules || p.deliveries < lateDelivery {
 		return
 	}
 	now := time.Now()
@@ -65,7 +65,7 @@ func (l *outageList) hold(t *taskType, now time.Time) {
 // excludedFor returns how long only another worker may receive. The caller holds c.mu.
 func (c *Controller) excludedFor(now time.Time) (wait time.Duration) {
 	for _, t := range c.types {
-		if o := t.outages[heldKey]; o != nil && o.Only != c.process {
+		if o := t.outages[heldKey]; o != nil && o.Only != c.process && !c.options.Schedules {
 			wait = max(wait, o.Until.Sub(now))
 		}
 	}
@@ -77,7 +77,7 @@ func (c *Controller) followHolder(ctx context.Context) {
 	wait := c.excludedFor(time.Now())
 	if wait > 0 && !c.excluded {
 		c.options.Log.LogAttrs(ctx, slog.LevelWarn, "receiving left to another worker", slog.Duration("delay", wait),
-			slog.String("remedy", "messages that wait in place have few deliveries left: stop replacing workers until they have run, and give a subscription without sessions a retry queue"))
+			slog.String("remedy", "messages that wait in place have few deliveries left: stop replacing workers until they have run, or give the subscription a retry queue"))
 	}
 	if c.excluded = wait > 0; c.excluded {
 		signal(c.closed)

@@ -217,10 +217,10 @@ func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 				reports = append(reports, typestate.Report{Type: t.name, Step: b.step.Name, State: typestate.Open, Cause: b.cause, Since: b.openedAt.UTC()})
 			}
 		}
-		if now.Before(t.throttle.until) {
+		if now.Before(t.throttle.until) && !c.stopped {
 			reports = append(reports, typestate.Report{Type: t.name, State: typestate.Throttled, Cause: message.FailureThrottled, Since: t.throttle.since.UTC()})
 		}
-		if len(reports) == before && (now.Sub(t.heldAt) < quiet || len(t.queue) > 0 || now.Before(t.adoptedUntil)) {
+		if len(reports) == before && (now.Sub(t.heldAt) < quiet || len(t.queue) > 0 || now.Before(message.Latest(t.throttle.until, t.adoptedUntil)) || c.excluded && t.outages[heldKey] != nil) {
 			reports = append(reports, deferring)
 		}
 	}
@@ -231,5 +231,5 @@ func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 // has no trial that could close it, and its alert would never clear. Until a trial is due, Gate
 // may hide the tasks.
 func (t *taskType) reportsOpen(now time.Time, b *breaker) bool {
-	return b.open() && !b.outdated && (t.running > 0 || now.Sub(t.seenAt) < quiet || t.fleetWait(b, "", now) > 0)
+	return b.open() && !b.outdated && (t.running > 0 || now.Sub(t.seenAt) < quiet || t.fleetWait(b, "", now) > 0 || t.c.excluded)
 }

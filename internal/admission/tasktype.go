@@ -58,6 +58,8 @@ type taskType struct {
 	outages  map[outageKey]*outage // that the workers of this source share
 
 	phaseChanged chan struct{} // closed and replaced by wakeOnChange
+	workersSeen  int           // by the last call of offers
+	joined       bool          // their number has grown since the last offer
 
 	seenAt time.Time // when a task last arrived
 	heldAt time.Time // when tasks were last held back

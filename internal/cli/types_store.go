@@ -89,9 +89,11 @@ func registeredTypes(ctx context.Context, db *cosmos.Database) (names []string, 
 
 func storedType(name string, states typestate.States, registered []string) client.TaskType {
 	p := states.Pause(name)
-	t := client.TaskType{Type: name, Paused: p.Paused, By: p.By, Reason: p.Reason}
+	t := client.TaskType{Type: name, Paused: p.Paused, By: p.By, Reason: p.Reason, Warnings: states.Warnings(name)}
 	for _, r := range states.Breakers(name) {
-		t.Breakers = append(t.Breakers, client.Breaker{Worker: r.Worker, Step: r.Step, State: r.State, Cause: string(r.Cause), Adopted: r.Adopted})
+		t.Breakers = append(t.Breakers, client.Breaker{
+			Worker: r.Worker, Type: r.Type, Step: r.Step, State: r.State, Cause: string(r.Cause), Since: r.Since, ExpiresAt: r.ExpiresAt, Adopted: r.Adopted,
+		})
 	}
 	if !slices.Contains(registered, name) {
 		t.Warnings = append(t.Warnings, "no registered worker has a handler of this type: check the spelling and --cosmos-database")

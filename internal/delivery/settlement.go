@@ -112,9 +112,10 @@ func Reject(reason, description string) Settlement {
 // LetExpire leaves the message locked until its lock expires.
 func LetExpire() Settlement { return Settlement{Action: Leave} }
 
-// MaxReleases is how many of a message's deliveries may end with Settlement.Yield in place of a wait
-// in place. The SDK cannot give a message back without spending one.
-const MaxReleases = 2
+// MaxReleases is the last delivery of a message that may end with Settlement.Yield in place of a wait
+// in place. The SDK cannot give a message back without spending one. It leaves three of the default
+// ten, and restarts of a broken worker may have spent the earlier ones.
+const MaxReleases = 7
 
 // Releasable reports whether Settlement.Yield gives the message back if it would wait in place.
 // Closing a session spends no delivery.

@@ -103,7 +103,7 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 			d.released = true
 			return s, delivery.Leave, nil
 		case s.Yield && current.InPlace && current.Releasable():
-			r.yield.stepAside(releaseRests[max(d.Count, 1)-1])
+			r.yield.stepAside(releaseRest(d.Count))
 			d.slot.Park(ctx, yieldBatch) // until the link has no credit
 			return s, delivery.Abandon, nil
 		case s.InPlace:

@@ -26,9 +26,14 @@ const (
 // receivers can stay in step, so that each task returns while its own worker rests.
 var handOnRest = backoff.Policy{Min: 2 * time.Second, Max: 2 * time.Second, Late: 0.25}
 
-// releaseRests are the rests after a receiver has abandoned a message that would wait in place, by
-// its delivery count. A message returns if the other receivers were busy throughout the rest.
-var releaseRests = [delivery.MaxReleases]time.Duration{yieldRest, 30 * time.Second}
+// releaseRest returns the rest after a receiver has abandoned a message that would wait in place. A
+// message returns if the other receivers were busy throughout the rest.
+func releaseRest(deliveries int) time.Duration {
+	if deliveries <= 1 {
+		return yieldRest
+	}
+	return 30 * time.Second
+}
 
 // yielder lets a receiver give up its place among those that wait for messages. Service Bus
 // promises no rotation, so a receiver that always has credit might get every task, although it

@@ -38,7 +38,7 @@ const (
 	longestTrial = 5 * time.Minute
 	opensAfter   = 3 // failures of a non-idempotent step; an idempotent one takes up to five
 	maxFleet     = 20
-	maxReleases  = 2 // deliveries that a worker spends to leave a message to the others
+	maxReleases  = 7 // the last delivery that a worker spends to leave a message to the others
 )
 
 // endpoints returns a feature's own steps: an idempotent one, and non-idempotent ones with and without a health check.

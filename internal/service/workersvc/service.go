@@ -103,6 +103,7 @@ func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 	options := admission.Options{Handlers: s.handlers, Slots: s.cfg.Slots, Poll: s.cfg.PausePoll, Worker: s.cfg.ID, Log: s.deps.Log, Meter: meter}
 	s.peers = s.newPeers()
 	options.Source, options.Rates, options.Peers = s.setup().Source(), s.conns.Cosmos.Rates(), s.peers.count
+	options.Schedules = s.cfg.Topic == "" || s.cfg.RetryQueue != ""
 	if s.cfg.PausePoll > 0 || s.consumer != nil && len(s.handlers) > 0 { // the search for overdue claims needs the reports
 		options.Store, options.IgnorePauses = s.conns.Cosmos.Types(), s.cfg.PausePoll == 0
 	}
