@@ -270,6 +270,20 @@ func TestInPlace_PauseAndRateLimitLeaveDeliveries(t *testing.T) { // worker/W3
 	}
 }
 
+func TestInPlace_RetriesLeaveDeliveries(t *testing.T) { // worker/W3
+	inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
+		w.produce(10)
+		for range 14 { // 500 opens no breaker
+			stop := w.start(http.StatusInternalServerError)
+			time.Sleep(8 * time.Second)
+			stop()
+		}
+		if _, deliveries := w.settled(""); deliveries < 5 || deliveries > 6 {
+			t.Errorf("up to %d deliveries, want 5 or 6", deliveries)
+		}
+	})
+}
+
 func TestInPlace_OthersReceiveOnceTheHolderHasRunItsTasks(t *testing.T) {
 	inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
 		w.second = true
