@@ -41,15 +41,15 @@ func TestYield_ReleasesASessionWithoutSpendingADelivery(t *testing.T) {
 	})
 }
 
-func TestYield_SpendsTwoDeliveriesAtMost(t *testing.T) {
+func TestYield_LeavesTheLastDeliveries(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var yields atomic.Int32
 		r := w.subscriber()
 		r.RetryInPlace = true
 		w.send(r.Topic, "m")
 		defer w.run(r, yielding(&yields))()
-		if time.Sleep(30 * time.Minute); yields.Load() != 2+1 {
-			t.Errorf("%d deliveries, want two releases and a wait in place", yields.Load())
+		if time.Sleep(30 * time.Minute); yields.Load() != 7+1 {
+			t.Errorf("%d deliveries, want seven releases and a wait in place, which leaves two of the default ten", yields.Load())
 		}
 	})
 }
