@@ -183,7 +183,7 @@ func TestSent_OfAGoWorkflow(t *testing.T) {
 		o.id = o.sys.Submit("order", 1)
 		o.sys.Wait(o.id)
 		want := []client.StepSent{
-			{Step: "own key", Sent: client.Sent{Key: "shop-" + o.id, KeyIn: "Idempotency-Key", Downstream: "POST https://api.example"}},
+			{Step: "own key", Sent: client.Sent{Key: "shop-" + o.id, KeyIn: "Idempotency-Key", Downstream: "api.example"}},
 			{Step: "mail", Sent: client.Sent{Key: o.sys.Sent("mails")[0].MessageID, KeyIn: "MessageID", Downstream: "mails"}},
 		}
 		for i := range 10 {

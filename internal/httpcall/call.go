@@ -71,7 +71,7 @@ func (c *Call) Correct(o handler.Outcome) handler.Outcome {
 	return o
 }
 
-// Sent returns the origin and the key header of the call's request, as far as the transport has seen them.
+// Sent returns the host and the key header of the call's request, as far as the transport has seen them.
 func (c *Call) Sent() handler.Sent {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -132,7 +132,7 @@ func (c *Call) start(r *request, own bool) (*record, bool) {
 	c.urls = append(c.urls[max(len(c.urls)-maxURLs+1, 0):], r.URL)
 	if own && r.effectful {
 		if name, key := r.key(); key != "" || c.effect.Key == "" {
-			c.effect = handler.Sent{Key: key, KeyIn: name, Downstream: r.Method + " " + r.URL.Scheme + "://" + r.URL.Host} // a path may be secret
+			c.effect = handler.Sent{Key: key, KeyIn: name, Downstream: r.URL.Host} // the path may be secret
 		}
 	}
 	return &record{call: c, entry: c.evidence.start(r.identity, r.effectful)}, true
