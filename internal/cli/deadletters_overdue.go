@@ -5,14 +5,52 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/standalone"
 )
 
 // resendAdvice is the fix for an overdue claim.
 const resendAdvice = "send the message again with the same type and payload"
+
+// whyNoDeadLetter returns the advice for a key or claim id that selects no dead letter. An earlier
+// command may have removed it, so the advice depends on the recorded status.
+func (l *letters) whyNoDeadLetter(ctx context.Context, op *standalone.Operator, name string) string {
+	get := commandLine("get", []string{name}, l.flags()) + " shows it"
+	db, err := l.app.OpenStore()
+	if err != nil {
+		return get
+	}
+	defer db.Close()
+	// The claim is read second, so that it shows a replay that has left the queue.
+	backlog, backlogErr := op.Bus.Oldest(ctx, op.Source.Entity(), op.Source.RetryQueue)
+	found, err := l.app.recordsOfKey(ctx, db, op, name, "", true)
+	switch _, notID := deadletter.ParseID(strings.TrimPrefix(name, standalone.RetryPrefix)); {
+	case err == nil && len(found) == 0 && notID == nil:
+		return "if " + name + " is from the ID column, pass it as --sequence " + name + "; " + l.listCommand() + " shows the keys"
+	case err == nil && len(found) == 0:
+		return l.showsIDs()
+	case err != nil || len(found) > 1 || found[0].Claim == nil:
+		return "its task may have no dead letter any more: " + get
+	}
+	r := foundRecords(ctx, db, op.Fleet.Now, found)[0]
+	status := fmt.Sprintf("its task is %s in run %d", r.Claim.Status, r.Claim.Run)
+	failed, mayBeQueued := r.Claim.Status == claim.StatusFailed, backlogErr != nil || !backlog.IsZero()
+	switch {
+	case r.Claim.Discarded():
+		return status + ", and an operator has discarded it: only if you still need it, " + resendAdvice
+	case failed && mayBeQueued:
+		return status + " until a worker starts its replay, which may be queued: wait for the workers; " + l.listCommand() + " shows it as overdue if its dead letter is lost"
+	case failed:
+		return status + ", and no replay is queued: to recreate its dead letter, " + resendAdvice
+	case !r.Overdue.IsZero() && (backlog.IsZero() || backlog.After(r.Overdue)):
+		return status + ", and its message is overdue: " + resendAdvice
+	}
+	return status + ", and needs no replay or resolve: " + get
+}
 
 // overdueView is the JSON form of an overdue claim.
 type overdueView struct {

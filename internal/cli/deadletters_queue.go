@@ -87,7 +87,11 @@ func (l *letters) messageIDs(ctx context.Context, op *standalone.Operator, args 
 	case l.alias:
 		return args, op.CheckNumbers(ctx, args)
 	}
-	return op.IDsOf(ctx, args, pick)
+	ids, err := op.IDsOf(ctx, args, pick)
+	if missing, ok := errors.AsType[standalone.SelectionError](err); ok && missing.Run == 0 {
+		return nil, command.Failed(err, l.whyNoDeadLetter(ctx, op, missing.ID))
+	}
+	return ids, err
 }
 
 func (b *replayBatch) replayMessages(c *cobra.Command, args []string) error {

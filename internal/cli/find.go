@@ -244,7 +244,7 @@ func (r foundRecord) outcome() []string {
 	case c.Result != nil:
 		text += detail(c.Result.Ref)
 	case c.Status == claim.StatusFailed && c.Failure != nil:
-		text, advice = text+"; "+c.Failure.Reason+detail(c.Failure.Description), "; if it has no dead letter and no queued replay, a resend recreates the dead letter"
+		text += "; " + c.Failure.Reason + detail(c.Failure.Description)
 		if c.Discarded() {
 			advice = "; an operator discarded it: a resend recreates its dead letter"
 		}

@@ -61,7 +61,6 @@ func TestOverdue_ListAndFind(t *testing.T) {
 	s.expect(t, "dead-letters replay --queue=shop --reason=r "+id, command.ExitFailed, resendAdvice)
 	s.expect(t, "standalone list --queue=shop", command.ExitOK, "\n7103 ", " FAILED ", "recreates its dead letter")
 	s.expect(t, "standalone list --queue=shop --output=json", command.ExitOK, `"key": "7103"`, `"status": "FAILED"`)
-	s.expect(t, "find 7103", command.ExitOK, "if it has no dead letter and no queued replay, a resend recreates the dead letter")
 	unlisted("find 7103 --output=json") // find has read no dead letter
 	got := taskctl(t, s.env, "standalone", "discard", "--queue=shop", "--key=7103", "--reason=refunded")
 	if got.code != command.ExitOK || !strings.Contains(got.errOut, "of key 7103: discarded") || strings.Contains(got.errOut, "warning") {

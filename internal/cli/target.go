@@ -295,8 +295,7 @@ func (t *target) explain(err error) error {
 	case isSelection && selection.Run > 0:
 		return command.Failed(err, "that run may have been replayed before: "+commandLine("get", []string{selection.ID}, t.flags())+" shows the last one")
 	case isSelection:
-		next := " shows the keys, and taskctl get a task that has no dead letter any more; pass an ID such as 17-4f2a as --sequence ID. For an overdue claim, first " + resendAdvice
-		return command.Failed(err, t.listCommand()+t.wording(next, " shows the IDs; pass the same --from and --retry-queue"))
+		return command.Failed(err, t.showsIDs()+t.wording("", "; pass the same --from and --retry-queue"))
 	case isRemoval:
 		next := "repeat a discard; otherwise wait until the tasks have finished, and discard what " + t.listCommand() + ` shows as "already done"`
 		if why := servicebus.WhyUnavailable(err); why != "" {

@@ -157,7 +157,7 @@ var intended = []rewrite{
 	{`^dead-letters replay (unknown --|partial --payload).*--dry-run`, `(left run 1 |detail: ).*`, "$1"},
 	{`^dead-letters replay rejected --assert-not-applied --dry-run`, `would be replayed|left|(run 1 |detail: |dead-letters: ).*`, "$1"},
 	// The release advised waiting for a replay, which a task that has lost its dead letter cannot get.
-	{`^find`, `this status stays until a replay starts`, "if it has no dead letter and no queued replay, a resend recreates the dead letter"},
+	{`^find`, `; this status stays until a replay starts`, ""},
 }
 
 // Each version's taskctl and orchestrator get a copy of the release's data, and the same commands.
