@@ -32,6 +32,8 @@ func (s *Server) submitAction(w http.ResponseWriter, r *http.Request, escaped, a
 		http.Redirect(w, r, deadLettersPath+"?done="+url.QueryEscape(id), http.StatusSeeOther)
 	case err == nil:
 		http.Redirect(w, r, executionAddress(id)+"?done="+done, http.StatusSeeOther)
+	case rejected && rejection.Status == http.StatusPreconditionFailed:
+		s.showExecution(w, r, id, rejectedForm{action, r.PostForm, stale(rejection.Status)})
 	case rejected && rejection.Status != http.StatusNotFound:
 		s.showExecution(w, r, id, rejectedForm{action, r.PostForm, rejection})
 	default:

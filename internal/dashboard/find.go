@@ -49,13 +49,13 @@ const (
 )
 
 // find shows the claims, receipts and dead letters of a business key in every source, with
-// the error of a rejected signal, if any.
+// the error of a rejected form, if any.
 func (s *Server) find(w http.ResponseWriter, r *http.Request, rejected rejectedForm) {
 	if s.showOnlyError(w, r, findPath, rejected) {
 		return
 	}
 	query := r.URL.Query()
-	data := findPage{layout: s.layout(r, "Find", findPath), Key: query.Get("key")}
+	data := findPage{layout: s.layout(r, "Find", findPath), Key: cmp.Or(query.Get("key"), rejected.form.Get("taskKey"))}
 	data.Done = confirmations[query.Get("done")]
 	var sources []Source
 	if data.Key != "" {

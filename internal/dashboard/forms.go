@@ -69,6 +69,16 @@ func invalid(detail string) *problem {
 	return &problem{Status: http.StatusBadRequest, Title: "Invalid request", Detail: detail}
 }
 
+const staleTitle = "Nothing was done"
+
+// stale rejects a form whose task has changed since its page was loaded.
+func stale(status int) *problem {
+	return &problem{Status: status, Title: staleTitle, Detail: "the task has changed since the form was loaded, possibly because this action was already taken"}
+}
+
+// IsStale reports whether p rejects such a form. The page explains that better than a status code.
+func (p *problem) IsStale() bool { return p.Title == staleTitle }
+
 func checkReason(reason string) error {
 	if strings.TrimSpace(reason) == "" || utf8.RuneCountInString(reason) > execution.MaxOperatorReason {
 		return invalid(fmt.Sprintf("enter a reason of at most %d characters", execution.MaxOperatorReason))

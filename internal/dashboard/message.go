@@ -10,6 +10,8 @@ import (
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
+	"oneeffect/internal/execution"
+	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 )
 
@@ -33,8 +35,11 @@ func messageTask(source Source, m deadletter.Message, rejected rejectedForm) tas
 	t := task{
 		Situation: api.SituationOfMessage(m, source.forActions()), Body: showBody(m.Dead, messageAddress("body", source.Name, m.ID)),
 		address:  func(action string) string { return messageAddress(action, source.Name, m.ID) },
-		hidden:   func() []field { return []field{{"version", m.Version()}, {"nonce", rand.Text()}} },
+		hidden:   func() []field { return []field{{"version", m.Version()}, {"nonce", rand.Text()}, {"taskKey", m.Key()}} },
 		rejected: rejected,
+	}
+	if c := m.Claim; c != nil && c.Status == claim.StatusFailed && c.Failure != nil && c.Failure.Reason == message.StepResolved && !m.NeverRan() {
+		t.Failure = &execution.Failure{Reason: c.Failure.Reason, Description: c.Failure.Description} // the dead letter is older
 	}
 	if err := m.Repairable(); err != nil {
 		t.CannotRepair = err.Error()
@@ -63,6 +68,11 @@ func (s *Server) showMessage(w http.ResponseWriter, r *http.Request, rejected re
 		return
 	}
 	source, m, err := s.readMessage(r)
+	if err != nil && rejected.status() == http.StatusNotFound { // the task outlasts its dead letter
+		rejected.problem = stale(http.StatusNotFound)
+		s.find(w, r, rejected)
+		return
+	}
 	if err != nil {
 		s.renderError(w, r, sourcesPath, err)
 		return

@@ -61,7 +61,13 @@ func (q queueLetters) groups(r *http.Request, f deadletter.Filter) (deadletter.S
 func (q queueLetters) bulk(r *http.Request, request bulkRequest, report func(result, int)) (err error) {
 	all := standalone.Action{
 		Selection: standalone.Selection{Filter: request.Filter}, DryRun: request.Preview,
-		Report: func(r standalone.Result, p deadletter.Progress) { report(messageResult(q.source.Name, r), p.Total) },
+		Report: func(r standalone.Result, p deadletter.Progress) {
+			shown := messageResult(q.source.Name, r)
+			if request.Action == "replay" && r.Outcome == deadletter.Skipped && request.Filter.Verdict == "" && !request.Filter.Replays(r.Verdict) {
+				shown.Detail = r.Why // selecting the verdict would not let most of these run
+			}
+			report(shown, p.Total)
+		},
 	}
 	if !request.Preview {
 		all.Only = map[string]bool{}
@@ -98,7 +104,9 @@ func queueProblem(err error) error {
 		return &problem{Status: http.StatusNotFound, Title: "Not found", Detail: err.Error()}
 	case errors.Is(err, standalone.ErrNoTarget):
 		return &problem{Status: http.StatusConflict, Title: "No retry queue", Detail: err.Error() + ": " + standalone.UseRetryQueue}
-	case reused, errors.Is(err, standalone.ErrChanged):
+	case errors.Is(err, standalone.ErrChanged):
+		return stale(http.StatusConflict)
+	case reused:
 		return &problem{Status: http.StatusConflict, Title: "Changed", Detail: err.Error()}
 	}
 	return &problem{Status: http.StatusBadGateway, Title: "Failed", Detail: err.Error()}

@@ -98,7 +98,7 @@ func (t task) Cause() *shownError {
 	} else if t.Workflow != nil {
 		e.Text = t.Workflow.Compensating
 	}
-	if call := t.LastError; call != nil {
+	if call := t.LastError; call != nil && e.Reason != message.StepResolved {
 		if !strings.Contains(e.Text, call.Error) {
 			e.Call = call.Error
 		}
@@ -155,10 +155,11 @@ func (t task) Applied() string {
 // NeedsCheck reports whether the next action depends on what the operator finds at the downstream.
 func (t task) NeedsCheck() bool { return t.Next() == api.NextCheck }
 
-// Unblock is the advice if no message can be sent to the task's workers.
-func (t task) Unblock() string {
-	return "The task cannot run again yet, because " + inBrowserTerms.Replace(detailOf(queueProblem(t.Offers.CannotSend))) + "."
-}
+// Blocked reports whether the next action is missing, because no message can be sent to the task's workers.
+func (t task) Blocked() bool { return t.Next() == api.NextUnblock }
+
+// Unblock returns the cause of Offers.CannotSend, and its fix.
+func (t task) Unblock() string { return detailOf(queueProblem(t.Offers.CannotSend)) }
 
 var waitAdvice = map[string]string{
 	api.WaitPaused:           "Resume the type when the reason for the pause is gone.",
@@ -166,7 +167,7 @@ var waitAdvice = map[string]string{
 	claim.WaitHandlerChanged: "Deploy the handler that started this task.",
 }
 
-// Advice states what to do, unless the task NeedsCheck.
+// Advice states what to do, unless the task NeedsCheck or is Blocked.
 func (t task) Advice() string {
 	switch next := t.Next(); {
 	case t.Discarded:
@@ -187,8 +188,6 @@ func (t task) Advice() string {
 		return "A cancel undoes nothing. Check the downstream, and undo what you do not want."
 	case !t.Failed():
 		return "Nothing."
-	case next == api.NextUnblock:
-		return t.Unblock()
 	case next == api.NextDiscard:
 		return "Discard this dead letter. Its work is done."
 	case next == api.NextRepair:

@@ -162,3 +162,13 @@ func TestTask_PrefillsAndChecksTheValueOfAResolve(t *testing.T) {
 		}
 	})
 }
+
+func TestStaleForm_ShowsTheTaskAsItIsNow(t *testing.T) {
+	withDashboard(t, func(t *testing.T, d *testDashboard) {
+		d.failAt("a", journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown}, nil)
+		time.Sleep(30 * time.Minute)
+		page := d.page("a")
+		d.expect(d.post("/executions/a/resolve", fill(page, "resolve"), "resultRef", "ch_1", "all", "yes"), "?done=resolve")
+		d.expect(answers(d.post("/executions/a/replay", fill(page, "assert"))), "<strong>Nothing was done</strong>: ", "The task completed", "!(412)", "!Precondition", "!ETag")
+	})
+}

@@ -41,3 +41,11 @@ func TestExecution_ShowsALongWorkflowAsText(t *testing.T) {
 		}
 	})
 }
+
+func TestOverview_DoesNotDenyThatAWorkflowWaits(t *testing.T) {
+	withDashboard(t, func(t *testing.T, d *testDashboard) {
+		d.CreatePrint("waiting")
+		d.PutPrintClaim("waiting", apitest.AwaitsApproval)
+		d.expect(d.do(http.MethodGet, "/overview", nil).Body.String(), "that is not scheduled, sleeping or waiting for a signal: none.", "!Oldest waiting task")
+	})
+}

@@ -22,6 +22,8 @@ import (
 
 const hostileNote = `</textarea></pre><img src=x onerror=window.ran=1>`
 
+const longQueue = "orders.from.the.webshop"
+
 // carrier is a downstream without idempotency keys, which counts shipments by order.
 type carrier struct {
 	mu        sync.Mutex
@@ -114,7 +116,7 @@ func startOrders(t *testing.T, downstream http.Handler) (programs, string) {
 	server := httptest.NewServer(downstream)
 	t.Cleanup(server.Close)
 	p := programs{t: t, dir: t.TempDir()}
-	p.write("entities.json", `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Queues":[{"Name":"orders","Properties":{"LockDuration":"PT1M"}}],"Topics":[]}],"Logging":{"Type":"File"}}}`)
+	p.write("entities.json", `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Queues":[{"Name":"orders","Properties":{"LockDuration":"PT1M"}},{"Name":"`+longQueue+`","Properties":{"LockDuration":"PT1M"}}],"Topics":[]}],"Logging":{"Type":"File"}}}`)
 	p.write("handlers.yaml", fmt.Sprintf("- {type: order.ship, request: {url: %q}, idempotency: {honoured: false}}", server.URL))
 	const anyPort = "127.0.0.1:0"
 	at := p.start("emulator", "-config", "entities.json", "-amqp", anyPort, "-cosmos", anyPort, "-control", anyPort, "-downstream", anyPort)
@@ -228,5 +230,26 @@ func (b *browser) reloadUntil(selector, want string) {
 	for b.text(selector) != want {
 		time.Sleep(100 * time.Millisecond)
 		b.do(chromedp.Reload()) // fails when the tab's time is over
+	}
+}
+
+func TestConsole_CutsNoShortText(t *testing.T) {
+	t.Parallel()
+	p, address := startOrders(t, &carrier{})
+	p.start("worker", "-queue", longQueue, "-format", "json", "-key", ".body.orderId", "-type", "order.ship", "-type-from", "none")
+	p.run("oneeffect", "send", "orders", `{"orderId":1,"postcode":"0000","name":"Ada","street":"Main Street 1","city":"Delft","cents":500}`)
+	b := open(t, address)
+	home := evaluate[string](b, "location.href")
+	b.do(chromedp.Navigate(home + "workers"))
+	b.reloadUntil("tbody tr:last-child th", longQueue)
+	if height := evaluate[int](b, `(r => (r.selectNodeContents(document.querySelector("tbody tr:last-child th")), Math.round(r.getBoundingClientRect().height)))(new Range())`); height > 25 {
+		t.Errorf("the source's name is %d px high, so it is split over lines", height)
+	}
+	b.do(chromedp.Navigate(home + "find?key=1"))
+	b.reloadUntil(".found .status", "FAILED")
+	b.reloadUntil(".body h2", "PAYLOAD")
+	b.size(400, 900)
+	if hidden := evaluate[int](b, `(e => e.scrollHeight - e.clientHeight)(document.querySelector("#body"))`); hidden > 0 {
+		t.Errorf("%d px of a payload of eight lines are hidden at 400 px", hidden)
 	}
 }

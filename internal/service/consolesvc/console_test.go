@@ -184,7 +184,7 @@ func TestConsole_AssertionNeedsTheClaimThatWasSeen(t *testing.T) {
 		}
 		clicks.Wait()
 		c.expectEffects(1)
-		c.expect(c.request("/message/discard?source=orders&id=2", duplicate), "its claim has changed", "already done", `!id="replay"`)
+		c.expect(c.request("/message/discard?source=orders&id=2", duplicate), "the task has changed", "already done", `!id="replay"`)
 	})
 }
 
