@@ -183,7 +183,13 @@ func (srv *Server) blockedByType(ctx context.Context, taskType string, fallback 
 		return &wire.Cause{Reason: WaitBreakerOpen, Description: fmt.Sprintf("worker %s is holding back this type (%s)", open[0].Worker, why)}
 	}
 	if fallback.Reason == WaitQueued && states.Defers(taskType) {
-		return &wire.Cause{Reason: WaitQueued, Description: fallback.Description + "; a limit, Retry-After, outage or pause has held back this type, so the task may be scheduled for a later try"}
+		return &wire.Cause{Reason: WaitQueued, Description: fallback.Description + heldBackHint}
 	}
 	return fallback
 }
+
+// heldBackHint names a possible cause only: a worker's report outlasts the limit or outage.
+const heldBackHint = "; a limit, Retry-After, outage or pause has held back this type, so the task may be scheduled for a later try"
+
+// pickUpTime is how long a healthy worker may take to start a replayed or resolved task.
+const pickUpTime = 5 * time.Second

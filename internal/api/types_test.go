@@ -146,3 +146,21 @@ func TestPause_CountsAWorkflowsLimitsFromItsLastWait(t *testing.T) {
 		}
 	})
 }
+
+func TestTypes_NewRunIsNotYetHeldBack(t *testing.T) {
+	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+		env.CreatePrint("82f3")
+		env.FailPrint("82f3", message.DownstreamRejected)
+		report := typestate.Report{Worker: "w", Type: "letter.print", State: typestate.Deferring, ExpiresAt: time.Now().Add(time.Hour)}
+		if err := env.Types.(*cosmos.TypeStore).Report(t.Context(), "w", []typestate.Report{report}); err != nil {
+			t.Fatal(err)
+		}
+		env.Post("/v1/executions/82f3/replay", `{"reason":"r"}`, 200, "RUNNING")
+		for _, want := range []bool{false, true} {
+			if got := env.View("82f3").Waiting; got.Reason != api.WaitQueued || strings.Contains(got.Description, "held back") != want {
+				t.Errorf("%+v, want held back: %t", got, want)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
+}

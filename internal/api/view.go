@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -104,6 +105,9 @@ func (srv *Server) view(ctx context.Context, s execution.Stored) (View, error) {
 	switch e.Status {
 	case execution.Running:
 		v.Waiting = srv.waitingFor(ctx, execution.Summary{Summary: wire.Summary{Type: e.Type, Run: e.Run, RunAt: e.RunAt}}, stored, now)
+		if n := len(e.History); v.Waiting != nil && e.Run > 1 && n > 0 && now.Sub(e.History[n-1].At) < pickUpTime {
+			v.Waiting.Description = strings.Replace(v.Waiting.Description, heldBackHint, "", 1)
+		}
 	case execution.Completed:
 		if c == nil || c.Result == nil {
 			v.warn("the result value is unavailable: the claim has expired or is not readable yet")
