@@ -12,7 +12,7 @@ type Sent struct {
 	// KeyIn is what carried Key: a header's name, "body field /NAME" or "MessageID". If it is
 	// empty, the handler was given Key and decided how to send it.
 	KeyIn string `json:"keyIn,omitzero"`
-	// Downstream is the method and URL without secrets or payload values, or a queue or topic.
+	// Downstream is the method and URL without secrets or payload values, the host that a Go handler called, or a queue or topic.
 	Downstream string `json:"downstream,omitzero"`
 }
 
