@@ -214,7 +214,14 @@ func (t *target) open(ctx context.Context) (op *standalone.Operator, done func()
 		Bus: bus, Claims: db.Claims(), Records: db.Finder(), Timeout: t.app.StoreLimit,
 		Warn: func(text string) { fmt.Fprintln(t.app.Stderr, "warning: "+text) },
 	}
+	stopWatching := bus.WhenThrottled(func() {
+		if t.app.progress().enabled {
+			fmt.Fprintln(t.app.Stderr) // a status line may be shown
+		}
+		fmt.Fprintln(t.app.Stderr, "warning: Service Bus is throttling requests: taskctl repeats each send for up to 4 minutes, and Ctrl-C stops it after the current attempt")
+	})
 	done = func() {
+		stopWatching()
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), servicebus.DefaultSettleTimeout)
 		defer cancel()
 		_ = bus.Close(ctx) // every operation has already been acknowledged

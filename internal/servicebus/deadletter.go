@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
@@ -151,6 +152,24 @@ func (c *Client) Resubmit(ctx context.Context, queue string, d delivery.Dead) er
 		err := s.Resubmit(attempt, d)
 		return errors.Is(err, message.ErrUnknown) && len(t.signals) > 0, err
 	})
+}
+
+// WhenThrottled calls report in another goroutine when a send first gets server-busy. It is not called after stop has returned.
+func (c *Client) WhenThrottled(report func()) (stop func()) {
+	t, stopped, wg := NewThrottle(), make(chan struct{}), new(sync.WaitGroup)
+	unwatch := c.watchBusy(t)
+	wg.Go(func() {
+		select {
+		case <-t.signals:
+			report()
+		case <-stopped:
+		}
+	})
+	return func() {
+		unwatch()
+		close(stopped)
+		wg.Wait()
+	}
 }
 
 // CheckResubmit predicts whether Resubmit would reject a dead letter, and sends nothing.
