@@ -121,6 +121,9 @@ type ETag = wire.ETag
 // Eligibility reports whether a failed task can be replayed.
 type Eligibility = wire.Eligibility
 
+// Correction is a resolved step whose value a second resolve can replace.
+type Correction = wire.Correction
+
 // BatchResult is the outcome of one submission of a batch.
 type BatchResult = apierror.BatchResult
 

@@ -35,6 +35,8 @@ type Offers struct {
 	Wake         bool   // a repeated signal sends the wake-up, which its first sender may have failed to send
 	CannotSend   error  // why the actions that send a message are missing
 
+	Correction wire.Correction // of the value of an earlier resolve; it requires Resolve
+
 	Resolve, Repair, Discard, Cancel, Signal bool
 }
 
@@ -47,7 +49,7 @@ func SituationOf(v View) Situation {
 	if a == nil {
 		return Situation{v, Offers{Cancel: v.Status == execution.Running, Signal: v.readsSignals()}}
 	}
-	o := Offers{Verdict: a.Verdict, Why: a.Why, Barred: a.Barred, Discard: !v.Discarded}
+	o := Offers{Verdict: a.Verdict, Why: a.Why, Barred: a.Barred, Discard: !v.Discarded, Correction: a.Correction}
 	if v.FailedWith(message.IdempotencyKeyReused) { // the claim is another task's
 		o.Verdict, o.Why = deadletter.PayloadConflict, "discard it, and submit it under a new id only if it is a separate task"
 		return Situation{v, o}
@@ -75,7 +77,7 @@ type Source struct {
 // SituationOfMessage tries the rules of each action on a dead letter of an existing queue.
 func SituationOfMessage(m deadletter.Message, source Source) Situation {
 	permits := m.Permits()
-	o := Offers{Verdict: m.Verdict, Why: m.Why, Resolve: permits.Resolve, Repair: m.Repairable() == nil, Discard: true}
+	o := Offers{Verdict: m.Verdict, Why: m.Why, Resolve: permits.Resolve, Repair: m.Repairable() == nil, Discard: true, Correction: deadletter.CorrectionOf(m.Claim)}
 	if m.Claim != nil && m.Claim.Effect() == journal.EffectCompensated {
 		permits = deadletter.Permits{}
 	}

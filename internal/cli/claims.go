@@ -48,7 +48,7 @@ take over an expired lease after its -challenger-margin has passed.`,
 			if err != nil {
 				return command.EndpointError(a.Endpoint, err)
 			}
-			return a.showClaim(stored)
+			return a.showClaim(stored, stored.Claim.Effect())
 		},
 	}
 }
@@ -131,7 +131,7 @@ func leaseState(s claim.Stored) string {
 }
 
 // showClaim prints a claim. facts are further rows.
-func (a *app) showClaim(s claim.Stored, facts ...[]string) error {
+func (a *app) showClaim(s claim.Stored, effect string, facts ...[]string) error {
 	c, paint := s.Claim, command.Painter(a.Stdout, a.Env)
 	colour := command.Yellow
 	switch c.Status {
@@ -150,7 +150,7 @@ func (a *app) showClaim(s claim.Stored, facts ...[]string) error {
 		{"age", s.Age.Round(time.Second).String()},
 		{"lease", leaseState(s)},
 		{"idempotent", idempotence(&c)},
-		{"effect", c.Effect()},
+		{"effect", effect},
 		{"first call", formatTime(c.Pending.FirstCallAt)},
 		{"starts", strconv.Itoa(c.Starts)},
 	}

@@ -21,7 +21,7 @@ func TestShowClaim_ReportsTheEffectAndOnlyAPendingCall(t *testing.T) {
 		{claim.Document{Status: claim.StatusInProgress, Fence: 1, CallStarted: true}.Claim(), "unknown", true},
 	} {
 		var out strings.Builder
-		if err := (&app{App: command.App{Stdout: &out}}).showClaim(claim.Stored{Claim: c.claim}); err != nil {
+		if err := (&app{App: command.App{Stdout: &out}}).showClaim(claim.Stored{Claim: c.claim}, c.claim.Effect()); err != nil {
 			t.Fatal(err)
 		}
 		text := strings.Join(strings.Fields(out.String()), " ")

@@ -38,16 +38,20 @@ func (l *letters) whyNoDeadLetter(ctx context.Context, op *standalone.Operator, 
 	}
 	r := foundRecords(ctx, db, op.Fleet.Now, found)[0]
 	status := fmt.Sprintf("its task is %s in run %d", r.Claim.Status, r.Claim.Run)
+	resend := resendAdvice
+	if len(r.Claim.Repairs) > 0 {
+		resend = "send the message again with the same type and the repaired payload"
+	}
 	failed, mayBeQueued := r.Claim.Status == claim.StatusFailed, backlogErr != nil || !backlog.IsZero()
 	switch {
 	case r.Claim.Discarded():
-		return status + ", and an operator has discarded it: only if you still need it, " + resendAdvice
+		return status + ", and an operator has discarded it: only if you still need it, " + resend
 	case failed && mayBeQueued:
 		return status + " until a worker starts its replay, which may be queued: wait for the workers; " + l.listCommand() + " shows it as overdue if its dead letter is lost"
 	case failed:
-		return status + ", and no replay is queued: to recreate its dead letter, " + resendAdvice
+		return status + ", and no replay is queued: to recreate its dead letter, " + resend
 	case !r.Overdue.IsZero() && (backlog.IsZero() || backlog.After(r.Overdue)):
-		return status + ", and its message is overdue: " + resendAdvice
+		return status + ", and its message is overdue: " + resend
 	}
 	return status + ", and needs no replay or resolve: " + get
 }

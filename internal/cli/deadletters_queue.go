@@ -30,7 +30,7 @@ func (l *letters) withOperator(ctx context.Context, outcomeHeader string, use fu
 		return err
 	}
 	defer done()
-	out := &messageStream{stream: stream[messageView]{
+	out := &messageStream{released: l.alias, stream: stream[messageView]{
 		app: l.app, line: l.app.progress(), field: "deadLetters", header: []string{"ID", "KEY", "TYPE", "REASON", outcomeHeader, "DETAIL"},
 	}}
 	warn := op.Warn
@@ -150,6 +150,9 @@ func (l *letters) act(ctx context.Context, args []string, pick standalone.Pick, 
 				result, r.Why = "rejected", flagNames.Replace(r.Err.Error())
 				rejected++
 			case !l.dryRun:
+				if done == replayed && r.Verdict == deadletter.Inert && !l.alias && len(selection.IDs) > 0 && !pick.One { // One is a repair
+					op.Warn("dead letter " + r.ID + " is inert, and may return: " + plain(r.Why))
+				}
 				r.Why = l.reason
 			}
 			_ = out.addMessage(r, result) // the end of the stream returns the error
@@ -199,6 +202,7 @@ func viewOf(m deadletter.Message) messageView {
 
 type messageStream struct {
 	stream[messageView]
+	released    bool // for an alias, which keeps its released output
 	partitioned bool // the warning has been printed
 	rest        struct {
 		Overdue []overdueView `json:"overdue,omitempty"`
@@ -230,7 +234,8 @@ func (s *messageStream) addMessage(r standalone.Result, result string) error {
 	if v.Result == "" && r.OfAnotherRun() && !r.NeverRan() { // its own description may concern another step
 		detail = fmt.Sprintf("%s (the last failure, in run %d)", cmp.Or(r.Claim.Failure.Description, r.Claim.Failure.Reason), r.Claim.Run)
 	}
-	if v.FailedStep != "" && v.Result == "" && !r.NeverRan() {
+	named := !s.released && strings.HasPrefix(detail, fmt.Sprintf("step %q ", v.FailedStep))
+	if v.FailedStep != "" && v.Result == "" && !r.NeverRan() && !named {
 		detail = "step " + v.FailedStep + ": " + strings.TrimPrefix(detail, fmt.Sprintf("step %q: ", v.FailedStep))
 	}
 	if len(r.Remaining) > 0 {

@@ -17,6 +17,7 @@ import (
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/execution"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/process"
 	"oneeffect/internal/receipt"
 	"oneeffect/internal/registry"
@@ -41,6 +42,8 @@ type foundRecord struct {
 	Container  string           `json:"container,omitzero"`
 	Entity     string           `json:"entity,omitzero"`
 	Receipt    *receipt.Receipt `json:"receipt,omitzero"`
+
+	readAt time.Time // by the clock of Cosmos DB
 }
 
 func (r foundRecord) stored() claim.Stored {
@@ -194,7 +197,7 @@ func foundRecords(ctx context.Context, db *cosmos.Database, now time.Time, found
 		c.Types, _ = db.Types().States(ctx) // after an error, a paused task is shown as overdue
 	}
 	for _, f := range found {
-		r := foundRecord{Key: strings.ToValidUTF8(f.Key, "\uFFFD"), Consumer: f.Consumer, Type: f.Type, Container: f.Container, Entity: f.Entity, Receipt: f.Receipt}
+		r := foundRecord{Key: strings.ToValidUTF8(f.Key, "\uFFFD"), Consumer: f.Consumer, Type: f.Type, Container: f.Container, Entity: f.Entity, Receipt: f.Receipt, readAt: now}
 		if f.Claim != nil {
 			r.Claim, r.AgeSeconds = &f.Claim.Claim, int64(f.Claim.Age/time.Second)
 			if due, overdue := f.Claim.Overdue(c); overdue {
@@ -240,6 +243,9 @@ func (r foundRecord) outcome() []string {
 		return []string{plain(string(r.Receipt.Outcome)), "-", plain("receipt in " + r.Container), plain(fmt.Sprintf("%s, version %d%s", r.Entity, r.Receipt.Version, repairOf))}
 	}
 	text, advice := "effect: "+c.Effect(), ""
+	if shownEffect(c) == appliedSoFar {
+		text = appliedSoFar
+	}
 	switch waiting := c.WaitingFor(); {
 	case c.Result != nil:
 		text += detail(c.Result.Ref)
@@ -253,7 +259,18 @@ func (r foundRecord) outcome() []string {
 	case c.Unstarted() && waiting.Reason == claim.WaitRetrying:
 		text += "; retrying, unless its message has expired" + detail(waiting.Description)
 	case waiting != nil:
-		text += "; " + waiting.Reason + detail(waiting.Description)
+		cause := api.SituationOfClaim(r.stored(), api.Source{Now: r.readAt}).Waiting // a wait may be over
+		text += "; " + cause.Reason + detail(cause.Description)
 	}
 	return []string{plain(string(c.Status)), r.stored().Age.String(), "claim " + plain(c.ID), truncate(plain(text), 160) + advice}
+}
+
+const appliedSoFar = "steps applied so far"
+
+// shownEffect is the claim's effect, except that a workflow that sleeps or waits for a signal is not "partial".
+func shownEffect(c *claim.Claim) string {
+	if w := c.WaitingFor(); w != nil && (w.Reason == claim.WaitSignal || w.Reason == claim.WaitSleeping) && c.Effect() == journal.EffectPartial {
+		return appliedSoFar
+	}
+	return c.Effect()
 }

@@ -1,14 +1,20 @@
 package cli
 
 import (
+	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/delivery"
 	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 )
 
@@ -25,7 +31,8 @@ func (s *system) putShopClaim(t *testing.T, key string, c claim.Claim) {
 func (s *system) expectOnly(t *testing.T, line string, code int, want string, unwanted ...string) {
 	t.Helper()
 	got := taskctl(t, s.env, strings.Fields(line)...)
-	has := func(text string) bool { return strings.Contains(got.words(), text) }
+	words := strings.Join(strings.Fields(got.out+got.errOut), " ")
+	has := func(text string) bool { return strings.Contains(words, text) }
 	if got.code != code || !has(want) || slices.ContainsFunc(unwanted, has) {
 		t.Errorf("%s: got %+v, want exit %d and %q, without %q", line, got, code, want, unwanted)
 	}
@@ -49,4 +56,136 @@ func TestNoDeadLetter_AdvisesAResendOnlyIfTheMessageIsGone(t *testing.T) {
 	s.expectOnly(t, resolve+"late", command.ExitFailed, "and its message is overdue: "+resend)
 	s.expectOnly(t, replay+"rejected --new-key", command.ExitOK, "replayed") // no worker receives it
 	s.expectOnly(t, replay+"rejected --new-key", command.ExitFailed, "its task is FAILED in run 1 until a worker starts its replay, which may be queued", resend)
+}
+
+func TestNoDeadLetter_AdvisesTheRepairedPayload(t *testing.T) {
+	t.Parallel()
+	s := startShop(t)
+	s.putShopClaim(t, "7", claim.Claim{Status: claim.StatusFailed, Run: 2, Repairs: []claim.Repair{{Run: 2}}, Journal: journal.Journal{Failure: &journal.Failure{Reason: message.DownstreamRejected}}})
+	s.expectOnly(t, "dead-letters replay 7 --queue=shop --reason=r", command.ExitFailed, "send the message again with the same type and the repaired payload")
+}
+
+func TestNoDeadLetter_ShowsHowToPassAPrintedID(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `ship {"id":"7"}`)
+	id := regexp.MustCompile(`(?m)^1-[0-9a-f]{4}`).FindString(taskctl(t, s.env, "dead-letters", "list", "--queue=shop").out)
+	s.expectOnly(t, "dead-letters show --queue=shop "+id, command.ExitFailed, "pass it as --sequence "+id, "nothing was changed")
+	s.expectOnly(t, "dead-letters show --queue=shop --sequence=9", command.ExitFailed, "was not found", "nothing was changed")
+	s.expectOnly(t, "standalone show --queue=shop 9", command.ExitFailed, "was not found, so nothing was changed")
+	s.expectOnly(t, "resolve --queue=shop --result-ref=r --reason=r "+id, command.ExitFailed, "nothing was changed next: if "+id+" is from the ID column, pass it as --sequence "+id)
+	s.expectOnly(t, "resolve --queue=shop --result-ref=r --reason=r --sequence "+id, command.ExitOK, "resolved")
+}
+
+// findOnBothSources returns the output of find for a failed task of an existing queue, and for an execution.
+func findOnBothSources(t *testing.T, key string, j journal.Journal) map[string]result {
+	t.Helper()
+	s := startShop(t)
+	s.putShopClaim(t, key, claim.Claim{Status: claim.StatusFailed, Journal: j})
+	onQueue := taskctl(t, s.env, "find", key, "--queue=shop")
+	s = startShop(t)
+	o, env := startOrchestrator(t, key, j.Failure.Reason)
+	o.PutClaim(key, func(c *claim.Claim) {
+		c.Status, c.Journal = claim.StatusFailed, j
+	})
+	s.env = append(s.env, env...)
+	return map[string]result{" --queue shop": onQueue, "": taskctl(t, s.env, "find", key)}
+}
+
+func TestFind_PrintsTheResolveThatCorrectsAValue(t *testing.T) {
+	t.Parallel()
+	expects := journal.Example{JSON: `{"id":""}`}
+	for name, j := range map[string]journal.Journal{
+		"workflow": {
+			Plan:     journal.Plan{Workflow: true, Idempotent: true},
+			Workflow: &journal.Workflow{Entries: []journal.Entry{{Name: "reserve", Ref: "res 1", Value: `{"id":77}`, Problem: "not a string", Expects: expects}}},
+			Failure:  &journal.Failure{Reason: message.WorkflowStopped, Outcome: journal.EffectPartial},
+		},
+		"list": {
+			Plan:    journal.Plan{Idempotent: true, Steps: []journal.PlannedStep{{Name: "reserve", Expects: expects}, {Name: "ship"}}},
+			Steps:   journal.Steps{"reserve": {Ref: "res 1"}},
+			Failure: &journal.Failure{Reason: message.InvalidPayload, Outcome: journal.EffectPartial},
+		},
+	} {
+		j.Resolutions = []journal.Resolution{{Step: "reserve"}} // of an earlier run
+		for source, got := range findOnBothSources(t, "o1", j) {
+			want := `next: to correct the value of step reserve (VALUE is like {"id":""}): taskctl resolve o1` + source + " --step reserve --result-ref 'res 1' --value VALUE --reason TEXT"
+			if !strings.Contains(got.errOut, want) || strings.Contains(got.errOut, "REF") || strings.Contains(got.errOut, "to replay it") {
+				t.Errorf("%s%s: got %+v, want %q and no other resolve", name, source, got, want)
+			}
+		}
+	}
+}
+
+func TestFind_NamesTheStepWithoutACompensation(t *testing.T) {
+	t.Parallel()
+	outputs := findOnBothSources(t, "o1", journal.Journal{
+		Plan: journal.Plan{Workflow: true, Idempotent: true},
+		Workflow: &journal.Workflow{Undoing: "no carrier", UndoFinished: true, Entries: []journal.Entry{
+			{Name: "charge", Ref: "ch-1"}, {Name: "reserve", Ref: "res-1"}, {Name: "refund", Kind: journal.KindUndo, Undoes: 1},
+		}},
+		Failure: &journal.Failure{Reason: message.WorkflowFailed, Outcome: journal.EffectPartial},
+	})
+	for source, got := range outputs {
+		want := "next: step reserve is applied and not compensated: res-1 next: to discard it: taskctl dead-letters discard o1" + source + " --reason TEXT next: only if the worker has changed: taskctl dead-letters replay o1"
+		if !strings.Contains(got.words(), want) || strings.Contains(got.errOut, "step charge") {
+			t.Errorf("got %+v, want %q", got, want)
+		}
+	}
+}
+
+func TestReplay_WarnsOfAnInertDeadLetter(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `unknown {"id":"1"}`, `ship {"id":"rejected"}`)
+	const warning = "is inert, and may return: a replay fails again unless the worker's configuration has changed"
+	s.expectOnly(t, "dead-letters replay --queue=shop --sequence=1 --dry-run", command.ExitOK, "would be replayed a replay fails again", "warning")
+	s.expectOnly(t, "dead-letters replay --queue=shop --sequence=1 --reason=r", command.ExitOK, warning)
+	s.expectOnly(t, "dead-letters replay rejected --queue=shop --reason=r", command.ExitOK, "replayed", "warning")
+}
+
+func TestResolve_WithoutAValueNamesTheRemedy(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `order {"id":"o1"}`)
+	s.expectOnly(t, "resolve o1 --queue=shop --result-ref=ch_1 --reason=r", command.ExitOK, "if the task fails for that, taskctl find prints the resolve that corrects the value")
+}
+
+func TestFind_HealthyWaitIsNotPartial(t *testing.T) {
+	t.Parallel()
+	s := startShop(t)
+	until := time.Now().Add(10 * time.Minute)
+	c := claim.Claim{Status: claim.StatusInProgress, Released: true, NotBefore: until, Waiting: &claim.Waiting{Reason: claim.WaitSignal, Description: `the wait for signal "approval"`, Fence: 1}}
+	c.Plan, c.Workflow = journal.Plan{Workflow: true, Idempotent: true}, &journal.Workflow{Entries: []journal.Entry{{Name: "charge"}}, Wait: &journal.Timer{Name: "approval", Kind: journal.KindSignal, Until: until}}
+	s.putShopClaim(t, "waits", c)
+	c.Waiting, c.Workflow = nil, &journal.Workflow{Entries: c.Workflow.Entries}
+	s.putShopClaim(t, "retries", c)
+
+	s.expectOnly(t, "find waits --queue=shop", command.ExitOK, `steps applied so far; signal: the wait for signal "approval"`, "partial")
+	s.expectOnly(t, "get waits --queue=shop", command.ExitOK, "effect steps applied so far", "partial")
+	s.expectOnly(t, "standalone claim waits --queue=shop", command.ExitOK, "effect partial")
+	s.expectOnly(t, "find retries --queue=shop", command.ExitOK, "effect: partial; retrying")
+	s.Hub.Jump(11 * time.Minute)
+	s.expectOnly(t, "find waits --queue=shop", command.ExitOK, `the wait for signal "approval" is over, and no worker has continued the workflow yet`, "partial")
+}
+
+func TestListMessages_NamesTheStepOnce(t *testing.T) {
+	t.Parallel()
+	s := startShop(t)
+	var out strings.Builder
+	a := &app{App: command.App{Stdout: &out, Stderr: &out, Env: s.env}}
+	c := &claim.Claim{Status: claim.StatusFailed, Journal: journal.Journal{Plan: journal.Plan{Steps: []journal.PlannedStep{{Name: "charge"}}}, Failure: &journal.Failure{}}}
+	r := standalone.Result{Message: deadletter.Message{Claim: c, Dead: delivery.Dead{Description: `step "charge" was rejected: no funds`}}}
+	rows := &messageStream{stream: stream[messageView]{app: a, line: a.progress()}}
+	s.Must(cmp.Or(rows.addMessage(r, ""), rows.end(rows.rest)))
+	if strings.Count(out.String(), "charge") != 1 {
+		t.Errorf("got %q, want the step once", out.String())
+	}
+}
+
+func TestThrottling_IsReportedWhileASendIsRepeated(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `ship {"id":"rejected"}`)
+	s.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "send"}, Do: "answer", Condition: "com.microsoft:server-busy", Times: 5})
+	got := taskctl(t, s.env, "dead-letters", "replay", "rejected", "--queue=shop", "--reason=r")
+	if got.code != command.ExitOK || strings.Count(got.errOut, "warning: Service Bus is throttling") != 1 {
+		t.Errorf("got %+v, want success after one warning", got)
+	}
 }

@@ -74,7 +74,7 @@ func (t namedTask) next() (lines []string) {
 		signal = t.AwaitedSignal()
 	}
 	if example := wire.ShapeOf(t.Expected, signal).JSON; example != "" { // it stays out of the command, because its zero values would be accepted
-		like, value = " (VALUE is like "+example+")", "--value VALUE"
+		like, value = valueLike(example), "--value VALUE"
 	}
 	resolve := []string{"--result-ref REF", value}
 	if t.FailedStep != "" { // without it, a second operator's command would resolve the next step that fails
@@ -99,9 +99,17 @@ func (t namedTask) next() (lines []string) {
 		offer(next == api.NextRepair, "if the payload is wrong", "dead-letters replay", "--payload @FILE")
 	case api.NextJudge:
 		lines = []string{flagNames.Replace(o.Why)}
-		offer(o.Resolve && value != "", "to supply the result of step "+t.FailedStep+like, "resolve", resolve...)
-		offer(o.Replay, "to replay it", "dead-letters replay")
+		if o.Why == deadletter.WhyUncompensated {
+			lines = append(lines, uncompensated(t.Workflow)...)
+		}
+		fix := o.Correction
+		offer(o.Resolve && fix.Step != "", "to correct the value of step "+fix.Step+valueLike(fix.Example), "resolve",
+			"--step "+shellWord(fix.Step), "--result-ref "+shellWord(printableOr(fix.ResultRef, "REF")), "--value VALUE")
+		offer(o.Resolve && value != "" && t.FailedStep != fix.Step, "to supply the result of step "+t.FailedStep+like, "resolve", resolve...)
+		failsAgain := o.Verdict == deadletter.Inert || fix.Step != ""
+		offer(o.Replay && !failsAgain, "to replay it", "dead-letters replay")
 		offer(o.Discard, "to discard it", "dead-letters discard")
+		offer(o.Replay && failsAgain, "only if the worker has changed", "dead-letters replay")
 	case api.NextNothing, api.NextUnblock:
 	}
 	switch {
@@ -111,6 +119,23 @@ func (t namedTask) next() (lines []string) {
 		lines = append(lines, fmt.Sprintf("it cannot run again yet, because %v: %s", o.CannotSend, standalone.UseRetryQueue))
 	case o.CannotSend != nil:
 		lines = append(lines, fmt.Sprint("it cannot run again yet, because ", o.CannotSend))
+	}
+	return lines
+}
+
+func valueLike(example string) string {
+	if example == "" {
+		return ""
+	}
+	return " (VALUE is like " + example + ")"
+}
+
+// uncompensated returns a line for each step whose effect remains. w may be nil.
+func uncompensated(w *wire.Workflow) (lines []string) {
+	for _, e := range cmp.Or(w, &wire.Workflow{}).Entries {
+		if e.Kind == "step" && e.Outcome == "applied" {
+			lines = append(lines, "step "+e.Name+" is applied and not compensated"+detail(e.ResultRef))
+		}
 	}
 	return lines
 }

@@ -129,6 +129,7 @@ func (a *app) warnOfResult(e *wire.Expected, r claim.ResolveRequest) {
 		err = errors.New("the value is only the example")
 	}
 	if err != nil {
-		fmt.Fprintln(a.Stderr, "warning: later steps may be unable to use the result, because", plain(err.Error()))
+		fmt.Fprintln(a.Stderr, "warning: later steps may be unable to use the result, because", plain(err.Error())+
+			"; if the task fails for that, taskctl find prints the resolve that corrects the value")
 	}
 }

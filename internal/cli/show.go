@@ -111,7 +111,7 @@ notAfter, when it can no longer be run or replayed.`,
 			if o := task.Offers; o.Verdict != "" {
 				facts = append(facts, []string{"replay", plain(o.Verdict + detail(o.Why))})
 			}
-			err := a.showClaim(s, facts...)
+			err := a.showClaim(s, shownEffect(&s.Claim), facts...)
 			a.printNext(task.next())
 			return err
 		})

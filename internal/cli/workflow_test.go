@@ -36,7 +36,7 @@ workflow: 1 step applied, 1 rejected
 3  -                     sleep  cool-off    waiting   until 1970-01-01 01:00:00
 `
 	var ofClaim strings.Builder
-	if err := (&app{App: command.App{Stdout: &ofClaim}}).showClaim(claim.Stored{Claim: c}); err != nil {
+	if err := (&app{App: command.App{Stdout: &ofClaim}}).showClaim(claim.Stored{Claim: c}, c.Effect()); err != nil {
 		t.Fatal(err)
 	}
 	body, err := json.Marshal(api.View{

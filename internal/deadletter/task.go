@@ -84,7 +84,7 @@ func IsTaskOf(task message.Task, e execution.Execution) bool {
 
 // Advice predicts a replay of the execution, which must be FAILED.
 func (r Record) Advice() *wire.Eligibility {
-	a := &wire.Eligibility{RepairAllowed: r.Repairable() == nil, NoClaim: r.Claim == nil}
+	a := &wire.Eligibility{RepairAllowed: r.Repairable() == nil, NoClaim: r.Claim == nil, Correction: CorrectionOf(r.Claim)}
 	a.Verdict, a.Why = r.verdict()
 	a.Barred = r.ParentCancelled || r.Execution.Run >= execution.MaxRuns || r.Now.After(r.Execution.NotAfter)
 	if a.Verdict == OutcomeUnknown || a.Verdict == HandlerChanged && r.Claim.Effect() == journal.EffectUnknown || a.Verdict == Safe && rejectedInDoubt(r.Claim) {

@@ -9,6 +9,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
 // Verdict is the replay eligibility of a dead letter or a failed execution.
@@ -66,12 +67,12 @@ func judgeClaim(c *claim.Claim, now time.Time, w wording) (Verdict, string) {
 		return Safe, pendingCall(c) + " may have succeeded before its retry was rejected, so a plain replay is harmless, but fails in the same way while the downstream rejects it: " +
 			"check the downstream, then resolve it, or replay with " + w.assertion
 	}
-	switch n := len(c.Resolutions); {
+	switch resolved := CorrectionOf(c).Step; {
 	case c.Pending.Accepted != nil:
 		return Safe, "the downstream has accepted the operation, and a replay resumes polling" + doNotAssert
-	case n > 0 && c.Failure != nil && c.Failure.Reason == message.InvalidPayload && c.Correctable(c.Resolutions[n-1].Step):
+	case resolved != "" && c.Failure.Reason == message.InvalidPayload:
 		return Safe, fmt.Sprintf("%s could not be built, and a replay fails again: if it reads the result of step %q, resolve that step again by name, with the same reference and the right value",
-			pendingCall(c), c.Resolutions[n-1].Step)
+			pendingCall(c), resolved)
 	case c.Workflow != nil && c.Status == claim.StatusFailed:
 		verdict, why := judgeWorkflow(c)
 		return verdict, cmp.Or(why, w.safe)
@@ -79,6 +80,20 @@ func judgeClaim(c *claim.Claim, now time.Time, w wording) (Verdict, string) {
 		return Safe, whyMiddlewareRejected
 	}
 	return Safe, w.safe
+}
+
+// CorrectionOf returns the last resolved step if its value may be why the task has failed, and can
+// still be replaced. c may be nil.
+func CorrectionOf(c *claim.Claim) wire.Correction {
+	if c == nil || c.Failure == nil || len(c.Resolutions) == 0 {
+		return wire.Correction{}
+	}
+	step := c.Resolutions[len(c.Resolutions)-1].Step
+	unusable := c.Workflow != nil && c.Workflow.LacksValue() && c.StepToResolve() == step
+	if !unusable && c.Failure.Reason != message.InvalidPayload || !c.Correctable(step) {
+		return wire.Correction{}
+	}
+	return wire.Correction{Step: step, ResultRef: c.ResultOf(step).Ref, Example: c.Expects(step).JSON}
 }
 
 // rejectedInDoubt reports whether a step was rejected after a call of it that may have been

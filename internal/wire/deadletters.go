@@ -138,4 +138,13 @@ type Eligibility struct {
 	NoClaim bool `json:"noClaim,omitzero"`
 	// TooEarly reports that NotBefore has not passed, by the clock that the orchestrator checks.
 	TooEarly bool `json:"tooEarly,omitzero"`
+	// Correction is set if the task may have failed because of the value of a resolve.
+	Correction Correction `json:"correction,omitzero"`
+}
+
+// Correction is a resolved step whose value a second resolve can replace.
+type Correction struct {
+	Step      string `json:"step"`
+	ResultRef string `json:"resultRef"`        // the second resolve must repeat it
+	Example   string `json:"example,omitzero"` // JSON, as in Expected
 }

@@ -158,6 +158,8 @@ var intended = []rewrite{
 	{`^dead-letters replay rejected --assert-not-applied --dry-run`, `would be replayed|left|(run 1 |detail: |dead-letters: ).*`, "$1"},
 	// The release advised waiting for a replay, which a task that has lost its dead letter cannot get.
 	{`^find`, `; this status stays until a replay starts`, ""},
+	// A workflow that sleeps or waits for a signal is not partial.
+	{`^find q-sleeping`, `effect: partial; sleeping`, "steps applied so far; sleeping"},
 }
 
 // Each version's taskctl and orchestrator get a copy of the release's data, and the same commands.
