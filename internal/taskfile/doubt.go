@@ -10,8 +10,10 @@ import (
 	"unicode"
 )
 
-// maxDoubts limits the rows that one error names.
-const maxDoubts = 10
+const (
+	maxDoubts    = 10 // rows that one error names
+	maxNameWords = 8  // of a column's name, which are compared with its values
+)
 
 // checkDoubts returns an error that names the rows that may not be tasks. Each rule needs
 // more evidence than one odd value, because a false alarm stops a correct file.
@@ -87,12 +89,15 @@ var (
 	missing = regexp.MustCompile(`(?i)^(|-+|\?|n/?a|#n/a|nan|null|none|nil|unknown|tbd|\\N)$`)
 )
 
-// describesColumns reports whether the first row has words where the other rows have numbers.
+// describesColumns reports whether the first row has labels, or words where the other rows have numbers.
 func (s sheet) describesColumns(first []string, rest []record) bool {
 	words, contrasts := 0, 0
 	for i, value := range first {
 		values := column(rest, i)
 		isUnit := unit.MatchString(value)
+		if isLabel(s.columns[i], value, values) {
+			words, contrasts = words+1, contrasts+1
+		}
 		switch {
 		case hasDigit(value) && !isUnit:
 			return false
@@ -105,6 +110,17 @@ func (s sheet) describesColumns(first []string, rest []record) bool {
 		}
 	}
 	return words > 0 && contrasts > 1
+}
+
+// nameWord matches a word of at least three letters in a name such as orderId or ORDER_ID.
+var nameWord = regexp.MustCompile(`\pL\p{Ll}{2,}|\p{Lu}{3,}`)
+
+// isLabel reports whether text, unlike the values below it, repeats a word of its column's name.
+func isLabel(name, text string, below []string) bool {
+	return slices.ContainsFunc(nameWord.FindAllString(name, maxNameWords), func(word string) bool {
+		lacks := func(v string) bool { return !strings.Contains(strings.ToLower(v), strings.ToLower(word)) }
+		return !lacks(text) && all(below, lacks)
+	})
 }
 
 // totalWords label a total in the languages of common spreadsheets.

@@ -30,6 +30,9 @@ func TestOpen_RejectsADoubtfulRow(t *testing.T) {
 		"id,who,weight\n,,kg\nP1,Ada,7\nP2,Bo,8\n":                "line 2 looks like units",
 		"who,area\n-,[m2]\nAda,7\nBo,8\n":                         "line 2 looks like units",
 		"id,net\nNummer,Betrag\nP1,7\nP2,8\n":                     "line 2 looks like units or a second header",
+		"orderId,name\nOrder number,Customer\nP1,Ada\nP2,Bo\n":    "line 2 looks like units or a second header",
+		"ref,name\nNummer,Kundenname\nP1,Ada\nP2,Bo\n":            "line 2 looks like units or a second header",
+		"name,city\nFull name,Home city\nAda,Delft\nBo,Ulm\n":     "line 2 looks like units or a second header",
 		"Orders, March\norderId,who\nP1,Ada\nP2,Bo\n":             "line 1 looks like a title above the header on line 2",
 		"Open orders\n\norder_id\nP1\nP2\n":                       "line 1 looks like a title above the header on line 3",
 		"id,net\n\"order\nnumber\",\"net\namount\"\nP1,7\nP2,8\n": "--skip-lines 2-4",
@@ -109,6 +112,53 @@ func TestOpen_ReadsOnePageButNotSeveral(t *testing.T) {
 	}
 }
 
+func TestOpen_RejectsAPageOfAList(t *testing.T) {
+	const list = `[{"id":1},{"id":2}]`
+	for text, field := range map[string]string{
+		`{"object":"list","data":` + list + `,"has_more":true}`:                    "data",
+		`{"object":"list","data":[],"has_more":false}`:                             "data",
+		`{"kind":"orders","items":[{"id":1}],"nextPageToken":"x"}`:                 "items",
+		`{"count":2,"next":null,"previous":null,"results":` + list + `}`:           "results",
+		`{"tags":["a"],"errors":[],"orders":` + list + `,"pagination":{"page":1}}`: "orders",
+		`{"took":1,"hits":{"total":2,"hits":` + list + `}}`:                        "hits.hits",
+	} {
+		for _, text := range []string{text, strings.Replace(text, "{", "{\n", 1)} {
+			if got, err := rows(text, Options{Type: "t"}); err != nil || len(got) != 1 || !strings.Contains(got[0], `only the array "`+field+`"`) || !strings.Contains(got[0], "--accept-lines 1") {
+				t.Errorf("%s: got %q, %v", text, got, err)
+			}
+			if got, err := rows(text, Options{Type: "t", Accept: Lines{{1, 1}}}); err != nil || len(got) != 1 || !strings.HasPrefix(got[0], "t  {") {
+				t.Errorf("%s with --accept-lines: got %q, %v", text, got, err)
+			}
+		}
+	}
+	for _, payload := range []string{
+		`{"_id":"A1","value":[{"n":1}]}`, `{"items":` + list + `,"total":2}`, `{"documents":` + list + `,"pageSize":"A4"}`,
+		`{"next":"ship","steps":` + list + `}`, `{"has_more":true,"tags":["a"]}`, `{"hits":` + list + `,"id":1}`,
+		`{"id":"in_1","lines":{"data":` + list + `,"has_more":false}}`, `{"id":{"0":"A1","1":"A2"}}`,
+	} {
+		if got, err := rows(payload, Options{Type: "t"}); err != nil || !slices.Equal(got, []string{"t  " + payload}) {
+			t.Errorf("the payload %s: got %q, %v", payload, got, err)
+		}
+	}
+}
+
+func TestOpen_RejectsAHeaderInAnArrayOfArrays(t *testing.T) {
+	for _, first := range []string{`["orderId","who"]`, `["ref","net"]`} {
+		text := "[\n" + first + `,["P1",7],["P2",8]]`
+		if got, err := rows(text, Options{Type: "t"}); err == nil || !strings.Contains(err.Error(), "line 2: ") || !strings.Contains(err.Error(), "--accept-lines 2") {
+			t.Errorf("%s: got %q, %v", text, got, err)
+		}
+		if got, err := rows(text, Options{Type: "t", Accept: Lines{{2, 2}}}); err != nil || len(got) != 3 {
+			t.Errorf("%s with --accept-lines: got %q, %v", text, got, err)
+		}
+	}
+	for _, text := range []string{`[["P1",7],["P2",8]]`, `[["Ada","x"],["Bo","y"]]`, `[["name",true],["size",false]]`, `[["Ada",null],["Bo",8]]`, `[["name"],"x"]`, `[[],[]]`} {
+		if got, err := rows(text, Options{Type: "t"}); err != nil || len(got) != 2 {
+			t.Errorf("%s: got %q, %v", text, got, err)
+		}
+	}
+}
+
 func TestOpen_RejectsAnAlignedTable(t *testing.T) {
 	for _, text := range []string{" id | net \n P1 |   7\n P2 |   8\n", "| id | net |\n| P1 | 7 |\n| P2 | 8 |\n", "id    net\nP1    7\nP2    8\n"} {
 		if got, err := rows(text, Options{Type: "t"}); err == nil || !strings.Contains(err.Error(), "line 2 looks aligned") {
@@ -148,6 +198,9 @@ func TestOpen_AcceptsOrdinaryOddities(t *testing.T) {
 		"who,note\nAda ,x\nBo,y\n",
 		"sku\nWIDGET\nP1\nP2\n",
 		"address1,address2\n",
+		"name,city\nAda,Mexico City\nBo,Ulm\n",
+		"team,room\nTeam Red,Blue room\nTeam Green,Attic room\n",
+		"team,room\nTeam Red,Blue room\n",
 	} {
 		if got, err := rows(text, Options{Type: "t"}); err != nil || len(got) != strings.Count(text, "\n")-1 {
 			t.Errorf("%q: got %q, %v", text, got, err)

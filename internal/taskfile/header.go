@@ -6,6 +6,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 const (
@@ -127,6 +130,27 @@ func (s sheet) doubtHeader(sample []record) error {
 		}
 	}
 	return nil
+}
+
+// doubtArrayHeader returns an error if the rows of a JSON file are arrays, and the first names their columns.
+func (o Options) doubtArrayHeader(f *File) error {
+	var sample []record
+	_ = f.rows(func(r Row) bool { // checkWhole reports an error
+		var cells []jsontext.Value
+		if json.Unmarshal(r.Submission.Payload, &cells) != nil || len(sample) == 0 && !all(cells, func(c jsontext.Value) bool { return c.Kind() == '"' }) {
+			return false
+		}
+		row := record{line: r.Line}
+		for _, cell := range cells {
+			row.values = append(row.values, strings.Trim(string(cell), `"`))
+		}
+		sample = append(sample, row)
+		return len(sample) < sampleRows
+	})
+	if len(sample) < 2 || o.Accept.has(sample[0].line) || !o.isHeader(sample[0], sample[1:]) {
+		return nil
+	}
+	return fmt.Errorf("line %d: the first row looks like a header, %s: remove it or save the table as CSV, or pass --accept-lines %[1]d if it is a task", sample[0].line, sample[0].excerpt())
 }
 
 // jsonStart cannot match in a quoted value, which doubles its quotes.

@@ -121,8 +121,10 @@ func (o Options) fill(row *Row, text []byte) {
 	if row.Submission, isPayload, row.Err = o.submission(text); !isPayload {
 		row.Text = bytes.Clone(text)
 	}
-	if row.Err == nil && isPayload && isPage(text) && !o.Accept.has(row.Line) {
-		row.Err = fmt.Errorf("it looks like one page of a list: submit each page as a file of its own or, if it is one task, pass --accept-lines %d", row.Line)
+	if isPayload && !o.Accept.has(row.Line) {
+		if list := pagedList(text); list != "" {
+			row.Err = fmt.Errorf("it looks like one page of a list: submit only the array %.64q or, if the object is one task, pass --accept-lines %d", list, row.Line)
+		}
 	}
 	if row.Err == nil {
 		row.Err = o.setKey(&row.Submission)
@@ -166,11 +168,14 @@ func (o Options) submission(text []byte) (s client.Submission, isPayload bool, e
 	return s, false, nil
 }
 
+func fieldsOf(object []byte) (fields map[string]jsontext.Value) {
+	_ = json.Unmarshal(object, &fields) // stays empty for another kind of value
+	return fields
+}
+
 // has reports whether an object has a field, in any letter case.
 func has(object jsontext.Value, name string) bool {
-	var fields map[string]jsontext.Value
-	_ = json.Unmarshal(object, &fields) // stays empty for another kind of value
-	for field := range fields {
+	for field := range fieldsOf(object) {
 		if strings.EqualFold(field, name) {
 			return true
 		}

@@ -9,7 +9,6 @@ import (
 	"oneeffect/client"
 
 	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // roundedNumber matches a long number after a spreadsheet has dropped its last digits.
@@ -23,9 +22,8 @@ func (o Options) setKey(s *client.Submission) error {
 	if s.ExecutionID != "" || s.IdempotencyKey != "" {
 		return errors.New("it has its own executionId or idempotencyKey: remove that, or omit --key-column")
 	}
-	var fields map[string]jsontext.Value
 	var key identifier
-	if json.Unmarshal(s.Payload, &fields) != nil || json.Unmarshal(fields[o.KeyColumn], &key) != nil {
+	if json.Unmarshal(fieldsOf(s.Payload)[o.KeyColumn], &key) != nil {
 		return fmt.Errorf("its payload has no string or integer field %q: add it, or correct --key-column", o.KeyColumn)
 	}
 	switch s.IdempotencyKey = strings.TrimSpace(string(key)); {

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
+	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 )
 
@@ -102,13 +105,33 @@ func mayWrapList(head []byte) bool {
 	return err == nil || errors.Is(err, io.ErrUnexpectedEOF) && w.objects > 0
 }
 
-// isPage reports whether a row is an API's response with a list.
-func isPage(text []byte) bool {
-	if !bytes.Contains(text, []byte(`"value"`)) {
-		return false
+// pagingField matches the name of a field that leads to further results. A total or a page size
+// is not enough, because an order or a print job has one too.
+var pagingField = regexp.MustCompile(`(?i)^(has_?(more|next)(_?pages?)?|next_?(page|cursor|token|link|records)\w*|continuation_?token|pagination|paging|page_?info)$`)
+
+// pagedList returns the name of the list if a row is one page of an API's response, and otherwise "".
+func pagedList(text []byte) string {
+	if !bytes.ContainsRune(text, '[') {
+		return ""
 	}
-	w, err := readWrapper(text)
-	return err == nil && w.field == "value" && (w.annotated || w.objects > 0) // the last page has no link
+	if w, err := readWrapper(text); err == nil && w.field == "value" && (w.annotated || w.objects > 0) { // the last page has no link
+		return w.field
+	}
+	fields := fieldsOf(text)
+	if fieldsOf(fields["hits"])["hits"].Kind() == '[' {
+		return "hits.hits"
+	}
+	names := slices.Sorted(maps.Keys(fields))
+	if !slices.ContainsFunc(names, pagingField.MatchString) && (fields["next"] == nil || fields["previous"] == nil) {
+		return ""
+	}
+	longest, name := 0, ""
+	for _, n := range names {
+		if list := fields[n]; list.Kind() == '[' && len(list) > longest && json.Unmarshal(list, new([]struct{})) == nil {
+			longest, name = len(list), n
+		}
+	}
+	return name
 }
 
 // openJSON reads an array, a sequence of objects, or the array in {"value":[…]}. An array under
@@ -127,5 +150,5 @@ func (o Options) openJSON(text []byte) (*File, error) {
 		return nil, fmt.Errorf(`line %d: the file is one object around the list %.64q: keep only the array if each element is a task, or pass --accept-lines %[1]d if the object is one task`, line, w.field)
 	}
 	f.rows = func(yield func(Row) bool) error { return o.jsonRows(text, from, yield) }
-	return f, nil
+	return f, o.doubtArrayHeader(f)
 }

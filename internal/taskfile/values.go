@@ -36,8 +36,8 @@ func resembles(text string, values []string) bool {
 }
 
 // all reports whether there are values, and each satisfies f.
-func all(values []string, f func(string) bool) bool {
-	return len(values) > 0 && !slices.ContainsFunc(values, func(v string) bool { return !f(v) })
+func all[T any](values []T, f func(T) bool) bool {
+	return len(values) > 0 && !slices.ContainsFunc(values, func(v T) bool { return !f(v) })
 }
 
 // column returns the values of a column that are not empty.
