@@ -17,9 +17,13 @@ import (
 
 // The intervals of those polls.
 const (
-	pollInPlace   = 5 * time.Second // costs one read
-	pollScheduled = 5 * time.Minute // for a message that is too large to store
+	pollInPlace   = 5 * time.Second  // costs one read
+	pollMoved     = 15 * time.Second // for a wait that began in place, before its subscription got a retry queue
+	pollScheduled = 5 * time.Minute  // for a message that is too large to store
 )
+
+// maxMovedBody limits the messages that are copied at every pollMoved. It is the limit of the Standard tier.
+const maxMovedBody = 256 << 10
 
 // prepareWakeUp stages a stored message that outlasts the wait, or none if the workflow must poll.
 func (f *flow) prepareWakeUp(ctx context.Context, w journal.Timer, now time.Time) error {
@@ -64,6 +68,8 @@ func (a *attempt) untilNextPoll(state claim.State) time.Duration {
 		return state.Wait
 	case a.delivery.InPlace:
 		return min(state.Wait, pollInPlace)
+	case state.Wait <= maxSleepInPlace && len(a.delivery.Body) <= maxMovedBody: // only the claim's holder could store the message
+		return min(state.Wait, pollMoved)
 	}
 	return min(state.Wait, pollScheduled)
 }
