@@ -214,7 +214,7 @@ func (t *target) open(ctx context.Context) (op *standalone.Operator, done func()
 		Bus: bus, Claims: db.Claims(), Records: db.Finder(), Timeout: t.app.StoreLimit,
 		Warn: func(text string) { fmt.Fprintln(t.app.Stderr, "warning: "+text) },
 	}
-	stopWatching := bus.WhenThrottled(func() {
+	stopWatching := bus.WhenThrottled(func(error) {
 		if t.app.progress().enabled {
 			fmt.Fprintln(t.app.Stderr) // a status line may be shown
 		}

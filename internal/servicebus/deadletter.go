@@ -155,13 +155,13 @@ func (c *Client) Resubmit(ctx context.Context, queue string, d delivery.Dead) er
 }
 
 // WhenThrottled calls report in another goroutine when a send first gets server-busy. It is not called after stop has returned.
-func (c *Client) WhenThrottled(report func()) (stop func()) {
+func (c *Client) WhenThrottled(report func(cause error)) (stop func()) {
 	t, stopped, wg := NewThrottle(), make(chan struct{}), new(sync.WaitGroup)
 	unwatch := c.watchBusy(t)
 	wg.Go(func() {
 		select {
-		case <-t.signals:
-			report()
+		case cause := <-t.signals:
+			report(cause)
 		case <-stopped:
 		}
 	})
