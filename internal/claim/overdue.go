@@ -58,7 +58,7 @@ func (s *Stored) Overdue(c Circumstances) (due time.Time, overdue bool) {
 	return due, reached.Sub(message.Latest(due, c.Types.Pause(task.TaskType).ResumedAt)) > OverdueAfter
 }
 
-// Candidates are the claims of a consumer that may be overdue.
+// Candidates are the claims of a consumer that a search has found, such as those that may be overdue.
 type Candidates struct {
 	Circumstances // Now and Types
 	Claims        []Stored

@@ -38,37 +38,49 @@ func (a *app) list() *cobra.Command {
 	var o client.PageOptions
 	limit := 50
 	c := &cobra.Command{
-		Use: "list", Short: "List executions, newest first", Args: cobra.NoArgs,
+		Use: "list", Short: "List executions, or the tasks of an existing queue that wait for a signal", Args: cobra.NoArgs,
 		Long: `List executions, newest first. Executions older than the orchestrator's index are
 included in unspecified order. --key finds executions of any age and caller. WAITING
-is why no worker runs a task; it costs one read per row, and JSON output omits it.`,
+is why no worker runs a task; it costs one read per row, and JSON output omits it.
+
+For an existing queue, add --queue, or --topic and --subscription. The list then has
+only the tasks that wait for a signal; taskctl dead-letters list has the failed ones.`,
 		Example: `  taskctl list --status FAILED --limit 20
-  taskctl list --key order-5004`,
-		RunE: func(c *cobra.Command, _ []string) error {
+  taskctl list --key order-5004
+  taskctl list --queue orders`,
+		PreRunE: func(*cobra.Command, []string) error {
 			if limit < 1 || limit > maxList {
 				return command.Usage(fmt.Errorf("--limit %d: must be 1 to %d", limit, maxList), "narrow the list with --status and --type")
 			}
-			o.Statuses = clientStatuses(statuses)
-			o.Details = a.Output != command.JSON && (len(statuses) == 0 || slices.Contains(o.Statuses, client.Running))
-			l, err := a.listPages(c.Context(), o, limit)
-			if err != nil {
-				return err
-			}
-			return a.showList(l)
+			return nil
 		},
 	}
 	c.Flags().StringSliceVar(&statuses, "status", nil, "filter by status, comma-separated: RUNNING, COMPLETED, FAILED or CANCELLED")
 	c.Flags().StringSliceVar(&o.Types, "type", nil, "filter by task type, comma-separated")
 	c.Flags().StringVar(&o.Key, "key", "", "idempotency key that the executions were submitted under")
 	c.Flags().StringArrayVar(&o.Callers, "caller", nil, callerUsage)
-	c.Flags().IntVar(&limit, "limit", limit, "maximum number of executions")
+	c.Flags().IntVar(&limit, "limit", limit, "maximum number of rows")
 	names := make([]string, 0, 4)
 	for _, s := range execution.Statuses() {
 		names = append(names, string(s))
 	}
 	_ = c.RegisterFlagCompletionFunc("status", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 	_ = c.RegisterFlagCompletionFunc("type", a.completeTypes())
-	return c
+	t := &target{app: a}
+	return t.run(c, func(c *cobra.Command, _ []string) error {
+		o.Statuses = clientStatuses(statuses)
+		o.Details = a.Output != command.JSON && (len(statuses) == 0 || slices.Contains(o.Statuses, client.Running))
+		l, err := a.listPages(c.Context(), o, limit)
+		if err != nil {
+			return err
+		}
+		return a.showList(l)
+	}, func(c *cobra.Command, _ []string) error {
+		if err := onlyOn(c, taskQueue, "status", "type", "key", "caller"); err != nil {
+			return err
+		}
+		return t.listWaiting(c.Context(), limit)
+	})
 }
 
 // listExecutions reads up to limit of the newest matching executions.

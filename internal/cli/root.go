@@ -134,7 +134,7 @@ var apiCommands = []string{"cancel", "dead-letters", "find", "get", "list", "pau
 // checkQueue rejects a --queue that the command would ignore. The variable only causes
 // a warning, because it may name the orchestrator's own queue for other commands.
 func (a *app) checkQueue(c, top *cobra.Command) error {
-	const fix = "omit --queue; for an existing queue, use taskctl find, get or dead-letters"
+	const fix = "omit --queue; for an existing queue, use taskctl find, get, list or dead-letters"
 	switch {
 	case c.Flags().Lookup("topic") != nil && (c.Flags().Changed("queue") || c.Flags().Changed("topic")): // it selects the source
 	case c.Flags().Changed("queue") && slices.Contains([]string{"pause", "resume", "types"}, top.Name()):

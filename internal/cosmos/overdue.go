@@ -15,14 +15,16 @@ import (
 const (
 	// With the indexes of Table, the query loads no claim of another status and no sleeping workflow.
 	// Without them it loads every claim of the period, through the index of _ts.
-	queryLate = "SELECT * FROM c WHERE c._ts <= @newest AND c._ts > @oldest AND c.status = @status" +
-		" AND (c.notBefore <= @due OR NOT IS_DEFINED(c.notBefore)) AND c.origin.consumer = @consumer"
+	queryLate = queryPeriod + " AND (c.notBefore <= @due OR NOT IS_DEFINED(c.notBefore)) AND c.origin.consumer = @consumer"
+	// The same indexes limit this one to the claims that are not due. A stored signal removes notBefore.
+	queryWaiting = queryPeriod + " AND c.notBefore > @due AND c.origin.consumer = @consumer AND c.waiting.reason = '" + claim.WaitSignal + "'"
+	queryPeriod  = "SELECT * FROM c WHERE c._ts <= @newest AND c._ts > @oldest AND c.status = @status"
 
 	searchesID = "~overdue" // the item that lists each consumer's last search
 
 	// A search requests no further page after either limit.
-	maxLateUnits  = 1000
-	maxLateClaims = 1000
+	maxSearchUnits = 1000
+	maxLateClaims  = 1000
 )
 
 // lateAges divide a search into periods by the age of the last write. The newest comes first, so
@@ -30,7 +32,30 @@ const (
 var lateAges = []time.Duration{claim.OverdueAfter, claim.OverdueAfter + 10*time.Minute, 2 * time.Hour, 12 * time.Hour, 72 * time.Hour, 100 * 365 * 24 * time.Hour}
 
 // Late searches for the claims of a consumer that have a status and may be overdue.
-func (f Finder) Late(ctx context.Context, consumer string, status claim.Status) (found claim.Candidates, err error) {
+func (f Finder) Late(ctx context.Context, consumer string, status claim.Status) (claim.Candidates, error) {
+	found, err := f.search(ctx, claimSearch{"search for overdue claims", queryLate, consumer, status, lateAges, maxLateClaims})
+	if err == nil && len(found.Claims) > 0 {
+		found.Types, err = f.d.Types().States(ctx)
+	}
+	return found, err
+}
+
+// Waiting searches for the claims of a consumer whose wait for a signal has not ended. It requests no
+// further page once it has limit claims.
+func (f Finder) Waiting(ctx context.Context, consumer string, limit int) (claim.Candidates, error) {
+	ages := slices.Concat([]time.Duration{0}, lateAges)
+	return f.search(ctx, claimSearch{"search for tasks that wait for a signal", queryWaiting, consumer, claim.StatusInProgress, ages, limit})
+}
+
+// claimSearch is a query that runs once for each period between two ages. Its @due is the first age ago.
+type claimSearch struct {
+	name, query, consumer string
+	status                claim.Status
+	ages                  []time.Duration
+	limit                 int // of claims
+}
+
+func (f Finder) search(ctx context.Context, s claimSearch) (found claim.Candidates, err error) {
 	clock := &operation{name: "read the Cosmos DB clock"}
 	err = f.d.onItems(ctx, clock, containerClaims, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		_, err := items.ReadItem(ctx, azcosmos.NewPartitionKeyString(searchesID), searchesID, nil)
@@ -39,22 +64,22 @@ func (f Finder) Late(ctx context.Context, consumer string, status claim.Status) 
 	if err != nil && !errors.Is(err, message.ErrNotFound) {
 		return found, err
 	}
-	found.Now, err = clock.serverTime(), nil
+	found.Now = clock.serverTime()
 	units := 0.0
-	for i := 1; i < len(lateAges) && found.Unsearched.IsZero(); i++ {
-		newest := found.Now.Add(-lateAges[i-1])
+	for i := 1; i < len(s.ages) && found.Unsearched.IsZero(); i++ {
+		newest := found.Now.Add(-s.ages[i-1])
 		options := &azcosmos.QueryOptions{PageSizeHint: pageSize, QueryParameters: []azcosmos.QueryParameter{
-			{Name: "@newest", Value: newest.Unix()}, {Name: "@oldest", Value: found.Now.Add(-lateAges[i]).Unix()},
-			{Name: "@due", Value: found.Now.Add(-claim.OverdueAfter).UTC().Format(time.RFC3339)}, {Name: "@consumer", Value: consumer},
-			{Name: "@status", Value: string(status)},
+			{Name: "@newest", Value: newest.Unix()}, {Name: "@oldest", Value: found.Now.Add(-s.ages[i]).Unix()},
+			{Name: "@due", Value: found.Now.Add(-s.ages[0]).UTC().Format(time.RFC3339)}, {Name: "@consumer", Value: s.consumer},
+			{Name: "@status", Value: string(s.status)},
 		}}
 		for more := true; more; more = options.ContinuationToken != nil {
-			if units >= maxLateUnits || len(found.Claims) >= maxLateClaims {
+			if units >= maxSearchUnits || len(found.Claims) >= s.limit {
 				found.Unsearched = newest
 				break
 			}
-			o := &operation{name: "search for overdue claims"}
-			page, err := f.claimsPage(ctx, o, queryLate, options)
+			o := &operation{name: s.name}
+			page, err := f.claimsPage(ctx, o, s.query, options)
 			if err != nil {
 				return found, err
 			}
@@ -64,10 +89,7 @@ func (f Finder) Late(ctx context.Context, consumer string, status claim.Status) 
 			found.Claims, units = append(found.Claims, page...), units+max(o.charge, 1)
 		}
 	}
-	if len(found.Claims) > 0 {
-		found.Types, err = f.d.Types().States(ctx)
-	}
-	return found, err
+	return found, nil
 }
 
 // claimsPage reads one page of a query and advances the continuation token.

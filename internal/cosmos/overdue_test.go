@@ -72,6 +72,47 @@ func TestLate_CostAndLimit(t *testing.T) {
 	})
 }
 
+func TestWaiting_CostAndLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		await := func(id string) {
+			c := sample(id)
+			c.Released, c.NotBefore, c.Origin = true, time.Now().Add(72*time.Hour), &claim.Origin{Consumer: "orders", Key: id}
+			c.Status, c.Waiting = claim.StatusInProgress, &claim.Waiting{Reason: claim.WaitSignal, Fence: c.Fence}
+			_, err := w.db.Claims().Record(id).Create(w.Context(), c)
+			w.Must(err)
+		}
+		search := func(limit int) (found claim.Candidates, units float64) {
+			from := w.Hub.Last()
+			found, err := w.db.Finder().Waiting(w.Context(), "orders", limit)
+			w.Must(err)
+			for _, e := range w.Hub.Events(from) {
+				units += e.Charge
+			}
+			return found, units
+		}
+		await("old")
+		time.Sleep(5 * time.Hour)
+		w.addClaims("done", 550, claim.StatusCancelled, 0)
+		w.addClaims("due", 550, claim.StatusInProgress, time.Minute)
+		time.Sleep(time.Hour)
+		await("new")
+
+		found, units := search(50)
+		if t.Logf("%.1f RU", units); len(found.Claims) != 2 || !found.Unsearched.IsZero() || units > 25 {
+			t.Errorf("with the index: %d claims for %v RU, unsearched before %v", len(found.Claims), units, found.Unsearched)
+		}
+		wantOnlyNew := func(when string, limit int) {
+			if found, _ := search(limit); len(found.Claims) != 1 || found.Claims[0].Claim.ID != "new" || found.Unsearched.IsZero() {
+				t.Errorf("%s: %d claims, unsearched before %v", when, len(found.Claims), found.Unsearched)
+			}
+		}
+		wantOnlyNew("with a limit of 1", 1)
+		w.indexOnly("claims")
+		wantOnlyNew("without the index", 50)
+	})
+}
+
 func TestObserve_IndexPoliciesOfEarlierReleases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

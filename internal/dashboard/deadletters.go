@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"time"
 
+	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/execution"
@@ -75,6 +76,10 @@ type deadLettersPage struct {
 
 	Overdue    []standalone.Overdue // of a source, on its first page without a filter
 	OverdueErr error
+
+	Waiting     []claim.Stored // for a signal, likewise
+	MoreWaiting bool
+	WaitingErr  error
 }
 
 // Filtered reports whether the filter has a field.
@@ -170,6 +175,7 @@ func (s *Server) deadLetters(w http.ResponseWriter, r *http.Request) {
 	if q, ok := queue.(queueLetters); ok && !data.Filtered() && form.Get("from") == "" {
 		ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 		defer cancel()
+		data.Waiting, data.MoreWaiting, data.WaitingErr = q.source.Waiting(ctx, queuePageSize)
 		data.Overdue, data.OverdueErr = q.source.Overdue(ctx)
 	}
 	if next != "" {

@@ -73,6 +73,8 @@ type Records interface {
 	ReserveRepair(ctx context.Context, deadLetter, digest string) (string, error)
 	// Late searches for the claims of a consumer that have a status and may be overdue.
 	Late(ctx context.Context, consumer string, status claim.Status) (claim.Candidates, error)
+	// Waiting searches for about limit claims of a consumer whose wait for a signal has not ended.
+	Waiting(ctx context.Context, consumer string, limit int) (claim.Candidates, error)
 }
 
 // QueueError is a failure to read the dead letters of an entity, or to send to it.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -72,6 +73,18 @@ func (o *Operator) Signal(ctx context.Context, claimID string, r SignalRequest) 
 		err = o.wake(ctx, c)
 	}
 	return wire.SignalReceipt{ExecutionID: claimID, Name: s.Name, SignalID: s.ID, AcceptedAt: stored.At, Repeated: repeated, Warning: warning}, err
+}
+
+// Waiting returns up to limit tasks that wait for a signal, in the order of their timeouts. If more
+// may wait, it prefers the most recently written claims.
+func (o *Operator) Waiting(ctx context.Context, limit int) (tasks []claim.Stored, more bool, err error) {
+	found, err := o.Records.Waiting(ctx, o.ConsumerName(), limit+1)
+	tasks = slices.DeleteFunc(found.Claims, func(s claim.Stored) bool {
+		return !s.Claim.AwaitsSignal() || s.Claim.Workflow == nil || s.Claim.Workflow.Wait == nil
+	})
+	tasks, more = tasks[:min(len(tasks), limit)], len(tasks) > limit || !found.Unsearched.IsZero()
+	slices.SortFunc(tasks, func(a, b claim.Stored) int { return a.Claim.NotBefore.Compare(b.Claim.NotBefore) })
+	return tasks, more, err
 }
 
 // StoredMessage returns the message of a workflow that waits for a signal, so that an operator can see
