@@ -26,9 +26,9 @@ func (c *Claim) AcceptsSignal(e Execution, s journal.Signal) error {
 	case c.Fingerprint != e.Fingerprint && !e.Repaired:
 		return errors.New("its id belongs to the claim of another task, so it will not run: submit it under a new id only if it is a separate task")
 	case c.Status == StatusCompleted, c.Status == StatusCancelled:
-		return fmt.Errorf("its task is %s, so no workflow would read the signal: check the id", c.Status)
+		return fmt.Errorf("its task is %s, so no workflow would read the signal", c.Status)
 	case c.CancelRequested:
-		return errors.New("it or its parent was cancelled, so no workflow would read the signal: check the id")
+		return errors.New("it or its parent was cancelled, so no workflow would read the signal")
 	case c.Workflow != nil && c.Workflow.Undoing != "" && c.Status == StatusFailed:
 		return fmt.Errorf("it is FAILED%s and has started its compensations, so it reads no more signals, even after a replay: check its effect", afterTimeout(c, s.Name))
 	case c.Workflow != nil && c.Workflow.Undoing != "":
@@ -64,15 +64,24 @@ func (c *Claim) SignalWarning(s journal.Signal) string {
 		wait = *w
 	}
 	first := slices.IndexFunc(c.Signals, func(other journal.Signal) bool { return other.Name == s.Name && !c.Withholds(other) })
-	switch next, queued := c.SignalAt(len(c.Workflow.Entries), s.Name); {
-	case queued && next.ID != s.ID:
-		return fmt.Sprintf("an earlier signal %q is read first, so this one is stored for a later wait", s.Name)
-	case wait.Name == s.Name && s.At.After(wait.Until):
-		return fmt.Sprintf("the wait for signal %q timed out at %s, so this one is stored for a later wait", s.Name, wait.Until.UTC().Format(time.RFC3339))
-	case wait.Name != s.Name && wait.Name != "" && !c.Signalled():
-		return fmt.Sprintf("the workflow waits for signal %q, not %q, which is stored for a later wait", wait.Name, s.Name)
-	case wait.Name != s.Name && first >= 0 && c.Signals[first].ID != s.ID:
-		return fmt.Sprintf("the workflow has already read a signal %q, so this one is stored for a later wait", s.Name)
+	const later = "only a later wait for that name would read it"
+	next, queued := c.SignalAt(len(c.Workflow.Entries), s.Name)
+	awaited, behind := wait.Name == s.Name, queued && next.ID != s.ID
+	switch {
+	case awaited && s.At.After(wait.Until) && (!behind || next.At.After(wait.Until)):
+		return fmt.Sprintf("this wait will not read the signal, because it timed out at %s: %s", wait.Until.UTC().Format(time.RFC3339), later)
+	case awaited && behind && next.SameValue(s) && c.NeedsWakeUp() && c.Workflow.Message.ID != "":
+		return "" // the advised way to resend a lost wake-up
+	case awaited && behind:
+		return fmt.Sprintf("this wait will not read the signal, because it reads an earlier signal %q, unless that does not decode: %s", s.Name, later)
+	case behind:
+		return fmt.Sprintf("an earlier signal %q is read first, so the next wait for it will not read this one", s.Name)
+	case !awaited && wait.Name != "" && !c.Signalled():
+		return fmt.Sprintf("the workflow waits for signal %q, not %q, so this wait will not read the signal: %s", wait.Name, s.Name, later)
+	case !awaited && first >= 0 && c.Signals[first].ID != s.ID:
+		return fmt.Sprintf("the workflow has already read a signal %q, and this one does not replace it: %s", s.Name, later)
+	case !awaited && c.TimedOut(s.Name):
+		return fmt.Sprintf("the wait for signal %q has timed out, and will not read this one: %s", s.Name, later)
 	}
 	return ""
 }

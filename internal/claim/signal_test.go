@@ -175,8 +175,12 @@ func TestSignalWarning_NamesWhyASignalMayNotBeRead(t *testing.T) {
 		{journal.Workflow{}, nil, "approval", 0, ""},
 		{journal.Workflow{Wait: wait, Entries: read}, earlier, "approval", 0, ""},
 		{journal.Workflow{Wait: wait}, nil, "approve", 0, "waits for signal"},
-		{journal.Workflow{Wait: wait}, nil, "approval", time.Second, "timed out"},
-		{journal.Workflow{Wait: wait}, earlier, "approval", 0, "read first"},
+		{journal.Workflow{Wait: wait}, nil, "approval", time.Second, "this wait will not read the signal, because it timed out"},
+		{journal.Workflow{Wait: wait}, []journal.Signal{{ID: "late", Name: "approval", At: until.Add(time.Second)}}, "approval", time.Minute, "because it timed out"},
+		{journal.Workflow{Entries: []journal.Entry{{Name: "approval", Kind: journal.KindTimeout}}}, nil, "approval", 0, "has timed out, and will not read"},
+		{journal.Workflow{Wait: wait}, earlier, "approval", 0, "this wait will not read the signal, because it reads an earlier"},
+		{journal.Workflow{Wait: wait}, earlier, "approval", time.Second, "because it reads an earlier"},
+		{journal.Workflow{}, earlier, "approval", 0, "read first"},
 		{journal.Workflow{Entries: read}, earlier, "approval", 0, "already read"},
 	} {
 		s := journal.Signal{ID: "new", Name: test.name, At: until.Add(test.late)}

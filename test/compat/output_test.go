@@ -156,6 +156,8 @@ var intended = []rewrite{
 	// The orchestrator gives the reasons of a dry run. The release predicted a replay that it rejects.
 	{`^dead-letters replay (unknown --|partial --payload).*--dry-run`, `(left run 1 |detail: ).*`, "$1"},
 	{`^dead-letters replay rejected --assert-not-applied --dry-run`, `would be replayed|left|(run 1 |detail: |dead-letters: ).*`, "$1"},
+	// The release advised checking the id of a task that has finished.
+	{`^signal done`, `: check the id`, ""},
 	// The release advised waiting for a replay, which a task that has lost its dead letter cannot get.
 	{`^find`, `; this status stays until a replay starts`, ""},
 	// A workflow that sleeps or waits for a signal is not partial.

@@ -249,12 +249,51 @@ func TestQueueSignal_ReachesAClaimUnderItsFormerID(t *testing.T) { // W8
 func TestQueueSignal_IsPolledForIfTheMessageCannotBeStored(t *testing.T) {
 	inApprovals(t, ordersQueue, func(_ *testing.T, a *approvals) {
 		a.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "upsert", Client: "worker-1"}, Do: "answer", Status: http.StatusRequestEntityTooLarge})
+		a.timeout = 2 * time.Hour // a shorter wait may have begun in place
 		a.worker("worker-1")
 		a.order()
 		a.signal("first", "1")
 		a.want(claim.StatusInProgress, "")
 		time.Sleep(5 * time.Minute)
 		a.want(claim.StatusCompleted, "1")
+	})
+}
+
+func TestQueueSignal_IsNoticedSoonAfterTheSubscriptionGetsARetryQueue(t *testing.T) {
+	inPlace := shipping
+	inPlace.RetryQueue = ""
+	inApprovals(t, inPlace, func(_ *testing.T, a *approvals) {
+		stop := a.worker("worker-1")
+		a.order()
+		stop()
+		a.source, a.op.Source = shipping, shipping
+		a.worker("worker-2")
+		time.Sleep(2 * time.Minute)
+		a.signal("first", "1")
+		time.Sleep(10 * time.Second)
+		a.want(claim.StatusCompleted, "1")
+		a.wantLetters(0)
+	})
+}
+
+func TestQueueSignal_WarnsUnlessItOnlyResendsTheWakeUp(t *testing.T) {
+	inApprovals(t, ordersQueue, func(t *testing.T, a *approvals) {
+		stop := a.worker("worker-1")
+		a.order()
+		stop()
+		a.signal("first", "1")
+		for value, warns := range map[string]bool{"1": false, "2": true} {
+			r, err := a.op.Signal(t.Context(), a.id(), standalone.SignalRequest{Name: "approval", Value: []byte(value)})
+			if err != nil || strings.Contains(r.Warning, "this wait will not read") != warns || !warns && r.Warning != "" {
+				t.Errorf("the value %s after 1: warning %q, %v", value, r.Warning, err)
+			}
+		}
+		a.worker("worker-2")
+		time.Sleep(time.Minute)
+		a.want(claim.StatusCompleted, "1")
+		if err := a.trySignal("late", "1"); err == nil || !strings.HasSuffix(err.Error(), "COMPLETED, so no workflow would read the signal") {
+			t.Errorf("a signal for a finished task: %v", err)
+		}
 	})
 }
 
