@@ -162,7 +162,7 @@ func TestInPlace_BrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) { // worker
 								t.Errorf("task %d has had %d effects", n, w.effects[n])
 							}
 						}
-						if dead+len(w.effects) != tasks || deliveries > 3 {
+						if dead+len(w.effects) != tasks || deliveries > 1 {
 							t.Errorf("%d dead letters, %d effects and up to %d deliveries", dead, len(w.effects), deliveries)
 						}
 					})
@@ -196,8 +196,8 @@ func TestInPlace_RestartedBrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) { 
 	}
 }
 
-func TestInPlace_OutageSpendsAtMostOneDelivery(t *testing.T) { // worker/W3
-	for workers, want := range map[int]int{1: 1, 3: 2} {
+func TestInPlace_OutageSpendsNoDelivery(t *testing.T) { // worker/W3
+	for _, workers := range []int{1, 3} {
 		inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
 			for range workers {
 				w.start(http.StatusServiceUnavailable)
@@ -205,8 +205,8 @@ func TestInPlace_OutageSpendsAtMostOneDelivery(t *testing.T) { // worker/W3
 			time.Sleep(time.Second)
 			w.produce(10)
 			time.Sleep(20 * time.Minute)
-			if dead, deliveries := w.settled("dead-lettered"); dead > 0 || deliveries > want {
-				t.Errorf("%d workers: %d dead letters and up to %d deliveries, want none and %d", workers, dead, deliveries, want)
+			if dead, deliveries := w.settled("dead-lettered"); dead > 0 || deliveries > 1 {
+				t.Errorf("%d workers: %d dead letters and up to %d deliveries, want none and one", workers, dead, deliveries)
 			}
 		})
 	}
@@ -221,10 +221,7 @@ func (w *inPlaceWorld) replaceWorkers(d time.Duration) {
 
 func TestInPlace_WorkersThatComeAndGoLeaveDeliveries(t *testing.T) { // worker/W3
 	const tasks = 20
-	for name, c := range map[string]struct {
-		second, sessions bool
-		deliveries       int
-	}{"one type": {false, false, 8}, "two types": {true, false, 8}, "sessions": {true, true, 1}} {
+	for name, c := range map[string]struct{ second, sessions bool }{"one type": {false, false}, "two types": {true, false}, "sessions": {true, true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inPlace(t, "idempotent", c.sessions, func(w *inPlaceWorld) {
@@ -232,8 +229,8 @@ func TestInPlace_WorkersThatComeAndGoLeaveDeliveries(t *testing.T) { // worker/W
 				w.down.Store(true)
 				w.produce(tasks)
 				w.replaceWorkers(6 * time.Minute)
-				if _, deliveries := w.settled(""); deliveries > c.deliveries {
-					t.Errorf("up to %d deliveries, want at most %d", deliveries, c.deliveries)
+				if _, deliveries := w.settled(""); deliveries != 1 {
+					t.Errorf("up to %d deliveries, want one", deliveries)
 				}
 				w.down.Store(false)
 				w.start(http.StatusOK)
@@ -262,7 +259,7 @@ func TestInPlace_PauseAndRateLimitLeaveDeliveries(t *testing.T) { // worker/W3
 				w.pause("other", false)
 				w.start(http.StatusOK)
 				time.Sleep(15 * time.Minute)
-				if completed, deliveries := w.settled("completed"); completed != tasks || deliveries > 9 {
+				if completed, deliveries := w.settled("completed"); completed != tasks || deliveries != 1 {
 					t.Errorf("%d of %d tasks have completed, with up to %d deliveries", completed, tasks, deliveries)
 				}
 			})
@@ -278,61 +275,57 @@ func TestInPlace_RetriesLeaveDeliveries(t *testing.T) { // worker/W3
 			time.Sleep(8 * time.Second)
 			stop()
 		}
-		if _, deliveries := w.settled(""); deliveries < 5 || deliveries > 6 {
-			t.Errorf("up to %d deliveries, want 5 or 6", deliveries)
+		if _, deliveries := w.settled(""); deliveries != 1 {
+			t.Errorf("up to %d deliveries, want one", deliveries)
 		}
 	})
 }
 
-func TestInPlace_OthersReceiveOnceTheHolderHasRunItsTasks(t *testing.T) {
+func TestInPlace_RestartsDoNotDelayOtherTypes(t *testing.T) {
 	inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
 		w.second = true
 		w.pause("t", true)
-		w.produce(10)
-		for range 4 {
+		w.produce(1)
+		for n := range 15 {
 			stop := w.start(http.StatusOK)
-			time.Sleep(20 * time.Second)
+			w.produceType("other", 100+n, 1)
+			if time.Sleep(2 * time.Second); w.finished() != n+1 {
+				t.Fatalf("worker %d has not run the task of the other type", n+1)
+			}
 			stop()
 		}
-		stop := w.start(http.StatusOK)
-		time.Sleep(5 * time.Second)
-		w.start(http.StatusOK)
 		w.pause("t", false)
-		time.Sleep(20 * time.Second)
-		stop()
-		w.produceType("other", 100, 10)
-		if time.Sleep(10 * time.Second); w.finished() != 20 {
-			t.Errorf("%d of 20 tasks have finished", w.finished())
+		w.start(http.StatusOK)
+		time.Sleep(2 * time.Second)
+		if completed, deliveries := w.settled("completed"); completed != 16 || deliveries != 1 {
+			t.Errorf("%d of 16 tasks have completed, with up to %d deliveries", completed, deliveries)
 		}
 	})
 }
 
-func TestInPlace_WorkerThatStaysKeepsRunningOtherTypes(t *testing.T) {
+func TestInPlace_FleetRateHoldsDuringRestarts(t *testing.T) {
+	inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
+		w.second, w.options = true, []oneeffect.Option{oneeffect.WithFleetRate(1, 5*time.Second)}
+		w.produceType("other", 0, 100)
+		w.replaceWorkers(5 * time.Minute)
+		if completed, _ := w.settled("completed"); completed < 48 || completed > 61 {
+			t.Errorf("%d calls in 60 periods", completed)
+		}
+	})
+}
+
+func TestInPlace_RareRestartsSpendNoDelivery(t *testing.T) { // servicebus/S15
 	inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
 		w.second = true
-		w.down.Store(true)
-		w.produce(10)
+		w.pause("t", true)
+		w.produce(3)
 		for range 4 {
 			stop := w.start(http.StatusOK)
-			time.Sleep(20 * time.Second)
+			time.Sleep(20 * time.Minute) // it replaces its idle link twice
 			stop()
 		}
-		w.start(http.StatusOK) // gets the fifth deliveries
-		time.Sleep(10 * time.Second)
-		w.start(http.StatusOK)
-		w.produceType("other", 100, 10)
-		time.Sleep(10 * time.Second)
-		states, err := w.OpenCosmos("operator").Types().States(w.Context())
-		if w.Must(err); len(states.Warnings("t")) != 1 || len(states.Warnings("other")) != 0 {
-			t.Errorf("the operator is told %q", states.Warnings("t"))
-		}
-		for _, e := range w.Hub.Events(0) {
-			if e.Kind == "delivered" && e.Client == "worker-6" {
-				t.Errorf("the new worker gets %s", e.Key)
-			}
-		}
-		if completed, deliveries := w.settled("completed"); completed != 10 || deliveries != 5 {
-			t.Errorf("%d tasks of the other type have completed, with up to %d deliveries; want 10 and 5", completed, deliveries)
+		if _, deliveries := w.settled(""); deliveries != 1 {
+			t.Errorf("up to %d deliveries, want one", deliveries)
 		}
 	})
 }

@@ -39,8 +39,7 @@
 // closed and opened again. That is how the fleet leaves a broken worker behind.
 //
 // A task that waits in place is out of the other workers' reach. So a worker whose own calls fail
-// releases one at intervals of up to a minute, and all of them once it fails alone. A worker that
-// holds one with few deliveries left records itself among the outages as the only receiver.
+// releases one at intervals of up to a minute, and all of them once it fails alone.
 //
 // # Deferral and limits
 //
@@ -92,7 +91,6 @@ type Options struct {
 	Peers func(ctx context.Context, taskType string) (having, live int)
 
 	IgnorePauses bool // Store only receives reports
-	Schedules    bool // the worker has a queue for retries, so it neither becomes nor follows a holder
 
 	Log   *slog.Logger // optional
 	Meter metric.Meter // optional
@@ -110,14 +108,12 @@ type Controller struct {
 	unstored chan struct{} // has a value while an outage must be stored
 	storing  chan struct{} // has a value during a request for the outages, so that responses apply in order
 
-	yield  atomic.Bool   // see Yields
-	closed chan struct{} // see Closed
+	yield atomic.Bool // see Yields
 
-	mu       sync.Mutex // guards the fields below, and every taskType and breaker
-	known    bool       // the pauses are known
-	excluded bool       // another worker was the holder at the last poll
-	stopped  bool
-	changed  chan struct{} // closed at the next change; nil while no Gate waits
+	mu      sync.Mutex // guards the fields below, and every taskType and breaker
+	known   bool       // the pauses are known
+	stopped bool
+	changed chan struct{} // closed at the next change; nil while no Gate waits
 }
 
 // New returns a controller. With a Store, it admits nothing until Start has read the pauses.
@@ -132,7 +128,6 @@ func New(o Options) (*Controller, error) {
 	}
 	c := &Controller{options: o, byName: make(map[string]*taskType), loaded: make(chan struct{}), known: o.Store == nil || o.IgnorePauses}
 	c.process, c.unstored, c.storing = rand.Text()[:12], make(chan struct{}, 1), make(chan struct{}, 1)
-	c.closed = make(chan struct{}, 1)
 	for _, name := range slices.Sorted(maps.Keys(o.Handlers)) {
 		t := newTaskType(c, name, o.Handlers[name])
 		c.types, c.byName[name] = append(c.types, t), t
@@ -170,10 +165,6 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.De
 	}
 	if s.Yield = offered; h.reason == ReasonOpen {
 		s = p.Postpone(ctx, s)
-	} else {
-		c.mu.Lock()
-		p.waits()
-		c.mu.Unlock()
 	}
 	observe.Count(ctx, c.instruments.deferrals, keyType.String(t.name), keyReason.String(h.reason))
 	return nil, s
@@ -182,14 +173,9 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.De
 // Gate blocks while no task type can run, so that a backlog stays in the queue, or until
 // ctx is cancelled. It reports whether a type can run.
 func (c *Controller) Gate(ctx context.Context) (open bool) {
-	return c.await(ctx, func(now time.Time) time.Duration { return max(c.idleFor(now), c.excludedFor(now)) })
-}
-
-// await blocks until left is not positive, or ctx is cancelled. It calls left with c.mu held.
-func (c *Controller) await(ctx context.Context, left func(now time.Time) time.Duration) (open bool) {
 	for {
 		c.mu.Lock()
-		wait := left(time.Now())
+		wait := c.idleFor(time.Now())
 		if wait > 0 && c.changed == nil {
 			c.changed = make(chan struct{})
 		}

@@ -163,9 +163,8 @@ func (l *outageList) remove(t *taskType, key outageKey) {
 // functions to call once the list is stored. The caller holds c.mu.
 func (l *outageList) merge(t *taskType, now time.Time) (stored []func()) {
 	for _, o := range t.outages {
-		if o.refuted { // the tasks can run, so a holder that has gone delays them for nothing
+		if o.refuted {
 			l.remove(t, outageKey{o.State, o.Step})
-			l.remove(t, heldKey)
 		}
 	}
 	for _, b := range t.breakers {
@@ -182,7 +181,6 @@ func (l *outageList) merge(t *taskType, now time.Time) (stored []func()) {
 		l.extendThrottle(t, l.now.Add(until.Sub(now)))
 		stored = append(stored, func() { t.throttle.unshared = t.throttle.until.After(until) })
 	}
-	l.hold(t, now)
 	return stored
 }
 

@@ -110,9 +110,6 @@ func (t *taskType) acquire(ctx context.Context, p *permit, d delivery.Delivery) 
 	if len(t.queue) >= maxQueue+t.c.options.Slots {
 		return false
 	}
-	if t.concurrency(time.Now()) == t.limit { // a ramp ends within seconds
-		p.waits()
-	}
 	ctx, p.wake = context.WithCancel(ctx)
 	defer p.wake()
 	t.queue = append(t.queue, p)

@@ -33,9 +33,7 @@ type permit struct {
 
 	inPlace    bool            // its retries keep the message locked
 	releasable bool            // it can be given back all the same
-	offerable  bool            // that is free, or spends the first delivery
-	deliveries int             // of its message
-	arrived    bool            // it has not been retried in place yet
+	offerable  bool            // even for a trial that may fail
 	wakeHeld   <-chan struct{} // phaseChanged when the task arrived
 
 	requests int       // made so far
@@ -48,8 +46,8 @@ type permit struct {
 func (p *permit) enter(ctx context.Context, d delivery.Delivery) hold {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	p.inPlace, p.releasable, p.offerable = d.InPlace, d.Releasable(), d.InSession || d.Count == 1
-	p.wakeHeld, p.deliveries, p.arrived = p.phaseChanged, d.Count, d.Retries == 0
+	p.inPlace, p.releasable, p.offerable = d.InPlace, d.Releasable(), d.Offerable()
+	p.wakeHeld = p.phaseChanged
 	if p.seenAt = time.Now(); p.tokens != nil {
 		p.tokens.SetClock(d.BrokerNow(), p.seenAt)
 	}
@@ -189,7 +187,6 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	}
 	if o.Cause != handler.NotSent {
 		p.requests, p.unused = p.requests+1, time.Time{}
-		delete(p.late, p.task) // until it waits again
 	}
 	if o.Cause != handler.NotSent && p.tokens != nil {
 		p.tokens.Called(now.Sub(p.started))

@@ -21,11 +21,6 @@ func (p *permit) Postpone(ctx context.Context, s delivery.Settlement) delivery.S
 	if s.Reason == ReasonOpen || slices.ContainsFunc(p.breakers, (*breaker).open) {
 		s.Wake = p.wakeHeld
 	}
-	if s.Yield {
-		delete(p.late, p.task)
-	} else {
-		p.waits()
-	}
 	return s
 }
 
@@ -36,32 +31,25 @@ func (p *permit) releases(ctx context.Context) bool {
 	defer p.c.mu.Unlock()
 	p.follow(time.Now())
 	alone := slices.ContainsFunc(p.breakers, func(b *breaker) bool { return b.alone && b.shared == nil })
-	return alone && (!p.inPlace || p.releasable && p.workers(ctx) > 1)
+	return alone && (!p.inPlace || p.releasable && p.hasPeers(ctx))
 }
 
 // offers reports whether the task is left to another worker for its trial. The others may have no
-// task with which to test the downstream, because all of them wait in place here. A message that
-// has spent a delivery is offered only when a worker has joined, so that a long outage does not use them up.
+// task with which to test the downstream, because all of them wait in place here.
 func (p *permit) offers(ctx context.Context) bool {
-	if !p.inPlace || !p.releasable {
+	if !p.inPlace || !p.offerable {
 		return false
 	}
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	if !slices.ContainsFunc(p.breakers, (*breaker).open) || p.overdue(p.pause, 0) {
+	if p.untested() == nil || p.overdue(p.pause, 0) || !p.hasPeers(ctx) {
 		return false
 	}
-	workers := p.workers(ctx)
-	p.joined, p.workersSeen = p.joined || p.workersSeen > 0 && workers > p.workersSeen, workers
-	b, now := p.untested(), time.Now()
-	if b == nil || workers <= 1 || p.outages[heldKey] != nil {
-		return false
+	b, now := p.untested(), time.Now() // again, because hasPeers has released the lock
+	if b != nil {
+		b.offerAt = now.Add(b.probeInterval(now))
 	}
-	if !p.offerable && (!p.joined || now.Sub(b.openedAt) < maxTrial) { // a worker that comes and goes gives it back anyway
-		return false
-	}
-	b.offerAt, p.joined = now.Add(b.probeInterval(now)), false
-	return true
+	return b != nil
 }
 
 // untested returns a breaker that this worker's own failures keep open, and of which a worker that
@@ -76,12 +64,12 @@ func (t *taskType) untested() *breaker {
 	return nil
 }
 
-// workers counts the live workers that have the type. The caller holds c.mu, which is released meanwhile.
-func (t *taskType) workers(ctx context.Context) int {
+// hasPeers reports whether another live worker has the type. The caller holds c.mu, which is released meanwhile.
+func (t *taskType) hasPeers(ctx context.Context) bool {
 	t.c.mu.Unlock()
 	defer t.c.mu.Lock()
 	having, _ := t.c.options.Peers(ctx, t.name)
-	return having
+	return having > 1
 }
 
 // phase is the part of a breaker's state whose change concerns the tasks that wait for it.

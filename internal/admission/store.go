@@ -169,7 +169,6 @@ func (c *Controller) apply(ctx context.Context, shared typestate.Shared) {
 			c.options.Log.LogAttrs(ctx, slog.LevelInfo, "task type resumed", slog.String("type", t.name))
 		}
 	}
-	c.followHolder(ctx)
 	if !c.known {
 		c.known = true
 		close(c.loaded)
@@ -220,7 +219,7 @@ func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 		if now.Before(t.throttle.until) && !c.stopped {
 			reports = append(reports, typestate.Report{Type: t.name, State: typestate.Throttled, Cause: message.FailureThrottled, Since: t.throttle.since.UTC()})
 		}
-		if len(reports) == before && (now.Sub(t.heldAt) < quiet || len(t.queue) > 0 || now.Before(message.Latest(t.throttle.until, t.adoptedUntil)) || c.excluded && t.outages[heldKey] != nil) {
+		if len(reports) == before && (now.Sub(t.heldAt) < quiet || len(t.queue) > 0 || now.Before(message.Latest(t.throttle.until, t.adoptedUntil))) {
 			reports = append(reports, deferring)
 		}
 	}
@@ -231,5 +230,5 @@ func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 // has no trial that could close it, and its alert would never clear. Until a trial is due, Gate
 // may hide the tasks.
 func (t *taskType) reportsOpen(now time.Time, b *breaker) bool {
-	return b.open() && !b.outdated && (t.running > 0 || now.Sub(t.seenAt) < quiet || t.fleetWait(b, "", now) > 0 || t.c.excluded)
+	return b.open() && !b.outdated && (t.running > 0 || now.Sub(t.seenAt) < quiet || t.fleetWait(b, "", now) > 0)
 }

@@ -46,7 +46,6 @@ type taskType struct {
 	listed   []*breaker // of the declared steps that are not compensations, in order
 	always   []*breaker // those of listed that no payload skips
 	limiter
-	holding
 
 	pause      typestate.Pause
 	pausedAt   time.Time // zero unless paused
@@ -58,8 +57,6 @@ type taskType struct {
 	outages  map[outageKey]*outage // that the workers of this source share
 
 	phaseChanged chan struct{} // closed and replaced by wakeOnChange
-	workersSeen  int           // by the last call of offers
-	joined       bool          // their number has grown since the last offer
 
 	seenAt time.Time // when a task last arrived
 	heldAt time.Time // when tasks were last held back

@@ -3,7 +3,8 @@
 // go-amqp closes the link, or panics, on some legal values, and the messages around that one suffer
 // too. The filter replaces each such value with a stand-in on the way in, and restores it on the way
 // out. Other messages pass unchanged. It also hides three error conditions that make the SDK loop,
-// and a link's limit for batches. It reports releases that fail. See package amqpvalue and docs/adr/amqp-filter.md.
+// and a link's limit for batches. It reports releases that fail, and turns an abandon into a release on request.
+// See package amqpvalue and docs/adr/amqp-filter.md.
 package amqpfilter
 
 import "net"
@@ -14,7 +15,7 @@ func Wrap(c net.Conn, observer Observer) net.Conn {
 	filtered := &conn{Conn: c, in: stream{rewrite: escapeTransfer, inbound: true}, out: stream{rewrite: restoreTransfer}}
 	if observer != nil {
 		r := newReleases(observer)
-		filtered.in.observe, filtered.out.observe = r.received, r.sent
+		filtered.in.observe, filtered.out.releases = r.received, r.sent
 	}
 	return filtered
 }

@@ -18,11 +18,14 @@ type Observer interface {
 	Stranded(entity string, tag [16]byte)
 	// Closed names the unsettled messages of a link that the broker closes, before the SDK knows.
 	Closed(entity string, tags [][16]byte)
+	// Releases reports whether a message that is being abandoned must be released instead, which
+	// spends no delivery. The SDK has no call for that. Its caller learns of a rejection.
+	Releases(tag [16]byte) bool
 }
 
 // Outcomes, and the positions of fields, from sections 2.7 and 3 of AMQP 1.0.
 const (
-	outcomeRejected, outcomeReleased = 0x25, 0x26
+	outcomeRejected, outcomeReleased, outcomeModified = 0x25, 0x26, 0x27
 
 	fieldRemoteChannel                      = 0       // of a begin
 	fieldDeliveryID, fieldTag, fieldSettled = 1, 2, 4 // of a transfer
@@ -33,7 +36,7 @@ const (
 // maxCredit is the SDK's limit. A release concerns one of that many latest deliveries.
 const maxCredit = 5000
 
-// releases follows both directions of a connection. It changes no frame.
+// releases follows both directions of a connection.
 type releases struct {
 	observer Observer
 
@@ -51,8 +54,8 @@ func newReleases(observer Observer) *releases {
 	return &releases{observer: observer, local: map[uint16]*receiver{}, remote: map[uint16]*receiver{}}
 }
 
-// sent takes a performative to the broker.
-func (r *releases) sent(channel uint16, kind uint64, fields performativeFields) {
+// sent takes a performative to the broker, and reports whether its outcome must become released.
+func (r *releases) sent(channel uint16, kind uint64, fields performativeFields) (release bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch link := r.local[channel]; {
@@ -65,11 +68,25 @@ func (r *releases) sent(channel uint16, kind uint64, fields performativeFields) 
 		*link = receiver{entity: entityOf(fields[fieldSource]), tags: map[uint32][16]byte{}, released: map[uint32][16]byte{}}
 	case kind == disposition:
 		id := uint32(fields[fieldFirst].Unsigned()) // go-amqp settles one delivery at a time
-		if tag, known := link.tags[id]; known && outcomeOf(fields) == outcomeReleased {
+		tag, known := link.tags[id]
+		if known && outcomeOf(fields) == outcomeReleased {
 			link.released[id] = tag
 		}
 		delete(link.tags, id)
+		return known && outcomeOf(fields) == outcomeModified && r.observer.Releases(tag)
 	}
+	return false
+}
+
+// asReleased replaces the outcome among the fields of a disposition.
+func asReleased(fields av.Value) av.Value {
+	changed, _ := fields.Rewrite(func(i int, _ av.Value, _ byte) av.Value {
+		if i == fieldState {
+			return av.Value{av.Described, av.SmallUlong, outcomeReleased, av.List0}
+		}
+		return nil
+	})
+	return changed
 }
 
 // received takes a performative from the broker.

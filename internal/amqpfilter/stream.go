@@ -32,6 +32,8 @@ type stream struct {
 	inbound bool
 	mask    mask
 	observe func(channel uint16, kind uint64, fields performativeFields) // gets each performative; may be nil
+	// releases gets each performative too, and reports whether its outcome must become released. It may be nil.
+	releases func(channel uint16, kind uint64, fields performativeFields) bool
 
 	started bool   // the protocol header has passed
 	foreign bool   // the peer does not speak AMQP, which go-amqp will report
@@ -101,6 +103,8 @@ func (s *stream) filterFrame(raw []byte) {
 		changed = s.mask.apply(channel, kind, list, fields[:])
 	}
 	switch {
+	case s.releases != nil && s.releases(channel, kind, fields):
+		changed = asReleased(list)
 	case kind == attach && s.inbound && fields[fieldRole].Unsigned() == 0: // the peer sends
 		changed = withoutSizeLimit(list)
 	case kind == attach && s.inbound:

@@ -114,7 +114,7 @@ func FuzzStream(f *testing.F) {
 		r := newReleases(new(reports))
 		r.local[1] = &receiver{entity: "tasks", tags: map[uint32][16]byte{}, released: map[uint32][16]byte{0: {}}}
 		r.remote[1] = r.local[1]
-		for _, whole := range []stream{{rewrite: escapeTransfer, inbound: true, observe: r.received}, {rewrite: restoreTransfer, observe: r.sent}} {
+		for _, whole := range []stream{{rewrite: escapeTransfer, inbound: true, observe: r.received}, {rewrite: restoreTransfer, releases: r.sent}} {
 			divided := whole
 			var got []byte
 			for part := range slices.Chunk(in, int(chunk)+1) {

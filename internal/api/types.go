@@ -98,7 +98,7 @@ func (srv *Server) cachedTypeStates(ctx context.Context) (typestate.States, erro
 }
 
 func (srv *Server) typeView(ctx context.Context, p typestate.Pause, states typestate.States) wire.TaskType {
-	v := wire.TaskType{Type: p.Type, Paused: p.Paused, By: p.By, Reason: p.Reason, At: p.At, Breakers: breakersOf(states, p.Type), Warnings: states.Warnings(p.Type)}
+	v := wire.TaskType{Type: p.Type, Paused: p.Paused, By: p.By, Reason: p.Reason, At: p.At, Breakers: breakersOf(states, p.Type)}
 	if !p.Paused {
 		return v
 	}

@@ -89,7 +89,7 @@ func registeredTypes(ctx context.Context, db *cosmos.Database) (names []string, 
 
 func storedType(name string, states typestate.States, registered []string) client.TaskType {
 	p := states.Pause(name)
-	t := client.TaskType{Type: name, Paused: p.Paused, By: p.By, Reason: p.Reason, Warnings: states.Warnings(name)}
+	t := client.TaskType{Type: name, Paused: p.Paused, By: p.By, Reason: p.Reason}
 	for _, r := range states.Breakers(name) {
 		t.Breakers = append(t.Breakers, client.Breaker{
 			Worker: r.Worker, Type: r.Type, Step: r.Step, State: r.State, Cause: string(r.Cause), Since: r.Since, ExpiresAt: r.ExpiresAt, Adopted: r.Adopted,

@@ -51,15 +51,14 @@ func (s *TypeStore) Share(ctx context.Context, change func(typestate.Shared) []t
 	return typestate.Shared{Pauses: list.entries, Outages: list.outages, Now: list.at}, err
 }
 
-// States returns the pauses, and the unexpired outages and reports, in two point reads.
+// States returns the pauses and the workers' unexpired reports, in two point reads.
 func (s *TypeStore) States(ctx context.Context) (typestate.States, error) {
-	pauses, err := s.pauses.read(ctx)
+	pauses, err := s.Pauses(ctx)
 	if err != nil {
 		return typestate.States{}, err
 	}
-	outages := slices.DeleteFunc(pauses.outages, func(o typestate.Outage) bool { return !pauses.at.Before(o.Until) })
 	reports, err := s.reports.read(ctx)
-	return typestate.States{Pauses: pauses.entries, Outages: outages, Reports: slices.DeleteFunc(reports.entries, reportExpired)}, err
+	return typestate.States{Pauses: pauses, Reports: slices.DeleteFunc(reports.entries, reportExpired)}, err
 }
 
 // SetPause pauses or resumes a type. It is safe to repeat. A pause requires format

@@ -112,11 +112,15 @@ func Reject(reason, description string) Settlement {
 // LetExpire leaves the message locked until its lock expires.
 func LetExpire() Settlement { return Settlement{Action: Leave} }
 
-// MaxReleases is the last delivery of a message that may end with Settlement.Yield in place of a wait
-// in place. The SDK cannot give a message back without spending one. It leaves three of the default
-// ten, and restarts of a broken worker may have spent the earlier ones.
-const MaxReleases = 7
+// Giving back a message that would wait in place spends no delivery, unless Service Bus rejects the
+// release or its link has failed. These are the last deliveries, of the default ten, that take that risk.
+const (
+	lastRelease = 7
+	lastOffer   = 3
+)
 
 // Releasable reports whether Settlement.Yield gives the message back if it would wait in place.
-// Closing a session spends no delivery.
-func (d Delivery) Releasable() bool { return d.InSession || d.Count <= MaxReleases }
+func (d Delivery) Releasable() bool { return d.InSession || d.Count <= lastRelease }
+
+// Offerable is Releasable for a message that may do no better with its next receiver.
+func (d Delivery) Offerable() bool { return d.InSession || d.Count <= lastOffer }

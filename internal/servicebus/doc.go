@@ -59,4 +59,7 @@
 //	     continues on the new link. A session whose lock cannot be renewed is accepted again.
 //	     An idle receiver follows within a minute, even if its own link stays open. So does
 //	     one whose namespace stops responding. It keeps its link until another one attaches.
+//	S15  Without a retry queue, a message that waits in place is released when the receiver
+//	     stops, yields it or replaces an idle link. That spends no delivery, unless Service
+//	     Bus rejects the release or the link has failed.
 package servicebus

@@ -38,7 +38,7 @@ func (r *receiveLoop) handleAndSettle(work context.Context, d *lockedMessage) (s
 	var err error
 	s, action, handled := delivery.Redeliver(), delivery.Abandon, false
 	switch {
-	case r.isStopping():
+	case r.isStopping(), d.returned:
 	case d.bodyErr != nil:
 		s, action = delivery.Reject(message.InvalidMessage, d.bodyErr.Error()), delivery.DeadLetter
 	default:
@@ -103,8 +103,7 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 			d.released = true
 			return s, delivery.Leave, nil
 		case s.Yield && current.InPlace && current.Releasable():
-			r.yield.stepAside(releaseRest(d.Count))
-			d.slot.Park(ctx, yieldBatch) // until the link has no credit
+			r.yield.stepAside()
 			return s, delivery.Abandon, nil
 		case s.InPlace:
 		case r.retryQueue() == "" && !r.RetryInPlace:
@@ -116,7 +115,7 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 		if !s.InPlace && !current.InPlace { // scheduling has failed: try again, and do not hold a sleeping workflow for days
 			s.Delay = min(s.Delay, longestFallback)
 		}
-		if !d.slot.ParkUntil(ctx, s.Delay, s.Wake) {
+		if !r.waitInPlace(ctx, d, s) {
 			if d.slot.LockExpired() {
 				return s, delivery.Leave, errLockExpired
 			}
@@ -157,7 +156,7 @@ func (d *lockedMessage) logSettlement(ctx context.Context, log *slog.Logger, a d
 		level = slog.LevelError
 	case err != nil:
 		level = slog.LevelWarn
-	case handled:
+	case handled, d.returned:
 		level = slog.LevelDebug
 	}
 	if !log.Enabled(ctx, level) {

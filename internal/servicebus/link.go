@@ -22,6 +22,9 @@ type link struct {
 	idle      idleState            // owned by the receive loop
 	users     atomic.Int32         // renewals and settlements in progress
 	successor atomic.Pointer[link] // takes over renewals and settlements when this link closes
+
+	vacated context.Context // cancelled when its waiting messages must be released
+	vacate  context.CancelFunc
 }
 
 // generation changes whenever the messages received so far can no longer be settled on l itself.
@@ -41,7 +44,9 @@ func (r *receiveLoop) openLink() (*link, error) {
 		return nil, translate("open receiver of "+r.entity, err)
 	}
 	sdk.ownerRepeats = true
-	return &link{sdk: sdk}, nil
+	l := &link{sdk: sdk}
+	l.vacated, l.vacate = context.WithCancel(context.Background())
+	return l, nil
 }
 
 // replaceLink switches to a new link. The old one closes when its messages are settled.

@@ -24,6 +24,7 @@ type lockedMessage struct {
 	bodyErr      error   // set if the body cannot be read
 	tooLarge     bool    // a scheduled retry exceeds the size limit
 	released     bool    // its session must close, so that another receiver gets it
+	returned     bool    // it is given back without being handled
 	sentOnLink   bool    // go-amqp would report a second settlement on the link as done, without sending it
 
 	session *session // nil outside a session
@@ -41,6 +42,9 @@ func (r *receiveLoop) lockedOnLink(ctx context.Context, m *azservicebus.Received
 		}
 		d.Lock = r.observeLock(ctx, d.LockAtMost, m.LockedUntil.Sub(received))
 		d.LockedAt = m.LockedUntil.Add(-d.Lock)
+	}
+	if r.releases() {
+		d.slot.Stopping = r.shutdown // while the link is still open
 	}
 	d.slot.Lock.Since, d.slot.Lock.Duration = received, d.Lock
 	return d

@@ -78,7 +78,6 @@ func (r *receiveLoop) run(ctx context.Context) error {
 	var watchers sync.WaitGroup
 	watchers.Go(func() { r.cancelAfterGrace(ctx, stop, drained) })
 	watchers.Go(func() { r.watchThrottle(work, drained) })
-	watchers.Go(func() { r.yield.follow(r.GateClosed, drained) })
 	r.deliveries.Go(func() { r.returnStranded(work) })
 	r.receive(ctx, work)
 	r.stopReceiving(work)
@@ -153,7 +152,7 @@ func (r *receiveLoop) reserve(ctx context.Context, limit int) int {
 	free := r.slots.Acquire(wait)
 	r.yield.rest(wait)
 	wanted := min(free, limit)
-	if wanted > 0 && !r.passesGate(wait) {
+	if wanted > 0 && (r.releases() && r.yield.resting() || !r.passesGate(wait)) {
 		wanted = 0
 	}
 	if wanted = max(wanted, credit); ctx.Err() != nil {
@@ -255,7 +254,7 @@ func (r *receiveLoop) receiveMessages(ctx context.Context, limit int) ([]*azserv
 func (r *receiveLoop) recoverFrom(ctx, work context.Context, err error) bool {
 	if errors.Is(err, errIdle) {
 		r.Log.LogAttrs(ctx, slog.LevelDebug, "silent link replaced", slog.Duration("silence", r.link.idle.waited))
-		late := r.drainLink(work, r.link)
+		late := r.withdrawCredit(work, nil)
 		r.slots.Occupy(len(late))
 		r.dispatch(work, late)
 		if err = r.replaceLink(work); err == nil {
@@ -276,7 +275,7 @@ func (r *receiveLoop) dispatch(work context.Context, messages []*azservicebus.Re
 	r.countReceived(work, len(messages))
 	for _, m := range messages {
 		d := r.lockedOnLink(work, m, received)
-		if d.queued() {
+		if d.returned = r.returns(d); d.queued() {
 			r.topUps = topUps
 		}
 		select {

@@ -48,8 +48,6 @@ type Receiver struct {
 	// Gate, if set, is called before each receive. It blocks while the handler can run
 	// nothing, until ctx is cancelled, and reports whether the handler can run something.
 	Gate func(ctx context.Context) (open bool)
-	// GateClosed, if set, has a value when the receiver must give up the messages that it has requested, and ask Gate again.
-	GateClosed <-chan struct{}
 	// Yield, if set, is called after each settlement. It reports whether other receivers should get the next messages.
 	Yield func() bool
 

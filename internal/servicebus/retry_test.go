@@ -81,7 +81,7 @@ func TestRetry_InPlaceSpendsNoDeliveryAndNoSlot(t *testing.T) { // S1 S4
 				r := w.receiver()
 				if c.condition == "" {
 					r = w.subscriber()
-					r.RetryInPlace = true
+					r.RetryInPlace, r.IdleTimeout = true, 2*time.Hour // replacing an idle link would release the message (S15)
 				}
 				w.send(r.Queue+r.Topic, "waits", "healthy")
 				if c.condition != "" {

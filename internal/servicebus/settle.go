@@ -140,7 +140,9 @@ func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.T
 	l := d.link.acquire()
 	defer l.release()
 	if !d.sentOnLink && l == d.link && l.generation() == d.linkFailures {
-		d.sentOnLink = true
+		if d.sentOnLink = true; action == delivery.Abandon && r.releases() {
+			defer r.Client.stranded.release(d.sdk.LockToken)()
+		}
 		first = d.settleOn(ctx, min(firstSettleTimeout, r.SettleTimeout/2), l.sdk, d.sdk, action, s)
 		if !errors.Is(first, message.ErrUnknown) && codeOf(first) == "" { // a code may hide that the link has closed
 			return first

@@ -59,13 +59,23 @@ func (r *receiveLoop) resetStandby(work context.Context) {
 // stopReceiving makes sure that no more messages arrive, and returns to the queue those
 // that arrived too late to be processed.
 func (r *receiveLoop) stopReceiving(work context.Context) {
-	l := r.link
-	if l.credit > 0 {
-		r.late = append(r.late, r.drainLink(work, l)...)
-	}
+	r.late = r.withdrawCredit(work, r.late)
 	close(r.stopping)
 	r.slots.Occupy(len(r.late))
 	r.dispatch(work, r.late)
+}
+
+// withdrawCredit makes sure that the current link delivers nothing more. It returns the messages
+// that are left to dispatch, of those given and those in transit.
+func (r *receiveLoop) withdrawCredit(work context.Context, late []*azservicebus.ReceivedMessage) []*azservicebus.ReceivedMessage {
+	if r.releases() {
+		r.vacate(work, late)
+		late = nil
+	}
+	if r.link.credit > 0 {
+		late = append(late, r.drainLink(work, r.link)...)
+	}
+	return late
 }
 
 // drainLink closes a link and returns the messages that were in transit. If the broker

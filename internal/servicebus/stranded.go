@@ -26,6 +26,8 @@ type strandedMessages struct {
 	mu     sync.Mutex
 	tokens map[string]chan [16]byte // by entity, in lower case
 	closed map[string][][16]byte    // likewise: the unsettled messages of the link that closed last
+
+	releasing sync.Map // the delivery tags that are being released
 }
 
 func (s *strandedMessages) of(entity string) chan [16]byte {
@@ -59,6 +61,18 @@ func (s *strandedMessages) Closed(entity string, tags [][16]byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed[strings.ToLower(entity)] = tags
+}
+
+// release makes abandoning a message on its link a release, until done is called.
+func (s *strandedMessages) release(token [16]byte) (done func()) {
+	s.releasing.Store(reordered(token), true)
+	return func() { s.releasing.Delete(reordered(token)) }
+}
+
+// Releases implements amqpfilter.Observer.
+func (s *strandedMessages) Releases(tag [16]byte) bool {
+	_, ok := s.releasing.Load(tag)
+	return ok
 }
 
 // linkClosed reports whether the link of a message has closed. A receive call that has messages does not

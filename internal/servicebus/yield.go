@@ -26,15 +26,6 @@ const (
 // receivers can stay in step, so that each task returns while its own worker rests.
 var handOnRest = backoff.Policy{Min: 2 * time.Second, Max: 2 * time.Second, Late: 0.25}
 
-// releaseRest returns the rest after a receiver has abandoned a message that would wait in place. A
-// message returns if the other receivers were busy throughout the rest.
-func releaseRest(deliveries int) time.Duration {
-	if deliveries <= 1 {
-		return yieldRest
-	}
-	return 30 * time.Second
-}
-
 // yielder lets a receiver give up its place among those that wait for messages. Service Bus
 // promises no rotation, so a receiver that always has credit might get every task, although it
 // cannot run them. Credit cannot be withdrawn, so the receiver replaces its link.
@@ -54,6 +45,9 @@ type yielder struct {
 
 // yieldAfter makes the receiver yield if a settled message calls for that.
 func (r *receiveLoop) yieldAfter(d *lockedMessage, s delivery.Settlement) {
+	if d.session == nil && r.releases() {
+		return // a new link could not release the messages that wait
+	}
 	if !s.Yield {
 		r.yield.own.Store(d.Received.UnixNano())
 	}
@@ -81,26 +75,17 @@ func (y *yielder) request(gaveAway bool) {
 	}
 }
 
-// stepAside makes the receiver rest for at least d from now, however often it has yielded.
-func (y *yielder) stepAside(d time.Duration) {
+// stepAside makes the receiver rest from now on. It keeps its link, on which other messages wait.
+func (y *yielder) stepAside() {
 	y.mu.Lock()
 	defer y.mu.Unlock()
-	y.restUntil, y.requested = message.Latest(y.restUntil, time.Now().Add(d)), true
-	if y.interrupt != nil {
-		y.interrupt()
-	}
+	y.restUntil = time.Now().Add(handOnRest.Delay(0))
 }
 
-// follow makes the receiver give up its credit at each value of closed, until done is closed.
-func (y *yielder) follow(closed, done <-chan struct{}) {
-	for {
-		select {
-		case <-closed:
-			y.stepAside(0)
-		case <-done:
-			return
-		}
-	}
+func (y *yielder) resting() bool {
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	return time.Now().Before(y.restUntil)
 }
 
 // due reports whether the receiver must yield before a receive call, which a later request interrupts.

@@ -41,15 +41,22 @@ func TestYield_ReleasesASessionWithoutSpendingADelivery(t *testing.T) {
 	})
 }
 
-func TestYield_LeavesTheLastDeliveries(t *testing.T) {
+func TestYield_ReleasesAMessageWithoutSpendingADelivery(t *testing.T) { // S15
 	inBubble(t, func(t *testing.T, w *world) {
-		var yields atomic.Int32
-		r := w.subscriber()
-		r.RetryInPlace = true
+		var yields, count atomic.Int32
+		r, other := w.subscriber(), w.subscriber()
+		r.RetryInPlace, other.Client = true, w.dial("other")
 		w.send(r.Topic, "m")
 		defer w.run(r, yielding(&yields))()
-		if time.Sleep(30 * time.Minute); yields.Load() != 7+1 {
-			t.Errorf("%d deliveries, want seven releases and a wait in place, which leaves two of the default ten", yields.Load())
+		if time.Sleep(time.Minute); yields.Load() < 24 || yields.Load() > 31 {
+			t.Errorf("the only receiver handled the message %d times in a minute, want once per rest", yields.Load())
+		}
+		defer w.run(other, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
+			count.Store(int32(d.Count))
+			return delivery.Done()
+		})()
+		if time.Sleep(10 * time.Second); count.Load() != 1 {
+			t.Errorf("the other receiver got delivery %d, want the first", count.Load())
 		}
 	})
 }

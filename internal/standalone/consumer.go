@@ -303,7 +303,7 @@ func (c *Consumer) noHandler(ctx context.Context, d delivery.Delivery, m parsed)
 	s.Type = m.messageType
 	s.Key, _ = c.key(ctx, m.reading) // empty if it has none
 	var formers []worker.Former
-	if seenBefore := d.Count > 1 || d.MessageID != d.OriginalID; seenBefore && s.Key != "" {
+	if seenBefore := d.Count > 1 || d.InPlace || d.MessageID != d.OriginalID; seenBefore && s.Key != "" { // a release leaves Count as it is
 		// A worker that had the handler may have started the task. Without a key, none has.
 		s.Claim, formers = ClaimID(c.options.Consumer, m.messageType, s.Key), c.formerTasks(ctx, d, m, s.Key)
 	}

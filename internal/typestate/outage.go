@@ -15,10 +15,6 @@ const (
 	Ranks
 )
 
-// Held is the state of an Outage in which only one process may receive from the source, because
-// it holds a message in place that has few deliveries left.
-const Held = "held"
-
 // Outage is an open circuit breaker or a Retry-After that the workers of a source share. Its
 // times are by the clock of Cosmos DB.
 type Outage struct {
@@ -26,7 +22,7 @@ type Outage struct {
 	Source string               `json:"source"`
 	Type   string               `json:"type"`
 	Step   string               `json:"step,omitzero"`
-	State  string               `json:"state"` // Open, Throttled or Held
+	State  string               `json:"state"` // Open or Throttled
 	Cause  message.FailureClass `json:"cause"`
 	Since  time.Time            `json:"since"`
 	Until  time.Time            `json:"until"` // the end of the Retry-After, or when an open breaker without trials is dropped

@@ -3,7 +3,6 @@
 package typestate
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -57,18 +56,6 @@ type Report struct {
 type States struct {
 	Pauses  []Pause
 	Reports []Report
-	Outages []Outage // that have not ended
-}
-
-// Warnings describes how messages of the type keep workers from receiving.
-func (s States) Warnings(taskType string) (warnings []string) {
-	for _, o := range s.Outages {
-		if o.State == Held && o.Type == taskType {
-			warnings = append(warnings, fmt.Sprintf("restarts have left its waiting messages few deliveries, so at most one worker receives anything from %s until %s: stop replacing workers, or give the subscription a retry queue",
-				o.Source, o.Until.UTC().Format(time.RFC3339)))
-		}
-	}
-	return warnings
 }
 
 // Breakers returns the open breakers and Retry-Afters of a type. If the workers that opened a

@@ -32,8 +32,8 @@
 //	W3  Waiting spends no delivery count and always ends. No retry is scheduled after
 //	    notAfter, except behind a valid lease, and consecutive failures back off.
 //	    A message that the reconciler has resent does not wait in addition to its original.
-//	    To leave a task to a worker that may be able to run it, a worker may abandon a message
-//	    that would wait in place, in its first seven deliveries only.
+//	    To leave a task to a worker that may be able to run it, a worker may release a message
+//	    that would wait in place. If that fails, it may abandon one, in its first seven deliveries only.
 //	W4  Once an accepted operation is saved, its call is not repeated. An error while
 //	    polling never counts as "not applied".
 //	W5  A lookup completes a step only if it finds the effect, and never leads to

@@ -176,7 +176,7 @@ func (s *simulation) checkMessages(task string) {
 // checkReleases allows the SDK to release a message only as one receive call follows another, which
 // is just after a delivery. Under throttling, a release would fail and leave the message locked.
 func (s *simulation) checkReleases() {
-	if s.plan.causes(azureFails) {
+	if s.plan.causes(azureFails) || s.plan.has(noRetryQueue) { // without a retry queue, the worker itself releases
 		return
 	}
 	delivered := map[string][2]time.Time{} // by worker and entity: the last two deliveries

@@ -103,7 +103,6 @@ func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 	options := admission.Options{Handlers: s.handlers, Slots: s.cfg.Slots, Poll: s.cfg.PausePoll, Worker: s.cfg.ID, Log: s.deps.Log, Meter: meter}
 	s.peers = s.newPeers()
 	options.Source, options.Rates, options.Peers = s.setup().Source(), s.conns.Cosmos.Rates(), s.peers.count
-	options.Schedules = s.cfg.Topic == "" || s.cfg.RetryQueue != ""
 	if s.cfg.PausePoll > 0 || s.consumer != nil && len(s.handlers) > 0 { // the search for overdue claims needs the reports
 		options.Store, options.IgnorePauses = s.conns.Cosmos.Types(), s.cfg.PausePoll == 0
 	}
@@ -121,7 +120,7 @@ func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 	s.receiver = servicebus.Receiver{
 		Client: s.conns.ServiceBus, Queue: s.cfg.QueueName(), Slots: s.cfg.Slots,
 		LockDuration: cmp.Or(s.cfg.Lock, constraints.MaxLock), SettleTimeout: s.timing.SettleTimeout, Grace: s.timing.Drain(),
-		Gate: s.admission.Gate, GateClosed: s.admission.Closed(), Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
+		Gate: s.admission.Gate, Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
 	}
 	if s.cfg.PausePoll > 0 { // a worker that shares no outages acts alone
 		s.receiver.Yield = s.admission.Yields

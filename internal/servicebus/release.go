@@ -1,0 +1,59 @@
+package servicebus
+
+import (
+	"context"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"oneeffect/internal/delivery"
+)
+
+// A subscription without a retry queue cannot schedule a retry, so its messages wait in the process.
+// Abandoning them at every restart would dead-letter them. The receiver releases them instead, which
+// spends no delivery (S15). The SDK has no such call, so amqpfilter rewrites an abandon.
+//
+// Only the link that delivered a message can release it, and Service Bus may then deliver it to that
+// link again. So the receiver keeps releasing what arrives until the link's credit is used up.
+
+// vacateQuiet is the time without an arrival after which other receivers have the released messages.
+const vacateQuiet = 300 * time.Millisecond
+
+// releases reports whether the receiver gives messages back without spending a delivery.
+func (r *receiveLoop) releases() bool { return r.RetryInPlace && r.retryQueue() == "" }
+
+// vacate releases the messages that wait on the current link, before that link closes.
+func (r *receiveLoop) vacate(work context.Context, late []*azservicebus.ReceivedMessage) {
+	l := r.link
+	l.vacate()
+	for {
+		r.slots.Occupy(len(late))
+		if r.dispatch(work, late); l.credit == 0 {
+			return
+		}
+		quiet, cancel := context.WithTimeout(context.WithoutCancel(work), vacateQuiet)
+		late, _ = l.sdk.ReceiveMessages(quiet, l.credit, &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: Linger}) // after an error, the caller closes the link
+		cancel()
+		if l.credit -= len(late); len(late) == 0 {
+			return
+		}
+	}
+}
+
+// returns reports whether a message that has just arrived is released without being handled.
+func (r *receiveLoop) returns(d *lockedMessage) bool {
+	return r.releases() && (d.Stopping() || d.Releasable() && (r.link.vacated.Err() != nil || r.yield.resting()))
+}
+
+// waitInPlace waits for a retry, and reports whether it is due. A message whose link is replaced stops
+// waiting, so that it returns on a link which can release it.
+func (r *receiveLoop) waitInPlace(ctx context.Context, d *lockedMessage, s delivery.Settlement) bool {
+	expires := !d.ExpiresAt.IsZero() && d.ExpiresAt.Before(d.BrokerNow().Add(s.Delay+r.IdleTimeout)) // only its lock keeps it
+	if d.session == nil && r.releases() && !s.InPlace && !expires && d.Offerable() && d.link.vacated.Err() == nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(d.link.vacated, cancel)()
+	}
+	return d.slot.ParkUntil(ctx, s.Delay, s.Wake)
+}
