@@ -24,6 +24,10 @@ var fleetMutants = []promiseMutant{
 		original: `current.Releasable():`, replacement: `d.Count < 0:`,
 	}, "wrong-credential,no-retry-queue"},
 	{mutant{
+		invariants: only + "KEPT", description: "a waiting message is abandoned, not released", file: "servicebus/settle.go",
+		original: `action == delivery.Abandon && r.releases()`, replacement: `action == delivery.Leave && r.releases()`,
+	}, "fleet,no-retry-queue"},
+	{mutant{
 		invariants: only + "RETRYAFTER", description: "a shared Retry-After is not adopted", file: "admission/fleet.go",
 		original: `t.adoptedUntil = o.Until`, replacement: `t.adoptedUntil = now`,
 	}, "retry-after"},

@@ -21,6 +21,7 @@ const (
 
 const (
 	checkTrials     = "TRIALS"     // once its breaker is shared, an outage costs one task per trial interval, and none if the health check fails
+	checkKept       = "KEPT"       // workers that stop spend no delivery of a message that waits in place
 	checkHealth     = "HEALTH"     // a worker's first non-idempotent call follows its own successful health check
 	checkCredential = "CREDENTIAL" // a worker with a wrong credential does not stop the others
 	checkHoarded    = "HOARDED"    // nor does it keep every message from them
@@ -53,11 +54,14 @@ func init() {
 	vendorSteps = slices.Concat(vendorSteps, endpoints(fleet), endpoints(wrongCredential), endpoints(retryAfter))
 	register(feature{
 		name: fleet, chance: 0.05, steady: true, ambient: true, causes: azureFails | tasksFail, stage: stageTasks,
-		checks: []string{checkTrials}, counts: []string{scalesOut},
+		checks: []string{checkTrials, checkKept}, counts: []string{scalesOut},
 		generate: (*choice).scaleDuringOutage,
 		actions:  map[string]func(*simulation, step){scalesOut: (*simulation).scaleOut},
 		worker:   (*simulation).pollByDefault,
-		check:    (*simulation).checkTrials,
+		check: func(s *simulation) {
+			s.checkTrials()
+			s.checkKept()
+		},
 	})
 	register(feature{
 		name: wrongCredential, chance: 0.08, steady: true, causes: tasksFail, stage: stageTasks, checks: []string{checkCredential, checkHoarded, checkHeld},
@@ -243,6 +247,29 @@ func (s *simulation) checkTrials() {
 			forged := slices.ContainsFunc(s.h.events, func(note control.Event) bool { return note.Kind == "forged" && note.Key == e.Key })
 			s.expect(checkTrials, called || killed || forged || s.outlivedMessage(e.CorrelationID, e.At), "%s is dead-lettered with %s, although no call of it has failed", e.CorrelationID, e.Reason)
 		}
+	}
+}
+
+// checkKept allows a task one abandon for each of its calls, which may outlast the link of a stopping
+// worker, and one for a stop while its claim is being written.
+func (s *simulation) checkKept() {
+	if !s.plan.has(noRetryQueue) {
+		return
+	}
+	_, from, until := s.ownOutage(fleet)
+	until = s.calm(fleet, from, until)
+	allowed := map[string]int{}
+	for _, v := range s.callsOf(fleet) {
+		allowed[v.task]++
+	}
+	for _, e := range s.h.events {
+		if e.Kind != "settled" || !isWorker(e.Client) || s.plan.Tasks[e.CorrelationID] != fleet || e.At.Before(from) || !e.At.Before(until) {
+			continue
+		}
+		if e.Disposition == "abandoned" {
+			allowed[e.CorrelationID]--
+		}
+		s.expect(checkKept, allowed[e.CorrelationID] >= -1, "%s spends delivery %d of %s at %s, although the task only waits", e.Client, e.Delivery, e.CorrelationID, clockTime(e.At))
 	}
 }
 
