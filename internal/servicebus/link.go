@@ -23,8 +23,8 @@ type link struct {
 	users     atomic.Int32         // renewals and settlements in progress
 	successor atomic.Pointer[link] // takes over renewals and settlements when this link closes
 
-	vacated context.Context // cancelled when its waiting messages must be released
-	vacate  context.CancelFunc
+	vacated, drained   context.Context // cancelled when its waiting messages must be released, and when it then delivers no more
+	vacate, setDrained context.CancelFunc
 }
 
 // generation changes whenever the messages received so far can no longer be settled on l itself.
@@ -46,6 +46,7 @@ func (r *receiveLoop) openLink() (*link, error) {
 	sdk.ownerRepeats = true
 	l := &link{sdk: sdk}
 	l.vacated, l.vacate = context.WithCancel(context.Background())
+	l.drained, l.setDrained = context.WithCancel(context.Background())
 	return l, nil
 }
 

@@ -138,7 +138,7 @@ func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.T
 	}
 	var first error
 	l := d.link.acquire()
-	defer l.release()
+	defer func() { l.release() }()
 	if !d.sentOnLink && l == d.link && l.generation() == d.linkFailures {
 		if d.sentOnLink = true; action == delivery.Abandon && r.releases() {
 			defer r.Client.stranded.release(d.sdk.LockToken)()
@@ -150,6 +150,14 @@ func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.T
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
+	if action == delivery.Abandon && d.link.vacated.Err() != nil { // its link would get it back, and spend another delivery
+		l.release()
+		select {
+		case <-d.link.drained.Done():
+		case <-ctx.Done():
+		}
+		l = d.link.acquire()
+	}
 	err := r.settleByToken(ctx, l, d, action, s)
 	switch {
 	case err == nil || first == nil:

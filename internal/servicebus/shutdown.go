@@ -68,6 +68,7 @@ func (r *receiveLoop) stopReceiving(work context.Context) {
 // withdrawCredit makes sure that the current link delivers nothing more. It returns the messages
 // that are left to dispatch, of those given and those in transit.
 func (r *receiveLoop) withdrawCredit(work context.Context, late []*azservicebus.ReceivedMessage) []*azservicebus.ReceivedMessage {
+	defer r.link.setDrained()
 	if r.releases() {
 		r.vacate(work, late)
 		late = nil

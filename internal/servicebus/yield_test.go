@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/emulator/control"
 	"oneeffect/internal/delivery"
 )
 
@@ -83,4 +84,24 @@ func TestYield_LeavesABacklogToABusyReceiver(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRelease_SpendsOneDeliveryIfItIsThrottled(t *testing.T) { // S15
+	inBubble(t, func(t *testing.T, w *world) {
+		var count atomic.Int32
+		r := w.subscriber()
+		r.RetryInPlace, r.Slots = true, 8
+		w.send(r.Topic, "m")
+		w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "release"}})
+		for want := int32(1); want <= 4; want++ {
+			stop := w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
+				count.Store(int32(d.Count))
+				return delivery.RetryAfter(time.Hour)
+			})
+			time.Sleep(5 * time.Second)
+			if stop(); count.Load() != want {
+				t.Fatalf("receiver %d got delivery %d", want, count.Load())
+			}
+		}
+	})
 }
