@@ -39,13 +39,35 @@ func (e Example) Check(value []byte) error {
 	return fmt.Errorf("the value sets none of the expected fields: write it like %s", e.JSON)
 }
 
-// CheckResult is Check for the result of a step. It also rejects the example itself if that has an empty
-// string, which later steps would use as an id. False or zero can be a real result.
+// CheckResult is Check for the result of a step. An empty string, which later steps would use as an id, sets
+// no field, and the example itself must have none. False or zero can be a real result.
 func (e Example) CheckResult(value []byte) error {
 	if e.IsCopy(value) && strings.Contains(e.JSON, `:""`) {
 		return errors.New("the value is only the example: fill in its empty strings")
 	}
-	return e.Check(value)
+	if err := e.Check(value); err != nil || !e.misses(decode([]byte(e.JSON)), withoutEmptyStrings(decode(value))) {
+		return err
+	}
+	return errors.New("every expected field of the value is empty: fill in its empty strings")
+}
+
+// withoutEmptyStrings replaces them with null, in place.
+func withoutEmptyStrings(value any) any {
+	switch v := value.(type) {
+	case string:
+		if v == "" {
+			return nil
+		}
+	case map[string]any:
+		for name, field := range v {
+			v[name] = withoutEmptyStrings(field)
+		}
+	case []any:
+		for i, item := range v {
+			v[i] = withoutEmptyStrings(item)
+		}
+	}
+	return value
 }
 
 // CheckInput is Check for a value that a person has typed. It also rejects an empty value, and a wrong JSON

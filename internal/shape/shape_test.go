@@ -145,3 +145,14 @@ func TestCheckInput_AlsoRejectsAWrongType(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckResult_EmptyStringSetsNoField(t *testing.T) {
+	for value, accepted := range map[string]bool{
+		`{"id":""}`: false, `{"ID":""}`: false, `{"id":"","status":"ok"}`: false, `{"id":"","parts":[{"sku":""}]}`: false,
+		`{"id":"r1"}`: true, `{"id":0}`: true, `{"id":"","parts":[{"sku":"a"}]}`: true,
+	} {
+		if err := (Example{JSON: `{"id":null,"parts":[{"sku":null}]}`}).CheckResult([]byte(value)); (err == nil) != accepted {
+			t.Errorf("%s: %v", value, err)
+		}
+	}
+}
