@@ -48,8 +48,8 @@ func (l *letters) whyNoDeadLetter(ctx context.Context, op *standalone.Operator, 
 		return status + ", and an operator has discarded it: only if you still need it, " + resend
 	case failed && mayBeQueued:
 		return status + " until a worker starts its replay, which may be queued: wait for the workers; " + l.listCommand() + " shows it as overdue if its dead letter is lost"
-	case failed:
-		return status + ", and no replay is queued: to recreate its dead letter, " + resend
+	case failed: // a peek does not show a replay that a worker has deferred
+		return status + ": if you have replayed or resolved it, taskctl types shows any pause or outage that holds it back; otherwise, to recreate its dead letter, " + resend
 	case !r.Overdue.IsZero() && (backlog.IsZero() || backlog.After(r.Overdue)):
 		return status + ", and its message is overdue: " + resend
 	}

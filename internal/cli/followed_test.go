@@ -49,7 +49,7 @@ func TestNoDeadLetter_AdvisesAResendOnlyIfTheMessageIsGone(t *testing.T) {
 	s.expectOnly(t, resolve+"there", command.ExitFailed, "its task is COMPLETED in run 1", resend)
 	s.expectOnly(t, resolve+"waits", command.ExitFailed, "its task is IN_PROGRESS in run 1, and needs no replay or resolve: taskctl get waits --queue shop", resend)
 	s.expectOnly(t, resolve+"typo", command.ExitFailed, "taskctl dead-letters list --queue shop shows the keys", resend)
-	s.expectOnly(t, resolve+"lost", command.ExitFailed, "its task is FAILED in run 1, and no replay is queued: to recreate its dead letter, "+resend)
+	s.expectOnly(t, resolve+"lost", command.ExitFailed, "its task is FAILED in run 1: if you have replayed or resolved it, taskctl types shows any pause or outage that holds it back; otherwise, to recreate its dead letter, "+resend)
 	s.expectOnly(t, "find rejected", command.ExitOK, "FAILED", "resend")
 
 	s.Hub.Jump(20 * time.Minute)
@@ -145,7 +145,7 @@ func TestReplay_WarnsOfAnInertDeadLetter(t *testing.T) {
 func TestResolve_WithoutAValueNamesTheRemedy(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `order {"id":"o1"}`)
-	s.expectOnly(t, "resolve o1 --queue=shop --result-ref=ch_1 --reason=r", command.ExitOK, "if the task fails for that, taskctl find prints the resolve that corrects the value")
+	s.expectOnly(t, "resolve o1 --queue=shop --result-ref=ch_1 --reason=r", command.ExitOK, "taskctl find prints the resolve that corrects the value only if none can")
 }
 
 func TestFind_HealthyWaitIsNotPartial(t *testing.T) {

@@ -130,6 +130,6 @@ func (a *app) warnOfResult(e *wire.Expected, r claim.ResolveRequest) {
 	}
 	if err != nil {
 		fmt.Fprintln(a.Stderr, "warning: later steps may be unable to use the result, because", plain(err.Error())+
-			"; if the task fails for that, taskctl find prints the resolve that corrects the value")
+			"; a step that decodes it will act on it, and taskctl find prints the resolve that corrects the value only if none can")
 	}
 }
