@@ -161,7 +161,14 @@ func TestStandalone_RetriesInPlace(t *testing.T) {
 			w.drain(s)
 			w.wantLedger("/customers", 2, 1)
 			w.wantCount(0, name+": a send", sentByWorker)
-			w.wantCount(1, name+": a delivery", func(e control.Event) bool { return e.Kind == "delivered" })
+			releases := 0 // without a retry queue, the message leaves its idle link (servicebus/S15)
+			for _, e := range w.hub.Events(0) {
+				if s == billing && e.Kind == "settled" && e.Disposition == "released" {
+					releases++
+				}
+			}
+			w.wantCount(1+releases, name+": a delivery", func(e control.Event) bool { return e.Kind == "delivered" })
+			w.wantCount(0, name+": a spent delivery", func(e control.Event) bool { return e.Kind == "delivered" && e.Delivery != 1 })
 		})
 	}
 }
