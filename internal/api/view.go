@@ -230,7 +230,7 @@ func (srv *Server) parentView(ctx context.Context, v View) (View, error) {
 	}
 	effects := make([]string, len(v.Children))
 	err := concurrency.ForEach(len(effects), readConcurrency, func(i int) (err error) {
-		effects[i], err = srv.childEffect(ctx, v.Children[i])
+		effects[i], err = srv.childEffect(ctx, v.Children[i], v.Status == execution.Cancelled)
 		return err
 	})
 	switch {
@@ -256,7 +256,7 @@ func (v *View) setEffect(effect string) {
 	}
 }
 
-func (srv *Server) childEffect(ctx context.Context, child execution.Child) (string, error) {
+func (srv *Server) childEffect(ctx context.Context, child execution.Child, cancelled bool) (string, error) {
 	switch {
 	case child.Status == execution.Completed:
 		return journal.EffectApplied, nil
@@ -266,6 +266,9 @@ func (srv *Server) childEffect(ctx context.Context, child execution.Child) (stri
 	c, err := srv.Orchestrator.ReadClaim(ctx, child.ExecutionID)
 	if c == nil {
 		return journal.EffectUnknown, err
+	}
+	if cancelled {
+		return c.EffectAfterCancel(), nil
 	}
 	return c.Effect(), nil
 }

@@ -204,3 +204,25 @@ func TestOverview_CountsAndCachedListDetails(t *testing.T) {
 		}
 	})
 }
+
+func TestCancel_EffectIsNotNoneWhileTheTaskCanStillRun(t *testing.T) { // claim/C13
+	for name, create := range map[string]func(*apitest.Env) (claimID string){
+		"task":    func(env *apitest.Env) string { env.CreateRunning("82f3", 1); return "82f3" },
+		"fan-out": func(env *apitest.Env) string { return env.CreateFanOut(1)[0] },
+	} {
+		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
+			id := create(env)
+			env.PutClaim(id, retrying)
+			env.Fixture.Arm(control.Rule{Name: "down", Match: control.Match{Service: "cosmos", Entity: "claims", Key: id, Operation: "replace"}, Do: "answer", Status: 503})
+			env.Post("/v1/executions/82f3/cancel", "", 503, "repeat the cancel", "If-Match", "*")
+			if v := env.View("82f3"); v.Status != "CANCELLED" || v.Effect != journal.EffectUnknown {
+				t.Errorf("%s: %s with the effect %s before the claim is cancelled", name, v.Status, v.Effect)
+			}
+			env.Fixture.Disarm("down")
+			env.RelayFor(2 * time.Minute)
+			if v := env.View("82f3"); v.Effect != journal.EffectNone {
+				t.Errorf("%s: the effect is %s afterwards", name, v.Effect)
+			}
+		})
+	}
+}

@@ -86,6 +86,15 @@ func (c *Claim) Effect() string {
 	return c.Journal.Effect()
 }
 
+// EffectAfterCancel is Effect for a task whose execution or parent is cancelled. Until the claim has the
+// cancel, a worker may still make a call, so it does not prove that there is none.
+func (c *Claim) EffectAfterCancel() string {
+	if c.Status == StatusInProgress && !c.CancelRequested && c.Effect() == journal.EffectNone {
+		return journal.EffectUnknown
+	}
+	return c.Effect()
+}
+
 // Unstarted reports whether the task is unfinished, no worker holds it and nothing can have been applied.
 func (c *Claim) Unstarted() bool {
 	return c.Status == StatusInProgress && c.Released && c.Effect() == journal.EffectNone && !c.HasWaited()

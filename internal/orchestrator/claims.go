@@ -37,6 +37,8 @@ func EffectOf(e execution.Execution, c *claim.Claim) string {
 		return journal.EffectApplied
 	case e.Failure != nil && (c == nil || c.Status != claim.StatusCompleted && c.Run <= e.Run):
 		return e.Failure.Outcome
+	case c != nil && e.Status == execution.Cancelled:
+		return c.EffectAfterCancel()
 	case c != nil:
 		return c.Effect()
 	case e.Status == execution.Running && e.Run == 1:
