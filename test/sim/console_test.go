@@ -140,12 +140,12 @@ func (c queueConsole) list(ctx context.Context, id string) (letters []deadLetter
 }
 
 // remoteness orders a task's dead letters as an operator reads them. Those that describe the task come
-// first, then another run's, and last a rejected edit or a payload that was replaced.
+// first, then another run's or one that has outlived its link to the claim, and last a rejected edit or a payload that was replaced.
 func (l deadLetter) remoteness() int {
 	switch {
 	case l.NeverRan(), l.Claim != nil && max(l.Run, l.FailedRun().Run) < l.Claim.RepairedIn():
 		return 2
-	case l.OfAnotherRun() && l.Verdict != deadletter.Safe:
+	case l.OfAnotherRun() && l.Verdict != deadletter.Safe, l.Claim == nil && l.Verdict == deadletter.HorizonExpired:
 		return 1
 	}
 	return 0
