@@ -60,6 +60,7 @@
 //	     An idle receiver follows within a minute, even if its own link stays open. So does
 //	     one whose namespace stops responding. It keeps its link until another one attaches.
 //	S15  Without a retry queue, a message that waits in place is released when the receiver
-//	     stops, yields it or replaces an idle link. That spends no delivery, unless Service
-//	     Bus rejects the release or the link has failed.
+//	     stops or yields it. That spends no delivery, unless Service Bus rejects the release or
+//	     the message's link has closed. So a task also leaves an idle link before that is
+//	     replaced, in its first three deliveries, unless it is about to expire.
 package servicebus

@@ -275,7 +275,8 @@ func (r *receiveLoop) dispatch(work context.Context, messages []*azservicebus.Re
 	r.countReceived(work, len(messages))
 	for _, m := range messages {
 		d := r.lockedOnLink(work, m, received)
-		if d.returned = r.returns(d); d.queued() {
+		d.returned = r.returns(d)
+		if d.queued() {
 			r.topUps = topUps
 		}
 		select {

@@ -46,9 +46,10 @@ func (r *receiveLoop) returns(d *lockedMessage) bool {
 }
 
 // waitInPlace waits for a retry, and reports whether it is due. A message whose link is replaced stops
-// waiting, so that it returns on a link which can release it.
+// waiting, so that it returns on a link which can release it. One that is about to expire stays, because
+// Service Bus does not expire a locked message.
 func (r *receiveLoop) waitInPlace(ctx context.Context, d *lockedMessage, s delivery.Settlement) bool {
-	expires := !d.ExpiresAt.IsZero() && d.ExpiresAt.Before(d.BrokerNow().Add(s.Delay+r.IdleTimeout)) // only its lock keeps it
+	expires := !d.ExpiresAt.IsZero() && d.ExpiresAt.Before(d.BrokerNow().Add(s.Delay+r.IdleTimeout))
 	if d.session == nil && r.releases() && !s.InPlace && !expires && d.Offerable() && d.link.vacated.Err() == nil {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)

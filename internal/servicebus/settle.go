@@ -140,7 +140,8 @@ func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.T
 	l := d.link.acquire()
 	defer func() { l.release() }()
 	if !d.sentOnLink && l == d.link && l.generation() == d.linkFailures {
-		if d.sentOnLink = true; action == delivery.Abandon && r.releases() {
+		d.sentOnLink = true
+		if action == delivery.Abandon && r.releases() {
 			defer r.Client.stranded.release(d.sdk.LockToken)()
 		}
 		first = d.settleOn(ctx, min(firstSettleTimeout, r.SettleTimeout/2), l.sdk, d.sdk, action, s)

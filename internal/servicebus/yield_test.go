@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
 	"oneeffect/emulator/control"
 	"oneeffect/internal/delivery"
 )
@@ -104,4 +106,28 @@ func TestRelease_SpendsOneDeliveryIfItIsThrottled(t *testing.T) { // S15
 			}
 		}
 	})
+}
+
+func TestRelease_LeavesAnIdleLinkUnlessTheMessageWouldExpire(t *testing.T) { // S15
+	for ttl, want := range map[time.Duration]int32{5 * time.Minute: 1, 24 * time.Hour: 2} {
+		inBubble(t, func(t *testing.T, w *world) {
+			var arrivals atomic.Int32
+			r := w.subscriber()
+			r.RetryInPlace = true
+			sender, err := w.ServiceBusSDK("test").NewSender(r.Topic, nil)
+			w.Must(err)
+			w.Must(sender.SendMessage(t.Context(), &azservicebus.Message{Body: []byte("{}"), TimeToLive: &ttl}, nil))
+			w.Must(sender.Close(t.Context()))
+			defer w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
+				if arrivals.Add(1); d.Count != 1 {
+					t.Errorf("delivery %d", d.Count)
+				}
+				return delivery.RetryAfter(time.Hour)
+			})()
+			time.Sleep(DefaultIdleTimeout)
+			if released := w.count("settled", nil) > 0; arrivals.Load() != want || released != (want > 1) {
+				t.Errorf("time to live %v: %d arrivals, want %d; released: %t", ttl, arrivals.Load(), want, released)
+			}
+		})
+	}
 }

@@ -2,6 +2,7 @@ package standalone
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"strconv"
@@ -267,6 +268,17 @@ func TestHandle_LogsTheCauseWithoutThePayload(t *testing.T) {
 		handle(t, c, newDelivery(test.body, "", nil), &log)
 		if got := log.String(); !strings.Contains(got, test.want) || strings.Contains(got, "private") {
 			t.Errorf("%s: log = %s, want %q and no payload", test.body, got, test.want)
+		}
+	}
+}
+
+func TestHandle_NamesTheClaimOfAMessageThatMayHaveBeenReleased(t *testing.T) { // servicebus/S15
+	for _, inPlace := range []bool{false, true} {
+		d := newDelivery(massTransit, "", nil)
+		d.MessageID, d.Count, d.InPlace = d.OriginalID, 1, inPlace
+		_, err := consumer(t, Options{Format: FormatMassTransit, Consumer: "orders"}, "Other").Decode(t.Context(), d)
+		if rejected, ok := errors.AsType[*worker.DecodeError](err); !ok || (rejected.DeadLetter.Claim != "") != inPlace {
+			t.Errorf("in place: %t; got %#v", inPlace, err)
 		}
 	}
 }

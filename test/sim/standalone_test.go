@@ -167,6 +167,9 @@ func TestStandalone_RetriesInPlace(t *testing.T) {
 					releases++
 				}
 			}
+			if releases > 1+8+8*9/2 { // 8 credits, and at each receive call the remaining ones, which the SDK may have used up
+				t.Errorf("%s: %d releases", name, releases)
+			}
 			w.wantCount(1+releases, name+": a delivery", func(e control.Event) bool { return e.Kind == "delivered" })
 			w.wantCount(0, name+": a spent delivery", func(e control.Event) bool { return e.Kind == "delivered" && e.Delivery != 1 })
 		})
