@@ -79,9 +79,24 @@ func TestOpen_RejectsAListWithoutAHeader(t *testing.T) {
 
 func TestOpen_RejectsAnObjectAroundAList(t *testing.T) {
 	const list = `[{"id":1},{"id":2}]`
-	for _, text := range []string{`{"orders":` + list + `}`, `{"Documents":` + list + `,"_count":2,"_rid":"x"}`, `{"d":{"results":` + list + `}}`} {
-		if _, err := rows(text, Options{Type: "t"}); err == nil || !strings.Contains(err.Error(), "--accept-lines 1") {
-			t.Errorf("%s: got %v", text, err)
+	for text, want := range map[string]string{
+		`{"orders":[{"n":1},{"n":2}]}`:                                                          `"orders"`,
+		`{"Documents":[{"n":1},{"n":2}],"_count":2,"_rid":"d9RzAJ=="}`:                          `"Documents"`,
+		`{"d":{"results":` + list + `}}`:                                                        `"d.results"`,
+		`{"data":{"shop":{"orders":` + list + `}},"errors":[]}`:                                 `"data.shop.orders"`,
+		`{"done":true,"records":[{"Id":"a"},{"Id":"b"}],"totalSize":2}`:                         `"records"`,
+		`{"Count":2,"Items":[{"ORDER_ID":{"S":"a"}},{"ORDER_ID":{"S":"b"}}],"ScannedCount":40}`: `"Items"`,
+		`{"data":` + list + `,"error":null,"message":"","status":"ok"}`:                         `"data"`,
+		`{"meta":{"page":1,"size":2,"total":57},"rows":[{"orderNo":1},{"orderNo":2}]}`:          `"rows"`,
+		`{"net":{"0":12,"1":13},"ref":{"0":"A1","1":"A2"}}`:                                     "numbered rows",
+		`{"net":{"4":12,"9":13},"ref":{"4":"A1","9":"A2"}}`:                                     "numbered rows",
+		`{"ref":{"0":"A1","1":"A2"}}`:                                                           "numbered rows",
+		`{"0":{"ref":"A1"},"1":{"ref":"A2"}}`:                                                   "numbered rows",
+	} {
+		for _, file := range []string{"\n" + text, "\n" + strings.Replace(text, "{", "{\n", 1)} {
+			if _, err := rows(file, Options{Type: "t"}); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "--accept-lines 2") {
+				t.Errorf("%s: got %v", file, err)
+			}
 		}
 		if got, err := rows(text, Options{Type: "t", Accept: Lines{{1, 1}}}); err != nil || !slices.Equal(got, []string{"t  " + text}) {
 			t.Errorf("with --accept-lines: got %q, %v", got, err)
@@ -90,10 +105,26 @@ func TestOpen_RejectsAnObjectAroundAList(t *testing.T) {
 			t.Errorf("as JSON Lines: got %q, %v", got, err)
 		}
 	}
-	for _, order := range []string{`{"id":1,"order":{"items":` + list + `}}`, `{"order":{"items":` + list + `}}`, `{"_id":"A1","value":` + list + `}`} {
-		if got, err := rows(order, Options{Type: "t"}); err != nil || len(got) != 1 {
-			t.Errorf("the payload %s: got %q, %v", order, got, err)
+}
+
+func TestOpen_AcceptsOneTaskThatHasAList(t *testing.T) {
+	const list = `[{"id":1},{"id":2}]`
+	for _, text := range []string{
+		`{"id":2,"lines":` + list + `}`, `{"orderID":"abc","count":2,"items":` + list + `}`, `{"order_number":2,"items":` + list + `}`,
+		`{"id":1,"order":{"items":` + list + `}}`, `{"order":{"ref":"abc","items":` + list + `}}`, `{"_id":"A1","value":` + list + `}`,
+		`{"order":"A1","lines":` + list + `}`, `{"order":4711,"lines":` + list + `}`, `{"customer":"Ada","items":` + list + `}`,
+		`{"to":["ada@example.com"],"files":` + list + `}`, `{"add":` + list + `,"remove":` + list + `}`,
+		`{"user":"ada","total":2,"items":[{"sku":"x","paid":1},{"sku":"y","paid":1}]}`, `{"items":[{"id":1}]}`, `{"ids":[1,2]}`,
+		`{"quantities":{"101":2,"205":1}}`, `{"from":{"x":1,"y":2},"to":{"x":3,"y":4}}`, `{"id":"a","seats":{"0":"x","1":"y"}}`,
+		`{"payload":{"items":` + list + `}}`, `{}`,
+	} {
+		if got, err := rows(text, Options{Type: "t"}); err != nil || len(got) != 1 || !strings.HasPrefix(got[0], "t  {") {
+			t.Errorf("%s: got %q, %v", text, got, err)
 		}
+	}
+	const keyed = `{"items":` + list + `,"shop":"north"}`
+	if got, err := rows(keyed, Options{Type: "t", KeyColumn: "shop"}); err != nil || !slices.Equal(got, []string{"t north " + keyed}) {
+		t.Errorf("with --key-column: got %q, %v", got, err)
 	}
 }
 
@@ -132,9 +163,9 @@ func TestOpen_RejectsAPageOfAList(t *testing.T) {
 		}
 	}
 	for _, payload := range []string{
-		`{"_id":"A1","value":[{"n":1}]}`, `{"items":` + list + `,"total":2}`, `{"documents":` + list + `,"pageSize":"A4"}`,
-		`{"next":"ship","steps":` + list + `}`, `{"has_more":true,"tags":["a"]}`, `{"hits":` + list + `,"id":1}`,
-		`{"id":"in_1","lines":{"data":` + list + `,"has_more":false}}`, `{"id":{"0":"A1","1":"A2"}}`,
+		`{"_id":"A1","value":[{"n":1}]}`, `{"items":` + list + `,"total":25}`, `{"documents":` + list + `,"pageSize":"A4"}`,
+		`{"next":"ship","steps":[{"do":"a"},{"do":"b"}]}`, `{"has_more":true,"tags":["a"]}`, `{"hits":` + list + `,"id":1}`,
+		`{"id":"in_1","lines":{"data":` + list + `,"has_more":false}}`,
 	} {
 		if got, err := rows(payload, Options{Type: "t"}); err != nil || !slices.Equal(got, []string{"t  " + payload}) {
 			t.Errorf("the payload %s: got %q, %v", payload, got, err)

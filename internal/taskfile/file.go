@@ -82,14 +82,14 @@ func Open(ctx context.Context, file io.Reader, o Options) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	head, err := peek(text, maxLine)
+	start, err := peek(text, maxLine)
 	if err != nil {
 		return nil, err
 	}
 	isJSON := false
-	switch head = trim(head); {
+	switch head := trim(start); {
 	case len(o.Columns) > 0:
-	case isJSONDocument(head) || mayWrapList(head):
+	case isJSONDocument(head) || mayWrapList(head) || o.doubtEnvelope(start) != nil:
 		isJSON = true
 	case len(head) == 0 || head[0] == '{' || hasObjectLine(head):
 		ends.remember = false

@@ -3,7 +3,6 @@ package taskfile
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"regexp"
@@ -14,9 +13,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// wrapper is an object whose only content is an array, or another wrapper, as APIs return a list.
+// wrapper is an object whose only content is an array, as APIs return a list.
 type wrapper struct {
-	field      string // the array's path, with dots
+	field      string // the array's name
 	start, end int64  // of the array
 	objects    int    // its elements that are objects
 	others     int    // its other elements
@@ -30,15 +29,12 @@ var (
 	metadata = regexp.MustCompile(`(?i)^(count|_count|_rid)$`)
 )
 
-// maxNesting limits the objects around a list. OData 2 has two.
-const maxNesting = 2
-
 var errNoWrapper = errors.New("not an object around a list")
 
 // readWrapper reads text that consists of one wrapper. After an error, w is what was read so far.
 func readWrapper(text []byte) (w wrapper, err error) {
 	d := jsontext.NewDecoder(bytes.NewReader(text), lenient...)
-	if err := w.readObject(d, ""); err != nil {
+	if err := w.readObject(d); err != nil {
 		return w, err
 	}
 	if w.others > 0 && !w.annotated || len(trim(text[d.InputOffset():])) > 0 {
@@ -48,8 +44,8 @@ func readWrapper(text []byte) (w wrapper, err error) {
 }
 
 // readObject reads an object that has the list, and otherwise only describes it.
-func (w *wrapper) readObject(d *jsontext.Decoder, path string) error {
-	if open, err := d.ReadToken(); err != nil || open.Kind() != '{' || d.StackDepth() > maxNesting {
+func (w *wrapper) readObject(d *jsontext.Decoder) error {
+	if open, err := d.ReadToken(); err != nil || open.Kind() != '{' {
 		return errNoWrapper
 	}
 	for d.PeekKind() != '}' {
@@ -66,9 +62,7 @@ func (w *wrapper) readObject(d *jsontext.Decoder, path string) error {
 		case w.end > 0 || strings.EqualFold(name, "payload") || strings.EqualFold(name, "tasks"):
 			return errNoWrapper
 		case d.PeekKind() == '[':
-			w.field, err = path+name, w.readArray(d)
-		case name == "d": // OData 2
-			err = w.readObject(d, path+name+".")
+			w.field, err = name, w.readArray(d)
 		default:
 			return errNoWrapper
 		}
@@ -139,15 +133,13 @@ func pagedList(text []byte) string {
 func (o Options) openJSON(text []byte) (*File, error) {
 	f, from := &File{Format: "JSON"}, int64(0)
 	line := lineOf(text, int64(max(0, bytes.IndexByte(text, '{'))))
-	switch w, err := readWrapper(text); {
-	case err != nil || o.Accept.has(line):
-	case w.field == "value":
+	if w, err := readWrapper(text); err == nil && w.field == "value" && !o.Accept.has(line) {
 		f.Format, text, from = `JSON, the array in "value"`, text[:w.end], w.start
 		if w.continues {
 			f.Notes = []string{"warning: the file is one page of a longer list: submit the page at its nextLink too"}
 		}
-	case w.objects > 1 && o.Type != "":
-		return nil, fmt.Errorf(`line %d: the file is one object around the list %.64q: keep only the array if each element is a task, or pass --accept-lines %[1]d if the object is one task`, line, w.field)
+	} else if err := o.doubtEnvelope(text); err != nil {
+		return nil, err
 	}
 	f.rows = func(yield func(Row) bool) error { return o.jsonRows(text, from, yield) }
 	return f, o.doubtArrayHeader(f)
