@@ -29,7 +29,7 @@ var httpCallMutants = []mutant{
 	},
 	{
 		"H4", "an error keeps the paths of its URLs", "httpcall/secrets.go",
-		`return absoluteURL.ReplaceAllString(text, "$1$2")`, `return text`,
+		`return absoluteURL.ReplaceAllStringFunc(text, maskURL)`, `return text`,
 		"httpcall.TestRedact_LeavesOnlyOrigins",
 	},
 }
