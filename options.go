@@ -84,7 +84,8 @@ func WithAttempts(n int) Option {
 }
 
 // WithBackoff sets the wait between attempts, which doubles from first up to limit. The
-// defaults are 2 seconds and 5 minutes. The worker waits at least one second.
+// defaults are 2 seconds and 5 minutes. Jitter then makes each wait up to 25% shorter or longer,
+// so a wait can exceed limit by a quarter. The worker waits at least one second.
 func WithBackoff(first, limit time.Duration) Option {
 	return func(o *options) {
 		o.task.retry.BackoffMin, o.task.retry.BackoffMax = first, limit
