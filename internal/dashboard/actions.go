@@ -22,16 +22,16 @@ type result struct {
 	letterRow
 	Outcome    deadletter.Outcome
 	Detail     string
-	needsCheck bool // it may have had an effect
+	NeedsCheck bool // it may have had an effect
 }
 
 // tally is what an action has done so far.
 type tally struct {
 	deadletter.Progress
 	Listed  map[deadletter.Outcome][]result
-	Unknown int      // how many of the Done may have had an effect
-	planned []string // in a preview, the IDs of the Done
-	err     error    // what stopped the action
+	Unknown deadletter.Progress // counts those that may have had an effect
+	planned []string            // in a preview, the IDs of the Done
+	err     error               // what stopped the action
 }
 
 // action is a preview or bulk change that runs in the background.
@@ -51,8 +51,8 @@ func (a *action) add(r result, total int) {
 	t := &a.tally
 	t.Add(r.Outcome)
 	t.Total = max(total, t.Handled())
-	if r.Outcome == deadletter.Done && r.needsCheck {
-		t.Unknown++
+	if r.NeedsCheck {
+		t.Unknown.Add(r.Outcome)
 	}
 	if r.Outcome == deadletter.Done && a.preview {
 		t.planned = append(t.planned, r.ID)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -102,28 +103,41 @@ func (p deadLettersPage) Link(group deadletter.Filter) string {
 type bulkTarget struct {
 	Source string
 	Filter deadletter.Filter
-	spent  bool // isSpent is known to hold for the whole selection
+
+	inert, awaitsWorker bool // known to hold for the whole selection
 }
 
 // CanReplay is false if a bulk replay would skip the whole selection.
 func (t bulkTarget) CanReplay() bool {
 	needsAssertion := execution.UncertainReason(t.Filter.Reason) && t.Filter.Verdict == ""
-	return !t.spent && !needsAssertion && (t.Source != "" || !t.Filter.Unreadable)
+	return !t.inert && !needsAssertion && (t.Source != "" || !t.Filter.Unreadable)
+}
+
+// AfterWorkerFix returns the filter that replays a selection which only a corrected worker can run, or nil.
+func (t bulkTarget) AfterWorkerFix() *deadletter.Filter {
+	if !t.awaitsWorker {
+		return nil
+	}
+	t.Filter.Verdict = deadletter.Inert
+	return &t.Filter
 }
 
 // Within narrows a group of count dead letters to the current filter. Only the rows of this page have verdicts.
 func (p deadLettersPage) Within(group deadletter.Filter, count int) bulkTarget {
 	group.Key, group.Verdict, group.Since, group.Until = p.Filter.Key, p.Filter.Verdict, p.Filter.Since, p.Filter.Until
-	rows, spent := 0, 0
+	var rows []letterRow
 	for _, l := range p.DeadLetters {
 		if group.Matches(delivery.Dead{Reason: l.Reason, Description: l.Description, EnqueuedAt: l.EnqueuedAt}, l.Type) {
-			if rows++; l.isSpent(p.Source) {
-				spent++
-			}
+			rows = append(rows, l)
 		}
 	}
-	whole := p.Next == "" && p.Query.Get("from") == "" || rows == count && !p.Groups.Truncated
-	return bulkTarget{p.Source, group, whole && rows > 0 && spent == rows}
+	whole := p.Next == "" && p.Query.Get("from") == "" || len(rows) == count && !p.Groups.Truncated
+	inert := whole && len(rows) > 0 && !slices.ContainsFunc(rows, func(l letterRow) bool { return l.Verdict != deadletter.Inert })
+	if !whole && group.Reason == message.InvalidMessage && (group.Verdict == "" || group.Verdict == deadletter.Inert) {
+		inert = true // such a message is never safe
+	}
+	spent := slices.ContainsFunc(rows, func(l letterRow) bool { return l.isSpent(p.Source) })
+	return bulkTarget{p.Source, group, inert, inert && !spent && p.Source != ""}
 }
 
 // sectionOf returns the navigation entry of a source's dead letters.
@@ -158,7 +172,7 @@ func (s *Server) deadLetters(w http.ResponseWriter, r *http.Request) {
 		form.Del(name)
 	}
 	data.Source = form.Get("source")
-	data.layout = s.layout(r, "Dead letters", sectionOf(data.Source))
+	data.layout = s.layout(r, cmp.Or(data.Source, "Dead letters"), sectionOf(data.Source))
 	queue, err := s.letterQueue(r, data.Source)
 	filter, filterErr := parseFilter(form)
 	var next string

@@ -68,7 +68,7 @@ func TestBulkDiscard_PreviewShowsUnknownOutcomes(t *testing.T) {
 		d.expect(d.do(http.MethodGet, "/dead-letters?reason=OutcomeUnknown", nil).Body.String(), "Check each", "Discard…", "!Replay", "!assertNothingApplied")
 		for request, want := range map[string]string{
 			`{}`:                          "0 to discard, 1 skipped",
-			`{"reason":"OutcomeUnknown"}`: "may have succeeded for 1 of these",
+			`{"reason":"OutcomeUnknown"}`: "may have succeeded for 1 of the 1 to discard",
 		} {
 			body := d.do(http.MethodPost, "/dead-letters/discard", url.Values{"filter": {request}}).Body.String()
 			if !strings.Contains(body, want) || !strings.Contains(body, ">outcome unknown</td>") {

@@ -33,7 +33,7 @@ func messageRow(source string, m deadletter.Message) letterRow {
 }
 
 func messageResult(source string, r standalone.Result) result {
-	shown := result{letterRow: messageRow(source, r.Message), Outcome: r.Outcome, needsCheck: r.NeedsCheck()}
+	shown := result{letterRow: messageRow(source, r.Message), Outcome: r.Outcome, NeedsCheck: r.NeedsCheck()}
 	if r.Err != nil {
 		shown.Detail = r.Err.Error()
 	}

@@ -6,9 +6,11 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"oneeffect/internal/api"
+	"oneeffect/internal/claim"
 	"oneeffect/internal/concurrency"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/message"
@@ -73,6 +75,9 @@ type sourcesPage struct {
 	Sources []sourceRow
 	States  typestate.States
 	Types   []string
+
+	Breakers []typestate.Report
+	HeldBack []string // the types of the Breakers
 }
 
 // MayExist reports whether the registrations leave it possible that a worker has the type.
@@ -87,6 +92,25 @@ type sourceRow struct {
 	Count            int
 	Incomplete       bool
 	Problem          string
+
+	Waiting     []claim.Stored // for a signal
+	MoreWaiting bool
+	WaitingErr  error
+}
+
+// countSource counts a source's dead letters, and its tasks that wait for a signal.
+func countSource(ctx context.Context, source Source) sourceRow {
+	row, err := sourceRow{Name: source.Name, RetryQueue: source.Source.RetryQueue, Types: source.Types, Projects: source.Projects, WaitingErr: source.Err}, source.Err
+	if err == nil {
+		var search sync.WaitGroup // either can take all of the page's time
+		search.Go(func() { row.Waiting, row.MoreWaiting, row.WaitingErr = source.Waiting(ctx, queuePageSize) })
+		row.Count, err = source.Count(ctx)
+		search.Wait()
+	}
+	if row.Incomplete = err != nil && row.Count > 0; err != nil && !row.Incomplete {
+		row.Problem = err.Error()
+	}
+	return row
 }
 
 func (s *Server) sources(w http.ResponseWriter, r *http.Request) {
@@ -103,21 +127,19 @@ func (s *Server) sources(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	data.Sources = make([]sourceRow, len(sources))
 	_ = concurrency.ForEach(len(sources), maxReading, func(i int) error { // each row shows its own error
-		source := sources[i]
-		row, err := sourceRow{Name: source.Name, RetryQueue: source.Source.RetryQueue, Types: source.Types, Projects: source.Projects}, source.Err
-		if err == nil {
-			row.Count, err = source.Count(ctx)
-		}
-		if row.Incomplete = err != nil && row.Count > 0; err != nil && !row.Incomplete {
-			row.Problem = err.Error()
-		}
-		data.Sources[i] = row
+		data.Sources[i] = countSource(ctx, sources[i])
 		return nil
 	})
 	for _, source := range sources {
 		data.Types = append(data.Types, source.Types...)
 	}
 	data.Types = slices.Compact(slices.Sorted(slices.Values(data.Types)))
+	for _, report := range data.States.Reports {
+		if report.State != typestate.Deferring {
+			data.Breakers, data.HeldBack = append(data.Breakers, report), append(data.HeldBack, report.Type)
+		}
+	}
+	data.HeldBack = slices.Compact(slices.Sorted(slices.Values(data.HeldBack)))
 	s.render(w, r, http.StatusOK, "sources.html", data)
 }
 

@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,6 +30,7 @@ import (
 	"oneeffect/internal/service/consolesvc"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/standalone"
+	"oneeffect/internal/typestate"
 	"oneeffect/test/fixture"
 	"oneeffect/test/fixture/services"
 
@@ -275,14 +277,48 @@ func TestConsole_OffersNoReplayOfACompensatedTask(t *testing.T) {
 		c.expect(preview("{}"), "0 to replay, 1 skipped", "!"+inert)
 
 		c.send("orders", "not JSON")
-		if n := strings.Count(c.request(list, nil), button); n != 2 {
-			c.t.Errorf("%d replay buttons, want one for the unreadable message and one for all matches", n)
+		c.expect(c.request(list, nil), "!"+button)
+		for label, page := range map[string]string{inert: preview("{}"), afterFix: c.request(list, nil)} {
+			offers := regexp.MustCompile(`value="([^"]*)">`+label).FindAllStringSubmatch(page, -1)
+			if len(offers) != 1 {
+				c.t.Fatalf("%d buttons %q, want one for the unreadable message", len(offers), label)
+			}
+			c.expect(preview(html.UnescapeString(offers[0][1])), "1 to replay, 0 skipped")
 		}
-		offer := regexp.MustCompile(`value="([^"]*)">` + inert).FindStringSubmatch(preview("{}"))
-		if offer == nil {
-			c.t.Fatal("the preview does not offer to replay the unreadable message")
+	})
+}
+
+const afterFix = "Replay after a worker fix…"
+
+func TestConsole_OffersNoPlainReplayOfUnreadableMessagesOnSeveralPages(t *testing.T) {
+	withConsole(t, func(c *console) {
+		c.send("orders", slices.Repeat([]string{"not JSON"}, 60)...)
+		c.expect(c.request("/dead-letters?source=orders&reason=InvalidMessage", nil), `rel="next"`, afterFix, "!Replay…")
+	})
+}
+
+func TestConsole_PreviewCountsUnknownOutcomesThatItSkips(t *testing.T) {
+	withConsole(t, func(c *console) {
+		c.send("orders", `{"id":1}`, `{"id":"lost-1"}`, `{"id":"lost-2"}`)
+		preview := func(action, filter string) string {
+			return c.request("/dead-letters/"+action, url.Values{"source": {"orders"}, "filter": {filter}})
 		}
-		c.expect(preview(html.UnescapeString(offer[1])), "1 to replay, 0 skipped")
+		c.expect(preview("replay", "{}"), "may have succeeded for 2 of the 2 skipped.", "!of the 1 to replay")
+		c.expect(preview("discard", `{"reason":"OutcomeUnknown"}`), "may have succeeded for 2 of the 2 to discard.", "!of the 0 skipped")
+	})
+}
+
+func TestConsole_FoldsBreakersBelowTheSearch(t *testing.T) {
+	withConsole(t, func(c *console) {
+		time.Sleep(time.Minute) // the worker has registered
+		var reports []typestate.Report
+		for _, step := range []string{"pack", "label", "post"} {
+			reports = append(reports, typestate.Report{Worker: "worker", Type: "ship", Step: step, State: typestate.Open, ExpiresAt: time.Now().Add(time.Minute)})
+		}
+		c.Must(c.conns.Cosmos.Types().Report(c.Context(), "worker", reports))
+		above, below, _ := strings.Cut(c.request("/sources", nil), `id="find"`)
+		c.expect(above, "!circuit breaker")
+		c.expect(below, `<details class="warning" id="breakers"><summary>`, "holds back <strong>ship</strong></summary>", "ship, step label: circuit breaker open")
 	})
 }
 
