@@ -54,7 +54,8 @@ type receiveLoop struct {
 	sessionFailures atomic.Int32 // consecutive sessions that ended with an error
 
 	deliveries sync.WaitGroup
-	retired    sync.WaitGroup // replaced links, which close after their last message, and pings of the standby
+	retired    sync.WaitGroup // replaced links, which close after their last message
+	pings      sync.WaitGroup // of the standby
 }
 
 func (r *receiveLoop) run(ctx context.Context) error {
@@ -85,6 +86,7 @@ func (r *receiveLoop) run(ctx context.Context) error {
 	r.deliveries.Wait()
 	close(drained)
 	watchers.Wait()
+	r.pings.Wait() // go-amqp never returns from a cancelled send if its link closes first
 	r.retired.Go(func() { closeWithin(work, r.SettleTimeout, r.standby.sdk) })
 	closeWithin(work, r.SettleTimeout, r.link.sdk)
 	r.retired.Wait()

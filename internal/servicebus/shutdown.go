@@ -29,7 +29,7 @@ const (
 func (r *receiveLoop) refreshStandby(ctx context.Context) <-chan error {
 	standby, result := r.standby, make(chan error, 1)
 	standby.attachedAt = time.Now()
-	r.retired.Go(func() {
+	r.pings.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, DefaultSettleTimeout)
 		defer cancel()
 		result <- standby.sdk.ping(ctx)
