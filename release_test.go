@@ -196,6 +196,35 @@ func TestInPlace_RestartedBrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) { 
 	}
 }
 
+func TestInPlace_NewWorkerGetsTheBacklogOfABrokenOne(t *testing.T) { // worker/W3
+	const tasks = 40
+	for _, handler := range []string{"idempotent", "non-idempotent", "health check"} { // a workflow's claim records its backoff
+		for _, sessions := range []bool{false, true} {
+			for _, returns := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s/sessions=%v/returns=%v", handler, sessions, returns), func(t *testing.T) {
+					t.Parallel()
+					inPlace(t, handler, sessions, func(w *inPlaceWorld) {
+						w.second = true // so the broken worker keeps receiving
+						w.start(http.StatusUnauthorized)
+						w.produce(tasks / 2)
+						if time.Sleep(10 * time.Second); returns {
+							stop := w.start(http.StatusOK)
+							time.Sleep(time.Minute)
+							stop()
+						}
+						w.produceType("t", tasks/2, tasks/2)
+						time.Sleep(12 * time.Minute) // the deferrals are now at their longest
+						w.start(http.StatusOK)
+						if time.Sleep(45 * time.Second); w.finished() != tasks {
+							t.Errorf("%d of %d tasks have finished", w.finished(), tasks)
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
 func TestInPlace_OutageSpendsNoDelivery(t *testing.T) { // worker/W3
 	for _, workers := range []int{1, 3} {
 		inPlace(t, "idempotent", false, func(w *inPlaceWorld) {

@@ -39,7 +39,8 @@
 // closed and opened again. That is how the fleet leaves a broken worker behind.
 //
 // A task that waits in place is out of the other workers' reach. So a worker whose own calls fail
-// releases one at intervals of up to a minute, and all of them once it fails alone.
+// releases one at intervals of up to a minute, which restart when a worker joins, and all of them
+// once it fails alone.
 //
 // # Deferral and limits
 //

@@ -52,7 +52,7 @@ type breaker struct {
 	adopted          bool        // it is open only because of shared
 	outdated         bool        // another worker has succeeded since this one last failed
 	alone            bool        // it has failed again after that
-	offerAt          time.Time   // when it may next give the others a task for their trial
+	offeredAt        time.Time   // when it last gave the others a task for their trial
 	phase            phase       // when the waiting tasks were last considered
 	unshared         bool        // it has opened, and that is not stored yet
 	reserved, unused reservation // of the current trial, and of one that made no request

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
 	"oneeffect/internal/typestate"
 )
 
@@ -19,7 +20,7 @@ func (p *permit) Postpone(ctx context.Context, s delivery.Settlement) delivery.S
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	if s.Reason == ReasonOpen || slices.ContainsFunc(p.breakers, (*breaker).open) {
-		s.Wake = p.wakeHeld
+		s.Wake, p.keepsTasks = p.wakeHeld, p.keepsTasks || p.inPlace
 	}
 	return s
 }
@@ -47,7 +48,7 @@ func (p *permit) offers(ctx context.Context) bool {
 	}
 	b, now := p.untested(), time.Now() // again, because hasPeers has released the lock
 	if b != nil {
-		b.offerAt = now.Add(b.probeInterval(now))
+		b.offeredAt = now
 	}
 	return b != nil
 }
@@ -57,19 +58,45 @@ func (p *permit) offers(ctx context.Context) bool {
 func (t *taskType) untested() *breaker {
 	now := time.Now()
 	for _, b := range t.breakers {
-		if b.open() && !b.adopted && b.shared != nil && !now.Before(b.shared.Trials[typestate.Untried]) && !now.Before(b.offerAt) {
+		if b.open() && !b.adopted && b.shared != nil && !now.Before(b.shared.Trials[typestate.Untried]) && !now.Before(t.nextOffer(b)) {
 			return b
 		}
 	}
 	return nil
 }
 
-// hasPeers reports whether another live worker has the type. The caller holds c.mu, which is released meanwhile.
+// nextOffer returns when the worker may again leave a task to the others for their trial. Service
+// Bus may deliver it to any of them, so the intervals restart when one joins.
+func (t *taskType) nextOffer(b *breaker) time.Time {
+	return b.offeredAt.Add(trialInterval(b.offeredAt.Sub(message.Latest(b.openedAt, t.joinedAt)), true))
+}
+
+// hasPeers reports whether another live worker has the type, and ends the waits in place if there
+// are more than before. The caller holds c.mu, which is released meanwhile.
 func (t *taskType) hasPeers(ctx context.Context) bool {
 	t.c.mu.Unlock()
-	defer t.c.mu.Lock()
 	having, _ := t.c.options.Peers(ctx, t.name)
+	t.c.mu.Lock()
+	if having > max(t.workers, 1) {
+		t.joinedAt = time.Now()
+		t.wakeWaiting()
+	}
+	t.workers = having
 	return having > 1
+}
+
+// reviewWaiting notices a worker that joins while tasks wait in place because this one's calls fail.
+// For a minute after that, it ends their waits whenever one of them can be offered.
+func (c *Controller) reviewWaiting(ctx context.Context) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, t := range c.types {
+		failing := slices.ContainsFunc(t.breakers, func(b *breaker) bool { return !b.adopted && t.reportsOpen(time.Now(), b) })
+		if t.keepsTasks && failing && t.hasPeers(untraced(ctx)) && time.Since(t.joinedAt) < maxTrial && t.untested() != nil {
+			t.wakeWaiting()
+		}
+	}
+	return nil
 }
 
 // phase is the part of a breaker's state whose change concerns the tasks that wait for it.
@@ -79,7 +106,12 @@ type phase struct{ open, outdated, alone bool }
 func (t *taskType) wakeOnChange(b *breaker) {
 	before := b.phase
 	if b.phase = (phase{b.open(), b.outdated, b.alone}); before.open && b.phase != before {
-		close(t.phaseChanged)
-		t.phaseChanged = make(chan struct{})
+		t.wakeWaiting()
 	}
+}
+
+// wakeWaiting ends the waits in place. The caller holds c.mu.
+func (t *taskType) wakeWaiting() {
+	close(t.phaseChanged)
+	t.phaseChanged = make(chan struct{})
 }

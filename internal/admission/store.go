@@ -52,6 +52,7 @@ func (c *Controller) Start(ctx context.Context) (stop func(), err error) {
 	report := c.reporter()
 	if c.options.Store != nil {
 		polling.Go(func() { c.poll(ctx, "report circuit breakers", report, nil) })
+		polling.Go(func() { c.poll(ctx, "count workers", c.reviewWaiting, nil) })
 	}
 	if c.options.Store != nil && !c.options.IgnorePauses {
 		polling.Go(func() {

@@ -56,7 +56,10 @@ type taskType struct {
 	throttle throttle
 	outages  map[outageKey]*outage // that the workers of this source share
 
-	phaseChanged chan struct{} // closed and replaced by wakeOnChange
+	phaseChanged chan struct{} // closed and replaced by wakeWaiting
+	keepsTasks   bool          // tasks have waited in place for a breaker
+	workers      int           // the live ones that have the type, when last counted
+	joinedAt     time.Time     // when that number last grew
 
 	seenAt time.Time // when a task last arrived
 	heldAt time.Time // when tasks were last held back
