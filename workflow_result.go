@@ -1,18 +1,18 @@
 package oneeffect
 
 import (
-	"encoding/json"
 	"fmt"
 	"reflect"
 
 	"oneeffect/internal/message"
+	"oneeffect/internal/shape"
 )
 
 // into returns a function that decodes a recorded value into target, or leaves it unchanged.
 // It rejects a null that no T encodes to, which encoding/json would read as the zero value.
 func into[T any](target *T) func(message.StepResult) error {
 	return func(r message.StepResult) (err error) {
-		if r.Value.Kind() == 'n' && !mayEncodeAsNull(reflect.TypeFor[T]()) {
+		if r.Value.Kind() == 'n' && !shape.Nullable(reflect.TypeFor[T]()) {
 			return fmt.Errorf("the value is empty or null, but the workflow expects a %v", reflect.TypeFor[T]())
 		}
 		defer func() {
@@ -34,12 +34,4 @@ func intoSignal[S any](target *S) func(message.StepResult) error {
 		return nil
 	}
 	return into(target)
-}
-
-func mayEncodeAsNull(t reflect.Type) bool {
-	switch t.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface:
-		return true
-	}
-	return reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]())
 }

@@ -109,7 +109,7 @@ func workflowSteps(c claim.Claim) (steps []Step) {
 		switch {
 		case e.Rejection != nil:
 			step.Outcome = "rejected"
-		case c.Workflow.Undone(i):
+		case c.Undone(i):
 			step.Outcome = Compensated
 		case e.Kind == journal.KindSignal, e.Kind == journal.KindIgnored:
 			signal, _ := c.SignalAt(i, e.Name)

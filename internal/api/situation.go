@@ -32,6 +32,7 @@ type Offers struct {
 	AssertNewKey bool   // the assertion needs a new key
 	AssertLater  string // why the assertion is not accepted yet
 	Barred       bool   // no action starts another run
+	UndoFirst    bool   // a compensation may have undone nothing, and only the operator can finish that: see Why
 	Wake         bool   // a repeated signal sends the wake-up, which its first sender may have failed to send
 	CannotSend   error  // why the actions that send a message are missing
 
@@ -56,7 +57,7 @@ func SituationOf(v View) Situation {
 	}
 	undone := v.WorkflowResolve != nil && v.WorkflowResolve.Compensating && v.FailedStep == ""
 	o.Resolve, o.Repair = !a.NoClaim && !undone, a.RepairAllowed
-	if a.Barred || v.Effect == journal.EffectCompensated {
+	if o.UndoFirst = v.needsUndo(a.Verdict); o.UndoFirst || a.Barred || v.Effect == journal.EffectCompensated {
 		return Situation{v, o}
 	}
 	o.Replay, o.NewKey = a.Verdict != deadletter.OutcomeUnknown && !v.Uncertain(), a.NewKeyAllowed
@@ -78,7 +79,8 @@ type Source struct {
 func SituationOfMessage(m deadletter.Message, source Source) Situation {
 	permits := m.Permits()
 	o := Offers{Verdict: m.Verdict, Why: m.Why, Resolve: permits.Resolve, Repair: m.Repairable() == nil, Discard: true, Correction: deadletter.CorrectionOf(m.Claim)}
-	if m.Claim != nil && m.Claim.Effect() == journal.EffectCompensated {
+	v := viewOfMessage(m, source.Now)
+	if o.UndoFirst = v.needsUndo(m.Verdict); o.UndoFirst || v.Effect == journal.EffectCompensated {
 		permits = deadletter.Permits{}
 	}
 	_, plainErr := m.Replay(deadletter.ReplayOptions{NewKey: o.NeedsNewKey()})
@@ -89,7 +91,6 @@ func SituationOfMessage(m deadletter.Message, source Source) Situation {
 			o.AssertLater = err.Error()
 		}
 	}
-	v := viewOfMessage(m, source.Now)
 	continues := o.Resolve && (len(v.RemainingSteps) > 0 || v.Workflow != nil && v.FailedStep != "")
 	if source.CannotSend != nil && (o.Replay || o.Assert || o.Repair || continues) {
 		o = Offers{Verdict: o.Verdict, Why: o.Why, CannotSend: source.CannotSend, Resolve: o.Resolve && !continues, Discard: true}
@@ -182,6 +183,12 @@ func (s Situation) Doubted() wire.StepSent {
 // FailedWith reports whether the last failure has one of the reasons.
 func (v View) FailedWith(reasons ...string) bool {
 	return v.Failure != nil && slices.Contains(reasons, v.Failure.Reason)
+}
+
+// needsUndo reports whether nothing is left to run, and a compensation ran without the value of its step.
+func (v View) needsUndo(verdict deadletter.Verdict) bool {
+	return verdict == deadletter.Inert && v.Workflow != nil &&
+		slices.ContainsFunc(v.Workflow.Entries, func(e wire.WorkflowEntry) bool { return e.CompensatedWithoutValue })
 }
 
 // readsSignals reports whether a running workflow is known to wait, and has not started its compensations.

@@ -22,7 +22,7 @@ func (c *Claim) Expected() *wire.Expected {
 	if example.JSON == "" {
 		return nil
 	}
-	e.Example, e.CaseSensitive = []byte(example.JSON), example.CaseSensitive
+	e.Example, e.CaseSensitive, e.Nullable = []byte(example.JSON), example.CaseSensitive, example.Nullable
 	return &e
 }
 

@@ -142,7 +142,7 @@ func TestResolve_CompensationNeverCompletesAWorkflow(t *testing.T) { // C19 C15
 		t.Errorf("a resolve of all: written %t, %v", write, err)
 	}
 	c, _, err := claim.Resolve(c, claim.ResolveRequest{Run: 1, Ref: "re_1"}, theirs, policy)
-	if err != nil || c.Status != claim.StatusFailed || c.Workflow.FinalEffect() != journal.EffectCompensated {
+	if err != nil || c.Status != claim.StatusFailed || c.FinalEffect() != journal.EffectCompensated {
 		t.Errorf("%s with %+v, %v", c.Status, c.Workflow, err)
 	}
 	if c = acquiredAt(t, &c, requested, ofRun(2)); c.Workflow.Undoing == "" {
@@ -205,7 +205,7 @@ func TestDocument_Format3MapsToTheJournalAndBack(t *testing.T) { // C16 C17 C19
 	step, _ := c.PendingStep()
 	unread, _ := c.SignalAt(len(c.Workflow.Entries), "vote")
 	if step != (journal.PlannedStep{Name: "refund", Kind: journal.KindUndo, Undoes: 1}) || !c.Plan.Workflow || c.Effect() != journal.EffectUnknown ||
-		unread.ID != "s3" || string(c.ResultOf("charge").Value) != `{"amount":10.50}` || !c.Workflow.Undone(7) || len(c.Unknown) > 0 {
+		unread.ID != "s3" || string(c.ResultOf("charge").Value) != `{"amount":10.50}` || !c.Undone(7) || len(c.Unknown) > 0 {
 		t.Errorf("pending %+v, effect %s, next signal %q, unknown fields %s, journal %+v", step, c.Effect(), unread.ID, c.Unknown, c.Workflow)
 	}
 	text, err := json.Marshal(c.ForStorage())

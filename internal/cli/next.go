@@ -99,7 +99,7 @@ func (t namedTask) next() (lines []string) {
 		offer(next == api.NextRepair, "if the payload is wrong", "dead-letters replay", "--payload @FILE")
 	case api.NextJudge:
 		lines = []string{flagNames.Replace(o.Why)}
-		if o.Why == deadletter.WhyUncompensated {
+		if o.Why == deadletter.WhyUncompensated || o.UndoFirst {
 			lines = append(lines, uncompensated(t.Workflow)...)
 		}
 		fix := o.Correction
@@ -108,7 +108,8 @@ func (t namedTask) next() (lines []string) {
 		offer(o.Resolve && value != "" && t.FailedStep != fix.Step, "to supply the result of step "+t.FailedStep+like, "resolve", resolve...)
 		failsAgain := o.Verdict == deadletter.Inert || fix.Step != ""
 		offer(o.Replay && !failsAgain, "to replay it", "dead-letters replay")
-		offer(o.Discard, "to discard it", "dead-letters discard")
+		offer(o.Discard && !o.UndoFirst, "to discard it", "dead-letters discard")
+		offer(o.Discard && o.UndoFirst, "only after you have undone it", "dead-letters discard")
 		offer(o.Replay && failsAgain, "only if the worker has changed", "dead-letters replay")
 	case api.NextNothing, api.NextUnblock:
 	}
@@ -133,7 +134,7 @@ func valueLike(example string) string {
 // uncompensated returns a line for each step whose effect remains. w may be nil.
 func uncompensated(w *wire.Workflow) (lines []string) {
 	for _, e := range cmp.Or(w, &wire.Workflow{}).Entries {
-		if e.Kind == "step" && e.Outcome == "applied" {
+		if e.Kind == "step" && e.Outcome == "applied" && !e.CompensatedWithoutValue {
 			lines = append(lines, "step "+e.Name+" is applied and not compensated"+detail(e.ResultRef))
 		}
 	}

@@ -128,8 +128,13 @@ func (a *app) warnOfResult(e *wire.Expected, r claim.ResolveRequest) {
 	if example.IsCopy(r.Value) {
 		err = errors.New("the value is only the example")
 	}
-	if err != nil {
-		fmt.Fprintln(a.Stderr, "warning: later steps may be unable to use the result, because", plain(err.Error())+
-			"; a step that decodes it will act on it, and taskctl find prints the resolve that corrects the value only if none can")
+	if err == nil {
+		return
 	}
+	consequence := "if a step cannot use it, the task fails, and taskctl find prints the resolve that corrects the value"
+	if r.Value != nil && example.Decodes(r.Value) {
+		consequence = "a step or compensation that acts on the empty fields may miss this step's effect, and the value may then no longer be corrected: " +
+			"if the task fails, check that effect in the downstream before you submit a new task"
+	}
+	fmt.Fprintln(a.Stderr, "warning: later steps may be unable to use the result, because", plain(err.Error())+"; "+consequence)
 }

@@ -90,6 +90,8 @@ func (m Message) verdict(now time.Time) (Verdict, string) {
 		return AlreadyDone, "its claim is COMPLETED"
 	case m.replaced():
 		return Inert, m.whyReplaced()
+	case whyUndoFirst(c) != "":
+		return Inert, whyUndoFirst(c)
 	case c == nil && m.Reason == message.ClaimMissing && m.Text(delivery.PropertyNotAfter) != "":
 		return HorizonExpired, whyClaimMissing
 	case c == nil && m.Reason == message.ClaimMissing && m.UnverifiedID:
@@ -154,7 +156,7 @@ func (m Message) Version() string {
 
 // NeedsCheck reports whether an operator must check for an effect before a discard.
 func (m Message) NeedsCheck() bool {
-	return NeedsCheck(m.Verdict) || m.Verdict == Safe && inDoubt(m.Claim)
+	return NeedsCheck(m.Verdict) || m.Verdict == Safe && inDoubt(m.Claim) || m.Verdict == Inert && whyUndoFirst(m.Claim) != ""
 }
 
 // Lapsed reports whether the message's time to live ended before anything was applied. A replay

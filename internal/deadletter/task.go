@@ -48,7 +48,7 @@ func (t *Task) judge(r Record) {
 		t.Claim = string(r.Claim.Status)
 	}
 	t.Verdict, t.Why = t.verdict(r)
-	t.needsCheck = NeedsCheck(t.Verdict) || t.Verdict == Safe && inDoubt(r.Claim) ||
+	t.needsCheck = NeedsCheck(t.Verdict) || t.Verdict == Safe && inDoubt(r.Claim) || t.Why == whyUndoFirst(r.Claim) ||
 		r.ParentCancelled && !r.Execution.Discarded() && t.OfCurrentRun() && r.Effect == journal.EffectUnknown
 }
 
@@ -112,6 +112,8 @@ func (r Record) verdict() (Verdict, string) {
 		return Inert, r.WhyParentCancelled()
 	case e.Status == execution.Cancelled || c.Status == claim.StatusCancelled:
 		return Inert, "the execution was cancelled"
+	case e.Status == execution.Failed && whyUndoFirst(c) != "":
+		return Inert, whyUndoFirst(c)
 	case e.Status == execution.Failed && r.Effect == journal.EffectCompensated:
 		return Inert, whyCompensated
 	case r.Now.After(e.NotAfter):

@@ -43,6 +43,8 @@ func DiscardAll(ctx context.Context, s Source, req BulkRequest, by execution.Ope
 			return nil, errors.New("the execution is still RUNNING: wait for the reconciler, or cancel it")
 		case t.Verdict == Safe && !req.Filter.Discards(t.Verdict, t.needsCheck):
 			return nil, errors.New("a call may have succeeded: replay it, or select it by sequence number or failure reason")
+		case t.Verdict == Inert && !req.Filter.Discards(t.Verdict, t.needsCheck):
+			return nil, errors.New(t.Why + "; then select it by sequence number, verdict or failure reason")
 		case !req.Filter.Discards(t.Verdict, t.needsCheck):
 			return nil, errors.New("a call may have succeeded: check the downstream, then resolve it, or select it by sequence number, verdict or failure reason")
 		}

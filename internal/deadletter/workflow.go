@@ -2,15 +2,41 @@ package deadletter
 
 import (
 	"fmt"
+	"strings"
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
+	"oneeffect/internal/wire"
 )
 
 // whyClaimMissing starts the advice for a workflow that has failed with message.ClaimMissing.
 const whyClaimMissing = "the workflow's claim is missing, so any of its steps may have been applied, and a replay starts again from the first"
 
-const whyCompensated = "every applied step was compensated, so nothing is left to replay: discard it, then submit a new task to try again"
+const whyCompensated = "every applied step was compensated, so nothing is left to replay: discard it, then submit a new task with another key to try again"
+
+// whyUndoFirst is the advice for a workflow that has finished its compensations, and ran one without
+// the value of its step. It is "" for any other claim, and for nil.
+func whyUndoFirst(c *claim.Claim) string {
+	if c == nil || c.Status != claim.StatusFailed || c.Workflow == nil || !c.Workflow.UndoFinished {
+		return ""
+	}
+	var steps []string
+	for i, e := range c.Workflow.Entries {
+		if !c.CompensatedWithoutValue(i) {
+			continue
+		}
+		facts := "result reference " + e.Ref
+		if sent := wire.Describe(c.Workflow.SentBy(c.ID, e)); sent != "" {
+			facts += "; " + sent
+		}
+		steps = append(steps, fmt.Sprintf("step %q (%s)", e.Name, facts))
+	}
+	if steps == nil {
+		return ""
+	}
+	return "the compensation of " + strings.Join(steps, " and of ") + " ran without the step's value, which a resolve left empty, so it may have undone nothing: " +
+		"check the downstream and undo the step there, before you discard this task or submit a new one"
+}
 
 // WhyUncompensated is the advice for the one Inert verdict that a replay by id can change.
 const WhyUncompensated = "its compensations have finished, but an applied step has none: undo that step yourself if necessary, then discard it; " +

@@ -66,7 +66,10 @@ func WorkflowOf(c *claim.Claim) *wire.Workflow {
 				e.Value, e.SentBy = jsonValue(s.Value), s.By
 			}
 			if undone := entryAt(w, stored.Undoes); undone != nil {
-				e.Undoes, undone.Outcome, undone.CompensatedBy = undone.Name, outcomeCompensated, append(undone.CompensatedBy, e.Name)
+				e.Undoes, undone.CompensatedBy = undone.Name, append(undone.CompensatedBy, e.Name)
+				if undone.CompensatedWithoutValue = c.CompensatedWithoutValue(stored.Undoes - 1); !undone.CompensatedWithoutValue {
+					undone.Outcome = outcomeCompensated
+				}
 			}
 			w.Entries = append(w.Entries, e)
 		}

@@ -46,7 +46,11 @@ var rowMarks = map[string]Mark{
 
 func entryRow(e wire.WorkflowEntry, number int) Row {
 	row := Row{Number: number, Name: e.Name, Kind: e.Kind, Outcome: e.Outcome, At: e.At, Mark: rowMarks[e.Outcome], Data: string(e.Value)}
-	notes := []string{prefixed("undoes ", e.Undoes), prefixed("undone by ", strings.Join(e.CompensatedBy, ", ")), prefixed("sent by ", e.SentBy)}
+	undone := "undone by "
+	if e.CompensatedWithoutValue {
+		undone = "its value was missing for "
+	}
+	notes := []string{prefixed("undoes ", e.Undoes), prefixed(undone, strings.Join(e.CompensatedBy, ", ")), prefixed("sent by ", e.SentBy)}
 	if r := e.Resolution; r.Step != "" {
 		notes = append(notes, "resolved"+prefixed(" by ", r.By)+prefixed(": ", r.Reason))
 	}

@@ -193,7 +193,7 @@ func (j *Journal) EffectIfNotApplied() string {
 
 func (j *Journal) finishedEffect() string {
 	if j.Workflow != nil && j.Workflow.UndoFinished {
-		return j.Workflow.FinalEffect()
+		return j.FinalEffect()
 	}
 	if len(j.Steps) > 0 || slices.ContainsFunc(j.entries(), Entry.Applied) {
 		return EffectPartial

@@ -82,7 +82,7 @@ type Entry struct {
 
 	// Problem says why an applied step lacks its value, or why a signal was ignored.
 	Problem string `json:"problem,omitzero"`
-	// Expects is set only while an operator may supply or correct the value.
+	// Expects is set only if an operator has supplied the value, or may supply it.
 	Expects Example `json:"expects,omitzero"`
 }
 
@@ -251,18 +251,28 @@ func (w *Workflow) LacksValue() bool {
 	return n > 0 && w.Entries[n-1].IsStep() && w.Entries[n-1].Problem != ""
 }
 
-// Undone reports whether a compensation of the entry with the given index has been applied.
-func (w *Workflow) Undone(index int) bool {
-	return slices.ContainsFunc(w.Entries, func(e Entry) bool { return e.Undoes == index+1 })
+// Undone reports whether a compensation has undone the entry with the given index.
+func (j *Journal) Undone(index int) bool {
+	return slices.ContainsFunc(j.entries(), func(e Entry) bool { return e.Undoes == index+1 }) && !j.CompensatedWithoutValue(index)
+}
+
+// CompensatedWithoutValue reports whether an operator resolved the entry with the given index with a value
+// that sets no expected field, and a worker then ran its compensation. That call may have named no resource
+// and still succeeded, so it proves nothing. A compensation that an operator resolved is their own statement.
+func (j *Journal) CompensatedWithoutValue(index int) bool {
+	step := j.Workflow.Entries[index]
+	anyFields := step.Expects.JSON == "" && !step.KeepsPath // its type has no example, or its worker recorded none
+	return j.Resolved(step.Name) && (step.Expects.Unset([]byte(step.Value)) || anyFields && step.Value == "{}") &&
+		slices.ContainsFunc(j.Workflow.Entries, func(e Entry) bool { return e.Undoes == index+1 && !j.Resolved(e.Name) })
 }
 
 // FinalEffect is the effect of a workflow that has failed and has no compensation left to run.
-func (w *Workflow) FinalEffect() string {
+func (j *Journal) FinalEffect() string {
 	effect := EffectNone
-	for i, e := range w.Entries {
+	for i, e := range j.entries() {
 		switch {
 		case !e.Applied():
-		case !w.Undone(i):
+		case !j.Undone(i):
 			return EffectPartial
 		default:
 			effect = EffectCompensated

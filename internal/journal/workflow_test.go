@@ -93,7 +93,7 @@ func TestFinalEffect_IsCompensatedOnlyIfEveryAppliedStepWasUndone(t *testing.T) 
 		{[]Entry{applied, applied, undo(2), undo(2)}, EffectPartial},
 		{[]Entry{{Kind: KindSleep}, applied, applied, undo(3), undo(2)}, EffectCompensated},
 	} {
-		if got := workflowOf(test.entries...).Workflow.FinalEffect(); got != test.want {
+		if got := workflowOf(test.entries...).FinalEffect(); got != test.want {
 			t.Errorf("%+v: %s, want %s", test.entries, got, test.want)
 		}
 	}
@@ -157,4 +157,27 @@ func TestEffect_IsCompensatedOnlyAfterTheLastCompensation(t *testing.T) {
 	want("after the function's end", EffectCompensated)
 	j.Begin(NextStep(handler.Step{Name: "added"}, 1), time.Time{})
 	want("after another has begun", EffectPartial)
+}
+
+func TestFinalEffect_DoesNotCountACompensationWithoutTheValue(t *testing.T) {
+	expects := Example{JSON: `{"id":""}`}
+	for name, test := range map[string]struct {
+		step     Entry
+		resolved []Resolution
+		want     string
+	}{
+		"resolved as empty":         {Entry{Value: `{}`, Expects: expects}, []Resolution{{Step: "reserve"}}, EffectPartial},
+		"forced":                    {Entry{Value: `{"ref":"r"}`, Expects: expects}, []Resolution{{Step: "reserve"}}, EffectPartial},
+		"no example was recorded":   {Entry{Value: `{}`}, []Resolution{{Step: "reserve"}}, EffectPartial},
+		"resolved with its value":   {Entry{Value: `{"id":"r"}`, Expects: expects}, []Resolution{{Step: "reserve"}}, EffectCompensated},
+		"no listed step reads it":   {Entry{Value: `{}`, KeepsPath: true}, []Resolution{{Step: "reserve"}}, EffectCompensated},
+		"the downstream's own":      {Entry{Value: `{}`}, nil, EffectCompensated},
+		"an operator has undone it": {Entry{Value: `{}`, Expects: expects}, []Resolution{{Step: "reserve"}, {Step: "release"}}, EffectCompensated},
+	} {
+		test.step.Name = "reserve"
+		j := workflowOf(test.step, Entry{Name: "release", Kind: KindUndo, Undoes: 1})
+		if j.Resolutions = test.resolved; j.FinalEffect() != test.want {
+			t.Errorf("%s: got %s, want %s", name, j.FinalEffect(), test.want)
+		}
+	}
 }

@@ -22,9 +22,19 @@ func Of[T any]() Example {
 	e, known := cached.(Example)
 	if !known {
 		e = describer{}.node(t, nil).Example(false)
+		e.Nullable = e.JSON != "" && Nullable(t)
 		examples.Store(t, e)
 	}
 	return e
+}
+
+// Nullable reports whether a value of type t may encode as null.
+func Nullable(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface:
+		return true
+	}
+	return reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]())
 }
 
 // describer describes each struct once per level, because the types of an SDK refer to each other.

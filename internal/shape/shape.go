@@ -28,6 +28,7 @@ type Example struct {
 	// empty object or array for any content.
 	JSON          string `json:"json"`
 	CaseSensitive bool   `json:"caseSensitive,omitzero"` // jq is; encoding/json is not
+	Nullable      bool   `json:"nullable,omitzero"`      // the Go type reads null as nil
 }
 
 // Check returns an error if value is a non-empty object that sets no field of the example, or an
@@ -49,6 +50,35 @@ func (e Example) CheckResult(value []byte) error {
 		return err
 	}
 	return errors.New("every expected field of the value is empty: fill in its empty strings")
+}
+
+// Unset reports whether a handler that reads value gets nothing for any field of the example, as from
+// {} or no value. False or zero can be a real result.
+func (e Example) Unset(value []byte) bool {
+	hasFields := e.HasValues() || e.Nullable // a map has, and struct{} has not
+	return hasFields && (e.CheckResult(value) != nil || !e.fills(decode([]byte(e.JSON)), withoutEmptyStrings(decode(value))))
+}
+
+func (e Example) fills(want, got any) bool {
+	fields, _ := want.(map[string]any)
+	switch got := got.(type) {
+	case map[string]any:
+		for expected, inner := range fields {
+			for name, value := range got {
+				if e.names(name, expected) && e.fills(inner, value) {
+					return true
+				}
+			}
+		}
+		return len(fields) == 0 && len(got) > 0
+	case []any:
+		var item any
+		if items, _ := want.([]any); len(items) > 0 {
+			item = items[0]
+		}
+		return slices.ContainsFunc(got, func(value any) bool { return e.fills(item, value) })
+	}
+	return got != nil && len(fields) == 0
 }
 
 // withoutEmptyStrings replaces them with null, in place.
@@ -82,6 +112,12 @@ func (e Example) CheckInput(value []byte) error {
 		return fmt.Errorf("the value is empty: write it like %s", e.JSON)
 	}
 	return e.Check(value)
+}
+
+// Decodes reports whether the handler reads value, as far as the example shows. It may read it as empty.
+func (e Example) Decodes(value []byte) bool {
+	want, got := decode([]byte(e.JSON)), decode(value)
+	return !e.mistyped(want, got) && (got != nil || want == nil || e.Nullable || e.CaseSensitive) // jq reads any field of null
 }
 
 // HasValues reports whether a handler could act on the example as if it were a real value.

@@ -156,3 +156,26 @@ func TestCheckResult_EmptyStringSetsNoField(t *testing.T) {
 		}
 	}
 }
+
+func TestUnset_ReportsAValueThatGivesTheHandlerNothing(t *testing.T) {
+	type nested struct{ Item base }
+	for _, test := range []struct {
+		example    Example
+		unset, set []string
+	}{
+		{Of[base](), []string{``, `null`, `{}`, `{"other":1}`, `{"name":""}`, `{"ID":0,"Name":""}`, `7`}, []string{`{"id":0}`, `{"name":"a"}`}},
+		{Of[nested](), []string{`{"item":{}}`}, []string{`{"item":{"id":1}}`}},
+		{Of[[]base](), []string{`[]`, `[{}]`}, []string{`[{"id":1}]`}},
+		{Of[map[string]string](), []string{`{}`}, []string{`{"id":"a"}`}},
+		{Of[string](), []string{`""`}, []string{`"a"`}},
+		{Of[bool](), nil, []string{`false`}},
+		{Of[struct{}](), nil, []string{``, `{}`}},
+		{Example{}, nil, []string{``, `{}`}},
+	} {
+		for _, value := range slices.Concat(test.unset, test.set) {
+			if got := test.example.Unset([]byte(value)); got != slices.Contains(test.unset, value) {
+				t.Errorf("%s for %s: got %v", value, test.example.JSON, got)
+			}
+		}
+	}
+}

@@ -169,6 +169,8 @@ func (o *Operator) Discard(ctx context.Context, a Action) (deadletter.Progress, 
 				}
 				return nil
 			}, nil
+		case r.Verdict == deadletter.Inert:
+			return nil, excludedError("a compensation may have undone nothing: follow the advice of each, then select them by ID, --verdict or --failure")
 		case r.Verdict == deadletter.Safe:
 			return nil, excludedError("a call may have succeeded: replay them, or select them by ID or --failure")
 		}

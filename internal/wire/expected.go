@@ -15,6 +15,8 @@ type Expected struct {
 	Example json.RawMessage `json:"example"`
 	// CaseSensitive reports that a field's name must have the case of the example.
 	CaseSensitive bool `json:"caseSensitive,omitzero"`
+	// Nullable reports that the handler reads null as nil.
+	Nullable bool `json:"nullable,omitzero"`
 }
 
 // ShapeOf returns the example of the named signal, or for "" that of a resolve. If e is nil or
@@ -23,7 +25,7 @@ func ShapeOf(e *Expected, signal string) shape.Example {
 	if e == nil || e.Signal != signal || string(e.Example) == "null" {
 		return shape.Example{}
 	}
-	return shape.Example{JSON: string(e.Example), CaseSensitive: e.CaseSensitive}
+	return shape.Example{JSON: string(e.Example), CaseSensitive: e.CaseSensitive, Nullable: e.Nullable}
 }
 
 // CheckSignal returns an error if e describes the named signal, and value is empty, sets none of

@@ -69,14 +69,15 @@ func (f *flow) fail(ctx context.Context, err error) journal.Decision {
 	if _, _, d := f.match("", journal.KindUndo); d.Action != journal.Continue {
 		return d
 	}
-	w := f.lease.Claim().Workflow
+	current := f.lease.Claim()
+	w := current.Workflow
 	if n := len(w.Entries); n > 0 && w.Entries[n-1].Rejection != nil {
 		failure.StoredRejection = w.Entries[n-1].Rejection.Stored
 		f.retract()
 	} else {
 		f.lease.Stage((*claim.Claim).EndFailed)
 	}
-	failure.Outcome = w.FinalEffect()
+	failure.Outcome = current.FinalEffect()
 	return journal.Decision{Action: journal.Fail, Failure: failure, Outcome: handler.NotApplied, Description: err.Error()}
 }
 
