@@ -174,6 +174,9 @@ func isJSONDocument(text []byte) bool {
 		return err == nil
 	}
 	value, err := d.ReadValue()
+	if errors.Is(err, io.ErrUnexpectedEOF) && len(text) > maxLine/2 { // it continues after the part that was read
+		value, err = text, nil
+	}
 	return err == nil && value.Kind() == '{' && bytes.ContainsRune(value, '\n')
 }
 

@@ -224,6 +224,14 @@ func TestOpen_NotesWhatItLeavesOut(t *testing.T) {
 	}
 }
 
+func TestOpen_RejectsAnObjectAroundAListLongerThanALine(t *testing.T) {
+	element := `{"id":"` + strings.Repeat("x", maxLine/2) + `"}`
+	text := `{"status":"ok","data":[` + "\n" + element + ",\n" + element + ",\n" + element + "\n]}"
+	if got, err := rows(text, Options{Type: "t"}); err == nil || !strings.Contains(err.Error(), `around the list "data"`) {
+		t.Errorf("got %.80q, %v", got, err)
+	}
+}
+
 func TestRows_ReadsAListLongerThanALine(t *testing.T) {
 	element := `{"a":"` + strings.Repeat("x", maxLine/2) + `"}`
 	if got, err := rows(`{"value":[`+element+","+element+","+element+"]}", Options{Type: "t"}); err != nil || len(got) != 3 || got[2] != "t  "+element {
