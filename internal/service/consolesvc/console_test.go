@@ -308,6 +308,24 @@ func TestConsole_PreviewCountsUnknownOutcomesThatItSkips(t *testing.T) {
 	})
 }
 
+// keyedCarrier is idempotent, so a replay after a lost response is safe.
+type keyedCarrier struct{ carrier }
+
+func (*keyedCarrier) Declaration() message.Declaration {
+	return message.Declaration{Type: "charge", Keyed: true, KeyWindow: 24 * time.Hour, Attempts: 1}
+}
+
+func TestConsole_PreviewMarksASafeReplayOfAnUnknownOutcome(t *testing.T) {
+	withConsole(t, func(c *console) {
+		services.StartWorker(c.Fixture, "keyed", func(cfg *workersvc.Config, _ *process.Deps) {
+			cfg.Queue, cfg.Format, cfg.Key, cfg.Type = "approvals", "json", ".body.id", "charge"
+			cfg.Handlers = []*handler.Handler{handler.Adapt(&keyedCarrier{})}
+		})
+		c.send("approvals", `{"id":"lost"}`)
+		c.expect(c.request("/dead-letters/replay", url.Values{"source": {"approvals"}, "filter": {"{}"}}), "for 1 of the 1 to replay.", ">safe, but its call may have succeeded<")
+	})
+}
+
 func TestConsole_FoldsBreakersBelowTheSearch(t *testing.T) {
 	withConsole(t, func(c *console) {
 		time.Sleep(time.Minute) // the worker has registered
