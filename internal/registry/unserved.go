@@ -38,7 +38,12 @@ func (f Fleet) CountLive(source, taskType string) (n int) {
 }
 
 func (f Fleet) having(source, taskType string) []Registration {
-	return slices.DeleteFunc(f.Of(source), func(r Registration) bool { return taskType != "" && !slices.Contains(r.Types, taskType) })
+	return slices.DeleteFunc(f.Of(source), func(r Registration) bool { return taskType != "" && !r.has(taskType) })
+}
+
+// has reports whether the worker has a handler or a projection of this name.
+func (s Setup) has(name string) bool {
+	return slices.Contains(s.Types, name) || slices.ContainsFunc(s.Projections, func(p Projection) bool { return p.Type == name })
 }
 
 // Unserved reports whether the work has no worker. It does not while one may be starting. Workers

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"maps"
 	"slices"
@@ -307,28 +308,40 @@ func (c *Consumer) noHandler(ctx context.Context, d delivery.Delivery, m parsed)
 		// A worker that had the handler may have started the task. Without a key, none has.
 		s.Claim, formers = ClaimID(c.options.Consumer, m.messageType, s.Key), c.formerTasks(ctx, d, m, s.Key)
 	}
-	return &worker.DecodeError{DeadLetter: s, Summary: s.Description, Formers: formers}
+	types, _ := c.typesOf(ctx, m.d, m) // classify has succeeded
+	return &worker.DecodeError{
+		DeadLetter: s, Summary: s.Description, Formers: formers,
+		Handlers: slices.Compact(slices.Collect(c.routeNames(types))), NotAfter: d.OriginalEnqueuedAt.Add(MaxAge),
+	}
 }
 
 // route returns the route of the first type that has one, or "".
 func (c *Consumer) route(types []string) string {
-	for _, messageType := range types {
-		if c.routed(messageType) {
-			return messageType
-		}
-		name := dotted(messageType)
+	for name := range c.routeNames(types) {
 		if c.routed(name) {
 			return name
 		}
-		if short := handlerName(messageType); c.routed(short) {
-			return short
-		}
-		// A generic type ends with its argument, but Fault<Order> is not an Order.
-		if class := name[strings.LastIndexByte(name, '.')+1:]; c.format.dotNet && !strings.Contains(messageType, "[") && c.routed(class) {
-			return class
-		}
 	}
 	return ""
+}
+
+// routeNames yields the names that a handler or projection of these types may have, the best first.
+func (c *Consumer) routeNames(types []string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, messageType := range types {
+			if !yield(messageType) {
+				return
+			}
+			name := dotted(messageType)
+			if !yield(name) || !yield(handlerName(messageType)) {
+				return
+			}
+			// A generic type ends with its argument, but Fault<Order> is not an Order.
+			if c.format.dotNet && !strings.Contains(messageType, "[") && !yield(name[strings.LastIndexByte(name, '.')+1:]) {
+				return
+			}
+		}
+	}
 }
 
 func (c *Consumer) routed(name string) bool {

@@ -130,27 +130,6 @@ var rejections = map[string]string{
 	message.IdempotencyKeyReused: "this execution id is already used for another task type or payload, which may have been applied; use a new id only for a separate task",
 }
 
-// hopLimit limits the immediate retries between two backoffs. A worker that counts as live may have
-// crashed or may hold the type back, and every hop spends Service Bus credits. Any worker may get the
-// next hop, and idle ones do so most often, so the limit grows with their number.
-func hopLimit(live int) int {
-	const perWorker, most = 5, 30
-	return min(perWorker*max(live-1, 1), most)
-}
-
-// handOn leaves a task to a live worker that has its handler. It does not touch the claim.
-func (a *attempt) handOn(ctx context.Context, maxHops int) delivery.Settlement {
-	description := fmt.Sprintf("no handler for task type %q here: the task waits for a live worker that has it", a.task.Type)
-	if a.delivery.Hops >= maxHops {
-		return a.postpone(ctx, handOnBackoff, message.UnknownTaskType, description)
-	}
-	s := delivery.RetryAfter(time.Second)
-	s.Yield, s.Hops, s.ConsecutiveFailures = true, a.delivery.Hops+1, a.delivery.ConsecutiveFailures
-	s.Reason, s.Description = message.UnknownTaskType, description
-	a.reportNotRun(ctx, slog.LevelDebug, a.delivery, s, description)
-	return s
-}
-
 // postponeUnknownType leaves a task until a worker has its handler.
 func (a *attempt) postponeUnknownType(ctx context.Context, err error) delivery.Settlement {
 	description := fmt.Sprintf("no handler for task type %q here: declare one, or wait for a worker that has it", a.task.Type)

@@ -32,7 +32,8 @@ type Worker struct {
 	// StoreMessage stores the message of a workflow that waits for a signal on an existing queue.
 	StoreMessage func(ctx context.Context, id string, encoded []byte, retention time.Duration) error
 	// Peers counts the live workers of the same source that have a type, and all of them. nil means that none has it.
-	Peers func(ctx context.Context, taskType string) (having, live int)
+	// It returns an error, and its last result, while the registrations cannot be read.
+	Peers func(ctx context.Context, taskType string) (having, live int, err error)
 
 	BusyWait       time.Duration // how long a delivery waits for another worker's lease to expire
 	PublishTimeout time.Duration // budget of all tries to publish one event
@@ -129,16 +130,23 @@ type DecodeError struct {
 	DeadLetter delivery.Settlement
 	Summary    string   // logged instead of the description, which may quote the message
 	Formers    []Former // the first that has a claim replaces DeadLetter.Claim
+
+	// Handlers is set if the message only lacks a handler, and lists the names that one may have.
+	// Until NotAfter, the message is handed on to a live worker that has one of them.
+	Handlers []string
+	NotAfter time.Time
 }
 
 func (e *DecodeError) Error() string { return e.Summary }
 
-// Reject dead-letters a message that could not be decoded. Retrying it would not help.
+// Reject dead-letters a message that could not be decoded, unless another worker can run it.
 func (w *Worker) Reject(ctx context.Context, d delivery.Delivery, err error) delivery.Settlement {
 	summary := message.Line(err.Error())
 	s := delivery.Reject(message.InvalidMessage, summary)
 	if chosen, ok := errors.AsType[*DecodeError](err); ok {
-		s = chosen.DeadLetter
+		if s = w.handOnMessage(ctx, d, chosen); s.Action != delivery.DeadLetter {
+			return s
+		}
 		if former, stored, err := w.formerClaim(ctx, chosen.Formers); err != nil {
 			return delivery.Hold(d.Count) // the dead letter must not name the wrong claim
 		} else if stored != nil {

@@ -2,9 +2,11 @@ package workersvc
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"time"
 
+	"oneeffect/internal/message"
 	"oneeffect/internal/registry"
 )
 
@@ -18,30 +20,41 @@ type peers struct {
 	source string
 	log    *slog.Logger
 
-	lock   chan struct{} // has a value while the fields below are in use; a wait for it can be cancelled
-	fleet  registry.Fleet
-	readAt time.Time
+	lock    chan struct{} // has a value while the fields below are in use; a wait for it can be cancelled
+	fleet   registry.Fleet
+	readAt  time.Time
+	readErr error
 }
 
 func (s *Service) newPeers() *peers {
 	return &peers{read: s.conns.Cosmos.Fleet, source: s.setup().Source(), log: s.deps.Log, lock: make(chan struct{}, 1)}
 }
 
-// count returns how many live workers have the type, and how many there are. If Cosmos DB fails, the last result applies.
+// count is lookUp without its error.
 func (p *peers) count(ctx context.Context, taskType string) (having, live int) {
+	having, live, _ = p.lookUp(ctx, taskType)
+	return having, live
+}
+
+// lookUp returns how many live workers have the type, and how many there are. While Cosmos DB fails, it
+// returns the last result and the error. A refusal is no error: a worker with only projections needs no claims container.
+func (p *peers) lookUp(ctx context.Context, taskType string) (having, live int, err error) {
 	select {
 	case p.lock <- struct{}{}:
 		defer func() { <-p.lock }()
 	case <-ctx.Done():
-		return 0, 0
+		return 0, 0, ctx.Err()
 	}
 	if time.Since(p.readAt) >= peersRefresh {
-		if fleet, err := p.read(ctx); err == nil {
+		fleet, err := p.read(ctx)
+		if err == nil {
 			p.fleet = fleet
 		} else {
 			p.log.LogAttrs(ctx, slog.LevelDebug, "cannot read the other workers' task types", slog.Any("err", err))
 		}
-		p.readAt = time.Now()
+		if p.readAt, p.readErr = time.Now(), err; errors.Is(err, message.ErrRefused) {
+			p.readErr = nil
+		}
 	}
-	return p.fleet.CountLive(p.source, taskType), p.fleet.CountLive(p.source, "")
+	return p.fleet.CountLive(p.source, taskType), p.fleet.CountLive(p.source, ""), p.readErr
 }

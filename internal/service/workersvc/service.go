@@ -187,7 +187,7 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 		Publish:    s.publish,
 		Admission:  s.admission,
 		Format:     s.conns.Cosmos.Format,
-		Peers:      s.peers.count,
+		Peers:      s.peers.lookUp,
 
 		StoreMessage: s.conns.Cosmos.Claims().StoreMessage,
 

@@ -1,0 +1,63 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
+)
+
+// hopLimit limits the immediate retries between two backoffs. A worker that counts as live may have
+// crashed or may hold the type back, and every hop spends Service Bus credits. Any worker may get the
+// next hop, and idle ones do so most often, so the limit grows with their number.
+func hopLimit(live int) int {
+	const perWorker, most = 5, 30
+	return min(perWorker*max(live-1, 1), most)
+}
+
+// handOn leaves a task to a live worker that has its handler. It does not touch the claim.
+func (a *attempt) handOn(ctx context.Context, maxHops int) delivery.Settlement {
+	description := fmt.Sprintf("no handler for task type %q here: the task waits for a live worker that has it", a.task.Type)
+	if a.delivery.Hops >= maxHops && !a.delivery.InPlace { // a wait in place would keep it from that worker
+		return a.postpone(ctx, handOnBackoff, message.UnknownTaskType, description)
+	}
+	s := delivery.RetryAfter(time.Second)
+	s.Yield, s.Hops, s.ConsecutiveFailures = true, a.delivery.Hops+1, a.delivery.ConsecutiveFailures
+	s.Reason, s.Description = message.UnknownTaskType, description
+	a.reportNotRun(ctx, slog.LevelDebug, a.delivery, s, description)
+	return s
+}
+
+// handOnMessage is handOn for a message of an existing queue, which cannot be decoded without its
+// handler. It returns the dead letter if no live worker can get the message.
+func (w *Worker) handOnMessage(ctx context.Context, d delivery.Delivery, e *DecodeError) delivery.Settlement {
+	s := e.DeadLetter
+	a := &attempt{Worker: w, delivery: d}
+	if a.task.NotAfter = message.Latest(e.NotAfter, d.NotAfter); w.Peers == nil || a.untilNotAfter() < 0 {
+		return s
+	}
+	var unread error
+	for _, name := range e.Handlers {
+		if name == "" {
+			continue
+		}
+		having, live, err := w.Peers(ctx, name)
+		switch a.task.Type = name; {
+		case having == 0:
+			unread = err
+		case d.InPlace && !d.Releasable():
+			s.Description = fmt.Sprintf("a live worker has the handler %q, but this one does not, and delivery %d is too late to hand the message on: replay it", name, d.Count)
+			return s
+		default:
+			return a.handOn(ctx, hopLimit(live))
+		}
+	}
+	if unread != nil {
+		description := message.Line("no handler here, and the other workers' handlers cannot be read: " + unread.Error())
+		return a.postpone(ctx, outageBackoff, message.UnknownTaskType, description).WithResult(false, unread)
+	}
+	return s
+}

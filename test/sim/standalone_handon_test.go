@@ -1,0 +1,134 @@
+package sim
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/message"
+	"oneeffect/internal/registry"
+	"oneeffect/internal/service/workersvc"
+	"oneeffect/internal/standalone"
+)
+
+var handOnSources = map[string]standalone.Source{"queue": ordersQueue, "sessions": sessionQueue, "retry queue": shipping, "in place": billing}
+
+// earlierWorker starts a worker that has customer.create, and lacks letter.print.
+func (w *world) earlierWorker(id string, s standalone.Source) {
+	w.t.Helper()
+	args, env, deps := w.commandLine(id)
+	cfg, err := workersvc.Parse(append(args, "-probes=", "-format=json", "-key=.body.for", "-queue", s.Queue, "-topic", s.Topic, "-subscription", s.Subscription, "-retry-queue", s.RetryQueue), env, io.Discard)
+	w.Must(err)
+	first, _, _ := strings.Cut(handlers, "- type: letter.print")
+	cfg.HandlersYAML = []byte(first)
+	w.run(workersvc.New(cfg, deps))
+}
+
+func deliveredTo(worker string) func(control.Event) bool {
+	return func(e control.Event) bool { return e.Kind == "delivered" && e.Client == worker }
+}
+
+func TestHandOn_ReachesTheWorkerThatHasTheHandler(t *testing.T) {
+	for name, s := range handOnSources {
+		t.Run(name, func(t *testing.T) {
+			inStandaloneWorld(t, func(t *testing.T, w *world) {
+				w.earlierWorker("worker-1", s)
+				time.Sleep(time.Second)
+				w.standaloneWorker("worker-2", s)
+				time.Sleep(time.Second)
+				began := time.Now()
+				for n := range 20 { // the Subject is not the handler's name as it is
+					w.produce(s, foreign(standalone.FormatJSON, "letter/print", fmt.Sprint(n)), plainOrder(fmt.Sprint(n)))
+				}
+				w.produce(s, foreign(standalone.FormatJSON, "unwanted", "1"))
+				w.drain(s)
+				w.wantLedger("/letters", 20, 20)
+				w.wantLedger("/customers", 20, 20)
+				if l := w.wantDead(s.Entity(), deadletter.Inert)[0]; l.Type() != "unwanted" || !strings.Contains(l.Description, "add a handler named unwanted") {
+					t.Errorf("dead letter: %+v", l)
+				}
+				if took, n := time.Since(began), w.count(deliveredTo("worker-1")); took > 10*time.Second || n == 0 {
+					t.Errorf("took %v, with %d deliveries to the worker that lacks the handler", took, n)
+				}
+				w.wantCount(0, "a spent delivery", func(e control.Event) bool { return e.Kind == "delivered" && e.Delivery != 1 })
+			})
+		})
+	}
+}
+
+func TestHandOn_EndsInADeadLetterWhenTheOtherWorkerIsLost(t *testing.T) {
+	for name, s := range handOnSources {
+		t.Run(name, func(t *testing.T) {
+			inStandaloneWorld(t, func(t *testing.T, w *world) {
+				_, stop := w.standaloneWorker("worker-2", s)
+				time.Sleep(time.Second)
+				w.hub.Isolate("worker-2")
+				stop()
+				w.earlierWorker("worker-1", s)
+				w.produce(s, foreign(standalone.FormatJSON, "letter.print", "7"))
+				time.Sleep(time.Minute)
+				w.wantCount(0, "a dead letter while the other worker counts as live", func(e control.Event) bool { return e.Kind == "dead-lettered" })
+				own := plainOrder("8")
+				own.SessionID = new("s2")
+				w.produce(s, own)
+				time.Sleep(5 * time.Second)
+				w.wantLedger("/customers", 1, 1)
+				w.drain(s)
+				entity := s.Entity()
+				if s.RetryQueue != "" {
+					entity = s.RetryQueue
+				}
+				if l := w.wantDead(entity, deadletter.Inert)[0]; l.Reason != message.UnknownTaskType || l.Key() != "7" {
+					t.Errorf("dead letter: %+v", l)
+				}
+				n := w.count(deliveredTo("worker-1"))
+				if t.Log(n, "deliveries"); n > 5*int(registry.LiveFor.Seconds()) {
+					t.Errorf("%d deliveries", n)
+				}
+			})
+		})
+	}
+}
+
+func TestHandOn_WaitsWhileTheRegistrationsCannotBeRead(t *testing.T) {
+	inStandaloneWorld(t, func(_ *testing.T, w *world) {
+		w.earlierWorker("worker-1", ordersQueue)
+		time.Sleep(time.Second)
+		w.Arm(control.Rule{Name: "outage", Match: control.Match{Service: "cosmos", Client: "worker-1"}, Do: "answer", Status: http.StatusServiceUnavailable})
+		w.produce(ordersQueue, foreign(standalone.FormatJSON, "letter.print", "7"))
+		time.Sleep(time.Minute)
+		w.standaloneWorker("worker-2", ordersQueue)
+		w.Must(w.hub.Disarm("outage"))
+		w.drain(ordersQueue)
+		w.wantLedger("/letters", 1, 1)
+	})
+}
+
+func TestHandOn_DeadLettersAMessageThatCannotBeReleasedAgain(t *testing.T) {
+	inStandaloneWorld(t, func(t *testing.T, w *world) {
+		_, stop := w.standaloneWorker("worker-2", billing)
+		time.Sleep(time.Second)
+		w.hub.Isolate("worker-2")
+		stop()
+		w.produce(billing, foreign(standalone.FormatJSON, "letter.print", "7"))
+		client := w.ServiceBusSDK("thief")
+		receiver, err := client.NewReceiverForSubscription(billing.Topic, billing.Subscription, nil)
+		w.Must(err)
+		for range 7 {
+			got, err := receiver.ReceiveMessages(t.Context(), 1, nil)
+			w.Must(err)
+			w.Must(receiver.AbandonMessage(t.Context(), got[0], nil))
+		}
+		w.Must(client.Close(t.Context()))
+		w.earlierWorker("worker-1", billing)
+		time.Sleep(5 * time.Second)
+		if l := w.wantDead(billing.Entity(), deadletter.Inert)[0]; !strings.Contains(l.Description, `a live worker has the handler "letter.print"`) {
+			t.Errorf("dead letter: %+v", l)
+		}
+	})
+}
