@@ -57,11 +57,13 @@ func (i *inspection) checkClaim(v version) {
 	old, next := s.doc, v.doc
 	by := i.wrote[next.ETag].Client
 	// After -type-from, the create of a killed worker can land beside the task's claim, under its former id.
-	if late := old == nil && i.gone(pod(next.Owner)); !late || i.claimIDs[next.task()] == "" {
+	// The manual rules that out with "taskctl workers wait", which the simulation omits. Such a leftover
+	// is not the task's claim, so it reports nothing about the task until a process writes to it.
+	if leftover := old == nil && i.gone(pod(next.Owner)) && i.claimIDs[next.task()] != ""; !leftover {
 		i.claimIDs[next.task()] = v.id
+		i.reportedEffect(old)
+		i.reportedEffect(next)
 	}
-	i.reportedEffect(old)
-	i.reportedEffect(next)
 	annotated := old != nil && next.Owner == old.Owner && (!runsTasks(by) || old.Owner == "")
 	if !annotated {
 		s.authorised = false
