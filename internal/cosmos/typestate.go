@@ -51,14 +51,33 @@ func (s *TypeStore) Share(ctx context.Context, change func(typestate.Shared) []t
 	return typestate.Shared{Pauses: list.entries, Outages: list.outages, Now: list.at}, err
 }
 
-// States returns the pauses and the workers' unexpired reports, in two point reads.
+// States returns the pauses and the workers' unexpired reports, in two point reads, or three while a
+// breaker is reported. Of a worker that is no longer live, it reports only that tasks may still be deferred.
 func (s *TypeStore) States(ctx context.Context) (typestate.States, error) {
 	pauses, err := s.Pauses(ctx)
 	if err != nil {
 		return typestate.States{}, err
 	}
 	reports, err := s.reports.read(ctx)
-	return typestate.States{Pauses: pauses, Reports: slices.DeleteFunc(reports.entries, reportExpired)}, err
+	return typestate.States{Pauses: pauses, Reports: s.withoutLostBreakers(ctx, slices.DeleteFunc(reports.entries, reportExpired))}, err
+}
+
+// withoutLostBreakers leaves the reports as they are if the registrations cannot be read. It also
+// leaves those of earlier releases, whose workers may not register.
+func (s *TypeStore) withoutLostBreakers(ctx context.Context, reports []typestate.Report) []typestate.Report {
+	needsWorker := func(r typestate.Report) bool {
+		return !r.At.IsZero() && (r.State != typestate.Deferring || r.Cause != "")
+	}
+	if !slices.ContainsFunc(reports, needsWorker) {
+		return reports
+	}
+	workers, err := s.reports.d.readWorkers(ctx)
+	for i, r := range reports {
+		if err == nil && needsWorker(r) && !workers.LiveSince(r.Worker, r.At, workers.at) {
+			reports[i] = typestate.Report{Worker: r.Worker, Source: r.Source, Type: r.Type, State: typestate.Deferring, ExpiresAt: r.ExpiresAt, At: r.At}
+		}
+	}
+	return reports
 }
 
 // SetPause pauses or resumes a type. It is safe to repeat. A pause requires format
@@ -85,8 +104,12 @@ func (s *TypeStore) SetPause(ctx context.Context, p typestate.Pause) error {
 // Report replaces the reports of one worker. If the document is full, the oldest
 // reports of other workers are dropped.
 func (s *TypeStore) Report(ctx context.Context, worker string, reports []typestate.Report) error {
-	return s.reports.update(ctx, func(all []typestate.Report, _ time.Time) []typestate.Report {
-		all = append(slices.DeleteFunc(all, func(r typestate.Report) bool { return r.Worker == worker || reportExpired(r) }), reports...)
+	return s.reports.update(ctx, func(all []typestate.Report, now time.Time) []typestate.Report {
+		all = slices.DeleteFunc(all, func(r typestate.Report) bool { return r.Worker == worker || reportExpired(r) })
+		for _, r := range reports {
+			r.At = now
+			all = append(all, r)
+		}
 		return all[max(len(all)-maxListEntries, 0):]
 	})
 }

@@ -3,12 +3,15 @@ package cosmos_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"oneeffect/internal/cosmos"
 	"oneeffect/internal/message"
+	"oneeffect/internal/registry"
 	"oneeffect/internal/typestate"
 )
 
@@ -50,5 +53,48 @@ func TestTypeStore_PauseRequiresFormat2(t *testing.T) {
 		if !errors.Is(err, message.ErrUpgradeRequired) {
 			t.Errorf("error is %v", err)
 		}
+	})
+}
+
+func TestTypeStore_ShowsOnlyTheBreakersOfLiveWorkers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		store := w.db.Types()
+		start := func(id string) *cosmos.Registrar {
+			registrar := w.db.Registrar(registry.Setup{Queue: "orders"}, id, "v1")
+			if err := registrar.Renew(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			return registrar
+		}
+		want := func(when string, workers ...string) {
+			t.Helper()
+			s, err := store.States(t.Context())
+			var got []string
+			for _, r := range s.Breakers("ship") {
+				got = append(got, r.Worker)
+			}
+			if err != nil || !slices.Equal(got, workers) || !s.Defers("ship") {
+				t.Errorf("%s: breakers of %q, want %q; states %+v, %v", when, got, workers, s, err)
+			}
+		}
+		var running *cosmos.Registrar
+		for _, id := range []string{"killed", "restarted", "running"} {
+			running = start(id)
+			report := typestate.Report{Worker: id, Source: "orders", Type: "ship", State: typestate.Open, Cause: "unavailable", ExpiresAt: time.Now().Add(6 * time.Minute)}
+			if err := store.Report(t.Context(), id, []typestate.Report{report}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(2 * time.Minute)
+		want("while all count as live", "killed", "restarted", "running")
+		start("restarted")
+		if err := running.Renew(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		want("after two are lost", "running")
+		time.Sleep(2 * time.Minute)
+		want("after all are lost")
 	})
 }

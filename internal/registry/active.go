@@ -68,6 +68,17 @@ func (r Record) Active(source string, now time.Time) (active []Activity) {
 	return active
 }
 
+// LiveSince reports whether a worker with this id is live, and had started by since. A restarted
+// process may have the id of its predecessor.
+func (r Record) LiveSince(id string, since, now time.Time) bool {
+	for _, w := range r.Workers {
+		if w.ID == id && w.Live(now) && !w.StartedAt.After(since.Add(clockMargin)) {
+			return true
+		}
+	}
+	return false
+}
+
 // MayClaim reports whether a worker of the source may hold a claim of the consumer, which is
 // empty for the orchestrator's tasks. A consumer that no worker has registered may belong to any source.
 func (f Fleet) MayClaim(source, consumer string) bool {
