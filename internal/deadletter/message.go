@@ -24,6 +24,9 @@ type Message struct {
 	Run          int    // the run that the message requested
 	ClaimID      string // empty if the message names none and none was found
 	Unidentified bool   // the message may have a claim that could not be found
+	Unclaimed    bool   // Service Bus dead-lettered it, and no registered worker has a claim for it
+
+	DerivedType, DerivedKey string // as a registered worker would read it, if it has no claim
 
 	HasRepairedPayload bool // its claim was repaired, and it has the present payload
 
@@ -104,9 +107,11 @@ func (m Message) verdict(now time.Time) (Verdict, string) {
 		return Inert, whyInert
 	case m.Unidentified:
 		return OutcomeUnknown, "its claim could not be identified: replay it by ID or --verdict without an assertion, and the worker checks the claim before any call"
+	case m.Unclaimed && !m.expired():
+		return Safe, "no claim is stored for it, so no worker has started it"
 	case c != nil && c.Status == claim.StatusInProgress && c.Pending.CallStarted:
 		return OutcomeUnknown, pendingCall(c) + " was started, and a worker may still be making it"
-	case !m.failed() && m.Reason == message.MessageExpired && (c == nil || c.Effect() == journal.EffectNone):
+	case m.Unclaimed, !m.failed() && m.Reason == message.MessageExpired && (c == nil || c.Effect() == journal.EffectNone):
 		return Safe, "it expired before anything was applied, and a replay has no expiry: discard it if it is no longer wanted"
 	case !m.failed():
 		return Safe, "the worker checks its claim before any call"
@@ -134,7 +139,7 @@ func (m Message) Type() string {
 	if rest, ok := strings.CutPrefix(m.Description, "no handler for type "); ok && !stored && m.Reason == message.UnknownTaskType {
 		_, _ = fmt.Sscanf(rest, "%q", &messageType) // stays empty if the description was truncated
 	}
-	return messageType
+	return cmp.Or(messageType, m.DerivedType)
 }
 
 // Key returns the message's key, or "" if it is unknown.
@@ -143,7 +148,7 @@ func (m Message) Key() string {
 		return m.Claim.Origin.Key
 	}
 	key, _ := m.Properties[delivery.PropertyKey].(string)
-	return key
+	return cmp.Or(key, m.DerivedKey)
 }
 
 // Version changes whenever the task runs, finishes or is resolved.

@@ -20,15 +20,16 @@ import (
 // messages that it dead-letters. Service Bus does not, so those need a Search.
 type Inspector struct {
 	Claims      claim.Store
-	Consumer    string // the worker's
-	SourceFlags string // as in deadletter.Message
+	Consumer    string     // the worker's
+	SourceFlags string     // as in deadletter.Message
+	Registered  Registered // may be zero
 
 	// OtherConsumers lists those that have an unfinished claim for an inspected message
 	// that has none of Consumer.
 	OtherConsumers []string
 
 	mu    sync.Mutex          // guards OtherConsumers, so that Inspect can run concurrently
-	found map[string][]string // claim ids by message id
+	found map[string][]string // claim ids by message id; nil unless the last search succeeded
 
 	receipts map[string]receipts // by container
 }
@@ -48,8 +49,13 @@ func (in *Inspector) Search(ctx context.Context, f Finder, page []delivery.Dead)
 			ids = append(ids, storable(dead.OriginalID))
 		}
 	}
-	if in.found = nil; len(ids) > 0 {
-		in.found, err = f.CreatedBy(ctx, ids)
+	if in.found = nil; len(ids) == 0 {
+		return nil
+	}
+	found, err := f.CreatedBy(ctx, ids)
+	if err == nil {
+		in.found = map[string][]string{}
+		maps.Copy(in.found, found)
 	}
 	return err
 }
@@ -70,8 +76,15 @@ func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.T
 		m.ClaimID = id
 		stored, err = in.read(ctx, id)
 	} else if needsSearch(dead) {
-		stored, err = in.identify(ctx, dead)
-		m.Unidentified = stored == nil
+		var ambiguous bool
+		if stored, ambiguous, err = in.identify(ctx, dead); stored == nil && err == nil {
+			d := in.Registered.derive(ctx, dead, in.Consumer)
+			m.DerivedType, m.DerivedKey = d.taskType, d.key
+			if in.found != nil && !ambiguous {
+				stored, m.Unclaimed = in.derivedClaim(ctx, dead, d)
+			}
+		}
+		m.Unidentified = stored == nil && !m.Unclaimed
 	}
 	if err == nil {
 		m.HasRepairedPayload = stored != nil && stored.Claim.RepairedIn() > 0 && hasPayloadOf(dead, &stored.Claim)
@@ -90,20 +103,20 @@ func (in *Inspector) read(ctx context.Context, id string) (*claim.Stored, error)
 
 // identify returns the claim that the message created, or nil. Nil does not prove that it
 // made no call: it may have no id, or have acquired the claim that a duplicate created.
-func (in *Inspector) identify(ctx context.Context, dead delivery.Dead) (own *claim.Stored, err error) {
+func (in *Inspector) identify(ctx context.Context, dead delivery.Dead) (own *claim.Stored, ambiguous bool, err error) {
 	var others []string
 	for _, id := range in.found[storable(dead.OriginalID)] {
 		stored, err := in.read(ctx, id)
 		switch {
 		case err != nil:
-			return nil, err
+			return nil, false, err
 		case stored == nil, stored.Claim.Origin == nil, !hasPayloadOf(dead, &stored.Claim):
 		case stored.Claim.Origin.Consumer != in.Consumer:
 			if stored.Claim.Status != claim.StatusCompleted {
 				others = append(others, stored.Claim.Origin.Consumer)
 			}
 		case own != nil:
-			return nil, nil // the producer reuses message ids
+			return nil, true, nil // the producer reuses message ids
 		default:
 			own = stored
 		}
@@ -113,7 +126,7 @@ func (in *Inspector) identify(ctx context.Context, dead delivery.Dead) (own *cla
 		defer in.mu.Unlock()
 		in.OtherConsumers = slices.Compact(slices.Sorted(slices.Values(append(in.OtherConsumers, others...))))
 	}
-	return own, nil
+	return own, false, nil
 }
 
 // hasPayloadOf reports whether the message, read in any format, has the claim's payload.

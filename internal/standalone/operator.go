@@ -26,7 +26,7 @@ type Operator struct {
 	Name       string // who acts, as the claim records it
 	Announce   bool   // the worker publishes completion events
 
-	Fleet registry.Fleet // for checking that a worker reads Target; may be zero
+	Fleet registry.Fleet // for checking that a worker reads Target, and for reading messages as it does; may be zero
 
 	Bus     Bus
 	Claims  Claims

@@ -26,7 +26,8 @@ func (o *Operator) WithKey(ctx context.Context, key string, found []Found, limit
 		err = r.scan(ctx, r.queues[i], 0, math.MaxInt64, 0, func(page []delivery.Dead, _ int) error {
 			page = slices.DeleteFunc(page, func(d delivery.Dead) bool {
 				named := property(d.Properties, delivery.PropertyClaim)
-				mayHaveKey := claims[named] || needsSearch(d) && len(claims) > 0 || r.Filter.MatchesKey(deadletter.Message{Dead: d}.Key())
+				mayHaveKey := claims[named] || r.Filter.MatchesKey(deadletter.Message{Dead: d}.Key()) ||
+					needsSearch(d) && (len(claims) > 0 || r.Filter.MatchesKey(r.inspector.Registered.derive(ctx, d, o.ConsumerName()).key))
 				return !mayHaveKey || len(letters) >= limit
 			})
 			selected, err := r.judge(ctx, r.queues[i], page)

@@ -124,6 +124,10 @@ func (c queueConsole) list(ctx context.Context, id string) (letters []deadLetter
 		}
 		page = slices.DeleteFunc(page, func(dead delivery.Dead) bool { return id != "" && dead.CorrelationID != id })
 		inspector := standalone.Inspector{Claims: c.db.Claims(), Consumer: message.Tasks}
+		if len(page) > 0 {
+			fleet, _ := c.db.Fleet(ctx) // taskctl also continues without the registrations
+			inspector.Registered = standalone.NewRegistered(fleet, c.plan.taskEntities()[0])
+		}
 		if err := inspector.Search(ctx, c.db.Claims(), page); err != nil {
 			return nil, err
 		}

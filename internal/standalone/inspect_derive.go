@@ -1,0 +1,124 @@
+package standalone
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
+	"oneeffect/internal/registry"
+	"oneeffect/internal/worker"
+)
+
+// primaryTimeout limits one read of a derived claim.
+const primaryTimeout = 10 * time.Second
+
+// Registered reads messages as the registered workers of a source do, or did.
+type Registered struct {
+	workers  []registeredWorker // the most recently seen first
+	complete bool               // no worker with other settings can have run
+}
+
+type registeredWorker struct {
+	registry.Setup
+	consumer *Consumer
+	current  bool // it may receive a replay
+}
+
+// NewRegistered returns the readers of a source's registrations.
+func NewRegistered(fleet registry.Fleet, source string) Registered {
+	r := Registered{complete: fleet.Format >= message.Format3} // workers of earlier formats do not register
+	current := fleet.Current(source)
+	for _, w := range fleet.Of(source) {
+		names := slices.Clone(w.Types)
+		for _, p := range w.Projections {
+			names = append(names, p.Type)
+		}
+		o := Options{Format: w.Format, Key: w.Key, Type: w.Type, TypeFrom: w.TypeFrom, Consumer: w.Consumer}
+		if w.KeyFunc || len(w.Types) == 0 && w.Key == "" {
+			o.Key = ".messageId" // a placeholder: only the type is used
+		}
+		c, err := NewConsumer(o, names)
+		if err != nil {
+			r.complete = false
+			continue
+		}
+		isCurrent := slices.ContainsFunc(current, func(other registry.Registration) bool { return other.Workers[0] == w.Workers[0] })
+		r.workers = append(r.workers, registeredWorker{w.Setup, c, isCurrent})
+	}
+	return r
+}
+
+// derived is what the registrations show about a message.
+type derived struct {
+	taskType, key string // empty if unknown
+
+	id      string   // of the claim that a replay would create; empty unless that is certain
+	formers []string // of the claims that it would continue instead
+	earlier []string // of the claims that workers with earlier settings would have
+}
+
+// derive reads a dead letter as every registered worker would.
+func (r Registered) derive(ctx context.Context, dead delivery.Dead, consumer string) (d derived) {
+	received := delivery.Delivery{Metadata: dead.Metadata, MessageID: dead.MessageID, CorrelationID: dead.CorrelationID, Body: dead.Body}
+	certain := r.complete && dead.Text(delivery.PropertyNotAfter) == ""
+	for _, w := range r.workers {
+		t, err := w.consumer.Decode(ctx, received)
+		if rejected, ok := errors.AsType[*worker.DecodeError](err); ok && rejected.Handlers != nil {
+			continue // it would have handed the message on
+		}
+		if w.current && err == nil {
+			d.taskType = cmp.Or(d.taskType, t.Type)
+		}
+		switch {
+		case err != nil:
+			certain = certain && !w.current && !w.KeyFunc
+			continue
+		case w.KeyFunc, !slices.Contains(w.Types, t.Type): // a projection has no claim
+			certain = false
+			continue
+		}
+		var formers []string
+		for _, f := range t.Formers {
+			formers = append(formers, f.ID)
+		}
+		if !w.current {
+			d.earlier = append(append(d.earlier, t.ExecutionID), formers...)
+			continue
+		}
+		continues := t.Run > 1 || t.NeedsClaim || t.Signals > 0 || t.Repair != nil // so it has had a claim
+		certain = certain && !continues && w.Consumer == consumer && cmp.Or(d.id, t.ExecutionID) == t.ExecutionID
+		d.key, d.id, d.formers = cmp.Or(d.key, t.Origin.Key), t.ExecutionID, append(d.formers, formers...)
+	}
+	if !certain {
+		d.id = ""
+	}
+	return d
+}
+
+// derivedClaim returns the claim that a duplicate of the message has created, or reports that none
+// exists. It does neither if it is in doubt, or after an error.
+func (in *Inspector) derivedClaim(ctx context.Context, dead delivery.Dead, d derived) (own *claim.Stored, none bool) {
+	if d.id == "" {
+		return nil, false
+	}
+	claims := claim.Manager{Store: in.Claims, Timeout: primaryTimeout}
+	reached := append([]string{d.id}, d.formers...)
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(reached, d.earlier)))) {
+		c, err := claims.ReadPrimary(ctx, id)
+		if c == nil && err == nil {
+			continue
+		}
+		if err != nil || own != nil || !slices.Contains(reached, id) || !hasPayloadOf(dead, c) {
+			return nil, false
+		}
+		if own, err = in.read(ctx, id); own == nil || err != nil {
+			return nil, false
+		}
+	}
+	return own, own == nil
+}

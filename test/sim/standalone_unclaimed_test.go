@@ -1,0 +1,82 @@
+package sim
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"oneeffect/emulator/control"
+	"oneeffect/internal/deadletter"
+	"oneeffect/internal/standalone"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+)
+
+// exhaust sends a message to "orders", and abandons it until Service Bus dead-letters it.
+func (w *world) exhaust(m *azservicebus.Message) {
+	w.t.Helper()
+	w.produce(ordersQueue, m)
+	client := w.ServiceBusSDK("thief")
+	receiver, err := client.NewReceiverForQueue(ordersQueue.Queue, nil)
+	w.Must(err)
+	for range 10 {
+		got, err := receiver.ReceiveMessages(w.t.Context(), 1, nil)
+		w.Must(err)
+		w.Must(receiver.AbandonMessage(w.t.Context(), got[0], nil))
+	}
+	w.Must(client.Close(w.t.Context()))
+}
+
+func TestStandalone_BrokerDeadLetterThatCreatedNoClaim(t *testing.T) {
+	letter := func(key string) *azservicebus.Message { return foreign(standalone.FormatJSON, "letter.print", key) }
+	run := func(w *world, m *azservicebus.Message, flags ...string) {
+		_, stop := w.standaloneWorker("worker-"+*m.MessageID, ordersQueue, flags...)
+		w.produce(ordersQueue, m)
+		w.drain(ordersQueue)
+		stop()
+		time.Sleep(time.Minute)
+	}
+	for name, tt := range map[string]struct {
+		before func(w *world)
+		want   deadletter.Verdict
+	}{
+		"no worker has started it":  {func(w *world) { run(w, letter("1")) }, deadletter.Safe},
+		"a duplicate has completed": {func(w *world) { run(w, letter("7")) }, deadletter.AlreadyDone},
+		"a duplicate is in doubt": {func(w *world) {
+			w.failCalls(http.StatusGatewayTimeout, 1)
+			run(w, letter("7"))
+		}, deadletter.OutcomeUnknown},
+		"an earlier key has a claim": {func(w *world) {
+			run(w, letter("7"), `-key="old" + .body.for`)
+			run(w, letter("1"))
+		}, deadletter.OutcomeUnknown},
+		"the claim cannot be read": {func(w *world) {
+			run(w, letter("1"))
+			w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch", Client: "test"}, Do: "answer", Status: http.StatusForbidden})
+		}, deadletter.OutcomeUnknown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inStandaloneWorld(t, func(t *testing.T, w *world) {
+				tt.before(w)
+				w.exhaust(letter("7"))
+				fleet, err := w.db.Fleet(t.Context())
+				w.Must(err)
+				op := standalone.Operator{Source: ordersQueue, Bus: w.bus, Claims: w.db.Claims(), Fleet: fleet, Timeout: storeTimeout}
+				letters, _, err := op.Page(t.Context(), deadletter.Filter{Reason: "MaxDeliveryCountExceeded", Type: "letter.print", Key: "7"}, "", 10)
+				if err != nil || len(letters) != 1 || letters[0].Verdict != tt.want {
+					t.Fatalf("want %q: %+v, %v", tt.want, letters, err)
+				}
+				if tt.want != deadletter.Safe {
+					return
+				}
+				if byKey, err := op.WithKey(t.Context(), "7", nil, 10); err != nil || len(byKey) != 1 || byKey[0].Repairable() == nil {
+					t.Errorf("by key, and not repairable: %+v, %v", byKey, err)
+				}
+				w.standaloneWorker("worker-2", ordersQueue)
+				w.resubmit(ordersQueue, letters[0], deadletter.ReplayOptions{})
+				time.Sleep(time.Minute)
+				w.wantLedger("/letters", 2, 2)
+			})
+		})
+	}
+}
