@@ -11,7 +11,7 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// splitTypes gives the workers of the task queue different handlers until the faults end.
+// splitTypes gives the workers different handlers until the faults end.
 const splitTypes = "split-types"
 
 const (
@@ -42,7 +42,7 @@ type missingHandlers struct {
 func init() {
 	vendorSteps = slices.Concat(vendorSteps, endpoints(splitTypes))
 	register(feature{
-		name: splitTypes, chance: 0.12, steady: true, requires: []string{orchestrated}, stage: stageTasks, checks: []string{checkHandOn},
+		name: splitTypes, chance: 0.12, steady: true, stage: stageTasks, checks: []string{checkHandOn},
 		generate: (*choice).splitTypes,
 		worker: func(s *simulation, w *workerSetup) {
 			for name, slot := range planned[splitPlan](s.plan).Only {
