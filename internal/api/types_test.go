@@ -14,6 +14,7 @@ import (
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/registry"
 	"oneeffect/internal/typestate"
 	"oneeffect/internal/wire"
 	"oneeffect/test/fixture/apitest"
@@ -69,6 +70,7 @@ func TestTypes_ShowOpenBreakers(t *testing.T) {
 		env.CreatePrint("82f3")
 		env.Create("held")
 		defer follow(env)()
+		env.Fixture.Must(env.Fixture.OpenCosmos("worker").Registrar(registry.Setup{Queue: message.Tasks}, "w", "v1").Renew(t.Context()))
 		report := typestate.Report{Worker: "w", Type: "t", State: typestate.Open, Cause: message.FailureConnection, ExpiresAt: time.Now().Add(time.Hour)}
 		if err := env.Types.(*cosmos.TypeStore).Report(t.Context(), "w", []typestate.Report{report}); err != nil {
 			t.Fatal(err)
@@ -80,12 +82,17 @@ func TestTypes_ShowOpenBreakers(t *testing.T) {
 		if got != "breaker-open, letter.print 0, t 1" {
 			t.Error(got)
 		}
+		time.Sleep(registry.LiveFor + 2*time.Second)
+		if list := env.Do(http.MethodGet, "/v1/types", "").Body.String(); strings.Contains(list, `"open"`) || env.View("held").Waiting.Reason != api.WaitQueued {
+			t.Errorf("after the worker is lost: %s, %+v", list, env.View("held").Waiting)
+		}
 	})
 }
 
 func TestTypes_BreakerOfAnotherSourceHoldsNoExecutionBack(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Create("queued")
+		env.Fixture.Must(env.Fixture.OpenCosmos("worker").Registrar(registry.Setup{Queue: "orders"}, "w", "v1").Renew(t.Context()))
 		report := typestate.Report{Worker: "w", Source: "orders", Type: "t", State: typestate.Open, ExpiresAt: time.Now().Add(time.Hour)}
 		if err := env.Types.(*cosmos.TypeStore).Report(t.Context(), "w", []typestate.Report{report}); err != nil {
 			t.Fatal(err)
