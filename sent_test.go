@@ -227,13 +227,13 @@ func TestExpected_OfAGoWorkflow(t *testing.T) { // C26
 		result          string
 	}{
 		{client.ResolveOptions{ResultRef: "r1", Value: json.RawMessage(`{"id":"r1"}`)}, `{"approved":true}`, "", `"r1" true`},
-		{client.ResolveOptions{ResultRef: "r1", Value: guessed.Value, Force: true}, `{"approve":true}`, `write it like {"approved":false}`, `"" false`},
+		{client.ResolveOptions{ResultRef: "r1", Value: guessed.Value, Force: true}, `{"approve":true}`, `write it like {"approved":<true|false>}`, `"" false`},
 	} {
 		operate(t, oneeffecttest.Options{Register: register}, func(o *order) {
 			o.id = o.sys.Submit("order", 1)
 			o.sys.Wait(o.id)
 			o.wantExpected("reserve", "", `{"ID":""}`)
-			o.wantRejected(guessed, `write it like {"ID":""}, or force the resolve`)
+			o.wantRejected(guessed, `write it like {"ID":<string>}, or force the resolve`)
 			o.resolve(client.ResolveOptions{ResultRef: "r1", Value: json.RawMessage(`{"ID":7}`)}, client.Running)
 			o.sys.Wait(o.id) // it does not decode, so it can be corrected
 			o.wantExpected("reserve", "", `{"ID":""}`)

@@ -24,7 +24,7 @@ func TestBlockedByType_ExplainsAnOverdueRetry(t *testing.T) {
 	o := Server{Orchestrator: &orchestrator.Orchestrator{}}
 	o.typeCache.set("", time.Hour, typestate.States{Reports: []typestate.Report{{Type: "t", State: typestate.Open}}})
 	for due, want := range map[time.Duration]string{time.Hour: "retrying", -time.Second: WaitBreakerOpen} {
-		if got := o.blockedByType(t.Context(), "t", &wire.Cause{Reason: "retrying", Until: time.Now().Add(due)}); got.Reason != want {
+		if got := o.blockedByType(t.Context(), "t", &wire.Cause{Reason: "retrying", Until: time.Now().Add(due)}, false); got.Reason != want {
 			t.Errorf("due in %v: %+v, want %s", due, got, want)
 		}
 	}
@@ -34,7 +34,7 @@ func TestBlockedByType_ExplainsADeferredTask(t *testing.T) {
 	o := Server{Orchestrator: &orchestrator.Orchestrator{}}
 	o.typeCache.set("", time.Hour, typestate.States{Reports: []typestate.Report{{Type: "t", State: typestate.Deferring}}})
 	for taskType, want := range map[string]bool{"t": true, "other": false} {
-		if got := o.blockedByType(t.Context(), taskType, &wire.Cause{Reason: WaitQueued}); got.Reason != WaitQueued || strings.Contains(got.Description, "held back") != want {
+		if got := o.blockedByType(t.Context(), taskType, &wire.Cause{Reason: WaitQueued}, false); got.Reason != WaitQueued || strings.Contains(got.Description, "held back") != want {
 			t.Errorf("%s: %+v", taskType, got)
 		}
 	}

@@ -71,7 +71,7 @@ func (srv *Server) readDetails(ctx context.Context, s execution.Summary) (RowDet
 		return d, err
 	}
 	if s.Status == execution.Running {
-		d.Waiting = srv.waitingFor(ctx, s, stored, time.Now())
+		d.Waiting = srv.waitingFor(ctx, s, stored, time.Now(), false)
 	}
 	if stored != nil {
 		c := &stored.Claim

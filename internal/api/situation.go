@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"oneeffect/internal/execution"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/typestate"
 	"oneeffect/internal/wire"
 )
 
@@ -104,12 +106,30 @@ func SituationOfClaim(s claim.Stored, source Source) Situation {
 	c := &s.Claim
 	if c.Status != claim.StatusFailed || c.Failure == nil || c.Discarded() {
 		v := viewOfClaim(c, source.Now)
-		return Situation{v, Offers{Signal: v.readsSignals(), Wake: c.NeedsWakeUp() && c.Workflow.Message.ID != ""}}
+		return Situation{v, Offers{Signal: v.readsSignals(), Wake: c.NeedsWakeUp() && c.SignalledInTime() && c.Workflow.Message.ID != ""}}
 	}
 	m := deadletter.Message{Run: c.Run, Dead: delivery.Dead{Reason: c.Failure.Reason, Description: c.Failure.Description}}
 	m.OriginalEnqueuedAt = source.Now
 	m.Judge(&s, source.Now)
 	return SituationOfMessage(m, source)
+}
+
+// AdviceIfHeld is the advice for a FAILED claim that has no dead letter, while the workers of its source hold
+// back its type. A replay changes no claim before a worker starts it. It is "" if nothing holds the type.
+func AdviceIfHeld(states typestate.States, source, taskType string) string {
+	var hold string
+	switch open := states.Of(source).Breakers(taskType); {
+	case states.Paused(taskType):
+		hold = "is paused"
+	case len(open) == 0:
+		return ""
+	case open[0].State == typestate.Throttled:
+		hold = "waits for the downstream's Retry-After"
+	default:
+		hold = "has an open circuit breaker"
+	}
+	return fmt.Sprintf("the task has no dead letter, and a replay or resolve may be queued: type %q %s, so the task reads FAILED until a worker starts it; "+
+		"do not send the work another way, and check again once the type runs", taskType, hold)
 }
 
 // Next is the first thing that an operator should do about a task.

@@ -163,7 +163,8 @@ func readPause(r *http.Request, paused bool) (typestate.Pause, error) {
 }
 
 // blockedByType returns a pause or an open breaker as the reason for waiting, or else fallback.
-func (srv *Server) blockedByType(ctx context.Context, taskType string, fallback *wire.Cause) *wire.Cause {
+// justReopened means that a healthy worker may not have received the run yet.
+func (srv *Server) blockedByType(ctx context.Context, taskType string, fallback *wire.Cause, justReopened bool) *wire.Cause {
 	states, err := srv.cachedTypeStates(ctx)
 	if err != nil {
 		return fallback // still true, if less specific
@@ -182,7 +183,7 @@ func (srv *Server) blockedByType(ctx context.Context, taskType string, fallback 
 		}
 		return &wire.Cause{Reason: WaitBreakerOpen, Description: fmt.Sprintf("worker %s is holding back this type (%s)", open[0].Worker, why)}
 	}
-	if fallback.Reason == WaitQueued && states.Defers(taskType) {
+	if fallback.Reason == WaitQueued && states.Defers(taskType) && !justReopened {
 		return &wire.Cause{Reason: WaitQueued, Description: fallback.Description + heldBackHint}
 	}
 	return fallback

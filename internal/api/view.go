@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -104,10 +103,8 @@ func (srv *Server) view(ctx context.Context, s execution.Stored) (View, error) {
 	v.Deadline = srv.deadlineOf(ctx, s, c)
 	switch e.Status {
 	case execution.Running:
-		v.Waiting = srv.waitingFor(ctx, execution.Summary{Summary: wire.Summary{Type: e.Type, Run: e.Run, RunAt: e.RunAt}}, stored, now)
-		if n := len(e.History); v.Waiting != nil && e.Run > 1 && n > 0 && now.Sub(e.History[n-1].At) < pickUpTime {
-			v.Waiting.Description = strings.Replace(v.Waiting.Description, heldBackHint, "", 1)
-		}
+		justReopened := e.Run > 1 && len(e.History) > 0 && now.Sub(e.History[len(e.History)-1].At) < pickUpTime
+		v.Waiting = srv.waitingFor(ctx, execution.Summary{Summary: wire.Summary{Type: e.Type, Run: e.Run, RunAt: e.RunAt}}, stored, now, justReopened)
 	case execution.Completed:
 		if c == nil || c.Result == nil {
 			v.warn("the result value is unavailable: the claim has expired or is not readable yet")
@@ -286,7 +283,7 @@ func scheduledFor(runAt time.Time) *wire.Cause {
 }
 
 // waitingFor returns why a running execution waits, or nil if a worker has its task.
-func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *claim.Stored, now time.Time) *wire.Cause {
+func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *claim.Stored, now time.Time, justReopened bool) *wire.Cause {
 	waiting := &wire.Cause{Reason: WaitQueued, Description: "no worker has started the task yet"}
 	if stored == nil || stored.Claim.Fence == 0 && stored.Claim.Waiting == nil { // a signal may create the claim
 		if e.RunAt.After(now) {
@@ -309,7 +306,7 @@ func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *
 			return nil
 		}
 	}
-	waiting = srv.blockedByType(ctx, e.Type, waiting)
+	waiting = srv.blockedByType(ctx, e.Type, waiting, justReopened)
 	overdue := !waiting.Until.IsZero() && now.Sub(waiting.Until) > time.Minute
 	if (waiting.Reason == WaitQueued || overdue) && srv.awaitsUpgrade(ctx) {
 		waiting.Description += upgradeHint

@@ -22,7 +22,7 @@ func isSuspension(reason string) bool {
 func suspension(c *claim.Claim, now time.Time) *wire.Cause {
 	const notContinued = ", and no worker has continued the workflow yet"
 	switch w := c.WaitingFor(); {
-	case c.NeedsWakeUp():
+	case c.SignalledInTime():
 		return &wire.Cause{Reason: WaitQueued, Description: fmt.Sprintf("signal %q has arrived", c.Workflow.Wait.Name) + notContinued}
 	case now.After(c.NotBefore):
 		return &wire.Cause{Reason: WaitQueued, Description: w.Description + " is over" + notContinued}

@@ -10,6 +10,7 @@ import (
 
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/deadletter"
+	"oneeffect/internal/standalone"
 
 	"github.com/spf13/cobra"
 )
@@ -88,7 +89,8 @@ func (l *letters) run(c *cobra.Command, onTasks, onQueue runFunc) *cobra.Command
 			if id.Check == "" {
 				continue
 			}
-			if _, err := l.app.taskLetter(c.Context(), id); err != nil && !errors.Is(err, errNoDeadLetter) {
+			_, err := l.taskLetter(c.Context(), id)
+			if _, removed := errors.AsType[standalone.SelectionError](err); err != nil && !removed {
 				return err
 			}
 		}

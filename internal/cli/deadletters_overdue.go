@@ -3,14 +3,19 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
+	"oneeffect/internal/cosmos"
 	"oneeffect/internal/deadletter"
+	"oneeffect/internal/process"
 	"oneeffect/internal/standalone"
+	"oneeffect/internal/telemetry"
 )
 
 // resendAdvice is the fix for an overdue claim.
@@ -43,9 +48,11 @@ func (l *letters) whyNoDeadLetter(ctx context.Context, op *standalone.Operator, 
 		resend = "send the message again with the same type and the repaired payload"
 	}
 	failed, mayBeQueued := r.Claim.Status == claim.StatusFailed, backlogErr != nil || !backlog.IsZero()
-	switch {
+	switch held := adviceIfHeld(ctx, db, op.Source, r.Claim); {
 	case r.Claim.Discarded():
 		return status + ", and an operator has discarded it: only if you still need it, " + resend
+	case failed && held != "":
+		return held
 	case failed && mayBeQueued:
 		return status + " until a worker starts its replay, which may be queued: wait for the workers; " + l.listCommand() + " shows it as overdue if its dead letter is lost"
 	case failed: // a peek does not show a replay that a worker has deferred
@@ -54,6 +61,34 @@ func (l *letters) whyNoDeadLetter(ctx context.Context, op *standalone.Operator, 
 		return status + ", and its message is overdue: " + resend
 	}
 	return status + ", and needs no replay or resolve: " + get
+}
+
+// adviceIfHeld is api.AdviceIfHeld for the stored states of the types.
+func adviceIfHeld(ctx context.Context, db *cosmos.Database, source standalone.Source, c *claim.Claim) string {
+	states, _ := db.Types().States(ctx) // after an error, the caller's usual advice applies
+	return api.AdviceIfHeld(states, source.Entity(), c.TaskType)
+}
+
+// peekTimeout limits a search of the dead letters that only improves advice.
+const peekTimeout = 10 * time.Second
+
+// lacksDeadLetter reports whether a search of the source has shown that a claim has no dead letter.
+func (a *app) lacksDeadLetter(ctx context.Context, db *cosmos.Database, op *standalone.Operator, c *claim.Claim) bool {
+	_, localStore := process.OnLoopback(a.Endpoint)
+	if _, localBus := process.OnLoopback(a.BrokerHost()); localBus && !localStore { // the default is another system's
+		return false
+	}
+	bus, err := a.OpenBus(telemetry.Providers{})
+	if err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
+	defer cancel()
+	defer func() { _ = bus.Close(ctx) }() // it has only peeked
+	op.Consumer, op.Bus, op.Claims, op.Records, op.Timeout = cmp.Or(c.Origin, &claim.Origin{}).Consumer, bus, db.Claims(), db.Finder(), a.StoreLimit
+	_, err = op.IDsOf(ctx, []string{c.ID}, standalone.Pick{All: true})
+	missing, ok := errors.AsType[standalone.SelectionError](err)
+	return ok && !missing.AnotherRun
 }
 
 // overdueView is the JSON form of an overdue claim.

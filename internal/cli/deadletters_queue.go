@@ -40,7 +40,9 @@ func (l *letters) withOperator(ctx context.Context, outcomeHeader string, use fu
 			return l.explain(err)
 		}
 	}
-	err = l.explain(use(op, standalone.Selection{Filter: l.filter, From: l.from.Sequence, Limit: l.limit}, out))
+	err = use(op, standalone.Selection{Filter: l.filter, From: l.from.Sequence, Limit: l.limit}, out)
+	l.printedRows = out.count > 0
+	err = l.explain(err)
 	if out.line.clear(); err != nil && out.count == 0 || out.header == nil && out.count == 0 {
 		return err
 	}
@@ -89,7 +91,7 @@ func (l *letters) messageIDs(ctx context.Context, op *standalone.Operator, args 
 	}
 	ids, err := op.IDsOf(ctx, args, pick)
 	if missing, ok := errors.AsType[standalone.SelectionError](err); ok && missing.Run == 0 {
-		return nil, command.Failed(err, l.whyNoDeadLetter(ctx, op, missing.ID))
+		return nil, command.Failed(l.selectionError(err), l.whyNoDeadLetter(ctx, op, missing.ID))
 	}
 	return ids, err
 }
@@ -234,7 +236,7 @@ func (s *messageStream) addMessage(r standalone.Result, result string) error {
 	if v.Result == "" && r.OfAnotherRun() && !r.NeverRan() { // its own description may concern another step
 		detail = fmt.Sprintf("%s (the last failure, in run %d)", cmp.Or(r.Claim.Failure.Description, r.Claim.Failure.Reason), r.Claim.Run)
 	}
-	named := !s.released && strings.HasPrefix(detail, fmt.Sprintf("step %q ", v.FailedStep))
+	named := !s.released && (strings.HasPrefix(detail, fmt.Sprintf("step %q ", v.FailedStep)) || strings.HasPrefix(detail, "step "+v.FailedStep+" "))
 	if v.FailedStep != "" && v.Result == "" && !r.NeverRan() && !named {
 		detail = "step " + v.FailedStep + ": " + strings.TrimPrefix(detail, fmt.Sprintf("step %q: ", v.FailedStep))
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -26,21 +25,10 @@ func (l *letters) show() *cobra.Command {
 	}
 	l.addSequence(c)
 	c.Flags().BoolVar(&bodyOnly, "body", false, "write only what replay --payload replaces: an execution's payload, or a message's body")
+	c.PreRun = func(*cobra.Command, []string) { l.readsOnly = !l.alias }
 	return l.run(c,
-		func(c *cobra.Command, args []string) error { return l.ofRead(l.showTask(c.Context(), args, bodyOnly)) },
-		func(c *cobra.Command, args []string) error {
-			return l.ofRead(l.showNamedMessage(c.Context(), args, bodyOnly))
-		})
-}
-
-// ofRead removes from the error of a selection what concerns only an action.
-func (l *letters) ofRead(err error) error {
-	if e, ok := errors.AsType[*command.Error](err); ok && !l.alias {
-		if text, cut := strings.CutSuffix(err.Error(), ", so nothing was changed"); cut {
-			return &command.Error{Code: e.Code, Err: errors.New(text), Next: e.Next}
-		}
-	}
-	return err
+		func(c *cobra.Command, args []string) error { return l.showTask(c.Context(), args, bodyOnly) },
+		func(c *cobra.Command, args []string) error { return l.showNamedMessage(c.Context(), args, bodyOnly) })
 }
 
 // namedTask returns the dead letter that --sequence names, or else the last one of an execution.
@@ -49,7 +37,7 @@ func (l *letters) namedTask(ctx context.Context, args []string) (last client.Dea
 	if ids, err := l.taskIDs(); err != nil {
 		return last, err
 	} else if len(ids) > 0 {
-		return a.taskLetter(ctx, ids[0])
+		return l.taskLetter(ctx, ids[0])
 	}
 	e, err := a.read(ctx, args[0])
 	if err != nil {

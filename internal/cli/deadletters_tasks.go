@@ -13,6 +13,7 @@ import (
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/standalone"
 
 	"github.com/spf13/cobra"
 )
@@ -105,19 +106,18 @@ func formatRun(run int) string {
 	return strconv.Itoa(run)
 }
 
-var errNoDeadLetter = errors.New("was not found, so nothing was changed")
-
 // reusedAdvice follows a deadletter.ReusedError.
 const reusedAdvice = "list the dead letters again, and check the downstream for the one that you then choose"
 
 // taskLetter returns the dead letter of the task queue that has an ID.
-func (a *app) taskLetter(ctx context.Context, id deadletter.ID) (d client.DeadLetter, _ error) {
+func (l *letters) taskLetter(ctx context.Context, id deadletter.ID) (d client.DeadLetter, _ error) {
+	a := l.app
 	page, err := a.api.ListDeadLetters(ctx, id.Sequence, 1)
 	if err != nil {
 		return d, a.apiError(err)
 	}
 	if len(page.DeadLetters) == 0 || page.DeadLetters[0].Sequence != id.Sequence {
-		return d, command.Failed(fmt.Errorf("dead letter %q %w", id, errNoDeadLetter), "taskctl dead-letters list shows the IDs")
+		return d, command.Failed(l.selectionError(standalone.SelectionError{ID: id.String()}), "taskctl dead-letters list shows the IDs")
 	}
 	if d = page.DeadLetters[0]; id.Check != "" && d.ID != id.String() {
 		return d, command.Failed(deadletter.ReusedError(id), reusedAdvice)
@@ -141,7 +141,7 @@ func (l *letters) taskIDs() (ids []deadletter.ID, _ error) {
 func (l *letters) namedTasks(ctx context.Context) (named []client.DeadLetter, _ error) {
 	ids, err := l.taskIDs()
 	for _, id := range ids {
-		d, err := l.app.taskLetter(ctx, id)
+		d, err := l.taskLetter(ctx, id)
 		if err != nil {
 			return nil, err
 		}

@@ -134,7 +134,7 @@ func TestSignal_RejectsAValueWithoutAnExpectedField(t *testing.T) {
 	runCases(t, append(s.env, env...), []commandCase{
 		{"get order", command.ExitOK, `expected signal approval {"approved":false}`},
 		{"find order", command.ExitOK, `(VALUE is like {"approved":false}): taskctl signal order approval VALUE`},
-		{`signal order approval {"approve":true}`, command.ExitUsage, `write it like {"approved":false} next: nothing was sent: correct the value, or pass --force`},
+		{`signal order approval {"approve":true}`, command.ExitUsage, `write it like {"approved":<true|false>} next: nothing was sent: correct the value, or pass --force`},
 	})
 	if n := len(o.Claim("order").Signals); n != 0 {
 		t.Fatalf("%d signals are stored", n)

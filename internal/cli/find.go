@@ -221,7 +221,8 @@ func (a *app) printMatches(f keyMatches) error {
 	}
 	var rows [][]string
 	for _, m := range f.Messages {
-		rows = append(rows, append([]string{a.keyOrID(m.Key, "-"), plain(m.Consumer), plain(cmp.Or(m.Type, "-"))}, m.outcome()...))
+		taskType := cmp.Or(m.Claim, &claim.Claim{}).TaskType // of a message that has no type of its own
+		rows = append(rows, append([]string{a.keyOrID(m.Key, "-"), plain(m.Consumer), plain(cmp.Or(m.Type, taskType, "-"))}, m.outcome()...))
 	}
 	if len(rows) == 0 {
 		return nil

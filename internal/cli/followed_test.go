@@ -2,6 +2,9 @@ package cli
 
 import (
 	"cmp"
+	"context"
+	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,7 +18,9 @@ import (
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/servicebus"
 	"oneeffect/internal/standalone"
+	"oneeffect/internal/typestate"
 	"oneeffect/internal/wire"
 )
 
@@ -195,10 +200,16 @@ func TestFind_HealthyWaitIsNotPartial(t *testing.T) {
 func TestListMessages_NamesTheStepOnce(t *testing.T) {
 	t.Parallel()
 	s := startShop(t)
+	namesStepOnce(t, s, `step "charge" was rejected: no funds`)
+	namesStepOnce(t, s, "step charge was rejected: no funds")
+}
+
+func namesStepOnce(t *testing.T, s *system, description string) {
+	t.Helper()
 	var out strings.Builder
 	a := &app{App: command.App{Stdout: &out, Stderr: &out, Env: s.env}}
 	c := &claim.Claim{Status: claim.StatusFailed, Journal: journal.Journal{Plan: journal.Plan{Steps: []journal.PlannedStep{{Name: "charge"}}}, Failure: &journal.Failure{}}}
-	r := standalone.Result{Message: deadletter.Message{Claim: c, Dead: delivery.Dead{Description: `step "charge" was rejected: no funds`}}}
+	r := standalone.Result{Message: deadletter.Message{Claim: c, Dead: delivery.Dead{Description: description}}}
 	rows := &messageStream{stream: stream[messageView]{app: a, line: a.progress()}}
 	s.Must(cmp.Or(rows.addMessage(r, ""), rows.end(rows.rest)))
 	if strings.Count(out.String(), "charge") != 1 {
@@ -213,5 +224,59 @@ func TestThrottling_IsReportedWhileASendIsRepeated(t *testing.T) {
 	got := taskctl(t, s.env, "dead-letters", "replay", "rejected", "--queue=shop", "--reason=r")
 	if got.code != command.ExitOK || strings.Count(got.errOut, "warning: Service Bus is throttling") != 1 {
 		t.Errorf("got %+v, want success after one warning", got)
+	}
+}
+
+func TestFind_OffersNoCommandWhileAReplayIsHeld(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `ship {"id":"rejected"}`)
+	const replay, held = "dead-letters replay rejected --queue=shop --new-key --reason=r", `no dead letter, and a replay or resolve may be queued: type "ship" is paused`
+	s.Must(s.OpenCosmos("operator").Types().SetPause(t.Context(), typestate.Pause{Type: "ship", Paused: true, At: time.Now()}))
+	s.expectOnly(t, "find rejected", command.ExitOK, "taskctl dead-letters replay rejected", held)
+	s.expectOnly(t, replay, command.ExitOK, "replayed")
+	for _, line := range []string{"find rejected", "find rejected --queue=shop", "get rejected --queue=shop"} {
+		s.expectOnly(t, line, command.ExitOK, held, "taskctl")
+	}
+	s.expectOnly(t, replay, command.ExitFailed, held)
+}
+
+func TestFind_ShowsTheTypeAndTheFailure(t *testing.T) {
+	t.Parallel()
+	outputs := findOnBothSources(t, "o1", journal.Journal{Failure: &journal.Failure{Reason: message.DownstreamRejected, Outcome: journal.EffectNone}})
+	for source, want := range map[string]string{" --queue shop": "o1 shop order FAILED", "": "failure: o1: effect: none; DownstreamRejected"} {
+		if got := outputs[source]; !strings.Contains(got.words(), want) {
+			t.Errorf("got %+v, want %q", got, want)
+		}
+	}
+}
+
+func TestReplay_WarnsOfAnInertExecution(t *testing.T) {
+	t.Parallel()
+	o, env := startOrchestrator(t, "undone", message.WorkflowFailed)
+	o.PutClaim("undone", func(c *claim.Claim) {
+		c.Status, c.Failure = claim.StatusFailed, &journal.Failure{Reason: message.WorkflowFailed, Outcome: journal.EffectCompensated}
+	})
+	got := taskctl(t, env, "dead-letters", "replay", "undone", "--reason=r")
+	if got.code != command.ExitOK || !strings.Contains(got.errOut, "warning: execution undone is inert") || !strings.Contains(got.errOut, "a new task with another key") {
+		t.Errorf("got %+v, want a warning", got)
+	}
+}
+
+func TestExplain_RefersToRowsOnlyIfItPrintedSome(t *testing.T) {
+	for _, printed := range []bool{false, true} {
+		target := &target{app: &app{}, printedRows: printed}
+		e, _ := errors.AsType[*command.Error](target.explain(standalone.QueueError{Send: true, Err: context.Canceled}))
+		if strings.Contains(e.Next, "rows above") != printed {
+			t.Errorf("after rows (%v): got %q", printed, e.Next)
+		}
+	}
+}
+
+func TestSignal_ReportsAThrottledWakeUpOnce(t *testing.T) {
+	cause := standalone.QueueError{Entity: "shop", Send: true, Err: fmt.Errorf("%w: *Error{Condition: com.microsoft:server-busy, Info: map[]}", servicebus.ErrThrottled)}
+	err := (&target{app: &app{}}).explainSignal(standalone.SignalError{Err: cause, Incomplete: true, State: "the signal is stored"}, "id", "k")
+	e, _ := errors.AsType[*command.Error](err)
+	if e.Error() != `the signal is stored: queue "shop" did not accept its wake-up` || !strings.Contains(e.Next, "--idempotency-key k") || !strings.Contains(e.Next, "throttled") {
+		t.Errorf("got %v, next: %s", e, e.Next)
 	}
 }

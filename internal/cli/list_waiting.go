@@ -3,7 +3,14 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
+
+	"oneeffect/internal/cli/command"
+	"oneeffect/internal/cosmos"
+	"oneeffect/internal/registry"
+	"oneeffect/internal/standalone"
 )
 
 // waitingView is the JSON form of a task of an existing queue that waits for a signal.
@@ -13,6 +20,8 @@ type waitingView struct {
 	Signal string    `json:"signal"`
 	Until  time.Time `json:"until"`
 	Claim  string    `json:"claim"`
+
+	SignalStored bool `json:"signalStored,omitzero"` // and no worker has continued the workflow
 }
 
 // listWaiting prints the tasks that wait for a signal, and the command for the first few.
@@ -28,10 +37,19 @@ func (t *target) listWaiting(ctx context.Context, limit int) error {
 	if err != nil {
 		return t.explain(err)
 	}
+	if len(tasks) == 0 {
+		if err := checkConsumer(ctx, db, op); err != nil {
+			return t.explain(err)
+		}
+	}
 	views, rows := make([]waitingView, len(tasks)), make([][]string, len(tasks))
 	for i, s := range tasks {
-		v := waitingView{s.Claim.Origin.Key, s.Claim.TaskType, s.Claim.Workflow.Wait.Name, s.Claim.NotBefore, s.Claim.ID}
-		views[i], rows[i] = v, []string{a.keyOrID(v.Key, "-"), plain(v.Type), plain(v.Signal), formatTime(v.Until), plain(v.Claim)}
+		v := waitingView{s.Claim.Origin.Key, s.Claim.TaskType, s.Claim.Workflow.Wait.Name, s.Claim.Workflow.Wait.Until, s.Claim.ID, s.Claim.Signalled()}
+		signal := v.Signal
+		if v.SignalStored {
+			signal += " (stored, not read)"
+		}
+		views[i], rows[i] = v, []string{a.keyOrID(v.Key, "-"), plain(v.Type), plain(signal), formatTime(v.Until), plain(v.Claim)}
 	}
 	if err := a.Print(struct {
 		Waiting []waitingView `json:"waiting"`
@@ -51,4 +69,21 @@ func (t *target) listWaiting(ctx context.Context, limit int) error {
 		a.printNext(t.claimSource().namedClaim(s, s.Claim.Origin.Key).next())
 	}
 	return nil
+}
+
+// checkConsumer returns an error if the database has no trace of the consumer. An empty list would then
+// hide the waits of the source that the operator meant.
+func checkConsumer(ctx context.Context, db *cosmos.Database, op *standalone.Operator) error {
+	consumer := op.ConsumerName()
+	if slices.ContainsFunc(op.Fleet.Setups(), func(s registry.Setup) bool { return s.Standalone() && s.Consumer == consumer }) {
+		return nil
+	}
+	if found, err := db.Finder().HasClaims(ctx, consumer); found || err != nil {
+		return err
+	}
+	next := "no existing queue has a registered worker: check --cosmos-database"
+	if choices := sourceChoices(op.Fleet); len(choices) > 0 {
+		next = "pass a registered source: " + strings.Join(choices, ", or ")
+	}
+	return command.Failed(fmt.Errorf("no worker is registered for consumer %q, and no task of it was found", consumer), next)
 }

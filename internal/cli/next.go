@@ -14,6 +14,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/deadletter"
+	"oneeffect/internal/execution"
 	"oneeffect/internal/registry"
 	"oneeffect/internal/standalone"
 	"oneeffect/internal/wire"
@@ -23,6 +24,7 @@ import (
 type namedTask struct {
 	api.Situation
 	name, sourceFlags string
+	instead           string // advice that replaces every command
 }
 
 // namedExecution returns an execution that name selects. If its response cannot be decoded, it has no advice.
@@ -34,23 +36,41 @@ func (a *app) namedExecution(e client.Execution, name string) namedTask {
 // claimSource is an existing queue or subscription, as far as advice depends on it.
 type claimSource struct {
 	api.Source
-	flags string
+	flags    string
+	operator *standalone.Operator // not connected
 }
 
 // claimSourceOf predicts whether a command with these flags could send to the source's workers.
 func claimSourceOf(source standalone.Source, fleet registry.Fleet, flags string) claimSource {
 	registered, _ := fleet.RetryQueue(source.Entity()) // if the workers disagree, the command reports that
 	source.RetryQueue = cmp.Or(source.RetryQueue, registered)
-	s := claimSource{api.Source{Now: cmp.Or(fleet.Now, time.Now()), ReplayDelay: defaultReplaySettle}, flags}
-	if op := (standalone.Operator{Source: source, Fleet: fleet}); source.Entity() != "" {
-		s.CannotSend = op.CheckReplay(standalone.Action{}, deadletter.ReplayOptions{})
+	s := claimSource{api.Source{Now: cmp.Or(fleet.Now, time.Now()), ReplayDelay: defaultReplaySettle}, flags, &standalone.Operator{Source: source, Fleet: fleet}}
+	if source.Entity() != "" {
+		s.CannotSend = s.operator.CheckReplay(standalone.Action{}, deadletter.ReplayOptions{})
 	}
 	return s
 }
 
 // namedClaim returns a task of the source.
 func (s claimSource) namedClaim(stored claim.Stored, name string) namedTask {
-	return namedTask{api.SituationOfClaim(stored, s.Source), printableOr(name, stored.Claim.ID), s.flags}
+	return namedTask{Situation: api.SituationOfClaim(stored, s.Source), name: printableOr(name, stored.Claim.ID), sourceFlags: s.flags}
+}
+
+// checkedClaim is namedClaim, without the commands that need a dead letter if a held replay may have removed it.
+func (a *app) checkedClaim(ctx context.Context, s claimSource, stored claim.Stored, name string) namedTask {
+	t := s.namedClaim(stored, name)
+	if t.Offers.Verdict == "" || s.operator.Source.Entity() == "" {
+		return t
+	}
+	db, err := a.OpenStore()
+	if err != nil {
+		return t
+	}
+	defer db.Close()
+	if held := adviceIfHeld(ctx, db, s.operator.Source, &stored.Claim); held != "" && a.lacksDeadLetter(ctx, db, s.operator, &stored.Claim) {
+		t.instead = held
+	}
+	return t
 }
 
 // printableOr returns a name that can be copied from a terminal.
@@ -63,6 +83,9 @@ func printableOr(name, id string) string {
 
 // next returns advice, one line for each choice. A command ends its line.
 func (t namedTask) next() (lines []string) {
+	if t.instead != "" {
+		return []string{t.instead}
+	}
 	o, next := t.Offers, t.Next()
 	offer := func(offered bool, when, name string, flags ...string) {
 		if offered {
@@ -174,15 +197,18 @@ func (a *app) printNextOfMatches(ctx context.Context, f keyMatches, sourceOf fun
 				s = a.namedExecution(e, s.name)
 			}
 		}
+		if s.Status == execution.Failed && s.Failure != nil { // the table has only the reason
+			fmt.Fprintln(a.Stderr, "failure:", plain(fmt.Sprintf("%s: effect: %s; %s", s.name, s.Effect, truncate(s.Failure.Reason+detail(s.Failure.Description), 300))))
+		}
 		show(s)
 	}
 	for _, m := range f.Messages[:min(len(f.Messages), maxCandidates)] {
 		switch {
 		case m.Claim == nil: // a receipt leaves nothing to do
 		case only:
-			show(sourceOf(m.Consumer).namedClaim(m.stored(), m.Key))
+			show(a.checkedClaim(ctx, sourceOf(m.Consumer), m.stored(), m.Key))
 		default:
-			show(sourceOf(m.Consumer).namedClaim(m.stored(), m.Claim.ID))
+			show(a.checkedClaim(ctx, sourceOf(m.Consumer), m.stored(), m.Claim.ID))
 		}
 	}
 }

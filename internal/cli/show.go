@@ -103,7 +103,7 @@ notAfter, when it can no longer be run or replayed.`,
 		return a.show(e, err)
 	}, func(c *cobra.Command, args []string) error {
 		return t.withClaim(c.Context(), args[0], messageType, true, func(s claim.Stored) error {
-			task := t.claimSource().namedClaim(s, args[0])
+			task := a.checkedClaim(c.Context(), t.claimSource(), s, args[0])
 			facts := factRows(task.Sent, task.Expected)
 			if task.Key != "" {
 				facts = slices.Insert(facts, 0, []string{"key", plain(task.Key)})

@@ -13,6 +13,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/message"
+	"oneeffect/internal/servicebus"
 	"oneeffect/internal/standalone"
 	"oneeffect/internal/wire"
 
@@ -78,9 +79,15 @@ func (t *target) signalClaim(ctx context.Context, id string, request standalone.
 	}
 	defer done()
 	r, err := op.Signal(ctx, id, request)
+	if err != nil {
+		return t.explainSignal(err, id, request.Key)
+	}
+	return t.app.printSignal("claim", r)
+}
+
+// explainSignal is explain for a signal to a claim. key is its idempotency key.
+func (t *target) explainSignal(err error, id, key string) error {
 	switch e, failed := errors.AsType[standalone.SignalError](err); {
-	case err == nil:
-		return t.app.printSignal("claim", r)
 	case errors.Is(err, message.ErrUpgradeRequired):
 		return command.Failed(err, "nothing was sent")
 	case e.Unexpected:
@@ -89,7 +96,10 @@ func (t *target) signalClaim(ctx context.Context, id string, request standalone.
 		return command.Failed(errors.New(plain(err.Error())), "nothing was sent; "+commandLine("get", []string{id}, t.flags())+" shows the task")
 	case failed:
 		if cause, ok := errors.AsType[*command.Error](t.explain(err)); ok {
-			return &command.Error{Code: cause.Code, Err: err, Next: repeatSignal(request.Key) + cause.Next}
+			if queue, ok := errors.AsType[standalone.QueueError](err); ok && servicebus.WhyUnavailable(err) != "" { // cause.Next explains the condition
+				err = fmt.Errorf("%s: queue %q did not accept its wake-up", e.State, queue.Entity)
+			}
+			return &command.Error{Code: cause.Code, Err: err, Next: repeatSignal(key) + cause.Next}
 		}
 	}
 	return t.explain(err)

@@ -19,7 +19,11 @@ import (
 // Released programs may send these values, and both kinds of source treat them alike.
 func TestSignal_WarnsOfADoubtfulValue(t *testing.T) {
 	t.Parallel()
-	for value, warning := range map[string]string{"{}": "the value is empty", `{"approved":"yes"}`: "wrong JSON type"} {
+	for value, warning := range map[string]string{
+		"{}":                 `reads such a signal "approval" as {"approved":false} and continues with that, because the value is empty`,
+		"":                   `ignores such a signal "approval" and continues to wait, because the value is empty`,
+		`{"approved":"yes"}`: `ignores such a signal "approval" and continues to wait, because the value has the wrong JSON type`,
+	} {
 		s := startShop(t, `approve {"id":"9"}`)
 		o, env := startOrchestrator(t)
 		o.CreateRunning("9", 1)
@@ -62,7 +66,7 @@ func TestSignal_FinishesAnApprovalOnAnExistingQueue(t *testing.T) {
 	await("waiting signal")
 	runCases(t, s.env, []commandCase{
 		{"signal 8 approval" + source, command.ExitFailed, "no claim exists"},
-		{`signal 7 approval {"approve":true}` + source, command.ExitUsage, `write it like {"approved":false} next: nothing was sent: correct the value, or pass --force`},
+		{`signal 7 approval {"approve":true}` + source, command.ExitUsage, `write it like {"approved":<true|false>} next: nothing was sent: correct the value, or pass --force`},
 		{`signal 7 approval {` + source, command.ExitUsage, "JSON"},
 		{"signal 7 approve" + source, command.ExitOK, `the workflow waits for signal "approval", not "approve"`},
 		{approve + " --retry-queue=" + source, command.ExitUsage, "-retry-queue QUEUE"},

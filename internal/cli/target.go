@@ -40,6 +40,9 @@ type target struct {
 	consumer   string
 	errorQueue string
 	fleet      registry.Fleet // once the target is open
+
+	printedRows bool // the command has reported some dead letters
+	readsOnly   bool // so its errors do not state that nothing was changed
 }
 
 type runFunc func(c *cobra.Command, args []string) error
@@ -132,24 +135,33 @@ func (a *app) nameSources(ctx context.Context, err error) error {
 	if !ok || !errors.Is(err, errNoOrchestrator) {
 		return err
 	}
-	var choices []string
-	for _, s := range a.registrations(ctx).Setups() {
-		if flags := plain(sourceOf(s).Flags()); s.Standalone() && !slices.Contains(choices, flags) {
-			choices = append(choices, flags)
-		}
-	}
+	choices := sourceChoices(a.registrations(ctx))
 	if len(choices) == 0 {
 		return err
 	}
-	slices.Sort(choices)
 	return &command.Error{Code: e.Code, Err: err, Next: "for an existing queue, add " + strings.Join(choices, ", or ") + "; for the orchestrator, " + e.Next}
+}
+
+// sourceChoices returns the flags of each existing queue or subscription that has a registered worker.
+func sourceChoices(fleet registry.Fleet) (choices []string) {
+	for _, s := range fleet.Setups() {
+		if s.Standalone() {
+			choices = append(choices, plain(sourceOf(s).Flags()))
+		}
+	}
+	slices.Sort(choices)
+	return slices.Compact(choices)
 }
 
 func sourceOf(s registry.Setup) standalone.Source {
 	return standalone.Source{Queue: s.Queue, Topic: s.Topic, Subscription: s.Subscription}
 }
 
-func (t *target) claimSource() claimSource { return claimSourceOf(t.source, t.fleet, t.flags()) }
+func (t *target) claimSource() claimSource {
+	s := claimSourceOf(t.source, t.fleet, t.flags())
+	s.operator.ErrorQueue = t.errorQueue
+	return s
+}
 
 // flags returns the flags with which another command selects the same source.
 func (t *target) flags() string {
@@ -282,7 +294,7 @@ func (t *target) explain(err error) error {
 	_, isRemoval := errors.AsType[standalone.RemovalError](err)
 	_, unread := errors.AsType[standalone.UnreadError](err)
 	_, reused := errors.AsType[deadletter.ReusedError](err)
-	switch {
+	switch err = t.selectionError(err); {
 	case explained:
 		return err
 	case reused:
@@ -309,9 +321,9 @@ func (t *target) explain(err error) error {
 			next = why + "; then " + next
 		}
 		return command.Failed(err, next)
-	case errors.Is(err, context.Canceled):
+	case errors.Is(err, context.Canceled) && t.printedRows:
 		return command.Failed(err, "the rows above are done: run the command again for the others")
-	case !isQueue:
+	case !isQueue, errors.Is(err, context.Canceled):
 		return command.EndpointError(t.app.Endpoint, err)
 	case errors.Is(err, delivery.ErrForwarded):
 		return command.Failed(err, "its dead letters are those of the destination: pass that as --queue")
@@ -325,6 +337,14 @@ func (t *target) explain(err error) error {
 		return command.Failed(err, "check your right to send to the queue on "+t.app.BrokerHost())
 	}
 	return command.EndpointError(t.app.BrokerHost(), err)
+}
+
+// selectionError words the error of a selection for this command.
+func (t *target) selectionError(err error) error {
+	if e, ok := errors.AsType[standalone.Unselected](err); ok && t.readsOnly {
+		return errors.New(e.Problem())
+	}
+	return err
 }
 
 func (t *target) missingEntity(entity string) error {

@@ -131,7 +131,7 @@ func TestResolve_RejectsAValueWithoutAnExpectedField(t *testing.T) {
 		runCases(t, append(s.env, env...), []commandCase{
 			{"get o1" + source, command.ExitOK, `expected value {"chargeId":""}`},
 			{"find o1" + source, command.ExitOK, `if it is there (VALUE is like {"chargeId":""}): taskctl resolve o1`},
-			{resolve, command.ExitFailed, `write it like {"chargeId":""}, or pass --force`},
+			{resolve, command.ExitFailed, `write it like {"chargeId":<string>}, or pass --force`},
 			{`resolve o1 --result-ref=ch_1 --reason=r --value={"chargeId":""}` + source, command.ExitFailed, "fill in its empty strings, or pass --force"},
 			{resolve + " --force", command.ExitOK, accepted},
 		})

@@ -16,9 +16,11 @@ const (
 	// With the indexes of Table, the query loads no claim of another status and no sleeping workflow.
 	// Without them it loads every claim of the period, through the index of _ts.
 	queryLate = queryPeriod + " AND (c.notBefore <= @due OR NOT IS_DEFINED(c.notBefore)) AND c.origin.consumer = @consumer"
-	// The same indexes limit this one to the claims that are not due. A stored signal removes notBefore.
-	queryWaiting = queryPeriod + " AND c.notBefore > @due AND c.origin.consumer = @consumer AND c.waiting.reason = '" + claim.WaitSignal + "'"
-	queryPeriod  = "SELECT * FROM c WHERE c._ts <= @newest AND c._ts > @oldest AND c.status = @status"
+	// The same indexes limit this one to the claims that are not due, or lack notBefore, which a stored signal removes.
+	queryWaiting = queryPeriod + " AND (c.notBefore > @due OR NOT IS_DEFINED(c.notBefore)) AND c.origin.consumer = @consumer AND c.waiting.reason = '" + claim.WaitSignal + "'"
+	queryPeriod  = queryWritten + " AND c.status = @status"
+	queryAny     = queryWritten + " AND c.origin.consumer = @consumer"
+	queryWritten = "SELECT * FROM c WHERE c._ts <= @newest AND c._ts > @oldest"
 
 	searchesID = "~overdue" // the item that lists each consumer's last search
 
@@ -45,6 +47,13 @@ func (f Finder) Late(ctx context.Context, consumer string, status claim.Status) 
 func (f Finder) Waiting(ctx context.Context, consumer string, limit int) (claim.Candidates, error) {
 	ages := slices.Concat([]time.Duration{0}, lateAges)
 	return f.search(ctx, claimSearch{"search for tasks that wait for a signal", queryWaiting, consumer, claim.StatusInProgress, ages, limit})
+}
+
+// HasClaims reports whether a search finds any claim of a consumer before it reaches its limit.
+func (f Finder) HasClaims(ctx context.Context, consumer string) (bool, error) {
+	ages := slices.Concat([]time.Duration{0}, lateAges)
+	found, err := f.search(ctx, claimSearch{"search for a claim of the consumer", queryAny, consumer, "", ages, 1})
+	return len(found.Claims) > 0, err
 }
 
 // claimSearch is a query that runs once for each period between two ages. Its @due is the first age ago.

@@ -44,7 +44,7 @@ type record struct {
 // The advice for a claim that has no dead letter.
 const (
 	adviceOverdue = "The task is overdue. Unless its message is still queued, send it again with the same type and payload."
-	adviceMissing = "It has no dead letter. If you have just replayed it, reload this page. Otherwise send the message again to recreate the dead letter."
+	adviceMissing = "It has no dead letter. If it was replayed or resolved, that run may still be queued: reload this page later. Otherwise send the message again to recreate the dead letter."
 	adviceUnread  = "Its dead letters could not be read. Reload this page."
 )
 
@@ -129,6 +129,9 @@ func claimTask(source Source, key string, stored *claim.Stored, letters []deadle
 	t := task{Situation: api.SituationOfClaim(*stored, source.forActions()), Timeline: drawTimeline(api.TimelineOfClaim(*stored))}
 	if t.Failed() {
 		t.Offers, t.Instead = api.Offers{}, adviceMissing // every action needs the dead letter
+		if held := api.AdviceIfHeld(states, source.Source.Entity(), t.Type); held != "" {
+			t.Instead = sentence(held)
+		}
 	} else if t.Offers.Signal {
 		t.address = func(string) string {
 			return findSignalPath + "?" + url.Values{"source": {source.Name}, "key": {key}, "claim": {stored.Claim.ID}}.Encode()

@@ -134,6 +134,15 @@ func (j *Journal) Signalled() bool {
 	return arrived
 }
 
+// SignalledInTime is Signalled for a signal that was accepted before the wait's timeout.
+func (j *Journal) SignalledInTime() bool {
+	if !j.Signalled() {
+		return false
+	}
+	kind, _, _ := j.EndOfWait(*j.Workflow.Wait, j.Workflow.Wait.Until)
+	return kind == KindSignal
+}
+
 // WaitsFor reports whether a wait with the name and kind of w is pending.
 func (j *Journal) WaitsFor(w Timer) bool {
 	pending := j.Workflow.Wait

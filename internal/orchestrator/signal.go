@@ -81,7 +81,7 @@ func (op *signalling) run(ctx context.Context, load loader) error {
 		if op.warning = ""; c.FindSignal(op.signal.ID) == nil {
 			op.warning = c.SignalWarning(op.signal)
 		}
-		if err := wire.CheckSignal(c.Expected(), op.signal.Name, []byte(op.signal.Value)); err != nil {
+		if err := wire.CheckSignal(c.Expected(), op.signal.Name, []byte(op.signal.Value)); err != nil && op.warning == "" {
 			op.warning = "the signal was accepted, but " + err.Error()
 		}
 		if earlier := cmp.Or(c.FindSignal(op.signal.ID), pending.Signal); earlier != nil {

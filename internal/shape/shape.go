@@ -8,10 +8,12 @@ package shape
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -37,7 +39,7 @@ func (e Example) Check(value []byte) error {
 	if !e.misses(decode([]byte(e.JSON)), decode(value)) {
 		return nil
 	}
-	return fmt.Errorf("the value sets none of the expected fields: write it like %s", e.JSON)
+	return fmt.Errorf("the value sets none of the expected fields: write it like %s", e.Template())
 }
 
 // CheckResult is Check for the result of a step. An empty string, which later steps would use as an id, sets
@@ -107,9 +109,9 @@ func (e Example) CheckInput(value []byte) error {
 	fields, isObject := got.(map[string]any)
 	switch {
 	case e.mistyped(want, got):
-		return fmt.Errorf("the value has the wrong JSON type: write it like %s", e.JSON)
+		return fmt.Errorf("the value has the wrong JSON type: write it like %s", e.Template())
 	case e.HasValues() && e.JSON[0] != '[' && (got == nil || isObject && len(fields) == 0):
-		return fmt.Errorf("the value is empty: write it like %s", e.JSON)
+		return fmt.Errorf("the value is empty: write it like %s", e.Template())
 	}
 	return e.Check(value)
 }
@@ -118,6 +120,24 @@ func (e Example) CheckInput(value []byte) error {
 func (e Example) Decodes(value []byte) bool {
 	want, got := decode([]byte(e.JSON)), decode(value)
 	return !e.mistyped(want, got) && (got != nil || want == nil || e.Nullable || e.CaseSensitive) // jq reads any field of null
+}
+
+// ReadAs describes what a handler gets from a value that it decodes, and that sets no field.
+func (e Example) ReadAs(value []byte) string {
+	if decode(value) == nil {
+		return "nil"
+	}
+	return e.JSON
+}
+
+// token matches a field's name with its colon, or a value.
+var token = regexp.MustCompile(`"(?:[^"\\]|\\.)*":?|\w+`)
+
+var placeholders = map[string]string{`""`: "<string>", "0": "<number>", "false": "<true|false>", "null": "<value>"}
+
+// Template is the example with a placeholder for each zero value, which nobody should copy.
+func (e Example) Template() string {
+	return token.ReplaceAllStringFunc(e.JSON, func(t string) string { return cmp.Or(placeholders[t], t) })
 }
 
 // HasValues reports whether a handler could act on the example as if it were a real value.

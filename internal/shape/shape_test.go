@@ -106,7 +106,7 @@ func TestCheck_RejectsOnlyAnObjectWithoutExpectedFields(t *testing.T) {
 			}
 		}
 		for _, value := range test.rejected {
-			if err := e.Check([]byte(value)); err == nil || !strings.Contains(err.Error(), test.example) {
+			if err := e.Check([]byte(value)); err == nil || !strings.Contains(err.Error(), e.Template()) {
 				t.Errorf("%s for %s: %v, want an error with the example", value, test.example, err)
 			}
 		}
@@ -177,5 +177,18 @@ func TestUnset_ReportsAValueThatGivesTheHandlerNothing(t *testing.T) {
 				t.Errorf("%s for %s: got %v", value, test.example.JSON, got)
 			}
 		}
+	}
+}
+
+func TestTemplate_HasNoValueToCopy(t *testing.T) {
+	e := Example{JSON: `{"":"","0":0,"a\":null":[false],"any":null,"at":"0001-01-01T00:00:00Z"}`}
+	if got, want := e.Template(), `{"":<string>,"0":<number>,"a\":null":[<true|false>],"any":<value>,"at":"0001-01-01T00:00:00Z"}`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestDecodes_NullOnlyIntoANullableType(t *testing.T) {
+	if null := []byte("null"); Of[base]().Decodes(null) || !Of[*base]().Decodes(null) || !Of[base]().Decodes([]byte("{}")) || Of[*base]().Decodes([]byte("7")) {
+		t.Error("want null only for a pointer, {} for a struct, and no other JSON type")
 	}
 }

@@ -45,11 +45,14 @@ type AmbiguousError struct {
 	IDs    []string // the dead letters with that key
 }
 
-func (e AmbiguousError) Error() string {
+func (e AmbiguousError) Error() string { return e.Problem() + nothingChanged }
+
+// Problem implements Unselected.
+func (e AmbiguousError) Problem() string {
 	if e.Number {
-		return fmt.Sprintf("%s is a sequence number here, but also the key of dead letter %s, so nothing was changed", e.Name, someOf(e.IDs))
+		return fmt.Sprintf("%s is a sequence number here, but also the key of dead letter %s", e.Name, someOf(e.IDs))
 	}
-	return fmt.Sprintf("the dead letters %s have the key %q, but are not one task, so nothing was changed", someOf(e.IDs), e.Name)
+	return fmt.Sprintf("the dead letters %s have the key %q, but are not one task", someOf(e.IDs), e.Name)
 }
 
 func ofRun(run int) string {

@@ -39,14 +39,26 @@ type SelectionError struct {
 	Run        int  // that the dead letter of a key had to have; 0: any
 }
 
-func (e SelectionError) Error() string {
+// Unselected is a SelectionError or an AmbiguousError.
+type Unselected interface {
+	error
+	Problem() string // for a command that only reads
+}
+
+// nothingChanged ends the error of an action that has selected nothing.
+const nothingChanged = ", so nothing was changed"
+
+func (e SelectionError) Error() string { return e.Problem() + nothingChanged }
+
+// Problem implements Unselected.
+func (e SelectionError) Problem() string {
 	if e.AnotherRun {
-		return fmt.Sprintf("claim %q has a dead letter of another run than the last, so nothing was changed", e.ID)
+		return fmt.Sprintf("claim %q has a dead letter of another run than the last", e.ID)
 	}
 	if e.Key {
-		return fmt.Sprintf("no dead letter%s has the key or claim id %q, so nothing was changed", ofRun(e.Run), e.ID)
+		return fmt.Sprintf("no dead letter%s has the key or claim id %q", ofRun(e.Run), e.ID)
 	}
-	return fmt.Sprintf("dead letter %q was not found, so nothing was changed", e.ID)
+	return fmt.Sprintf("dead letter %q was not found", e.ID)
 }
 
 // Is reports an ID that selects nothing as message.ErrNotFound.

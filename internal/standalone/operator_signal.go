@@ -28,8 +28,9 @@ type SignalRequest struct {
 // SignalError is a signal that was rejected and not stored, unless it is Incomplete.
 type SignalError struct {
 	Err        error
-	Unexpected bool // SignalRequest.Force would let it pass
-	Incomplete bool // it may still take effect, and a repeat with the same key finishes the work
+	Unexpected bool   // SignalRequest.Force would let it pass
+	Incomplete bool   // it may still take effect, and a repeat with the same key finishes the work
+	State      string // Err without its cause, if the wake-up was not sent
 }
 
 func (e SignalError) Error() string { return e.Err.Error() }
@@ -59,7 +60,7 @@ func (o *Operator) Signal(ctx context.Context, claimID string, r SignalRequest) 
 			return wire.SignalReceipt{}, err
 		}
 		warning = c.SignalWarning(*c.FindSignal(s.ID))
-		if misfit := wire.CheckSignal(c.Expected(), s.Name, []byte(s.Value)); misfit != nil {
+		if misfit := wire.CheckSignal(c.Expected(), s.Name, []byte(s.Value)); misfit != nil && warning == "" {
 			warning = "the signal was accepted, but " + misfit.Error()
 		}
 	}
@@ -75,12 +76,13 @@ func (o *Operator) Signal(ctx context.Context, claimID string, r SignalRequest) 
 	return wire.SignalReceipt{ExecutionID: claimID, Name: s.Name, SignalID: s.ID, AcceptedAt: stored.At, Repeated: repeated, Warning: warning}, err
 }
 
-// Waiting returns up to limit tasks that wait for a signal, in the order of their timeouts. If more
-// may wait, it prefers the most recently written claims.
+// Waiting returns up to limit tasks that wait for a signal, in the order of their timeouts, after those
+// whose signal is stored and that no worker has continued. If more may wait,
+// it prefers the most recently written claims.
 func (o *Operator) Waiting(ctx context.Context, limit int) (tasks []claim.Stored, more bool, err error) {
 	found, err := o.Records.Waiting(ctx, o.ConsumerName(), limit+1)
 	tasks = slices.DeleteFunc(found.Claims, func(s claim.Stored) bool {
-		return !s.Claim.AwaitsSignal() || s.Claim.Workflow == nil || s.Claim.Workflow.Wait == nil
+		return !s.Claim.AwaitsSignal() || s.Claim.Workflow == nil || s.Claim.Workflow.Wait == nil || s.Claim.Signalled() && !s.Claim.SignalledInTime()
 	})
 	tasks, more = tasks[:min(len(tasks), limit)], len(tasks) > limit || !found.Unsearched.IsZero()
 	slices.SortFunc(tasks, func(a, b claim.Stored) int { return a.Claim.NotBefore.Compare(b.Claim.NotBefore) })
@@ -139,8 +141,8 @@ func (o *Operator) wake(ctx context.Context, c *claim.Claim) error {
 		return nil
 	}
 	if err := o.sendWakeUp(ctx, c); err != nil {
-		return SignalError{Err: fmt.Errorf("the signal is stored, but the workflow may not read it before its wait ends at %s: %w",
-			c.Workflow.Wait.Until.UTC().Format(time.RFC3339), err), Incomplete: true}
+		state := "the signal is stored, but the workflow may not read it before its wait ends at " + c.Workflow.Wait.Until.UTC().Format(time.RFC3339)
+		return SignalError{Err: fmt.Errorf("%s: %w", state, err), Incomplete: true, State: state}
 	}
 	return nil
 }

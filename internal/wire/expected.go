@@ -31,18 +31,24 @@ func ShapeOf(e *Expected, signal string) shape.Example {
 // CheckSignal returns an error if e describes the named signal, and value is empty, sets none of
 // its fields or has the wrong type. e may be nil.
 func CheckSignal(e *Expected, name string, value []byte) error {
-	return signalMisfit(name, ShapeOf(e, name).CheckInput(value))
+	return signalMisfit(e, name, value, shape.Example.CheckInput)
 }
 
 // CheckSignalFields is the part of CheckSignal that no program can mean: a non-empty object that sets
 // no expected field.
 func CheckSignalFields(e *Expected, name string, value []byte) error {
-	return signalMisfit(name, ShapeOf(e, name).Check(value))
+	return signalMisfit(e, name, value, shape.Example.Check)
 }
 
-func signalMisfit(name string, cause error) error {
-	if cause == nil || name == "" {
+// signalMisfit adds to the error of check what the workflow does with the value.
+func signalMisfit(e *Expected, name string, value []byte, check func(shape.Example, []byte) error) error {
+	example := ShapeOf(e, name)
+	switch cause := check(example, value); {
+	case cause == nil || name == "":
 		return nil
+	case !example.Decodes(value):
+		return fmt.Errorf("the workflow ignores such a signal %q and continues to wait, because %w", name, cause)
+	default:
+		return fmt.Errorf("the workflow reads such a signal %q as %s and continues with that, because %w", name, example.ReadAs(value), cause)
 	}
-	return fmt.Errorf("the workflow would ignore signal %q or read it as empty, because %w", name, cause)
 }

@@ -148,8 +148,8 @@ var varying = []rewrite{
 var intended = []rewrite{
 	// The ID of a dead letter has a check value.
 	{``, `(^|[\s":])(\d+)-[0-9a-f]{4}([\s",:])`, "$1$2$3"},
-	// find prints the next command, which is not a hidden one.
-	{`^find [^n]`, `(?m)^next: .*\n`, ""}, // for a task that exists
+	// find prints the error and the next command, which is not a hidden one.
+	{`^find [^n]`, `(?m)^(next|failure): .*\n`, ""}, // for a task that exists
 	{`^find nothing`, `dead-letters list --key=nothing`, "standalone list --key"},
 	// A timeline shows no key that was not recorded, and marks what it infers.
 	{`^timeline`, ` · Idempotency-Key: \S+|, inferred| \[inferred\]|│`, ""},
@@ -160,6 +160,8 @@ var intended = []rewrite{
 	{`^signal done`, `: check the id`, ""},
 	// The release advised waiting for a replay, which a task that has lost its dead letter cannot get.
 	{`^find`, `; this status stays until a replay starts`, ""},
+	// The release advised a submit that returns the failed execution, and replayed in vain without a warning.
+	{``, `(submit a new task) with another key|(?m)^warning: execution \S+ is inert.*\n`, "$1"},
 	// A workflow that sleeps or waits for a signal is not partial.
 	{`^find q-sleeping`, `effect: partial; sleeping`, "steps applied so far; sleeping"},
 }

@@ -9,6 +9,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/standalone"
+	"oneeffect/internal/typestate"
 )
 
 func TestConsole_ShowsAnOverdueClaim(t *testing.T) {
@@ -43,5 +44,8 @@ func TestConsole_ShowsALostDeadLetter(t *testing.T) {
 		c.Hub.Jump(time.Hour)
 		c.expect(c.request("/dead-letters?source=orders", nil), "No dead letters", `href="/find?key=7"`, ">FAILED<", "recreates its dead letter")
 		c.expect(c.request("/find?key=7", nil), "send the message again to recreate the dead letter")
+		c.Must(c.conns.Cosmos.Types().SetPause(c.Context(), typestate.Pause{Type: "ship", Paused: true, At: time.Now()}))
+		time.Sleep(time.Minute)
+		c.expect(c.request("/find?key=7", nil), "a replay or resolve may be queued", "is paused", "!send the message again")
 	})
 }
