@@ -288,16 +288,18 @@ func (s *simulation) checkHealth() {
 func (c *choice) breakCredential() {
 	c.plan.Workers = max(c.plan.Workers, 2)
 	s, from := oneOf(c, endpoints(wrongCredential)...), c.time(5*second, time.Minute)
-	broken, interval := c.anyWorker(), c.time(3*second, 12*second)
+	broken, interval, lasts := c.anyWorker(), c.time(3*second, 12*second), c.time(6*time.Minute, 12*time.Minute)
 	if c.oneIn(3) { // a burst arrives while the broken worker is the only one
 		interval = 0
+		away := oneOf(c, 15*second, c.time(4*time.Minute, 6*time.Minute))
+		lasts += away / 2
 		for _, slot := range c.plan.processes()[:c.plan.Workers] {
 			if slot != broken {
-				c.add(step{At: from - 2*second, For: 15 * second, Kind: terminates, Target: slot})
+				c.add(step{At: from - 2*second, For: away, Kind: terminates, Target: slot})
 			}
 		}
 	}
-	c.takeAllDown(s, vendorOutage{Status: http.StatusUnauthorized, Slot: broken, Until: c.time(6*time.Minute, 12*time.Minute), HidesHealth: c.oneIn(2)})
+	c.takeAllDown(s, vendorOutage{Status: http.StatusUnauthorized, Slot: broken, Until: lasts, HidesHealth: c.oneIn(2)})
 	c.ownType(oneOf(c, goLists, yamlLists), s, every(interval, 14, from)...)
 }
 
@@ -364,17 +366,23 @@ func (s *simulation) checkHoarded() {
 // checkHeld checks that the broken worker holds no message of a subscription for long, even if the
 // others have nothing else with which to test the vendor.
 func (s *simulation) checkHeld() {
-	const longest = 2 * time.Minute
+	const longest, afterJoin = 2 * time.Minute, time.Minute
 	o, from, until := s.ownOutage(wrongCredential)
 	until = earliest(s.sharingWorks(wrongCredential, from, until), s.calm(wrongCredential, from, until))
-	shared := s.sharedAt(wrongCredential, "open")
+	shared, back := s.sharedAt(wrongCredential, "open"), s.start
+	for _, st := range s.plan.Steps {
+		if st.Feature == wrongCredential && st.Kind == terminates {
+			back = s.start.Add(st.At + st.For)
+		}
+	}
 	for n, e := range s.h.events {
 		if e.Kind != "delivered" || !isWorker(e.Client) || slotOf(e.Client) != o.Slot || !s.plan.carriesTasks(e.Entity) ||
 			s.plan.Tasks[e.CorrelationID] != wrongCredential || e.Delivery > maxReleases || s.plan.has(sessions) {
 			continue
 		}
-		since := message.Latest(e.At, shared).Add(30 * second) // the others have started by then
-		due := since.Add(longest)
+		held := message.Latest(e.At, shared).Add(30 * second)
+		since := message.Latest(held, back.Add(30*second)) // the others have started by then
+		due := message.Latest(held.Add(longest), since.Add(afterJoin))
 		if shared.IsZero() || !due.Before(until) || !s.h.lives[e.Client].spans(shared, due) || s.unhindered(wrongCredential, since, due).Before(due) {
 			continue
 		}
