@@ -51,7 +51,7 @@ func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitte
 	if a.handler == nil {
 		// A resent message is not retried, so it must reach the claim, which may show a lost result.
 		if !expired && !a.redundant() && a.Peers != nil {
-			if having, live, _ := a.Peers(ctx, a.task.Type); having > 0 {
+			if having, live, _ := a.Peers(ctx, a.task.Type, time.Time{}); having > 0 {
 				return a.handOn(ctx, hopLimit(live)), false
 			}
 		}

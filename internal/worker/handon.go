@@ -39,25 +39,33 @@ func (w *Worker) handOnMessage(ctx context.Context, d delivery.Delivery, e *Deco
 	if a.task.NotAfter = message.Latest(e.NotAfter, d.NotAfter); w.Peers == nil || a.untilNotAfter() < 0 {
 		return s
 	}
-	var unread error
-	for _, name := range e.Handlers {
+	name, live, err := w.peerWith(ctx, e.Handlers, time.Time{})
+	if name == "" { // a worker may have started just before the message was sent
+		name, live, err = w.peerWith(ctx, e.Handlers, d.Received)
+	}
+	switch a.task.Type = name; {
+	case name == "" && err != nil:
+		description := message.Line("no handler here, and the other workers' handlers cannot be read: " + err.Error())
+		return a.postpone(ctx, outageBackoff, message.UnknownTaskType, description).WithResult(false, err)
+	case name == "":
+		return s
+	case d.InPlace && !d.Releasable():
+		s.Description = fmt.Sprintf("a live worker has the handler %q, but this one does not, and delivery %d is too late to hand the message on: replay it", name, d.Count)
+		return s
+	}
+	return a.handOn(ctx, hopLimit(live))
+}
+
+// peerWith returns the first of the handlers that a live worker has, or "", and the number of live workers.
+func (w *Worker) peerWith(ctx context.Context, handlers []string, since time.Time) (name string, live int, err error) {
+	for _, name := range handlers {
 		if name == "" {
 			continue
 		}
-		having, live, err := w.Peers(ctx, name)
-		switch a.task.Type = name; {
-		case having == 0:
-			unread = err
-		case d.InPlace && !d.Releasable():
-			s.Description = fmt.Sprintf("a live worker has the handler %q, but this one does not, and delivery %d is too late to hand the message on: replay it", name, d.Count)
-			return s
-		default:
-			return a.handOn(ctx, hopLimit(live))
+		var having int
+		if having, live, err = w.Peers(ctx, name, since); having > 0 {
+			return name, live, nil
 		}
 	}
-	if unread != nil {
-		description := message.Line("no handler here, and the other workers' handlers cannot be read: " + unread.Error())
-		return a.postpone(ctx, outageBackoff, message.UnknownTaskType, description).WithResult(false, unread)
-	}
-	return s
+	return "", live, err
 }

@@ -61,6 +61,21 @@ func TestHandOn_ReachesTheWorkerThatHasTheHandler(t *testing.T) {
 	}
 }
 
+func TestHandOn_SeesAWorkerThatHasJustStarted(t *testing.T) {
+	inStandaloneWorld(t, func(_ *testing.T, w *world) {
+		w.earlierWorker("worker-1", ordersQueue)
+		w.produce(ordersQueue, foreign(standalone.FormatJSON, "unwanted", "1")) // so it reads the registrations
+		time.Sleep(500 * time.Millisecond)
+		w.standaloneWorker("worker-2", ordersQueue)
+		time.Sleep(500 * time.Millisecond)
+		for n := range 20 {
+			w.produce(ordersQueue, foreign(standalone.FormatJSON, "letter.print", fmt.Sprint(n)))
+		}
+		w.drain(ordersQueue)
+		w.wantLedger("/letters", 20, 20)
+	})
+}
+
 func TestHandOn_EndsInADeadLetterWhenTheOtherWorkerIsLost(t *testing.T) {
 	for name, s := range handOnSources {
 		t.Run(name, func(t *testing.T) {

@@ -22,7 +22,8 @@ type peers struct {
 
 	lock    chan struct{} // has a value while the fields below are in use; a wait for it can be cancelled
 	fleet   registry.Fleet
-	readAt  time.Time
+	askedAt time.Time // when the last read started
+	readAt  time.Time // and ended
 	readErr error
 }
 
@@ -32,20 +33,21 @@ func (s *Service) newPeers() *peers {
 
 // count is lookUp without its error.
 func (p *peers) count(ctx context.Context, taskType string) (having, live int) {
-	having, live, _ = p.lookUp(ctx, taskType)
+	having, live, _ = p.lookUp(ctx, taskType, time.Time{})
 	return having, live
 }
 
 // lookUp returns how many live workers have the type, and how many there are. While Cosmos DB fails, it
 // returns the last result and the error. A refusal is no error: a worker with only projections needs no claims container.
-func (p *peers) lookUp(ctx context.Context, taskType string) (having, live int, err error) {
+func (p *peers) lookUp(ctx context.Context, taskType string, since time.Time) (having, live int, err error) {
 	select {
 	case p.lock <- struct{}{}:
 		defer func() { <-p.lock }()
 	case <-ctx.Done():
 		return 0, 0, ctx.Err()
 	}
-	if time.Since(p.readAt) >= peersRefresh {
+	if time.Since(p.readAt) >= peersRefresh || p.askedAt.Before(since) && p.readErr == nil {
+		p.askedAt = time.Now()
 		fleet, err := p.read(ctx)
 		if err == nil {
 			p.fleet = fleet
