@@ -24,7 +24,6 @@ type Message struct {
 	Run          int    // the run that the message requested
 	ClaimID      string // empty if the message names none and none was found
 	Unidentified bool   // the message may have a claim that could not be found
-	Unclaimed    bool   // Service Bus dead-lettered it, and no registered worker has a claim for it
 
 	DerivedType, DerivedKey string // as a registered worker would read it, if it has no claim
 
@@ -106,12 +105,11 @@ func (m Message) verdict(now time.Time) (Verdict, string) {
 	case m.Reason == message.InvalidMessage:
 		return Inert, whyInert
 	case m.Unidentified:
-		return OutcomeUnknown, "its claim could not be identified: replay it by ID or --verdict without an assertion, and the worker checks the claim before any call"
-	case m.Unclaimed && !m.expired():
-		return Safe, "no claim is stored for it, so no worker has started it"
+		return OutcomeUnknown, "its claim could not be identified: replay it by ID or --verdict without an assertion, and the worker checks the claim before any call; " +
+			"if -consumer, -key or -format has changed since it was sent, that is another claim, so check the downstream first"
 	case c != nil && c.Status == claim.StatusInProgress && c.Pending.CallStarted:
 		return OutcomeUnknown, pendingCall(c) + " was started, and a worker may still be making it"
-	case m.Unclaimed, !m.failed() && m.Reason == message.MessageExpired && (c == nil || c.Effect() == journal.EffectNone):
+	case !m.failed() && m.Reason == message.MessageExpired && (c == nil || c.Effect() == journal.EffectNone):
 		return Safe, "it expired before anything was applied, and a replay has no expiry: discard it if it is no longer wanted"
 	case !m.failed():
 		return Safe, "the worker checks its claim before any call"

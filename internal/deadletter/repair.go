@@ -37,8 +37,6 @@ func (m Message) Repairable() error {
 		return errors.New("an earlier release rejected it and did not name its receipt, so a duplicate could be applied too: replay it unchanged, and repair it if it returns")
 	case m.Unidentified:
 		return errors.New("its claim could not be identified: replay it unchanged, and the worker runs it or dead-letters it with its claim")
-	case m.Unclaimed:
-		return errors.New("it has no claim, so a duplicate could still run with the original payload: replay it unchanged, and repair it if that fails without an effect")
 	case m.Verdict == HorizonExpired, m.tooOld:
 		return errors.New("it is too old, or its claim is missing, so nothing proves that it had no effect")
 	case c == nil && m.ClaimID != "" && m.Reason != message.UnknownTaskType:

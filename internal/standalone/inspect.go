@@ -81,10 +81,10 @@ func (in *Inspector) Inspect(ctx context.Context, dead delivery.Dead, now time.T
 			d := in.Registered.derive(ctx, dead, in.Consumer)
 			m.DerivedType, m.DerivedKey = d.taskType, d.key
 			if in.found != nil && !ambiguous {
-				stored, m.Unclaimed = in.derivedClaim(ctx, dead, d)
+				stored = in.derivedClaim(ctx, dead, d)
 			}
 		}
-		m.Unidentified = stored == nil && !m.Unclaimed
+		m.Unidentified = stored == nil
 	}
 	if err == nil {
 		m.HasRepairedPayload = stored != nil && stored.Claim.RepairedIn() > 0 && hasPayloadOf(dead, &stored.Claim)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
@@ -13,9 +12,6 @@ import (
 	"oneeffect/internal/registry"
 	"oneeffect/internal/worker"
 )
-
-// primaryTimeout limits one read of a derived claim.
-const primaryTimeout = 10 * time.Second
 
 // Registered reads messages as the registered workers of a source do, or did.
 type Registered struct {
@@ -100,25 +96,28 @@ func (r Registered) derive(ctx context.Context, dead delivery.Dead, consumer str
 	return d
 }
 
-// derivedClaim returns the claim that a duplicate of the message has created, or reports that none
-// exists. It does neither if it is in doubt, or after an error.
-func (in *Inspector) derivedClaim(ctx context.Context, dead delivery.Dead, d derived) (own *claim.Stored, none bool) {
-	if d.id == "" {
-		return nil, false
-	}
-	claims := claim.Manager{Store: in.Claims, Timeout: primaryTimeout}
+// derivedClaim returns the claim that a replay of the message would reach, or else one that has completed
+// it under earlier settings. Nil proves nothing, because a worker can run without being registered.
+func (in *Inspector) derivedClaim(ctx context.Context, dead delivery.Dead, d derived) (own *claim.Stored) {
 	reached := append([]string{d.id}, d.formers...)
+	inDoubt := d.id == ""
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(reached, d.earlier)))) {
-		c, err := claims.ReadPrimary(ctx, id)
-		if c == nil && err == nil {
+		if id == "" {
 			continue
 		}
-		if err != nil || own != nil || !slices.Contains(reached, id) || !hasPayloadOf(dead, c) {
-			return nil, false
-		}
-		if own, err = in.read(ctx, id); own == nil || err != nil {
-			return nil, false
+		stored, err := in.read(ctx, id)
+		switch {
+		case err == nil && stored == nil:
+		case err != nil, !hasPayloadOf(dead, &stored.Claim):
+			inDoubt = true
+		case stored.Claim.Status == claim.StatusCompleted:
+			return stored
+		default:
+			own, inDoubt = stored, inDoubt || own != nil || !slices.Contains(reached, id)
 		}
 	}
-	return own, own == nil
+	if inDoubt {
+		return nil
+	}
+	return own
 }

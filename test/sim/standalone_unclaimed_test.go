@@ -1,11 +1,11 @@
 package sim
 
 import (
+	"cmp"
 	"net/http"
 	"testing"
 	"time"
 
-	"oneeffect/emulator/control"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/standalone"
 
@@ -28,6 +28,7 @@ func (w *world) exhaust(m *azservicebus.Message) {
 }
 
 func TestStandalone_BrokerDeadLetterThatCreatedNoClaim(t *testing.T) {
+	const unstarted = "no worker has started it"
 	letter := func(key string) *azservicebus.Message { return foreign(standalone.FormatJSON, "letter.print", key) }
 	run := func(w *world, m *azservicebus.Message, flags ...string) {
 		_, stop := w.standaloneWorker("worker-"+*m.MessageID, ordersQueue, flags...)
@@ -39,21 +40,27 @@ func TestStandalone_BrokerDeadLetterThatCreatedNoClaim(t *testing.T) {
 	for name, tt := range map[string]struct {
 		before func(w *world)
 		want   deadletter.Verdict
+		key    string // if it is not 7
 	}{
-		"no worker has started it":  {func(w *world) { run(w, letter("1")) }, deadletter.Safe},
-		"a duplicate has completed": {func(w *world) { run(w, letter("7")) }, deadletter.AlreadyDone},
+		unstarted:                   {func(w *world) { run(w, letter("1")) }, deadletter.OutcomeUnknown, ""},
+		"a duplicate has completed": {func(w *world) { run(w, letter("7")) }, deadletter.AlreadyDone, ""},
 		"a duplicate is in doubt": {func(w *world) {
 			w.failCalls(http.StatusGatewayTimeout, 1)
 			run(w, letter("7"))
-		}, deadletter.OutcomeUnknown},
-		"an earlier key has a claim": {func(w *world) {
+		}, deadletter.OutcomeUnknown, ""},
+		"it has completed under an earlier key": {func(w *world) {
 			run(w, letter("7"), `-key="old" + .body.for`)
 			run(w, letter("1"))
-		}, deadletter.OutcomeUnknown},
-		"the claim cannot be read": {func(w *world) {
+		}, deadletter.AlreadyDone, "old7"},
+		"it has completed under an earlier consumer": {func(w *world) {
+			run(w, letter("7"), "-consumer=old")
 			run(w, letter("1"))
-			w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch", Client: "test"}, Do: "answer", Status: http.StatusForbidden})
-		}, deadletter.OutcomeUnknown},
+		}, deadletter.AlreadyDone, ""},
+		"it was rejected under an earlier key": {func(w *world) {
+			w.failCalls(http.StatusBadRequest, 1)
+			run(w, letter("7"), `-key="old" + .body.for`)
+			run(w, letter("1"))
+		}, deadletter.OutcomeUnknown, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inStandaloneWorld(t, func(t *testing.T, w *world) {
@@ -62,11 +69,11 @@ func TestStandalone_BrokerDeadLetterThatCreatedNoClaim(t *testing.T) {
 				fleet, err := w.db.Fleet(t.Context())
 				w.Must(err)
 				op := standalone.Operator{Source: ordersQueue, Bus: w.bus, Claims: w.db.Claims(), Fleet: fleet, Timeout: storeTimeout}
-				letters, _, err := op.Page(t.Context(), deadletter.Filter{Reason: "MaxDeliveryCountExceeded", Type: "letter.print", Key: "7"}, "", 10)
+				letters, _, err := op.Page(t.Context(), deadletter.Filter{Reason: "MaxDeliveryCountExceeded", Type: "letter.print", Key: cmp.Or(tt.key, "7")}, "", 10)
 				if err != nil || len(letters) != 1 || letters[0].Verdict != tt.want {
 					t.Fatalf("want %q: %+v, %v", tt.want, letters, err)
 				}
-				if tt.want != deadletter.Safe {
+				if name != unstarted {
 					return
 				}
 				if byKey, err := op.WithKey(t.Context(), "7", nil, 10); err != nil || len(byKey) != 1 || byKey[0].Repairable() == nil {
