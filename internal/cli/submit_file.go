@@ -62,6 +62,11 @@ func (a *app) submitFile(ctx context.Context, o fileOptions, source io.Reader) e
 	if err != nil {
 		return fileError(err)
 	}
+	if file.Unsplit != nil && !o.dryRun {
+		if err := u.checkSplit(ctx, *file.Unsplit); err != nil {
+			return err
+		}
+	}
 	for _, note := range file.Notes {
 		fmt.Fprintln(a.Stderr, plain(note))
 	}
@@ -112,6 +117,8 @@ func (u *upload) submission(row taskfile.Row) (s client.Submission, ok bool) {
 	}
 	if err != nil {
 		u.report.reject(row.Line, err)
+	} else if row.Warning != "" {
+		u.report.note(row.Line, row.Warning)
 	}
 	if s.RunAt.IsZero() {
 		s.RunAt = u.runAt
@@ -129,7 +136,7 @@ func (u *upload) flush(ctx context.Context) error {
 		outdated := slices.ContainsFunc(results, rejectsPreviousKeys)
 		busy := u.record(results)
 		if outdated {
-			return command.Failed(errors.New("the orchestrator is older than this taskctl, and cannot check whether these lines were submitted before"), "finish upgrading the orchestrator, then run the same command again")
+			return errNoPreviousKeys
 		}
 		if busy == nil {
 			continue
@@ -176,6 +183,8 @@ func (u *upload) record(results []client.BatchResult) (busy error) {
 	u.batch, u.rows = u.batch[:kept], u.rows[:kept]
 	return busy
 }
+
+var errNoPreviousKeys = command.Failed(errors.New("the orchestrator is older than this taskctl, and cannot check whether these lines were submitted before"), "finish upgrading the orchestrator, then run the same command again")
 
 func rejectsPreviousKeys(r client.BatchResult) bool {
 	return r.Problem != nil && strings.Contains(r.Problem.Error(), `unknown field "previousKeys"`)

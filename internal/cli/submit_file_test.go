@@ -13,8 +13,11 @@ import (
 	"time"
 
 	"oneeffect"
+	"oneeffect/internal/api"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/process"
 	"oneeffect/oneeffecttest"
+	"oneeffect/test/fixture/apitest"
 
 	"golang.org/x/text/encoding/unicode"
 )
@@ -114,4 +117,72 @@ func TestSubmit_FileResumesAcrossBatches(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestSubmit_WarnsOfAnObjectAroundAList(t *testing.T) {
+	t.Parallel()
+	_, env := startOrchestrator(t)
+	const warning = `line 1: warning: the object is one task, although "lines" looks like a list of tasks`
+	file := taskFile(t, `{"customer":"ACME","hasMore":false,"lines":[{"productId":"p1"},{"productId":"p2"}]}`)
+	for _, c := range []struct {
+		flag, want string
+		warnings   int
+	}{
+		{"--dry-run", "1 would be submitted", 1},
+		{"--dry-run=false", "1 created", 1},
+		{"--accept-lines=1-", "0 created, 1 existing", 0},
+		{"--key-column=customer", "1 created", 0},
+	} {
+		got := taskctl(t, env, "submit", "--type=job", "--file", file, c.flag)
+		if got.code != command.ExitOK || !strings.Contains(got.out, c.want) || strings.Count(got.errOut, warning) != c.warnings || strings.Count(got.errOut, "\n") != c.warnings {
+			t.Errorf("%s: got %+v, want %q and %d warnings", c.flag, got, c.want, c.warnings)
+		}
+	}
+}
+
+// serveWithRole serves an orchestrator to a caller who has only this role.
+func serveWithRole(t *testing.T, o *apitest.Env, role api.Role) process.Environment {
+	t.Helper()
+	caller, handler := api.Principal{Name: "ada", Roles: []api.Role{role}}, o.Handler()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !caller.MaySend(r) {
+			api.WriteProblem(w, api.NotPermitted, "this request requires another role")
+			return
+		}
+		handler.ServeHTTP(w, r.WithContext(api.WithPrincipal(r.Context(), caller)))
+	}))
+	t.Cleanup(server.Close)
+	return process.Environment{"ONEEFFECT_TASKCTL_ORCHESTRATOR_URL=" + server.URL}
+}
+
+// Earlier releases submitted such a file as one task, as a batch item on one line still does.
+func TestSubmit_DoesNotSplitAListThatRanAsOneTask(t *testing.T) {
+	t.Parallel()
+	o, _ := startOrchestrator(t)
+	env := serveWithRole(t, o, api.Submit)
+	const list, byText = `[{"id":1},{"id":2}]`, `{"value":[{"id":3}]}`
+	submit := func(text string) string { return "submit --type=job --file " + taskFile(t, text) }
+	wrapped, textKey := submit("{\n"+`"value":`+list+"}"), lineKey("", []byte(`{"type": "job", "payload": {"value": [{"id": 3}]}}`))
+	runCases(t, env, []commandCase{
+		{submit(`{"payload":{"value":` + list + "}}"), command.ExitOK, "1 created"},
+		{wrapped, command.ExitUsage, "the whole object was already submitted as one task"},
+		{wrapped, command.ExitUsage, "nothing was submitted; pass --accept-lines 1 to keep it one task"},
+		{wrapped + " --accept-lines=1", command.ExitOK, "0 created, 1 existing"},
+		{submit(list), command.ExitOK, "2 created"},
+		{wrapped + " --idempotency-key=v2", command.ExitOK, "2 created"},
+		{wrapped + " --idempotency-key=v2", command.ExitOK, `each element of "value" is a task: pass --accept-lines 1 to keep the object one task`},
+		{wrapped + " --dry-run", command.ExitOK, `each element of "value" is a task`},
+		{"submit job " + byText + " --idempotency-key=" + textKey, command.ExitOK, "RUNNING"},
+		{submit(byText), command.ExitUsage, "already submitted as one task"},
+	})
+	if sent := len(o.Sent()); sent != 6 {
+		t.Errorf("%d tasks were sent, want 6", sent)
+	}
+}
+
+func TestSubmit_DoesNotSplitAListWhileTheLookupFails(t *testing.T) {
+	t.Parallel()
+	busy := `{"status":503,"problem":` + problemDocument("unavailable", http.StatusServiceUnavailable, "Cosmos DB is busy") + "}"
+	env, _ := stubAPI(t, http.StatusOK, "application/json", `{"results":[`+busy+","+busy+"]}")
+	runCases(t, env, []commandCase{{"submit --type=job --file " + taskFile(t, `{"value":[{"id":1}]}`), command.ExitUnreachable, "Cosmos DB is busy"}})
 }

@@ -77,29 +77,41 @@ func TestOpen_RejectsAListWithoutAHeader(t *testing.T) {
 	}
 }
 
-func TestOpen_RejectsAnObjectAroundAList(t *testing.T) {
+// warningOf returns the warning of a file that must be one task with the payload text.
+func warningOf(t *testing.T, text string, o Options) string {
+	t.Helper()
+	var got []Row
+	for row, err := range allRows(strings.NewReader(text), o) {
+		if got = append(got, row); err != nil || row.Err != nil {
+			t.Fatalf("%s: %v, %v", text, err, row.Err)
+		}
+	}
+	if len(got) != 1 || string(got[0].Submission.Payload) != text {
+		t.Fatalf("%s: got %+v", text, got)
+	}
+	return got[0].Warning
+}
+
+func TestOpen_WarnsOfAnObjectAroundAList(t *testing.T) {
 	const list = `[{"id":1},{"id":2}]`
 	for text, want := range map[string]string{
-		`{"orders":[{"n":1},{"n":2}]}`:                                                          `"orders"`,
-		`{"Documents":[{"n":1},{"n":2}],"_count":2,"_rid":"d9RzAJ=="}`:                          `"Documents"`,
-		`{"d":{"results":` + list + `}}`:                                                        `"d.results"`,
-		`{"data":{"shop":{"orders":` + list + `}},"errors":[]}`:                                 `"data.shop.orders"`,
-		`{"done":true,"records":[{"Id":"a"},{"Id":"b"}],"totalSize":2}`:                         `"records"`,
-		`{"Count":2,"Items":[{"ORDER_ID":{"S":"a"}},{"ORDER_ID":{"S":"b"}}],"ScannedCount":40}`: `"Items"`,
-		`{"data":` + list + `,"error":null,"message":"","status":"ok"}`:                         `"data"`,
-		`{"meta":{"page":1,"size":2,"total":57},"rows":[{"orderNo":1},{"orderNo":2}]}`:          `"rows"`,
-		`{"net":{"0":12,"1":13},"ref":{"0":"A1","1":"A2"}}`:                                     "numbered rows",
-		`{"net":{"4":12,"9":13},"ref":{"4":"A1","9":"A2"}}`:                                     "numbered rows",
-		`{"ref":{"0":"A1","1":"A2"}}`:                                                           "numbered rows",
-		`{"0":{"ref":"A1"},"1":{"ref":"A2"}}`:                                                   "numbered rows",
+		`{"orders":[{"n":1}]}`: `"orders"`,
+		`{"Documents":[{"n":1},{"n":2}],"_count":2,"_rid":"d9RzAJ=="}`: `"Documents"`,
+		`{"data":{"shop":{"orders":` + list + `}},"errors":[]}`:        `"data.shop.orders"`,
+		`{"data":` + list + `,"has_more":true,"object":"list"}`:        `"data"`,
+		`{"hits":{"hits":` + list + `,"total":2},"took":1}`:            `"hits.hits"`,
+		`{"links":[{}],"rows":` + list + `,"tags":["a"]}`:              `"rows"`,
+		`{"customer":"ACME","lines":` + list + `}`:                     `"lines"`,
+		`{"net":{"0":12,"1":13},"ref":{"0":"A1","1":"A2"}}`:            "numbered rows",
+		`{"0":{"ref":"A1"},"1":{"ref":"A2"}}`:                          "numbered rows",
 	} {
-		for _, file := range []string{"\n" + text, "\n" + strings.Replace(text, "{", "{\n", 1)} {
-			if _, err := rows(file, Options{Type: "t"}); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "--accept-lines 2") {
-				t.Errorf("%s: got %v", file, err)
+		for _, file := range []string{text, strings.Replace(text, "{", "{\n", 1)} {
+			if got := warningOf(t, file, Options{Type: "t"}); !strings.Contains(got, want) || !strings.Contains(got, "--accept-lines 1-") {
+				t.Errorf("%s: got %q, want %q", file, got, want)
 			}
-		}
-		if got, err := rows(text, Options{Type: "t", Accept: Lines{{1, 1}}}); err != nil || !slices.Equal(got, []string{"t  " + text}) {
-			t.Errorf("with --accept-lines: got %q, %v", got, err)
+			if got := warningOf(t, file, Options{Type: "t", Accept: Lines{{1, 1}}}); got != "" {
+				t.Errorf("%s with --accept-lines: got %q", file, got)
+			}
 		}
 		if got, err := rows(text+"\n"+text, Options{Type: "t"}); err != nil || !slices.Equal(got, []string{"t  " + text, "t  " + text}) {
 			t.Errorf("as JSON Lines: got %q, %v", got, err)
@@ -110,21 +122,18 @@ func TestOpen_RejectsAnObjectAroundAList(t *testing.T) {
 func TestOpen_AcceptsOneTaskThatHasAList(t *testing.T) {
 	const list = `[{"id":1},{"id":2}]`
 	for _, text := range []string{
-		`{"id":2,"lines":` + list + `}`, `{"orderID":"abc","count":2,"items":` + list + `}`, `{"order_number":2,"items":` + list + `}`,
-		`{"id":1,"order":{"items":` + list + `}}`, `{"order":{"ref":"abc","items":` + list + `}}`, `{"_id":"A1","value":` + list + `}`,
-		`{"order":"A1","lines":` + list + `}`, `{"order":4711,"lines":` + list + `}`, `{"customer":"Ada","items":` + list + `}`,
-		`{"to":["ada@example.com"],"files":` + list + `}`, `{"add":` + list + `,"remove":` + list + `}`,
-		`{"user":"ada","total":2,"items":[{"sku":"x","paid":1},{"sku":"y","paid":1}]}`, `{"items":[{"id":1}]}`, `{"ids":[1,2]}`,
-		`{"quantities":{"101":2,"205":1}}`, `{"from":{"x":1,"y":2},"to":{"x":3,"y":4}}`, `{"id":"a","seats":{"0":"x","1":"y"}}`,
-		`{"payload":{"items":` + list + `}}`, `{}`,
+		`{"id":2,"lines":` + list + `}`, `{"ORDERID":"ABC","items":` + list + `}`, `{"_id":"A1","value":` + list + `}`,
+		`{"id":1,"order":{"items":` + list + `}}`, `{"order":{"id":"abc","items":` + list + `}}`,
+		`{"hasMore":false,"parcels":` + list + `,"shipmentId":"S1"}`, `{"id":"a","seats":{"0":"x","1":"y"}}`,
+		`{"ids":[1,2]}`, `{"items":[]}`, `{"quantities":{"101":2,"205":1}}`, `{}`,
 	} {
-		if got, err := rows(text, Options{Type: "t"}); err != nil || len(got) != 1 || !strings.HasPrefix(got[0], "t  {") {
-			t.Errorf("%s: got %q, %v", text, got, err)
+		if got := warningOf(t, text, Options{Type: "t"}); got != "" {
+			t.Errorf("%s: got %q", text, got)
 		}
 	}
-	const keyed = `{"items":` + list + `,"shop":"north"}`
-	if got, err := rows(keyed, Options{Type: "t", KeyColumn: "shop"}); err != nil || !slices.Equal(got, []string{"t north " + keyed}) {
-		t.Errorf("with --key-column: got %q, %v", got, err)
+	const keyed = `{"hasMore":true,"items":` + list + `,"shop":"north"}`
+	if got := warningOf(t, keyed, Options{Type: "t", KeyColumn: "shop"}); got != "" {
+		t.Errorf("with --key-column: got %q", got)
 	}
 }
 
@@ -143,36 +152,6 @@ func TestOpen_ReadsOnePageButNotSeveral(t *testing.T) {
 	}
 }
 
-func TestOpen_RejectsAPageOfAList(t *testing.T) {
-	const list = `[{"id":1},{"id":2}]`
-	for text, field := range map[string]string{
-		`{"object":"list","data":` + list + `,"has_more":true}`:                    "data",
-		`{"object":"list","data":[],"has_more":false}`:                             "data",
-		`{"kind":"orders","items":[{"id":1}],"nextPageToken":"x"}`:                 "items",
-		`{"count":2,"next":null,"previous":null,"results":` + list + `}`:           "results",
-		`{"tags":["a"],"errors":[],"orders":` + list + `,"pagination":{"page":1}}`: "orders",
-		`{"took":1,"hits":{"total":2,"hits":` + list + `}}`:                        "hits.hits",
-	} {
-		for _, text := range []string{text, strings.Replace(text, "{", "{\n", 1)} {
-			if got, err := rows(text, Options{Type: "t"}); err != nil || len(got) != 1 || !strings.Contains(got[0], `only the array "`+field+`"`) || !strings.Contains(got[0], "--accept-lines 1") {
-				t.Errorf("%s: got %q, %v", text, got, err)
-			}
-			if got, err := rows(text, Options{Type: "t", Accept: Lines{{1, 1}}}); err != nil || len(got) != 1 || !strings.HasPrefix(got[0], "t  {") {
-				t.Errorf("%s with --accept-lines: got %q, %v", text, got, err)
-			}
-		}
-	}
-	for _, payload := range []string{
-		`{"_id":"A1","value":[{"n":1}]}`, `{"items":` + list + `,"total":25}`, `{"documents":` + list + `,"pageSize":"A4"}`,
-		`{"next":"ship","steps":[{"do":"a"},{"do":"b"}]}`, `{"has_more":true,"tags":["a"]}`, `{"hits":` + list + `,"id":1}`,
-		`{"id":"in_1","lines":{"data":` + list + `,"has_more":false}}`,
-	} {
-		if got, err := rows(payload, Options{Type: "t"}); err != nil || !slices.Equal(got, []string{"t  " + payload}) {
-			t.Errorf("the payload %s: got %q, %v", payload, got, err)
-		}
-	}
-}
-
 func TestOpen_RejectsAHeaderInAnArrayOfArrays(t *testing.T) {
 	for _, first := range []string{`["orderId","who"]`, `["ref","net"]`} {
 		text := "[\n" + first + `,["P1",7],["P2",8]]`
@@ -183,7 +162,10 @@ func TestOpen_RejectsAHeaderInAnArrayOfArrays(t *testing.T) {
 			t.Errorf("%s with --accept-lines: got %q, %v", text, got, err)
 		}
 	}
-	for _, text := range []string{`[["P1",7],["P2",8]]`, `[["Ada","x"],["Bo","y"]]`, `[["name",true],["size",false]]`, `[["Ada",null],["Bo",8]]`, `[["name"],"x"]`, `[[],[]]`} {
+	if got, err := rows(`[["orderId","amount"],["A1",12]]`, Options{Type: "t"}); err == nil {
+		t.Errorf("a header above one row: got %q", got)
+	}
+	for _, text := range []string{`[["P1",7],["P2",8]]`, `[["Ada","x"],["Bo","y"]]`, `[["name",true],["size",false]]`, `[["Ada",null],["Bo",8]]`, `[["a","b"],["c",1]]`, `[["name"],"x"]`, `[[],[]]`} {
 		if got, err := rows(text, Options{Type: "t"}); err != nil || len(got) != 2 {
 			t.Errorf("%s: got %q, %v", text, got, err)
 		}

@@ -44,6 +44,7 @@ type Row struct {
 	Submission client.Submission
 	Text       []byte // the row's JSON; nil if the row is only a payload
 	Err        error  // why this row is not a task; the other rows are unaffected
+	Warning    string // why this task may not be one
 	Offset     int64  // the bytes of decoded text up to the end of the row
 
 	// PayloadLF is the payload with LF for each line end, if a CSV value has CR or CRLF.
@@ -69,7 +70,8 @@ func (e ReadError) Unwrap() error { return e.error }
 type File struct {
 	Format  string   // for a reader, such as "JSON Lines"
 	Columns []string // of CSV
-	Notes   []string // what was left out without being requested
+	Notes   []string // what was left out or split without being requested
+	Unsplit *Row     // the task that earlier releases made of a file that is {"value":[…]}
 
 	rows func(yield func(Row) bool) error
 }
@@ -89,7 +91,7 @@ func Open(ctx context.Context, file io.Reader, o Options) (*File, error) {
 	isJSON := false
 	switch head := trim(start); {
 	case len(o.Columns) > 0:
-	case isJSONDocument(head) || mayWrapList(head) || o.doubtEnvelope(start) != nil:
+	case isJSONDocument(head) || mayWrapList(head):
 		isJSON = true
 	case len(head) == 0 || head[0] == '{' || hasObjectLine(head):
 		ends.remember = false

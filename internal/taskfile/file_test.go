@@ -215,20 +215,13 @@ func TestRows_RejectsABadRowAlone(t *testing.T) {
 
 func TestOpen_NotesWhatItLeavesOut(t *testing.T) {
 	for text, want := range map[string]string{
-		"\nOrders\nid,n\nA1,2\n":                       `line 2: skipped as a title: "Orders"`,
-		`{"value":[{}],"@odata.nextLink":"https://x"}`: "one page of a longer list",
+		"\nOrders\nid,n\nA1,2\n": `line 2: skipped as a title: "Orders"`,
+		`{"value":[{}],"@odata.nextLink":"https://x"}`: `line 1: each element of "value" is a task: pass --accept-lines 1 to keep the object one task` +
+			"\nwarning: the file is one page of a longer list: submit the page at its nextLink too",
 	} {
-		if f, err := Open(t.Context(), strings.NewReader(text), Options{Type: "t"}); err != nil || len(f.Notes) != 1 || !strings.Contains(f.Notes[0], want) {
+		if f, err := Open(t.Context(), strings.NewReader(text), Options{Type: "t"}); err != nil || strings.Join(f.Notes, "\n") != want {
 			t.Errorf("%q: got %+v, %v; want %q", text, f, err, want)
 		}
-	}
-}
-
-func TestOpen_RejectsAnObjectAroundAListLongerThanALine(t *testing.T) {
-	element := `{"id":"` + strings.Repeat("x", maxLine/2) + `"}`
-	text := `{"status":"ok","data":[` + "\n" + element + ",\n" + element + ",\n" + element + "\n]}"
-	if got, err := rows(text, Options{Type: "t"}); err == nil || !strings.Contains(err.Error(), `around the list "data"`) {
-		t.Errorf("got %.80q, %v", got, err)
 	}
 }
 

@@ -150,6 +150,9 @@ func (o Options) doubtArrayHeader(f *File) error {
 	if len(sample) < 2 || o.Accept.has(sample[0].line) || !o.isHeader(sample[0], sample[1:]) {
 		return nil
 	}
+	if len(sample) == 2 && !slices.ContainsFunc(sample[0].names(), usualName.MatchString) { // one number below a word is no evidence
+		return nil
+	}
 	return fmt.Errorf("line %d: the first row looks like a header, %s: remove it or save the table as CSV, or pass --accept-lines %[1]d if it is a task", sample[0].line, sample[0].excerpt())
 }
 

@@ -121,10 +121,12 @@ func (o Options) fill(row *Row, text []byte) {
 	if row.Submission, isPayload, row.Err = o.submission(text); !isPayload {
 		row.Text = bytes.Clone(text)
 	}
-	if isPayload && !o.Accept.has(row.Line) {
-		if list := pagedList(text); list != "" {
-			row.Err = fmt.Errorf("it looks like one page of a list: submit only the array %.64q or, if the object is one task, pass --accept-lines %d", list, row.Line)
-		}
+	switch {
+	case !isPayload || o.Accept.has(row.Line) || o.KeyColumn != "" && has(text, o.KeyColumn):
+	case isPage(text):
+		row.Err = fmt.Errorf(`it looks like one page of a list: submit only the array "value" or, if the object is one task, pass --accept-lines %d`, row.Line)
+	case jsontext.Value(text).Kind() == '{':
+		row.Warning = listWarning(text)
 	}
 	if row.Err == nil {
 		row.Err = o.setKey(&row.Submission)

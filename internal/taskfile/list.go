@@ -3,24 +3,21 @@ package taskfile
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
-	"maps"
 	"regexp"
-	"slices"
 	"strings"
 
-	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// wrapper is an object whose only content is an array, as APIs return a list.
+// wrapper is an object whose only content is the array "value", as Azure APIs return a list.
 type wrapper struct {
-	field      string // the array's name
-	start, end int64  // of the array
-	objects    int    // its elements that are objects
-	others     int    // its other elements
-	annotated  bool   // it has a field of OData or of Azure's paging
-	continues  bool   // it links to a next page
+	start, end int64 // of the array
+	objects    int   // its elements that are objects
+	others     int   // its other elements
+	annotated  bool  // it has a field of OData or of Azure's paging
+	continues  bool  // it links to a next page
 }
 
 var (
@@ -59,10 +56,8 @@ func (w *wrapper) readObject(d *jsontext.Decoder) error {
 			value, err = d.ReadValue()
 			w.annotated = w.annotated || annotation.MatchString(name)
 			w.continues = w.continues || strings.HasSuffix(name, "nextLink") && len(value) > 2 && value.Kind() == '"'
-		case w.end > 0 || strings.EqualFold(name, "payload") || strings.EqualFold(name, "tasks"):
-			return errNoWrapper
-		case d.PeekKind() == '[':
-			w.field, err = name, w.readArray(d)
+		case name == "value" && w.end == 0 && d.PeekKind() == '[':
+			err = w.readArray(d)
 		default:
 			return errNoWrapper
 		}
@@ -99,33 +94,13 @@ func mayWrapList(head []byte) bool {
 	return err == nil || errors.Is(err, io.ErrUnexpectedEOF) && w.objects > 0
 }
 
-// pagingField matches the name of a field that leads to further results. A total or a page size
-// is not enough, because an order or a print job has one too.
-var pagingField = regexp.MustCompile(`(?i)^(has_?(more|next)(_?pages?)?|next_?(page|cursor|token|link|records)\w*|continuation_?token|pagination|paging|page_?info)$`)
-
-// pagedList returns the name of the list if a row is one page of an API's response, and otherwise "".
-func pagedList(text []byte) string {
-	if !bytes.ContainsRune(text, '[') {
-		return ""
+// isPage reports whether a row is a wrapper, which only a file of one object may be.
+func isPage(text []byte) bool {
+	if !bytes.Contains(text, []byte(`"value"`)) {
+		return false
 	}
-	if w, err := readWrapper(text); err == nil && w.field == "value" && (w.annotated || w.objects > 0) { // the last page has no link
-		return w.field
-	}
-	fields := fieldsOf(text)
-	if fieldsOf(fields["hits"])["hits"].Kind() == '[' {
-		return "hits.hits"
-	}
-	names := slices.Sorted(maps.Keys(fields))
-	if !slices.ContainsFunc(names, pagingField.MatchString) && (fields["next"] == nil || fields["previous"] == nil) {
-		return ""
-	}
-	longest, name := 0, ""
-	for _, n := range names {
-		if list := fields[n]; list.Kind() == '[' && len(list) > longest && json.Unmarshal(list, new([]struct{})) == nil {
-			longest, name = len(list), n
-		}
-	}
-	return name
+	w, err := readWrapper(text)
+	return err == nil && (w.annotated || w.objects > 0) // the last page has no link
 }
 
 // openJSON reads an array, a sequence of objects, or the array in {"value":[…]}. An array under
@@ -133,14 +108,27 @@ func pagedList(text []byte) string {
 func (o Options) openJSON(text []byte) (*File, error) {
 	f, from := &File{Format: "JSON"}, int64(0)
 	line := lineOf(text, int64(max(0, bytes.IndexByte(text, '{'))))
-	if w, err := readWrapper(text); err == nil && w.field == "value" && !o.Accept.has(line) {
+	if w, err := readWrapper(text); err == nil && !o.Accept.has(line) {
+		f.Unsplit = o.unsplit(trim(text), line)
 		f.Format, text, from = `JSON, the array in "value"`, text[:w.end], w.start
+		f.Notes = []string{fmt.Sprintf(`line %d: each element of "value" is a task: pass --accept-lines %[1]d to keep the object one task`, line)}
 		if w.continues {
-			f.Notes = []string{"warning: the file is one page of a longer list: submit the page at its nextLink too"}
+			f.Notes = append(f.Notes, "warning: the file is one page of a longer list: submit the page at its nextLink too")
 		}
-	} else if err := o.doubtEnvelope(text); err != nil {
-		return nil, err
 	}
 	f.rows = func(yield func(Row) bool) error { return o.jsonRows(text, from, yield) }
 	return f, o.doubtArrayHeader(f)
+}
+
+// unsplit returns a wrapper as one task, or nil if it cannot be one.
+func (o Options) unsplit(text []byte, line int) *Row {
+	if len(text) > maxLine {
+		return nil
+	}
+	row := &Row{Line: line}
+	o.Accept = Lines{{line, line}}
+	if o.fill(row, text); row.Err != nil {
+		return nil
+	}
+	return row
 }
