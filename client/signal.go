@@ -19,6 +19,10 @@ type Signal struct {
 	// IdempotencyKey identifies the signal among those with its name, such as by the id of a
 	// webhook's event. Without it, every call of [Client.Signal] is another signal.
 	IdempotencyKey string
+
+	// CheckFields rejects a non-empty object that sets none of the fields that the waiting workflow
+	// expects. Without it, such a Value is accepted with a warning in the receipt.
+	CheckFields bool
 }
 
 // SignalReceipt confirms that a signal is stored.
@@ -31,8 +35,11 @@ func (c *Client) Signal(ctx context.Context, id string, s Signal) (SignalReceipt
 	if err != nil {
 		return SignalReceipt{}, fmt.Errorf("encode signal %q: %w", s.Name, err)
 	}
+	header := optionalHeader("Idempotency-Key", cmp.Or(s.IdempotencyKey, rand.Text()))
+	if s.CheckFields {
+		header.Set(wire.CheckValueHeader, wire.CheckFields)
+	}
 	return call[SignalReceipt](ctx, c, request{
-		path: executionPath(id) + "/signals/" + url.PathEscape(s.Name), body: json.RawMessage(value),
-		header: optionalHeader("Idempotency-Key", cmp.Or(s.IdempotencyKey, rand.Text())), retry: true,
+		path: executionPath(id) + "/signals/" + url.PathEscape(s.Name), body: json.RawMessage(value), header: header, retry: true,
 	})
 }

@@ -38,6 +38,7 @@ const (
 	Misdirected          Problem = "misdirected"       // an unauthenticated API was called by a non-loopback name
 	InvalidExecution     Problem = "invalid-execution" // well-formed, but not executable
 	KeyReused            Problem = "key-reused"        // the key belongs to another request
+	UnexpectedValue      Problem = "unexpected-value"  // a signal fails the requested check
 	PreconditionRequired Problem = "precondition-required"
 	StoreRefused         Problem = "store-refused" // a retry fails until an operator removes the cause
 	Unavailable          Problem = "unavailable"   // the caller should retry
@@ -60,6 +61,7 @@ var problemStatuses = map[Problem]int{
 	Misdirected:          http.StatusMisdirectedRequest,
 	InvalidExecution:     http.StatusUnprocessableEntity,
 	KeyReused:            http.StatusUnprocessableEntity,
+	UnexpectedValue:      http.StatusUnprocessableEntity,
 	PreconditionRequired: http.StatusPreconditionRequired,
 	Unavailable:          http.StatusServiceUnavailable,
 }
@@ -98,6 +100,7 @@ var rejectionProblems = map[orchestrator.RejectionKind]Problem{
 	orchestrator.StaleVersion:    Changed,
 	orchestrator.WrongState:      NotPossible,
 	orchestrator.Incomplete:      Unavailable,
+	orchestrator.UnexpectedValue: UnexpectedValue,
 }
 
 // asProblem returns the problem of an error whose text is written for the caller.

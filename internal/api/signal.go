@@ -8,7 +8,13 @@ import (
 
 	"oneeffect/internal/message"
 	"oneeffect/internal/orchestrator"
+	"oneeffect/internal/wire"
 )
+
+// signalChecks are selected by wire.CheckValueHeader.
+var signalChecks = map[string]func(*wire.Expected, string, []byte) error{
+	"": nil, wire.CheckFields: wire.CheckSignalFields, wire.CheckStrict: wire.CheckSignal,
+}
 
 func (srv *Server) signal(w http.ResponseWriter, r *http.Request) error {
 	id, err := executionID(r)
@@ -17,8 +23,12 @@ func (srv *Server) signal(w http.ResponseWriter, r *http.Request) error {
 	if err := cmp.Or(err, err2, err3); err != nil {
 		return err
 	}
+	check, known := signalChecks[r.Header.Get(wire.CheckValueHeader)]
+	if !known {
+		return problem{InvalidRequest, "the header Check-Value has an unknown value: use fields or strict, or omit it"}
+	}
 	receipt, err := srv.Orchestrator.Signal(r.Context(), id, orchestrator.SignalRequest{
-		Name: r.PathValue("name"), Value: bytes.TrimSpace(value), Key: unquoteKey(key), By: PrincipalOf(r.Context()).Name,
+		Name: r.PathValue("name"), Value: bytes.TrimSpace(value), Key: unquoteKey(key), By: PrincipalOf(r.Context()).Name, Check: check,
 	})
 	if errors.Is(err, message.ErrNotFound) {
 		return problem{NoSuchResource, "no execution has this id: check it, or submit the execution before you signal it"}

@@ -84,6 +84,21 @@ func TestSignal_RejectionNamesTheCause(t *testing.T) {
 	}
 }
 
+func TestSignal_RejectsAnUnexpectedValueOnlyOnRequest(t *testing.T) {
+	apitest.Run(t, func(_ *testing.T, env *apitest.Env) {
+		env.CreateRunning("82f3", 1)
+		env.PutClaim("82f3", func(c *claim.Claim) {
+			apitest.AwaitsApproval(c)
+			c.Workflow.Wait.Expects.JSON = `{"approved":false}`
+		})
+		env.Post(approval, `{"approve":true}`, http.StatusUnprocessableEntity, "unexpected-value", "Check-Value", "fields")
+		env.Post(approval, `{}`, http.StatusUnprocessableEntity, "the value is empty", "Check-Value", "strict")
+		env.Post(approval, `{"approved":true}`, http.StatusBadRequest, "use fields or strict", "Check-Value", "yes")
+		wantSignals(env, 0, 0)
+		env.Post(approval, `{"approve":true}`, http.StatusAccepted, "the signal was accepted, but")
+	})
+}
+
 func TestSignal_RequiresARunningTaskAndFormat3(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		children := env.CreateFanOut(2)

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"net/http"
 
 	"oneeffect/client"
 	"oneeffect/internal/api"
@@ -15,7 +14,6 @@ import (
 	"oneeffect/internal/message"
 	"oneeffect/internal/servicebus"
 	"oneeffect/internal/standalone"
-	"oneeffect/internal/wire"
 
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
@@ -51,7 +49,7 @@ taskctl get shows the JSON that a waiting workflow expects.
 		if err := cmp.Or(onlyOn(c, existingQueues, "message-type"), err); err != nil {
 			return err
 		}
-		return a.sendSignal(c.Context(), args[0], client.Signal{Name: args[1], IdempotencyKey: cmp.Or(key, rand.Text())}, value, force)
+		return a.sendSignal(c.Context(), args[0], client.Signal{Name: args[1], Value: value, IdempotencyKey: cmp.Or(key, rand.Text()), CheckFields: !force})
 	}, func(c *cobra.Command, args []string) error {
 		value, err := signalValue(c, args)
 		if err != nil {
@@ -113,16 +111,8 @@ func repeatSignal(key string) string {
 	return "send it again with --idempotency-key " + shellWord(key) + ", which signals once; "
 }
 
-func (a *app) sendSignal(ctx context.Context, name string, s client.Signal, value jsontext.Value, force bool) error {
-	s.Value = value
-	r, err := byIDOrKey(ctx, a, name, func(id string) (client.SignalReceipt, error) {
-		if !force {
-			if err := a.checkSignal(ctx, id, s.Name, value); err != nil {
-				return client.SignalReceipt{}, err
-			}
-		}
-		return a.api.Signal(ctx, id, s)
-	})
+func (a *app) sendSignal(ctx context.Context, name string, s client.Signal) error {
+	r, err := byIDOrKey(ctx, a, name, func(id string) (client.SignalReceipt, error) { return a.api.Signal(ctx, id, s) })
 	if err != nil {
 		return adviseSignal(a.apiError(err), s.IdempotencyKey)
 	}
@@ -141,21 +131,6 @@ func (a *app) printSignal(kind string, r client.SignalReceipt) error {
 	return a.Print(r, nil, [][]string{{kind, plain(r.ExecutionID)}, {"signal", plain(r.Name)}, {"result", result}, {"at", formatTime(r.AcceptedAt)}})
 }
 
-// checkSignal rejects a value that the waiting workflow would read as empty. A caller who may
-// signal but not read gets only the API's warning.
-func (a *app) checkSignal(ctx context.Context, id, name string, value jsontext.Value) error {
-	e, err := a.api.Get(ctx, id)
-	if response, ok := errors.AsType[*client.Error](err); ok && (response.Status == http.StatusForbidden || response.Status == http.StatusNotFound) {
-		return nil // the signal has its own response
-	} else if err != nil {
-		return err
-	}
-	if err := wire.CheckSignalFields(e.Expected, name, value); err != nil {
-		return unexpectedSignal(err)
-	}
-	return nil
-}
-
 // adviseSignal replaces advice that is written for submissions.
 func adviseSignal(err error, key string) error {
 	e, ok := errors.AsType[*command.Error](err)
@@ -163,6 +138,9 @@ func adviseSignal(err error, key string) error {
 		return err // nothing was accepted
 	}
 	switch kind, rejected := rejectionKind(err); {
+	case kind == api.UnexpectedValue:
+		r, _ := errors.AsType[rejection](err)
+		return unexpectedSignal(errors.New(r.response.Detail))
 	case kind == api.KeyReused:
 		return &command.Error{Code: e.Code, Err: err, Next: "repeat the original value, or use another --idempotency-key for a separate signal"}
 	case ok && (!rejected || e.Code == command.ExitUnreachable): // it may have been accepted

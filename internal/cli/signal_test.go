@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/handler"
@@ -33,6 +34,27 @@ func TestSignal_WarnsOfADoubtfulValue(t *testing.T) {
 		})
 		signal := "signal 9 approval " + value
 		runCases(t, append(s.env, env...), []commandCase{{signal, command.ExitOK, warning}, {signal + " --queue=shop", command.ExitOK, warning}})
+	}
+}
+
+func TestSignal_RejectsAnUnexpectedValueWithoutTheRoleRead(t *testing.T) {
+	t.Parallel()
+	for _, role := range []api.Role{api.Submit, api.Operate} {
+		o, _ := startOrchestrator(t)
+		o.CreateRunning("9", 1)
+		o.PutClaim("9", func(c *claim.Claim) {
+			apitest.AwaitsApproval(c)
+			c.Workflow.Wait.Expects = journal.Example{JSON: `{"approved":false}`}
+		})
+		const signal = `signal 9 approval {"approve":true}`
+		runCases(t, serveWithRole(t, o, role), []commandCase{
+			{signal, command.ExitUsage, `write it like {"approved":<true|false>} next: nothing was sent: correct the value, or pass --force`},
+			{signal + " --force --idempotency-key=k", command.ExitOK, "warning: the signal was accepted, but"},
+			{signal + " --idempotency-key=k", command.ExitOK, "already accepted"},
+		})
+		if n := len(o.Claim("9").Signals); n != 1 {
+			t.Errorf("with the role %s, %d signals are stored", role, n)
+		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"oneeffect/internal/api"
+	"oneeffect/internal/apierror"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/wire"
 )
@@ -75,21 +76,18 @@ func (s *Server) sendSignal(r *http.Request, id string, form url.Values) (done s
 	if err != nil {
 		return "", err
 	}
-	if !signal.Force && api.PrincipalOf(r.Context()).May(api.Read) { // the API only warns
-		var v api.View
-		if err := s.get(r, executionPath(id), &v); err != nil {
-			return "", err
-		}
-		if err := wire.CheckSignal(v.Expected, signal.Name, signal.Value); err != nil {
-			return "", unexpectedValue(err)
-		}
-	}
 	header := http.Header{}
+	if !signal.Force {
+		header.Set(wire.CheckValueHeader, wire.CheckStrict)
+	}
 	if signal.Key != "" {
 		header.Set("Idempotency-Key", signal.Key)
 	}
 	var receipt wire.SignalReceipt
 	_, err = s.call(r, http.MethodPost, executionPath(id)+"/signals/"+signal.Name, header, signal.Value, &receipt)
+	if p, ok := errors.AsType[*problem](err); ok && p.Type == apierror.TypePrefix+string(api.UnexpectedValue) {
+		return "", unexpectedValue(errors.New(p.Detail))
+	}
 	return signalDone(receipt), err
 }
 

@@ -4,6 +4,7 @@ import (
 	"html"
 	"testing"
 
+	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/test/fixture/apitest"
 )
@@ -34,6 +35,25 @@ func TestSignalForm_ChecksTheValueAndSignalsOnce(t *testing.T) {
 		}
 		if c, err := d.Claims.Read(t.Context(), "order-7"); err != nil || c == nil || len(c.Signals) != 1 || c.Signals[0].Value != `{"approve":true}` {
 			t.Errorf("claim %+v, %v", c, err)
+		}
+	})
+}
+
+func TestSignalForm_ChecksTheValueWithoutTheRoleRead(t *testing.T) {
+	withDashboard(t, func(t *testing.T, d *testDashboard) {
+		d.submit(`{"executionId":"order-7","type":"t","payload":{"a":1}}`)
+		d.PutClaim("order-7", func(c *claim.Claim) {
+			apitest.AwaitsApproval(c)
+			c.Workflow.Wait.Expects.JSON = `{"approved":false}`
+		})
+		form := fill(d.page("order-7"), "signal")
+		d.caller = &api.Principal{Name: "ada", Roles: []api.Role{api.Operate}}
+		for value, want := range map[string]string{`{"approve":true}`: "sets none of the expected fields", "{}": "the value is empty"} {
+			d.expect(d.post("/executions/order-7/signal", form, "name", "approval", "value", value), want, "!Payload")
+		}
+		d.expect(d.post("/executions/order-7/signal", form, "name", "approval", "value", `{"approved":true}`), "?done=signal")
+		if c := d.Claim("order-7"); len(c.Signals) != 1 || c.Signals[0].Value != `{"approved":true}` {
+			t.Errorf("signals %+v", c.Signals)
 		}
 	})
 }

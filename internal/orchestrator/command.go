@@ -146,6 +146,7 @@ const (
 	StaleVersion                  // the Precondition does not hold
 	WrongState                    // the execution's state does not allow the command
 	Incomplete                    // partly applied: the caller should repeat the command
+	UnexpectedValue               // a signal that fails the check that its caller requested
 )
 
 // BrokerError marks a failure of Service Bus. Unmarked failures are those of Cosmos DB.

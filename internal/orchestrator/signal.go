@@ -24,6 +24,9 @@ type SignalRequest struct {
 	Value jsontext.Value // empty: null
 	Key   string         // recognises a repeated request; may be empty
 	By    string
+
+	// Check rejects a new signal whose value would otherwise get a warning. It may be nil.
+	Check func(e *wire.Expected, name string, value []byte) error
 }
 
 // Signal commits a signal as an outbox entry, and succeeds once the claim shows it (E10). The receipt is
@@ -38,7 +41,7 @@ func (o *Orchestrator) Signal(ctx context.Context, id string, req SignalRequest)
 	if err := o.CheckUpgrade(ctx, message.Format3, "signals"); err != nil {
 		return r, err
 	}
-	op := signalling{Orchestrator: o, id: id, signal: s, hasKey: req.Key != ""}
+	op := signalling{Orchestrator: o, id: id, signal: s, hasKey: req.Key != "", check: req.Check}
 	err = o.confirmRejection(func(load loader) error { return op.run(ctx, load) })
 	r = wire.SignalReceipt{ExecutionID: id, Name: s.Name, SignalID: s.ID, AcceptedAt: op.signal.At, Repeated: !op.written, Warning: op.warning}
 	if _, rejected := errors.AsType[Rejection](err); err == nil || rejected || !op.written && !op.repeated {
@@ -58,6 +61,7 @@ type signalling struct {
 	id     string
 	signal journal.Signal
 	hasKey bool
+	check  func(*wire.Expected, string, []byte) error
 
 	written  bool // this request has or may have committed the entry
 	repeated bool // an earlier request has
@@ -99,6 +103,11 @@ func (op *signalling) run(ctx context.Context, load loader) error {
 		}
 		if refusal != nil {
 			return cannotSignal(op.id, refusal)
+		}
+		if op.check != nil && !op.written { // after a write, the signal may still take effect
+			if err := op.check(c.Expected(), op.signal.Name, []byte(op.signal.Value)); err != nil {
+				return Rejection{UnexpectedValue, err.Error()}
+			}
 		}
 		current.ETag, err = op.Store.Signal(ctx, entry, note)
 		op.written = op.written || err == nil || errors.Is(err, message.ErrUnknown)

@@ -40,6 +40,16 @@ func CheckSignalFields(e *Expected, name string, value []byte) error {
 	return signalMisfit(e, name, value, shape.Example.Check)
 }
 
+// CheckValueHeader requests that the API reject a signal instead of warning of its value. Unlike a
+// parameter, a header is ignored by earlier releases, which know no expected values.
+const CheckValueHeader = "Check-Value"
+
+// The values of CheckValueHeader.
+const (
+	CheckFields = "fields" // as CheckSignalFields
+	CheckStrict = "strict" // as CheckSignal
+)
+
 // signalMisfit adds to the error of check what the workflow does with the value.
 func signalMisfit(e *Expected, name string, value []byte, check func(shape.Example, []byte) error) error {
 	example := ShapeOf(e, name)
