@@ -34,7 +34,6 @@ type Offers struct {
 	AssertNewKey bool   // the assertion needs a new key
 	AssertLater  string // why the assertion is not accepted yet
 	Barred       bool   // no action starts another run
-	UndoFirst    bool   // a compensation may have undone nothing, and only the operator can finish that: see Why
 	Wake         bool   // a repeated signal sends the wake-up, which its first sender may have failed to send
 	CannotSend   error  // why the actions that send a message are missing
 
@@ -45,6 +44,12 @@ type Offers struct {
 
 // NeedsNewKey reports whether a replay under the same key would only fetch a stored rejection.
 func (o Offers) NeedsNewKey() bool { return o.Verdict == deadletter.RejectionStored }
+
+// CheckUndone reports whether a compensation acted on an operator's value, so that a discard needs a check: see Why.
+func (o Offers) CheckUndone() bool { return deadletter.AsksToCheckUndone(o.Why) }
+
+// UndoByHand reports whether the compensation that failed acts on an operator's value: see Why.
+func (o Offers) UndoByHand() bool { return deadletter.AsksToUndoByHand(o.Why) }
 
 // SituationOf derives the actions on an execution from the API's advice.
 func SituationOf(v View) Situation {
@@ -59,7 +64,7 @@ func SituationOf(v View) Situation {
 	}
 	undone := v.WorkflowResolve != nil && v.WorkflowResolve.Compensating && v.FailedStep == ""
 	o.Resolve, o.Repair = !a.NoClaim && !undone, a.RepairAllowed
-	if o.UndoFirst = v.needsUndo(a.Verdict); o.UndoFirst || a.Barred || v.Effect == journal.EffectCompensated {
+	if deadletter.LeavesOnlyACheck(a.Why) || a.Barred || v.Effect == journal.EffectCompensated {
 		return Situation{v, o}
 	}
 	o.Replay, o.NewKey = a.Verdict != deadletter.OutcomeUnknown && !v.Uncertain(), a.NewKeyAllowed
@@ -82,7 +87,7 @@ func SituationOfMessage(m deadletter.Message, source Source) Situation {
 	permits := m.Permits()
 	o := Offers{Verdict: m.Verdict, Why: m.Why, Resolve: permits.Resolve, Repair: m.Repairable() == nil, Discard: true, Correction: deadletter.CorrectionOf(m.Claim)}
 	v := viewOfMessage(m, source.Now)
-	if o.UndoFirst = v.needsUndo(m.Verdict); o.UndoFirst || v.Effect == journal.EffectCompensated {
+	if deadletter.LeavesOnlyACheck(m.Why) || v.Effect == journal.EffectCompensated {
 		permits = deadletter.Permits{}
 	}
 	_, plainErr := m.Replay(deadletter.ReplayOptions{NewKey: o.NeedsNewKey()})
@@ -106,7 +111,7 @@ func SituationOfClaim(s claim.Stored, source Source) Situation {
 	c := &s.Claim
 	if c.Status != claim.StatusFailed || c.Failure == nil || c.Discarded() {
 		v := viewOfClaim(c, source.Now)
-		return Situation{v, Offers{Signal: v.readsSignals(), Wake: c.NeedsWakeUp() && c.SignalledInTime() && c.Workflow.Message.ID != ""}}
+		return Situation{v, Offers{Why: deadletter.WhyResolvedSteps(c), Signal: v.readsSignals(), Wake: c.NeedsWakeUp() && c.SignalledInTime() && c.Workflow.Message.ID != ""}}
 	}
 	m := deadletter.Message{Run: c.Run, Dead: delivery.Dead{Reason: c.Failure.Reason, Description: c.Failure.Description}}
 	m.OriginalEnqueuedAt = source.Now
@@ -161,6 +166,8 @@ func (s Situation) Next() Next {
 		return NextCheck
 	case o.CannotSend != nil:
 		return NextUnblock
+	case o.CheckUndone(), o.UndoByHand():
+		return NextJudge
 	case o.Verdict == deadletter.AlreadyDone && !o.Replay:
 		return NextDiscard
 	case o.Repair && s.FailedWith(message.DownstreamRejected, message.InvalidPayload, message.InvalidMessage):
@@ -203,12 +210,6 @@ func (s Situation) Doubted() wire.StepSent {
 // FailedWith reports whether the last failure has one of the reasons.
 func (v View) FailedWith(reasons ...string) bool {
 	return v.Failure != nil && slices.Contains(reasons, v.Failure.Reason)
-}
-
-// needsUndo reports whether nothing is left to run, and a compensation ran without the value of its step.
-func (v View) needsUndo(verdict deadletter.Verdict) bool {
-	return verdict == deadletter.Inert && v.Workflow != nil &&
-		slices.ContainsFunc(v.Workflow.Entries, func(e wire.WorkflowEntry) bool { return e.CompensatedWithoutValue })
 }
 
 // readsSignals reports whether a running workflow is known to wait, and has not started its compensations.

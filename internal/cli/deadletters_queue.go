@@ -155,7 +155,9 @@ func (l *letters) act(ctx context.Context, args []string, pick standalone.Pick, 
 				if done == replayed && r.Verdict == deadletter.Inert && !l.alias && len(selection.IDs) > 0 && !pick.One { // One is a repair
 					op.Warn("dead letter " + r.ID + " is inert, and may return: " + plain(r.Why))
 				}
-				r.Why = l.reason
+				if done != "discarded" || !deadletter.WarnsOfDiscard(r.Why) {
+					r.Why = l.reason
+				}
 			}
 			_ = out.addMessage(r, result) // the end of the stream returns the error
 		}})
@@ -163,7 +165,7 @@ func (l *letters) act(ctx context.Context, args []string, pick standalone.Pick, 
 		for _, e := range slices.SortedFunc(maps.Keys(excluded), func(a, b exclusion) int { return cmp.Compare(a.entity+a.why, b.entity+b.why) }) {
 			fmt.Fprintf(l.app.Stderr, "%s: skipped %d %s\n", e.entity, excluded[e], e.why)
 		}
-		if err == nil && out.count == 0 && !l.matchedOverdue {
+		if err == nil && out.count == 0 && len(excluded) == 0 && !l.matchedOverdue {
 			fmt.Fprintln(l.app.Stderr, "warning: no dead letter matches")
 		}
 		return err

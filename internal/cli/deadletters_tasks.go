@@ -188,7 +188,11 @@ func (a *app) discard(ctx context.Context, id, reason string) error {
 	if err != nil {
 		return err
 	}
-	return a.Print(e.document, nil, [][]string{{a.keyOrID(e.Key, id), "discarded", "the execution stays FAILED with " + plain(e.failureReason())}})
+	outcome := "the execution stays FAILED with " + e.failureReason()
+	if why := e.status.Replay.Why; deadletter.WarnsOfDiscard(why) {
+		outcome += detail(why)
+	}
+	return a.Print(e.document, nil, [][]string{{a.keyOrID(e.Key, id), "discarded", plain(outcome)}})
 }
 
 // bulk applies an action to the dead letters that match the filters. It reports the completed

@@ -21,7 +21,6 @@ import (
 	"oneeffect/internal/servicebus"
 	"oneeffect/internal/standalone"
 	"oneeffect/internal/typestate"
-	"oneeffect/internal/wire"
 )
 
 // putShopClaim stores the claim of a task of the queue "shop" that has no message.
@@ -151,32 +150,13 @@ func TestReplay_WarnsOfAnInertDeadLetter(t *testing.T) {
 func TestResolve_WithoutAValueNamesTheRemedy(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `order {"id":"o1"}`)
-	s.expectOnly(t, "resolve o1 --queue=shop --result-ref=ch_1 --reason=r", command.ExitOK, "taskctl find prints the resolve that corrects the value")
+	s.expectOnly(t, "resolve o1 --queue=shop --result-ref=ch_1 --reason=r", command.ExitOK, "taskctl find shows whether the value can still be corrected")
 }
 
 func TestResolve_WithAnEmptyObjectPromisesNoCorrection(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, `order {"id":"o1"}`)
-	s.expectOnly(t, "resolve o1 --queue=shop --result-ref=ch_1 --value={} --reason=r", command.ExitOK, "check that effect in the downstream before you submit a new task", "corrects the value")
-}
-
-func TestFind_NamesTheStepThatWasCompensatedWithoutItsValue(t *testing.T) {
-	t.Parallel()
-	j := journal.Journal{
-		Plan: journal.Plan{Workflow: true, Idempotent: true}, Resolutions: []journal.Resolution{{Step: "reserve"}},
-		Workflow: &journal.Workflow{Undoing: "no carrier", UndoFinished: true, Entries: []journal.Entry{
-			{Name: "reserve", Ref: "res-1", Value: "{}", Expects: journal.Example{JSON: `{"id":""}`}}, {Name: "release", Kind: journal.KindUndo, Undoes: 1},
-		}},
-	}
-	j.NoteSent("o1", "reserve", wire.Sent{Key: "key-1", KeyIn: "Idempotency-Key"})
-	j.Fail(journal.Failure{Reason: message.WorkflowFailed, Outcome: j.Effect()})
-	for source, got := range findOnBothSources(t, "o1", j) {
-		want := `next: the compensation of step "reserve" (result reference res-1; Idempotency-Key: key-1) ran without the step's value`
-		last := "next: only after you have undone it: taskctl dead-letters discard o1" + source + " --reason TEXT\n"
-		if !strings.Contains(got.errOut, want) || !strings.HasSuffix(got.errOut, last) || strings.Count(got.errOut, "taskctl") != 1 {
-			t.Errorf("got %+v, want %q and only %q", got, want, last)
-		}
-	}
+	s.expectOnly(t, "resolve o1 --queue=shop --result-ref=ch_1 --value={} --reason=r", command.ExitOK, "check that effect in the downstream before you submit a new task", "can still be corrected")
 }
 
 func TestFind_HealthyWaitIsNotPartial(t *testing.T) {

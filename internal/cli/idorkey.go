@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -27,9 +28,12 @@ func byIDOrKey[T any](ctx context.Context, a *app, text string, request func(id 
 	}
 	id, keyErr := a.idOfKey(ctx, text)
 	_, several := errors.AsType[ambiguousKey](keyErr)
+	rejection, _ := errors.AsType[*client.Error](keyErr)
 	switch {
 	case keyErr == nil:
 		return request(id)
+	case rejection != nil && rejection.Status == http.StatusForbidden:
+		return response, command.Failed(fmt.Errorf("no execution has the id %q, and a search by key requires the role read", text), "pass the execution's id, or use a token that has that role")
 	case several, errors.Is(keyErr, client.ErrUnavailable), errors.Is(keyErr, errNoSuchKey) && !errors.Is(err, client.ErrNotFound):
 		return response, keyErr
 	}

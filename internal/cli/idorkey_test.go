@@ -19,6 +19,10 @@ func TestCommands_AcceptTheKeyOfOneExecution(t *testing.T) {
 		switch key := r.URL.Query().Get("key"); {
 		case key == "5004", key == "order/7":
 			fmt.Fprint(w, `{"executions":[{"executionId":"e1"}]}`)
+		case key == "forbidden":
+			w.Header().Set("Content-Type", "application/problem+json")
+			w.WriteHeader(http.StatusForbidden)
+			fmt.Fprint(w, `{"status":403}`)
 		case key != "":
 			fmt.Fprint(w, `{"executions":[{"executionId":"e1"},{"executionId":"e2"}]}`)
 		case strings.HasPrefix(r.URL.Path, "/v1/executions/e1"):
@@ -36,6 +40,9 @@ func TestCommands_AcceptTheKeyOfOneExecution(t *testing.T) {
 	run := func(line, key string) (code int, text string) {
 		got := taskctl(t, nil, strings.Fields(strings.Replace(line, "KEY", key, 1)+" --orchestrator-url="+server.URL)...)
 		return got.code, got.out + got.errOut
+	}
+	if code, text := run("dead-letters discard KEY --reason=r", "forbidden"); code != command.ExitFailed || !strings.Contains(text, "requires the role read") {
+		t.Errorf("a key without the role read: exit %d: %s", code, text)
 	}
 	for line, want := range map[string]int32{
 		"get KEY": 0, "timeline KEY": 0, "watch KEY": 0, "cancel KEY": 1, "signal KEY ok": 1, "resolve KEY --result-ref=r --reason=r": 1,

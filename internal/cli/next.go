@@ -98,6 +98,8 @@ func (t namedTask) next() (lines []string) {
 	}
 	if example := wire.ShapeOf(t.Expected, signal).JSON; example != "" { // it stays out of the command, because its zero values would be accepted
 		like, value = valueLike(example), "--value VALUE"
+	} else if t.WorkflowResolve != nil && t.WorkflowResolve.NeedsValue {
+		value = "--value VALUE"
 	}
 	resolve := []string{"--result-ref REF", value}
 	if t.FailedStep != "" { // without it, a second operator's command would resolve the next step that fails
@@ -122,19 +124,22 @@ func (t namedTask) next() (lines []string) {
 		offer(next == api.NextRepair, "if the payload is wrong", "dead-letters replay", "--payload @FILE")
 	case api.NextJudge:
 		lines = []string{flagNames.Replace(o.Why)}
-		if o.Why == deadletter.WhyUncompensated || o.UndoFirst {
+		if deadletter.LacksCompensation(o.Why) {
 			lines = append(lines, uncompensated(t.Workflow)...)
 		}
 		fix := o.Correction
 		offer(o.Resolve && fix.Step != "", "to correct the value of step "+fix.Step+valueLike(fix.Example), "resolve",
 			"--step "+shellWord(fix.Step), "--result-ref "+shellWord(printableOr(fix.ResultRef, "REF")), "--value VALUE")
-		offer(o.Resolve && value != "" && t.FailedStep != fix.Step, "to supply the result of step "+t.FailedStep+like, "resolve", resolve...)
+		offer(o.Resolve && value != "" && t.FailedStep != fix.Step && !o.UndoByHand(), "to supply the result of step "+t.FailedStep+like, "resolve", resolve...)
+		offer(o.Resolve && o.UndoByHand(), "after you have undone the step yourself", "resolve", resolve...)
 		failsAgain := o.Verdict == deadletter.Inert || fix.Step != ""
-		offer(o.Replay && !failsAgain, "to replay it", "dead-letters replay")
-		offer(o.Discard && !o.UndoFirst, "to discard it", "dead-letters discard")
-		offer(o.Discard && o.UndoFirst, "only after you have undone it", "dead-letters discard")
+		offer(o.Replay && !failsAgain, "to replay it", "dead-letters replay", newKey[o.NeedsNewKey()])
+		offer(o.Discard, whenToDiscard(o), "dead-letters discard")
 		offer(o.Replay && failsAgain, "only if the worker has changed", "dead-letters replay")
 	case api.NextNothing, api.NextUnblock:
+	}
+	if o.CheckUndone() && next != api.NextJudge { // also after a discard
+		lines = append(lines, flagNames.Replace(o.Why))
 	}
 	switch {
 	case o.AssertLater != "":
@@ -147,6 +152,16 @@ func (t namedTask) next() (lines []string) {
 	return lines
 }
 
+func whenToDiscard(o api.Offers) string {
+	switch {
+	case o.UndoByHand():
+		return "only to abandon its remaining compensations"
+	case o.CheckUndone():
+		return "after you have checked that the step is undone"
+	}
+	return "to discard it"
+}
+
 func valueLike(example string) string {
 	if example == "" {
 		return ""
@@ -157,7 +172,7 @@ func valueLike(example string) string {
 // uncompensated returns a line for each step whose effect remains. w may be nil.
 func uncompensated(w *wire.Workflow) (lines []string) {
 	for _, e := range cmp.Or(w, &wire.Workflow{}).Entries {
-		if e.Kind == "step" && e.Outcome == "applied" && !e.CompensatedWithoutValue {
+		if e.Kind == "step" && e.Outcome == "applied" && len(e.CompensatedBy) == 0 {
 			lines = append(lines, "step "+e.Name+" is applied and not compensated"+detail(e.ResultRef))
 		}
 	}

@@ -131,7 +131,7 @@ func (a *app) warnOfResult(e *wire.Expected, r claim.ResolveRequest) {
 	if err == nil {
 		return
 	}
-	consequence := "if a step cannot use it, the task fails, and taskctl find prints the resolve that corrects the value"
+	consequence := "if a step cannot use it, the task fails, and taskctl find shows whether the value can still be corrected"
 	if r.Value != nil && example.Decodes(r.Value) {
 		consequence = "a step or compensation that acts on the empty fields may miss this step's effect, and the value may then no longer be corrected: " +
 			"if the task fails, check that effect in the downstream before you submit a new task"

@@ -30,6 +30,7 @@ type tally struct {
 	deadletter.Progress
 	Listed  map[deadletter.Outcome][]result
 	Unknown deadletter.Progress // counts those that may have had an effect
+	OnTrust deadletter.Progress // counts those with a compensation that acted on an operator's value
 	planned []string            // in a preview, the IDs of the Done
 	err     error               // what stopped the action
 }
@@ -53,6 +54,9 @@ func (a *action) add(r result, total int) {
 	t.Total = max(total, t.Handled())
 	if r.NeedsCheck {
 		t.Unknown.Add(r.Outcome)
+	}
+	if deadletter.AsksToCheckUndone(r.Detail) {
+		t.OnTrust.Add(r.Outcome)
 	}
 	if r.Outcome == deadletter.Done && a.preview {
 		t.planned = append(t.planned, r.ID)

@@ -6,8 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"oneeffect/internal/claim"
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -49,6 +51,31 @@ func TestPages_ShowAnIncident(t *testing.T) {
 				t.Errorf("%s %s: want %q in\n%s", method, step.path, step.want, w.Body)
 			}
 		}
+	})
+}
+
+func TestBulkDiscard_AsksToCheckTheCompensationOfAResolvedStep(t *testing.T) {
+	withDashboard(t, func(t *testing.T, d *testDashboard) {
+		d.failAt("a", journal.Failure{Reason: message.WorkflowFailed, Outcome: journal.EffectCompensated}, func(c *claim.Claim) {
+			c.Steps, c.Plan, c.Resolutions = nil, journal.NoStep(), []journal.Resolution{{Step: "reserve"}}
+			c.Workflow = &journal.Workflow{Undoing: "declined", UndoFinished: true, Entries: []journal.Entry{
+				{Name: "reserve", Ref: "res-1"}, {Name: "release", Kind: journal.KindUndo, Undoes: 1},
+			}}
+		})
+		stored, err := d.Store.Load(t.Context(), "a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		m, err := stored.Execution.Task(1, stored.ETag).Message("a", stored.At)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d.DLQ.Messages = []delivery.Dead{{Sequence: 1, Reason: message.WorkflowFailed, Body: m.Body}}
+
+		const step = "(result reference res-1"
+		d.expect(d.page("a"), step, "First check in the downstream", "!Nothing remains")
+		d.expect(d.post("/dead-letters/discard", url.Values{}, "filter", `{}`), "0 to discard, 1 skipped", step)
+		d.expect(d.post("/dead-letters/discard", url.Values{}, "filter", `{"reason":"WorkflowFailed"}`), "value for 1 of the 1 to discard", step)
 	})
 }
 

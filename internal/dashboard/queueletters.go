@@ -33,7 +33,10 @@ func messageRow(source string, m deadletter.Message) letterRow {
 }
 
 func messageResult(source string, r standalone.Result) result {
-	shown := result{letterRow: messageRow(source, r.Message), Outcome: r.Outcome, NeedsCheck: r.NeedsCheck()}
+	shown := result{letterRow: messageRow(source, r.Message), Outcome: r.Outcome, NeedsCheck: r.MayHaveSucceeded()}
+	if deadletter.WarnsOfDiscard(r.Why) {
+		shown.Detail = r.Why
+	}
 	if r.Err != nil {
 		shown.Detail = r.Err.Error()
 	}

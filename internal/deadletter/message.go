@@ -66,6 +66,9 @@ func (m *Message) Judge(stored *claim.Stored, now time.Time) {
 	default:
 		m.Verdict, m.Why = Inert, whyInert
 	}
+	if m.Verdict != PayloadConflict && !m.replaced() { // otherwise the claim is that of another payload
+		m.Why = withResolvedSteps(m.Why, m.Claim)
+	}
 }
 
 const whyInert = "a replay fails again unless the worker's configuration has changed"
@@ -92,8 +95,8 @@ func (m Message) verdict(now time.Time) (Verdict, string) {
 		return AlreadyDone, "its claim is COMPLETED"
 	case m.replaced():
 		return Inert, m.whyReplaced()
-	case whyUndoFirst(c) != "":
-		return Inert, whyUndoFirst(c)
+	case onlyCheckLeft(c):
+		return Inert, whyNothingLeft
 	case c == nil && m.Reason == message.ClaimMissing && m.Text(delivery.PropertyNotAfter) != "":
 		return HorizonExpired, whyClaimMissing
 	case c == nil && m.Reason == message.ClaimMissing && m.UnverifiedID:
@@ -158,8 +161,11 @@ func (m Message) Version() string {
 }
 
 // NeedsCheck reports whether an operator must check for an effect before a discard.
-func (m Message) NeedsCheck() bool {
-	return NeedsCheck(m.Verdict) || m.Verdict == Safe && inDoubt(m.Claim) || m.Verdict == Inert && whyUndoFirst(m.Claim) != ""
+func (m Message) NeedsCheck() bool { return m.MayHaveSucceeded() || AsksToCheckUndone(m.Why) }
+
+// MayHaveSucceeded reports whether the message's last call may have had an effect.
+func (m Message) MayHaveSucceeded() bool {
+	return NeedsCheck(m.Verdict) || m.Verdict == Safe && inDoubt(m.Claim)
 }
 
 // Lapsed reports whether the message's time to live ended before anything was applied. A replay

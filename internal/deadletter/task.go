@@ -48,7 +48,7 @@ func (t *Task) judge(r Record) {
 		t.Claim = string(r.Claim.Status)
 	}
 	t.Verdict, t.Why = t.verdict(r)
-	t.needsCheck = NeedsCheck(t.Verdict) || t.Verdict == Safe && inDoubt(r.Claim) || t.Why == whyUndoFirst(r.Claim) ||
+	t.needsCheck = NeedsCheck(t.Verdict) || t.Verdict == Safe && inDoubt(r.Claim) || AsksToCheckUndone(t.Why) ||
 		r.ParentCancelled && !r.Execution.Discarded() && t.OfCurrentRun() && r.Effect == journal.EffectUnknown
 }
 
@@ -99,6 +99,14 @@ func (r Record) Advice() *wire.Eligibility {
 
 // verdict returns what a replay of the execution would do, and why.
 func (r Record) verdict() (Verdict, string) {
+	verdict, why := r.replayVerdict()
+	if r.Execution.Status == execution.Failed {
+		why = withResolvedSteps(why, r.Claim)
+	}
+	return verdict, why
+}
+
+func (r Record) replayVerdict() (Verdict, string) {
 	e, c := r.Execution, r.Claim
 	if c == nil {
 		c = &claim.Claim{}
@@ -112,8 +120,8 @@ func (r Record) verdict() (Verdict, string) {
 		return Inert, r.WhyParentCancelled()
 	case e.Status == execution.Cancelled || c.Status == claim.StatusCancelled:
 		return Inert, "the execution was cancelled"
-	case e.Status == execution.Failed && whyUndoFirst(c) != "":
-		return Inert, whyUndoFirst(c)
+	case e.Status == execution.Failed && onlyCheckLeft(c):
+		return Inert, whyNothingLeft
 	case e.Status == execution.Failed && r.Effect == journal.EffectCompensated:
 		return Inert, whyCompensated
 	case r.Now.After(e.NotAfter):

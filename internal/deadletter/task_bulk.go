@@ -41,10 +41,10 @@ func DiscardAll(ctx context.Context, s Source, req BulkRequest, by execution.Ope
 		switch {
 		case t.Status == string(execution.Running) && t.OfCurrentRun():
 			return nil, errors.New("the execution is still RUNNING: wait for the reconciler, or cancel it")
+		case AsksToCheckUndone(t.Why) && !req.Filter.Discards(t.Verdict, t.needsCheck):
+			return nil, errors.New(t.Why + "; then select it by sequence number or failure reason")
 		case t.Verdict == Safe && !req.Filter.Discards(t.Verdict, t.needsCheck):
 			return nil, errors.New("a call may have succeeded: replay it, or select it by sequence number or failure reason")
-		case t.Verdict == Inert && !req.Filter.Discards(t.Verdict, t.needsCheck):
-			return nil, errors.New(t.Why + "; then select it by sequence number, verdict or failure reason")
 		case !req.Filter.Discards(t.Verdict, t.needsCheck):
 			return nil, errors.New("a call may have succeeded: check the downstream, then resolve it, or select it by sequence number, verdict or failure reason")
 		}
@@ -82,6 +82,8 @@ func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error
 			result.Detail = describe(r.Err)
 		case !discard && (t.Reason == message.InvalidPayload || t.Reason == message.WorkflowFailed || t.Reason == message.WorkflowStopped):
 			result.Detail = t.Why // warns that the replay fails again
+		case WarnsOfDiscard(t.Why):
+			result.Detail = t.Why
 		}
 		response.Results, response.Done, response.Skipped, response.Failed = append(response.Results, result), p.Done, p.Skipped, p.Failed
 		return nil

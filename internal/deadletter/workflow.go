@@ -6,7 +6,6 @@ import (
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/message"
-	"oneeffect/internal/wire"
 )
 
 // whyClaimMissing starts the advice for a workflow that has failed with message.ClaimMissing.
@@ -14,33 +13,12 @@ const whyClaimMissing = "the workflow's claim is missing, so any of its steps ma
 
 const whyCompensated = "every applied step was compensated, so nothing is left to replay: discard it, then submit a new task with another key to try again"
 
-// whyUndoFirst is the advice for a workflow that has finished its compensations, and ran one without
-// the value of its step. It is "" for any other claim, and for nil.
-func whyUndoFirst(c *claim.Claim) string {
-	if c == nil || c.Status != claim.StatusFailed || c.Workflow == nil || !c.Workflow.UndoFinished {
-		return ""
-	}
-	var steps []string
-	for i, e := range c.Workflow.Entries {
-		if !c.CompensatedWithoutValue(i) {
-			continue
-		}
-		facts := "result reference " + e.Ref
-		if sent := wire.Describe(c.Workflow.SentBy(c.ID, e)); sent != "" {
-			facts += "; " + sent
-		}
-		steps = append(steps, fmt.Sprintf("step %q (%s)", e.Name, facts))
-	}
-	if steps == nil {
-		return ""
-	}
-	return "the compensation of " + strings.Join(steps, " and of ") + " ran without the step's value, which a resolve left empty, so it may have undone nothing: " +
-		"check the downstream and undo the step there, before you discard this task or submit a new one"
-}
-
-// WhyUncompensated is the advice for the one Inert verdict that a replay by id can change.
-const WhyUncompensated = "its compensations have finished, but an applied step has none: undo that step yourself if necessary, then discard it; " +
+// whyUncompensated is the advice for the one Inert verdict that a replay by id can change.
+const whyUncompensated = "its compensations have finished, but an applied step has none: undo that step yourself if necessary, then discard it; " +
 	"a replay by id runs only compensations that were added since, for steps before the compensated ones"
+
+// LacksCompensation reports whether advice is for a workflow with an applied step that has no compensation.
+func LacksCompensation(why string) bool { return strings.HasPrefix(why, whyUncompensated) }
 
 // judgeWorkflow returns the verdict of a failed workflow whose replay cannot repeat an effect.
 // The advice is empty if a replay simply retries the pending step.
@@ -49,7 +27,7 @@ func judgeWorkflow(c *claim.Claim) (Verdict, string) {
 	step, pending := c.PendingStep()
 	switch {
 	case c.FunctionFailed() && w.Undoing != "":
-		return Inert, WhyUncompensated
+		return Inert, whyUncompensated
 	case c.FunctionFailed():
 		return Safe, "the workflow function returned an error: a replay gives it the same recorded results, so it fails again unless the function has changed"
 	case !pending && w.LacksValue() && c.Resolved(c.StepToResolve()):
@@ -59,7 +37,7 @@ func judgeWorkflow(c *claim.Claim) (Verdict, string) {
 	case reason == message.WorkflowStopped:
 		return Safe, "the workflow function broke a rule or a limit: correct the cause in the error, and a replay continues after the recorded steps"
 	case w.UndoFinished:
-		return Inert, WhyUncompensated
+		return Inert, whyUncompensated
 	case pending && w.Undoing != "":
 		return Safe, fmt.Sprintf("a replay retries compensation %q and runs those after it; the task then fails with the workflow's own error", step.Name)
 	case w.Undoing != "":

@@ -67,7 +67,7 @@ func WorkflowOf(c *claim.Claim) *wire.Workflow {
 			}
 			if undone := entryAt(w, stored.Undoes); undone != nil {
 				e.Undoes, undone.CompensatedBy = undone.Name, append(undone.CompensatedBy, e.Name)
-				if undone.CompensatedWithoutValue = c.CompensatedWithoutValue(stored.Undoes - 1); !undone.CompensatedWithoutValue {
+				if c.Undone(stored.Undoes - 1) {
 					undone.Outcome = outcomeCompensated
 				}
 			}

@@ -47,7 +47,7 @@ var rowMarks = map[string]Mark{
 func entryRow(e wire.WorkflowEntry, number int) Row {
 	row := Row{Number: number, Name: e.Name, Kind: e.Kind, Outcome: e.Outcome, At: e.At, Mark: rowMarks[e.Outcome], Data: string(e.Value)}
 	undone := "undone by "
-	if e.CompensatedWithoutValue {
+	if e.Outcome != outcomeCompensated {
 		undone = "its value was missing for "
 	}
 	notes := []string{prefixed("undoes ", e.Undoes), prefixed(undone, strings.Join(e.CompensatedBy, ", ")), prefixed("sent by ", e.SentBy)}

@@ -251,19 +251,23 @@ func (w *Workflow) LacksValue() bool {
 	return n > 0 && w.Entries[n-1].IsStep() && w.Entries[n-1].Problem != ""
 }
 
-// Undone reports whether a compensation has undone the entry with the given index.
-func (j *Journal) Undone(index int) bool {
-	return slices.ContainsFunc(j.entries(), func(e Entry) bool { return e.Undoes == index+1 }) && !j.CompensatedWithoutValue(index)
+// Compensated reports whether a compensation of the entry with the given index has been applied.
+func (j *Journal) Compensated(index int) bool {
+	return slices.ContainsFunc(j.entries(), func(e Entry) bool { return e.Undoes == index+1 })
 }
 
-// CompensatedWithoutValue reports whether an operator resolved the entry with the given index with a value
-// that sets no expected field, and a worker then ran its compensation. That call may have named no resource
-// and still succeeded, so it proves nothing. A compensation that an operator resolved is their own statement.
-func (j *Journal) CompensatedWithoutValue(index int) bool {
-	step := j.Workflow.Entries[index]
-	anyFields := step.Expects.JSON == "" && !step.KeepsPath // its type has no example, or its worker recorded none
-	return j.Resolved(step.Name) && (step.Expects.Unset([]byte(step.Value)) || anyFields && step.Value == "{}") &&
+// CompensatedOnTrust reports whether an operator resolved the entry with the given index, and a worker then
+// ran its compensation. With a wrong result, that call may have named no resource and still succeeded.
+// A compensation that an operator resolved is their own statement.
+func (j *Journal) CompensatedOnTrust(index int) bool {
+	return j.Resolved(j.Workflow.Entries[index].Name) &&
 		slices.ContainsFunc(j.Workflow.Entries, func(e Entry) bool { return e.Undoes == index+1 && !j.Resolved(e.Name) })
+}
+
+// Undone is Compensated, unless the compensation acted on an operator's value that set nothing expected.
+func (j *Journal) Undone(index int) bool {
+	step := j.Workflow.Entries[index]
+	return j.Compensated(index) && (!j.CompensatedOnTrust(index) || !step.Expects.Unset([]byte(step.Value)))
 }
 
 // FinalEffect is the effect of a workflow that has failed and has no compensation left to run.

@@ -168,7 +168,8 @@ func TestFinalEffect_DoesNotCountACompensationWithoutTheValue(t *testing.T) {
 	}{
 		"resolved as empty":         {Entry{Value: `{}`, Expects: expects}, []Resolution{{Step: "reserve"}}, EffectPartial},
 		"forced":                    {Entry{Value: `{"ref":"r"}`, Expects: expects}, []Resolution{{Step: "reserve"}}, EffectPartial},
-		"no example was recorded":   {Entry{Value: `{}`}, []Resolution{{Step: "reserve"}}, EffectPartial},
+		"no example was recorded":   {Entry{Value: `{}`}, []Resolution{{Step: "reserve"}}, EffectCompensated},
+		"a result of type struct{}": {Entry{Value: `{}`, Expects: Example{JSON: `{}`}}, []Resolution{{Step: "reserve"}}, EffectCompensated},
 		"resolved with its value":   {Entry{Value: `{"id":"r"}`, Expects: expects}, []Resolution{{Step: "reserve"}}, EffectCompensated},
 		"no listed step reads it":   {Entry{Value: `{}`, KeepsPath: true}, []Resolution{{Step: "reserve"}}, EffectCompensated},
 		"the downstream's own":      {Entry{Value: `{}`}, nil, EffectCompensated},

@@ -48,39 +48,34 @@ func (e Example) CheckResult(value []byte) error {
 	if e.IsCopy(value) && strings.Contains(e.JSON, `:""`) {
 		return errors.New("the value is only the example: fill in its empty strings")
 	}
-	if err := e.Check(value); err != nil || !e.misses(decode([]byte(e.JSON)), withoutEmptyStrings(decode(value))) {
+	if err := e.Check(value); err != nil {
 		return err
 	}
-	return errors.New("every expected field of the value is empty: fill in its empty strings")
-}
-
-// Unset reports whether a handler that reads value gets nothing for any field of the example, as from
-// {} or no value. False or zero can be a real result.
-func (e Example) Unset(value []byte) bool {
-	hasFields := e.HasValues() || e.Nullable // a map has, and struct{} has not
-	return hasFields && (e.CheckResult(value) != nil || !e.fills(decode([]byte(e.JSON)), withoutEmptyStrings(decode(value))))
-}
-
-func (e Example) fills(want, got any) bool {
-	fields, _ := want.(map[string]any)
-	switch got := got.(type) {
-	case map[string]any:
-		for expected, inner := range fields {
-			for name, value := range got {
-				if e.names(name, expected) && e.fills(inner, value) {
-					return true
-				}
-			}
-		}
-		return len(fields) == 0 && len(got) > 0
-	case []any:
-		var item any
-		if items, _ := want.([]any); len(items) > 0 {
-			item = items[0]
-		}
-		return slices.ContainsFunc(got, func(value any) bool { return e.fills(item, value) })
+	got := withoutEmptyStrings(decode(value))
+	if fields, _ := got.(map[string]any); e.misses(decode([]byte(e.JSON)), got) || e.isMap() && len(fields) > 0 && allNull(fields) {
+		return errors.New("every expected field of the value is empty: fill in its empty strings")
 	}
-	return got != nil && len(fields) == 0
+	return nil
+}
+
+// Unset reports whether value certainly sets nothing that the example expects, as {} or no value does.
+// False or zero can be a real result.
+func (e Example) Unset(value []byte) bool {
+	got := withoutEmptyStrings(decode(value))
+	fields, isObject := got.(map[string]any)
+	return (e.HasValues() || e.isMap()) && (got == nil || isObject && len(fields) == 0 || e.CheckResult(value) != nil)
+}
+
+// isMap tells a map, which expects any field, from struct{}, which expects none.
+func (e Example) isMap() bool { return e.JSON == "{}" && e.Nullable }
+
+func allNull(fields map[string]any) bool {
+	for _, value := range fields {
+		if value != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // withoutEmptyStrings replaces them with null, in place.

@@ -157,16 +157,22 @@ func TestCheckResult_EmptyStringSetsNoField(t *testing.T) {
 	}
 }
 
+func TestCheckResult_RejectsAMapOfEmptyStrings(t *testing.T) {
+	for value, accepted := range map[string]bool{`{"id":""}`: false, `{"id":"","url":""}`: false, `{"id":"","url":"u"}`: true, `{}`: true, `null`: true} {
+		if err := Of[map[string]string]().CheckResult([]byte(value)); (err == nil) != accepted {
+			t.Errorf("%s: %v", value, err)
+		}
+	}
+}
+
 func TestUnset_ReportsAValueThatGivesTheHandlerNothing(t *testing.T) {
-	type nested struct{ Item base }
 	for _, test := range []struct {
 		example    Example
 		unset, set []string
 	}{
-		{Of[base](), []string{``, `null`, `{}`, `{"other":1}`, `{"name":""}`, `{"ID":0,"Name":""}`, `7`}, []string{`{"id":0}`, `{"name":"a"}`}},
-		{Of[nested](), []string{`{"item":{}}`}, []string{`{"item":{"id":1}}`}},
-		{Of[[]base](), []string{`[]`, `[{}]`}, []string{`[{"id":1}]`}},
-		{Of[map[string]string](), []string{`{}`}, []string{`{"id":"a"}`}},
+		{Of[base](), []string{``, `null`, `{}`, `{"other":1}`, `{"name":""}`, `{"ID":0,"Name":""}`}, []string{`{"id":0}`, `{"name":"a"}`}},
+		{Of[[]base](), []string{`null`, `[{"other":1}]`}, []string{`[]`, `[{"id":1}]`}},
+		{Of[map[string]string](), []string{`{}`, `{"id":""}`}, []string{`{"id":"a"}`}},
 		{Of[string](), []string{`""`}, []string{`"a"`}},
 		{Of[bool](), nil, []string{`false`}},
 		{Of[struct{}](), nil, []string{``, `{}`}},

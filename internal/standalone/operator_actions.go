@@ -169,8 +169,8 @@ func (o *Operator) Discard(ctx context.Context, a Action) (deadletter.Progress, 
 				}
 				return nil
 			}, nil
-		case r.Verdict == deadletter.Inert:
-			return nil, excludedError("a compensation may have undone nothing: follow the advice of each, then select them by ID, --verdict or --failure")
+		case deadletter.AsksToCheckUndone(r.Why):
+			return nil, excludedError("a compensation acted on the value that an operator supplied: check in the downstream that the step is undone, then select them by ID or --failure")
 		case r.Verdict == deadletter.Safe:
 			return nil, excludedError("a call may have succeeded: replay them, or select them by ID or --failure")
 		}

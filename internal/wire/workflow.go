@@ -34,10 +34,6 @@ type WorkflowEntry struct {
 	CompensatedBy []string       `json:"compensatedBy,omitempty"` // of a step: its applied compensations
 	Resolution    StepResolution `json:"resolution,omitzero"`     // if an operator supplied the result
 	SentBy        string         `json:"sentBy,omitzero"`         // of a signal
-
-	// CompensatedWithoutValue reports that the step's compensation ran with an operator's value that sets no
-	// expected field. Its Outcome stays applied.
-	CompensatedWithoutValue bool `json:"compensatedWithoutValue,omitzero"`
 }
 
 // Rejection is the error that a workflow got from a step.

@@ -15,6 +15,15 @@ var (
 func (s step) undoneBy(undo step) step { s.undo = &undo; return s }
 func (s step) onlyIf(when string) step { s.when = when; return s }
 
+const checkUndone = "check in the downstream that the step is undone"
+
+func resolveShipAndRejectMail(s *system, value string) {
+	s.api.script("mail", status(422))
+	replies("ship", loseResponse)(s)
+	s.await("a")
+	s.resolves("a", resolution{ref: "parcel-7", value: value})
+}
+
 // whenScenarios check the conditions of YAML steps.
 var whenScenarios = []scenario{
 	{
@@ -138,6 +147,33 @@ var compensateScenarios = []scenario{
 			s.drain()
 		},
 		want: undone("charge refund"),
+	},
+	{
+		name: "resolved step needs a check", handler: steps(recallableShip, mail), want: undone("ship recall"),
+		play: func(s *system) {
+			resolveShipAndRejectMail(s, `{"id":"another-parcel"}`)
+			s.advises("a", `the compensation of step "ship" (result reference parcel-7`)
+			s.advises("a", checkUndone)
+		},
+	},
+	{
+		name: "step resolved with an empty value", needs: needs(workflows), handler: steps(recallableShip, mail),
+		want: outcome{failed, "DownstreamRejected", partial, inert, "ship recall"},
+		play: func(s *system) {
+			resolveShipAndRejectMail(s, "{}")
+			s.advises("a", checkUndone)
+		},
+	},
+	{
+		name: "rejected compensation of a resolved step", handler: steps(refundableCharge, recallableShip, mail), want: undone("charge ship refund"),
+		play: func(s *system) {
+			s.api.script("recall", status(404))
+			resolveShipAndRejectMail(s, `{"id":"another-parcel"}`)
+			s.advises("a", `compensation "recall" acts on the result that an operator supplied for step "ship"`)
+			s.advises("a", "undo the step in the downstream yourself, then resolve the compensation")
+			s.resolves("a", resolution{step: "recall", ref: "by-hand"})
+			s.advises("a", "every applied step was compensated")
+		},
 	},
 
 	{name: "401 waits", handler: steps(refundableCharge, mail), play: replies("mail", status(401), ok), want: done("charge mail")},

@@ -242,36 +242,17 @@ var operatedWorkflowScenarios = []scenario{
 		},
 	},
 	{
-		name: "compensation of a step resolved with an empty value", needs: needs(workflows), handler: shipChargeAndDecline(true),
-		want: outcome{failed, "WorkflowFailed", partial, inert, "ship charge refund release"},
-		play: func(s *system) {
-			replies("ship", loseResponse)(s)
-			s.await("a")
-			s.resolves("a", resolution{ref: "parcel-7", value: "{}"})
-			s.advises("a", `the compensation of step "ship" (result reference parcel-7`)
-			s.advises("a", "check the downstream and undo the step there")
-		},
-	},
-	{
-		name: "bulk discard skips a compensation without a value", needs: needs(signalAPI), handler: shipChargeAndDecline(true),
-		want: outcome{failed, "WorkflowFailed", partial, inert, "ship charge refund release"},
-		play: func(s *system) {
-			replies("ship", loseResponse)(s)
-			s.await("a")
-			s.resolves("a", resolution{ref: "parcel-7", value: "{}"})
-			s.await("a")
-			bulk, err := s.orchestrator().DiscardDeadLetters(s.Context(), client.BulkRequest{Reason: "test"})
-			s.require(err == nil && bulk.Done == 0 && bulk.Skipped == 1, "bulk discard: %+v, %v", bulk, err)
-		},
-	},
-	{
-		name: "compensation of a step resolved with its value", needs: needs(workflows), handler: shipChargeAndDecline(true),
+		name: "bulk discard checks a compensated resolve", needs: needs(signalAPI), handler: shipChargeAndDecline(true),
 		want: outcome{failed, "WorkflowFailed", "compensated", inert, "ship charge refund release"},
 		play: func(s *system) {
 			replies("ship", loseResponse)(s)
 			s.await("a")
 			s.resolves("a", foundParcel)
-			s.advises("a", "with another key")
+			s.await("a")
+			bulk, err := s.orchestrator().DiscardDeadLetters(s.Context(), client.BulkRequest{Reason: "test"})
+			s.require(err == nil && bulk.Done == 0 && bulk.Skipped == 1, "bulk discard: %+v, %v", bulk, err)
+			bulk, err = s.orchestrator().DiscardDeadLetters(s.Context(), client.BulkRequest{Reason: "test", DryRun: true, Filter: client.Filter{Reason: "WorkflowFailed"}})
+			s.require(err == nil && bulk.Done == 1 && strings.Contains(bulk.Results[0].Detail, checkUndone), "discard by reason: %+v, %v", bulk, err)
 		},
 	},
 	{

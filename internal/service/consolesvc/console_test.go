@@ -288,6 +288,26 @@ func TestConsole_OffersNoReplayOfACompensatedTask(t *testing.T) {
 	})
 }
 
+func TestConsole_AsksToCheckTheCompensationOfAResolvedStep(t *testing.T) {
+	withConsole(t, func(c *console) {
+		c.send("orders", `{"id":1}`)
+		record := c.conns.Cosmos.Claims().Record(standalone.ClaimID("orders", "", "1"))
+		stored, err := record.Read(c.Context())
+		c.Must(err)
+		stored.Claim.Failure.Outcome, stored.Claim.Plan, stored.Claim.Resolutions = journal.EffectCompensated, journal.NoStep(), []journal.Resolution{{Step: "reserve"}}
+		stored.Claim.Workflow = &journal.Workflow{Undoing: "declined", UndoFinished: true, Entries: []journal.Entry{
+			{Name: "reserve", Ref: "res-1"}, {Name: "release", Kind: journal.KindUndo, Undoes: 1},
+		}}
+		_, err = record.Replace(c.Context(), stored.Claim, stored.ETag)
+		c.Must(err)
+
+		const step = "(result reference res-1"
+		c.expect(c.request("/message?source=orders&id=1", nil), step, "First check in the downstream", "!Nothing remains")
+		preview := c.request("/dead-letters/discard", url.Values{"source": {"orders"}, "filter": {`{"reason":"` + stored.Claim.Failure.Reason + `"}`}})
+		c.expect(preview, "value for 1 of the 1 to discard", step, "!may have succeeded")
+	})
+}
+
 const afterFix = "Replay after a worker fix…"
 
 func TestConsole_OffersNoPlainReplayOfUnreadableMessagesOnSeveralPages(t *testing.T) {
