@@ -143,6 +143,7 @@ func (r *Registrar) join(ctx context.Context) error {
 		return err
 	}
 	r.setClock(stored.at)
+	r.last.Since = stored.Since(r.last)
 	record := stored.With(r.entry())
 	document, err := encode(workersItem{ID: workersID, Record: record, TTL: int32(registry.Retention / time.Second)})
 	if err != nil {

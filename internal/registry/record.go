@@ -29,7 +29,8 @@ type Record struct {
 // StoredSetup is a Setup and the worker that wrote it last.
 type StoredSetup struct {
 	Setup
-	Last Worker `json:"last"`
+	Last  Worker    `json:"last"`
+	Since time.Time `json:"since,omitzero"` // when its first worker started; a worker of 5082a43 erases it
 }
 
 // StoredWorker is a Worker and the id of its Setup.
@@ -43,6 +44,7 @@ type Entry struct {
 	Process string // random, because the workers of one host have the same default id
 	Setup   Setup
 	Worker  Worker
+	Since   time.Time // see Record.Since
 }
 
 // SetupID is the same for equal setups.
@@ -52,7 +54,9 @@ func (e Entry) SetupID() string {
 }
 
 // StoredSetup returns the value for Record.Setups.
-func (e Entry) StoredSetup() StoredSetup { return StoredSetup{e.Setup, e.Worker} }
+func (e Entry) StoredSetup() StoredSetup {
+	return StoredSetup{e.Setup, e.Worker, cmp.Or(e.Since, e.Worker.StartedAt)}
+}
 
 // StoredWorker returns the value for Record.Workers.
 func (e Entry) StoredWorker() StoredWorker { return StoredWorker{e.Worker, e.SetupID()} }
@@ -95,12 +99,17 @@ func (r Record) Fleet(now time.Time) Fleet {
 			workers = []Worker{s.Last}
 		}
 		if !s.expired(now) {
-			f.Registrations = append(f.Registrations, Registration{s.Setup, workers})
+			f.Registrations = append(f.Registrations, Registration{s.Setup, workers, s.since()})
 		}
 	}
 	slices.SortStableFunc(f.Registrations, func(a, b Registration) int { return cmp.Compare(a.Source(), b.Source()) })
 	return f
 }
+
+// Since returns when the first known worker with the entry's Setup started, or the zero time.
+func (r Record) Since(e Entry) time.Time { return r.Setups[e.SetupID()].since() }
+
+func (s StoredSetup) since() time.Time { return cmp.Or(s.Since, s.Last.StartedAt) }
 
 func (s StoredSetup) expired(now time.Time) bool { return now.Sub(s.Last.LastSeen) > Retention }
 

@@ -108,7 +108,8 @@ func (w Worker) Live(now time.Time) bool { return !w.Stopped && now.Sub(w.LastSe
 // Registration is a Setup and the workers that have it.
 type Registration struct {
 	Setup
-	Workers []Worker // the live ones, or else the last one; never empty; the most recently seen first
+	Workers []Worker  // the live ones, or else the last one; never empty; the most recently seen first
+	Since   time.Time // when its first known worker started
 }
 
 // Live reports whether a worker with this Setup is running.

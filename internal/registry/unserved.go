@@ -37,6 +37,26 @@ func (f Fleet) CountLive(source, taskType string) (n int) {
 	return n
 }
 
+// Expects reports whether a worker that has the type may be restarting. It has run beside a Setup that
+// is live, which therefore is not its replacement. Its Grace starts when it stops, or when the source
+// has a worker again.
+func (f Fleet) Expects(source, taskType string) bool {
+	oldestSetup, resumed := f.Now, f.Now
+	for _, r := range f.Of(source) {
+		for _, w := range r.Workers {
+			if w.Live(f.Now) {
+				oldestSetup = slices.MinFunc([]time.Time{oldestSetup, r.Since}, time.Time.Compare)
+				resumed = slices.MinFunc([]time.Time{resumed, w.StartedAt}, time.Time.Compare)
+			}
+		}
+	}
+	return slices.ContainsFunc(f.having(source, taskType), func(r Registration) bool {
+		last := r.Workers[0].LastSeen
+		ranBeside := last.Sub(oldestSetup) > time.Second // the clock of Cosmos DB has whole seconds
+		return ranBeside && f.Now.Sub(message.Latest(last, resumed)) <= Grace
+	})
+}
+
 func (f Fleet) having(source, taskType string) []Registration {
 	return slices.DeleteFunc(f.Of(source), func(r Registration) bool { return taskType != "" && !r.has(taskType) })
 }

@@ -33,7 +33,7 @@ type Worker struct {
 	StoreMessage func(ctx context.Context, id string, encoded []byte, retention time.Duration) error
 	// Peers counts the live workers of the same source that have a type, and all of them. nil means that none has it.
 	// It returns an error, and its last result, while the registrations cannot be read.
-	// The counts are no older than since.
+	// The counts are no older than since, and include a worker that may be restarting.
 	Peers func(ctx context.Context, taskType string, since time.Time) (having, live int, err error)
 
 	BusyWait       time.Duration // how long a delivery waits for another worker's lease to expire

@@ -19,14 +19,14 @@ import (
 var handOnSources = map[string]standalone.Source{"queue": ordersQueue, "sessions": sessionQueue, "retry queue": shipping, "in place": billing}
 
 // earlierWorker starts a worker that has customer.create, and lacks letter.print.
-func (w *world) earlierWorker(id string, s standalone.Source) {
+func (w *world) earlierWorker(id string, s standalone.Source) (stop func()) {
 	w.t.Helper()
 	args, env, deps := w.commandLine(id)
 	cfg, err := workersvc.Parse(append(args, "-probes=", "-format=json", "-key=.body.for", "-queue", s.Queue, "-topic", s.Topic, "-subscription", s.Subscription, "-retry-queue", s.RetryQueue), env, io.Discard)
 	w.Must(err)
 	first, _, _ := strings.Cut(handlers, "- type: letter.print")
 	cfg.HandlersYAML = []byte(first)
-	w.run(workersvc.New(cfg, deps))
+	return w.run(workersvc.New(cfg, deps))
 }
 
 func deliveredTo(worker string) func(control.Event) bool {
@@ -74,6 +74,55 @@ func TestHandOn_SeesAWorkerThatHasJustStarted(t *testing.T) {
 		w.drain(ordersQueue)
 		w.wantLedger("/letters", 20, 20)
 	})
+}
+
+func TestHandOn_WaitsForAWorkerThatRestarts(t *testing.T) {
+	for name, s := range handOnSources {
+		for _, all := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/all=", all), func(t *testing.T) {
+				inStandaloneWorld(t, func(_ *testing.T, w *world) {
+					stopOther := w.earlierWorker("worker-1", s)
+					_, stop := w.standaloneWorker("worker-2", s)
+					time.Sleep(10 * time.Second)
+					if stop(); all {
+						stopOther()
+						time.Sleep(time.Hour)
+						w.earlierWorker("worker-3", s)
+						time.Sleep(time.Second)
+						w.earlierWorker("worker-4", s)
+					}
+					for n := range 5 {
+						w.produce(s, foreign(standalone.FormatJSON, "letter.print", fmt.Sprint(n)))
+					}
+					time.Sleep(time.Minute)
+					w.standaloneWorker("worker-5", s)
+					w.drain(s)
+					w.wantLedger("/letters", 5, 5)
+				})
+			})
+		}
+	}
+}
+
+func TestHandOn_DeadLettersATypeThatWasRemoved(t *testing.T) {
+	for name, overlap := range map[string]time.Duration{"replaced": 0, "rolled out": 10 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			inStandaloneWorld(t, func(_ *testing.T, w *world) {
+				_, stop := w.standaloneWorker("worker-1", ordersQueue)
+				if time.Sleep(10 * time.Second); overlap == 0 {
+					stop()
+				}
+				w.earlierWorker("worker-2", ordersQueue)
+				if time.Sleep(overlap); overlap > 0 {
+					stop()
+					time.Sleep(registry.Grace + time.Second)
+				}
+				w.produce(ordersQueue, foreign(standalone.FormatJSON, "letter.print", "7"))
+				time.Sleep(time.Second)
+				w.wantDead(ordersQueue.Entity(), deadletter.Inert)
+			})
+		})
+	}
 }
 
 func TestHandOn_EndsInADeadLetterWhenTheOtherWorkerIsLost(t *testing.T) {

@@ -31,20 +31,30 @@ func (s *Service) newPeers() *peers {
 	return &peers{read: s.conns.Cosmos.Fleet, source: s.setup().Source(), log: s.deps.Log, lock: make(chan struct{}, 1)}
 }
 
-// count is lookUp without its error.
+// count returns how many live workers have the type, and how many there are. If Cosmos DB fails, the last result applies.
 func (p *peers) count(ctx context.Context, taskType string) (having, live int) {
-	having, live, _ = p.lookUp(ctx, taskType, time.Time{})
-	return having, live
+	fleet, _ := p.readSince(ctx, time.Time{})
+	return fleet.CountLive(p.source, taskType), fleet.CountLive(p.source, "")
 }
 
-// lookUp returns how many live workers have the type, and how many there are. While Cosmos DB fails, it
-// returns the last result and the error. A refusal is no error: a worker with only projections needs no claims container.
+// lookUp is count for a task that is to be handed on, so it includes a worker that may be restarting.
 func (p *peers) lookUp(ctx context.Context, taskType string, since time.Time) (having, live int, err error) {
+	fleet, err := p.readSince(ctx, since)
+	having, live = fleet.CountLive(p.source, taskType), fleet.CountLive(p.source, "")
+	if having == 0 && fleet.Expects(p.source, taskType) {
+		having, live = 1, live+1
+	}
+	return having, live, err
+}
+
+// readSince returns registrations that are no older than since. While Cosmos DB fails, it returns the
+// last result and the error. A refusal is no error: a worker with only projections needs no claims container.
+func (p *peers) readSince(ctx context.Context, since time.Time) (registry.Fleet, error) {
 	select {
 	case p.lock <- struct{}{}:
 		defer func() { <-p.lock }()
 	case <-ctx.Done():
-		return 0, 0, ctx.Err()
+		return registry.Fleet{}, ctx.Err()
 	}
 	if time.Since(p.readAt) >= peersRefresh || p.askedAt.Before(since) && p.readErr == nil {
 		p.askedAt = time.Now()
@@ -58,5 +68,5 @@ func (p *peers) lookUp(ctx context.Context, taskType string, since time.Time) (h
 			p.readErr = nil
 		}
 	}
-	return p.fleet.CountLive(p.source, taskType), p.fleet.CountLive(p.source, ""), p.readErr
+	return p.fleet, p.readErr
 }
