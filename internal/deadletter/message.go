@@ -109,7 +109,7 @@ func (m Message) verdict(now time.Time) (Verdict, string) {
 		return Inert, whyInert
 	case m.Unidentified:
 		return OutcomeUnknown, "its claim could not be identified: replay it by ID or --verdict without an assertion, and the worker checks the claim before any call; " +
-			"if -consumer, -key or -format has changed since it was sent, that is another claim, so check the downstream first"
+			"if -consumer, -key, -format or -type-from has changed since it was sent, that is another claim, so check the downstream first"
 	case c != nil && c.Status == claim.StatusInProgress && c.Pending.CallStarted:
 		return OutcomeUnknown, pendingCall(c) + " was started, and a worker may still be making it"
 	case !m.failed() && m.Reason == message.MessageExpired && (c == nil || c.Effect() == journal.EffectNone):
