@@ -31,6 +31,9 @@ type StoredSetup struct {
 	Setup
 	Last  Worker    `json:"last"`
 	Since time.Time `json:"since,omitzero"` // when its first worker started; a worker of 5082a43 erases it
+
+	// Resumed is when its source first had a worker again, after all had stopped. Its own next write erases it.
+	Resumed time.Time `json:"resumed,omitzero"`
 }
 
 // StoredWorker is a Worker and the id of its Setup.
@@ -55,7 +58,7 @@ func (e Entry) SetupID() string {
 
 // StoredSetup returns the value for Record.Setups.
 func (e Entry) StoredSetup() StoredSetup {
-	return StoredSetup{e.Setup, e.Worker, cmp.Or(e.Since, e.Worker.StartedAt)}
+	return StoredSetup{Setup: e.Setup, Last: e.Worker, Since: cmp.Or(e.Since, e.Worker.StartedAt)}
 }
 
 // StoredWorker returns the value for Record.Workers.
@@ -73,6 +76,14 @@ func (r Record) With(e Entry) Record {
 	next := Record{Setups: map[string]StoredSetup{}, Workers: map[string]StoredWorker{}}
 	maps.Copy(next.Setups, r.Setups)
 	maps.Copy(next.Workers, r.Workers)
+	if source := e.Setup.Source(); !r.Fleet(now).Serves(source, "") {
+		for id, s := range next.Setups {
+			if s.Source() == source {
+				s.Resumed = cmp.Or(s.Resumed, now)
+				next.Setups[id] = s
+			}
+		}
+	}
 	next.Setups[e.SetupID()], next.Workers[e.Process] = e.StoredSetup(), e.StoredWorker()
 	maps.DeleteFunc(next.Workers, func(_ string, w StoredWorker) bool { return now.After(w.quietAt()) })
 
@@ -99,7 +110,7 @@ func (r Record) Fleet(now time.Time) Fleet {
 			workers = []Worker{s.Last}
 		}
 		if !s.expired(now) {
-			f.Registrations = append(f.Registrations, Registration{s.Setup, workers, s.since()})
+			f.Registrations = append(f.Registrations, Registration{s.Setup, workers, s.since(), s.Resumed})
 		}
 	}
 	slices.SortStableFunc(f.Registrations, func(a, b Registration) int { return cmp.Compare(a.Source(), b.Source()) })

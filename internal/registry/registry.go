@@ -110,6 +110,7 @@ type Registration struct {
 	Setup
 	Workers []Worker  // the live ones, or else the last one; never empty; the most recently seen first
 	Since   time.Time // when its first known worker started
+	Resumed time.Time // see StoredSetup
 }
 
 // Live reports whether a worker with this Setup is running.

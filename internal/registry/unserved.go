@@ -1,6 +1,8 @@
 package registry
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -37,22 +39,20 @@ func (f Fleet) CountLive(source, taskType string) (n int) {
 	return n
 }
 
-// Expects reports whether a worker that has the type may be restarting. It has run beside a Setup that
-// is live, which therefore is not its replacement. Its Grace starts when it stops, or when the source
-// has a worker again.
-func (f Fleet) Expects(source, taskType string) bool {
-	oldestSetup, resumed := f.Now, f.Now
-	for _, r := range f.Of(source) {
-		for _, w := range r.Workers {
-			if w.Live(f.Now) {
-				oldestSetup = slices.MinFunc([]time.Time{oldestSetup, r.Since}, time.Time.Compare)
-				resumed = slices.MinFunc([]time.Time{resumed, w.StartedAt}, time.Time.Compare)
-			}
-		}
-	}
+// Expects reports whether a worker that has the type may be restarting. It has run beside the caller's Setup
+// or a live one, which therefore is not its replacement. Its Grace starts when it stops, and once more when
+// the source has a worker again.
+func (f Fleet) Expects(own Setup, taskType string) bool {
+	source := own.Source()
+	others := slices.DeleteFunc(f.Of(source), func(r Registration) bool { return !r.Live(f.Now) && !bytes.Equal(r.encoded(), own.encoded()) })
 	return slices.ContainsFunc(f.having(source, taskType), func(r Registration) bool {
-		last := r.Workers[0].LastSeen
-		ranBeside := last.Sub(oldestSetup) > time.Second // the clock of Cosmos DB has whole seconds
+		last, resumed := r.Workers[0].LastSeen, r.Resumed
+		if !f.Serves(source, "") { // the caller has not registered yet
+			resumed = cmp.Or(resumed, f.Now)
+		}
+		ranBeside := slices.ContainsFunc(others, func(other Registration) bool {
+			return last.Sub(other.Since) > time.Second // the clock of Cosmos DB has whole seconds
+		})
 		return ranBeside && f.Now.Sub(message.Latest(last, resumed)) <= Grace
 	})
 }

@@ -20,7 +20,7 @@ func hopLimit(live int) int {
 
 // handOn leaves a task to a live worker that has its handler. It does not touch the claim.
 func (a *attempt) handOn(ctx context.Context, maxHops int) delivery.Settlement {
-	description := fmt.Sprintf("no handler for task type %q here: the task waits for a live worker that has it", a.task.Type)
+	description := fmt.Sprintf("no handler for task type %q here: the task waits for a worker that has it, and is live or has just stopped", a.task.Type)
 	if a.delivery.Hops >= maxHops && !a.delivery.InPlace { // a wait in place would keep it from that worker
 		return a.postpone(ctx, handOnBackoff, message.UnknownTaskType, description)
 	}
@@ -50,7 +50,7 @@ func (w *Worker) handOnMessage(ctx context.Context, d delivery.Delivery, e *Deco
 	case name == "":
 		return s
 	case d.InPlace && !d.Releasable():
-		s.Description = fmt.Sprintf("a live worker has the handler %q, but this one does not, and delivery %d is too late to hand the message on: replay it", name, d.Count)
+		s.Description = fmt.Sprintf("a live or restarting worker has the handler %q, but this one does not, and delivery %d is too late to hand the message on: replay it", name, d.Count)
 		return s
 	}
 	return a.handOn(ctx, hopLimit(live))

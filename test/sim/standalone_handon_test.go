@@ -87,8 +87,9 @@ func TestHandOn_WaitsForAWorkerThatRestarts(t *testing.T) {
 					if stop(); all {
 						stopOther()
 						time.Sleep(time.Hour)
-						w.earlierWorker("worker-3", s)
-						time.Sleep(time.Second)
+						stopOther = w.earlierWorker("worker-3", s)
+						time.Sleep(3 * time.Second)
+						stopOther()
 						w.earlierWorker("worker-4", s)
 					}
 					for n := range 5 {
@@ -121,6 +122,28 @@ func TestHandOn_DeadLettersATypeThatWasRemoved(t *testing.T) {
 				time.Sleep(time.Second)
 				w.wantDead(ordersQueue.Entity(), deadletter.Inert)
 			})
+		})
+	}
+}
+
+func TestHandOn_RestartsDoNotExtendTheWaitForARemovedType(t *testing.T) {
+	for _, overlap := range []bool{false, true} {
+		inStandaloneWorld(t, func(_ *testing.T, w *world) {
+			stop := w.earlierWorker("worker-1", sessionQueue)
+			_, stopRemoved := w.standaloneWorker("worker-2", sessionQueue)
+			time.Sleep(10 * time.Second)
+			stopRemoved()
+			w.produce(sessionQueue, foreign(standalone.FormatJSON, "letter.print", "7"))
+			for n := range 5 {
+				if time.Sleep(40 * time.Second); !overlap {
+					stop()
+				}
+				next := w.earlierWorker(fmt.Sprint("worker-", 3+n), sessionQueue)
+				time.Sleep(time.Second)
+				stop()
+				stop = next
+			}
+			w.wantDead(sessionQueue.Entity(), deadletter.Inert)
 		})
 	}
 }
@@ -191,7 +214,7 @@ func TestHandOn_DeadLettersAMessageThatCannotBeReleasedAgain(t *testing.T) {
 		w.Must(client.Close(t.Context()))
 		w.earlierWorker("worker-1", billing)
 		time.Sleep(5 * time.Second)
-		if l := w.wantDead(billing.Entity(), deadletter.Inert)[0]; !strings.Contains(l.Description, `a live worker has the handler "letter.print"`) {
+		if l := w.wantDead(billing.Entity(), deadletter.Inert)[0]; !strings.Contains(l.Description, `a live or restarting worker has the handler "letter.print"`) {
 			t.Errorf("dead letter: %+v", l)
 		}
 	})

@@ -17,6 +17,7 @@ const peersRefresh = 2 * time.Second
 // while tasks arrive that this worker cannot run.
 type peers struct {
 	read   func(context.Context) (registry.Fleet, error)
+	own    registry.Setup
 	source string
 	log    *slog.Logger
 
@@ -28,7 +29,7 @@ type peers struct {
 }
 
 func (s *Service) newPeers() *peers {
-	return &peers{read: s.conns.Cosmos.Fleet, source: s.setup().Source(), log: s.deps.Log, lock: make(chan struct{}, 1)}
+	return &peers{read: s.conns.Cosmos.Fleet, own: s.setup(), source: s.setup().Source(), log: s.deps.Log, lock: make(chan struct{}, 1)}
 }
 
 // count returns how many live workers have the type, and how many there are. If Cosmos DB fails, the last result applies.
@@ -41,7 +42,7 @@ func (p *peers) count(ctx context.Context, taskType string) (having, live int) {
 func (p *peers) lookUp(ctx context.Context, taskType string, since time.Time) (having, live int, err error) {
 	fleet, err := p.readSince(ctx, since)
 	having, live = fleet.CountLive(p.source, taskType), fleet.CountLive(p.source, "")
-	if having == 0 && fleet.Expects(p.source, taskType) {
+	if having == 0 && fleet.Expects(p.own, taskType) {
 		having, live = 1, live+1
 	}
 	return having, live, err
