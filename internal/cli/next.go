@@ -154,7 +154,7 @@ func (t namedTask) next() (lines []string) {
 
 func whenToDiscard(o api.Offers) string {
 	switch {
-	case o.UndoByHand():
+	case deadletter.HasCompensationsLeft(o.Why):
 		return "only to abandon its remaining compensations"
 	case o.CheckUndone():
 		return "after you have checked that the step is undone"

@@ -72,6 +72,18 @@ func TestFind_PrintsTheResolveOfAFailedCompensationOfAResolvedStep(t *testing.T)
 	}
 }
 
+func TestFind_WarnsThatADiscardAbandonsALaterCompensation(t *testing.T) {
+	t.Parallel()
+	j := resolvedWith(`{"id":"res-1"}`, journal.Entry{Name: "charge", Ref: "ch-1"}, journal.Entry{Name: "release", Kind: journal.KindUndo, Undoes: 1})
+	j.Plan = journal.NextStep(handler.Step{Name: "refund", Idempotent: true}, 2)
+	j.Fail(journal.Failure{Reason: message.DownstreamRejected, Outcome: journal.EffectPartial})
+	for _, got := range findOnBothSources(t, "o1", j) {
+		if want := "only to abandon its remaining compensations: taskctl dead-letters discard"; !strings.Contains(got.errOut, want) {
+			t.Errorf("got %+v, want %q", got, want)
+		}
+	}
+}
+
 func TestFind_PrintsTheValueFlagWithoutAnExample(t *testing.T) {
 	t.Parallel()
 	j := journal.Journal{Workflow: &journal.Workflow{}}
@@ -108,4 +120,19 @@ func TestDiscard_ShowsTheCheckOfAResolvedStep(t *testing.T) {
 	s.env = append(s.env, env...)
 	s.expectOnly(t, "dead-letters discard o1 --reason=r", command.ExitOK, check)
 	s.expectOnly(t, "find o1", command.ExitOK, check, "dead-letters discard")
+}
+
+func TestDiscard_SkipsTheFailedCompensationOfAResolvedStep(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `ship {"id":"rejected"}`)
+	record := s.OpenCosmos("worker").Claims().Record(standalone.ClaimID("shop", "ship", "rejected"))
+	stored, err := record.Read(t.Context())
+	s.Must(err)
+	j := resolvedWith(`{"id":"res-1"}`)
+	j.Plan = journal.NextStep(handler.Step{Name: "release", Idempotent: true}, 1)
+	j.Fail(journal.Failure{Reason: message.DownstreamRejected, Outcome: journal.EffectPartial})
+	stored.Claim.Journal = j
+	_, err = record.Replace(t.Context(), stored.Claim, stored.ETag)
+	s.Must(err)
+	s.expectOnly(t, "dead-letters discard --queue=shop --reason=r --all", command.ExitOK, "because a discard would abandon their remaining compensations", "discarded")
 }

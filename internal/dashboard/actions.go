@@ -55,7 +55,7 @@ func (a *action) add(r result, total int) {
 	if r.NeedsCheck {
 		t.Unknown.Add(r.Outcome)
 	}
-	if deadletter.AsksToCheckUndone(r.Detail) {
+	if deadletter.WarnsOfDiscard(r.Detail) {
 		t.OnTrust.Add(r.Outcome)
 	}
 	if r.Outcome == deadletter.Done && a.preview {

@@ -161,7 +161,7 @@ func (m Message) Version() string {
 }
 
 // NeedsCheck reports whether an operator must check for an effect before a discard.
-func (m Message) NeedsCheck() bool { return m.MayHaveSucceeded() || AsksToCheckUndone(m.Why) }
+func (m Message) NeedsCheck() bool { return m.MayHaveSucceeded() || WarnsOfDiscard(m.Why) }
 
 // MayHaveSucceeded reports whether the message's last call may have had an effect.
 func (m Message) MayHaveSucceeded() bool {

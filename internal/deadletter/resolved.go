@@ -16,6 +16,7 @@ const (
 	whyNothingLeft = "its compensations have finished, so nothing is left to replay"
 	checkUndone    = "check in the downstream that the step is undone, before you discard this task or submit a new one with another key"
 	undoByHand     = "if that is wrong, a replay fails again: undo the step in the downstream yourself, then resolve the compensation"
+	notFinished    = "its remaining compensations must run too, and a discard abandons them"
 )
 
 // AsksToCheckUndone reports whether advice asks to check that a compensation has undone a resolved step.
@@ -23,6 +24,11 @@ func AsksToCheckUndone(why string) bool { return strings.Contains(why, checkUndo
 
 // AsksToUndoByHand reports whether advice is for the failed compensation of a resolved step.
 func AsksToUndoByHand(why string) bool { return strings.Contains(why, undoByHand) }
+
+// HasCompensationsLeft reports whether advice on a resolved step is for a workflow whose compensations have not finished.
+func HasCompensationsLeft(why string) bool {
+	return AsksToUndoByHand(why) || strings.Contains(why, notFinished)
+}
 
 // WarnsOfDiscard reports whether advice must be shown with a discard, however that selects the task.
 func WarnsOfDiscard(why string) bool { return AsksToCheckUndone(why) || AsksToUndoByHand(why) }
@@ -64,6 +70,9 @@ func WhyResolvedSteps(c *claim.Claim) string {
 	}
 	if compensated != nil {
 		advice = append(advice, "the compensation of "+strings.Join(compensated, " and of ")+" acted on the value that an operator supplied: "+checkUndone)
+		if pending {
+			advice = append(advice, notFinished)
+		}
 	}
 	return strings.Join(advice, "; ")
 }

@@ -48,7 +48,7 @@ func (t *Task) judge(r Record) {
 		t.Claim = string(r.Claim.Status)
 	}
 	t.Verdict, t.Why = t.verdict(r)
-	t.needsCheck = NeedsCheck(t.Verdict) || t.Verdict == Safe && inDoubt(r.Claim) || AsksToCheckUndone(t.Why) ||
+	t.needsCheck = NeedsCheck(t.Verdict) || t.Verdict == Safe && inDoubt(r.Claim) || WarnsOfDiscard(t.Why) ||
 		r.ParentCancelled && !r.Execution.Discarded() && t.OfCurrentRun() && r.Effect == journal.EffectUnknown
 }
 

@@ -41,7 +41,7 @@ func DiscardAll(ctx context.Context, s Source, req BulkRequest, by execution.Ope
 		switch {
 		case t.Status == string(execution.Running) && t.OfCurrentRun():
 			return nil, errors.New("the execution is still RUNNING: wait for the reconciler, or cancel it")
-		case AsksToCheckUndone(t.Why) && !req.Filter.Discards(t.Verdict, t.needsCheck):
+		case WarnsOfDiscard(t.Why) && !req.Filter.Discards(t.Verdict, t.needsCheck):
 			return nil, errors.New(t.Why + "; then select it by sequence number or failure reason")
 		case t.Verdict == Safe && !req.Filter.Discards(t.Verdict, t.needsCheck):
 			return nil, errors.New("a call may have succeeded: replay it, or select it by sequence number or failure reason")

@@ -169,6 +169,8 @@ func (o *Operator) Discard(ctx context.Context, a Action) (deadletter.Progress, 
 				}
 				return nil
 			}, nil
+		case deadletter.HasCompensationsLeft(r.Why):
+			return nil, excludedError("a discard would abandon their remaining compensations: follow the advice of each, or select them by ID or --failure")
 		case deadletter.AsksToCheckUndone(r.Why):
 			return nil, excludedError("a compensation acted on the value that an operator supplied: check in the downstream that the step is undone, then select them by ID or --failure")
 		case r.Verdict == deadletter.Safe:
