@@ -170,7 +170,7 @@ func TestSubmit_DoesNotSplitAListThatRanAsOneTask(t *testing.T) {
 		{wrapped + " --accept-lines=1", command.ExitOK, "0 created, 1 existing"},
 		{submit(list), command.ExitOK, "2 created"},
 		{wrapped + " --idempotency-key=v2", command.ExitOK, "2 created"},
-		{wrapped + " --idempotency-key=v2", command.ExitOK, `each element of "value" is a task: pass --accept-lines 1 to keep the object one task`},
+		{wrapped + " --idempotency-key=v2", command.ExitOK, `each element of "value" is a task: --accept-lines 1 keeps the object one task, which repeats the work of any element that was submitted`},
 		{wrapped + " --dry-run", command.ExitOK, `each element of "value" is a task`},
 		{"submit job " + byText + " --idempotency-key=" + textKey, command.ExitOK, "RUNNING"},
 		{submit(byText), command.ExitUsage, "already submitted as one task"},

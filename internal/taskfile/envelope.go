@@ -16,7 +16,7 @@ const maxNesting = 3
 // listWarning returns a warning if a payload may contain the tasks instead of being one. It is no
 // error, because nothing distinguishes an API's list of orders from an order with its items.
 func listWarning(payload []byte) string {
-	const format = "warning: the object is one task, although %s: %s; --accept-lines 1- turns this warning off"
+	const format = "warning: the object is one task, although %s: %s, but not if the object has run, whose work they would repeat; --accept-lines 1- turns this warning off"
 	if !bytes.ContainsRune(payload, '[') && !bytes.Contains(payload, []byte(`"0"`)) {
 		return ""
 	}

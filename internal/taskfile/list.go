@@ -111,7 +111,7 @@ func (o Options) openJSON(text []byte) (*File, error) {
 	if w, err := readWrapper(text); err == nil && !o.Accept.has(line) {
 		f.Unsplit = o.unsplit(trim(text), line)
 		f.Format, text, from = `JSON, the array in "value"`, text[:w.end], w.start
-		f.Notes = []string{fmt.Sprintf(`line %d: each element of "value" is a task: pass --accept-lines %[1]d to keep the object one task`, line)}
+		f.Notes = []string{fmt.Sprintf(`line %d: each element of "value" is a task: --accept-lines %[1]d keeps the object one task, which repeats the work of any element that was submitted`, line)}
 		if w.continues {
 			f.Notes = append(f.Notes, "warning: the file is one page of a longer list: submit the page at its nextLink too")
 		}
