@@ -45,7 +45,7 @@ var (
 	notifications   = &feature{"Notifications", withOrchestrator, "Set `-events-topic` for completion events"}
 	pausing         = &feature{"Pause through the API", withOrchestrator, "Use `taskctl pause` or the console"}
 	deadlines       = &feature{"Deadline of 24 hours", withOrchestrator, "Without `WithDeadline`, a task waits until `notAfter`, and is then too old for a safe replay"}
-	awaitingHandler = &feature{"Waiting for a handler that no live worker has", withOrchestrator, "Dead-lettered at once as `UnknownTaskType`"}
+	awaitingHandler = &feature{"Waiting for a handler that no live or restarting worker has", withOrchestrator, "Dead-lettered at once as `UnknownTaskType`"}
 	polling         = &feature{"Poll", inYAML, "Poll in a later idempotent step that returns `RetryAfter`"}
 	accessTokens    = &feature{"Access tokens", inYAML, "The handler gets its own"}
 	conditions      = &feature{"`when` and `compensate`", inYAML, "Write a workflow"}
