@@ -21,7 +21,7 @@ func bodyOf(d delivery.Delivery) content.Body {
 // body that was inside any wrappers.
 func (f format) open(d delivery.Delivery) (reading, error) { return f.openWith(d, bodyOf(d).Unwrap) }
 
-// openWith lets several formats share the unwrapped body.
+// openWith is like open, but calls unwrap for the body. A caller that tries several formats can then unwrap it once.
 func (f format) openWith(d delivery.Delivery, unwrap func() (content.Body, error)) (reading, error) {
 	if f.opaque != nil && f.opaque(d) {
 		return f.readText(d, bodyOf(d).Text())
@@ -42,8 +42,8 @@ func (f format) readText(d delivery.Delivery, text []byte) (reading, error) {
 	return reading{d, text, e}, err
 }
 
-// unquoted returns the reading with a body or payload that is JSON inside a JSON string
-// replaced by that JSON, and whether there was one.
+// unquoted undoes double encoding: if the body or payload is a JSON string that contains JSON, it is replaced by
+// the inner JSON. changed reports whether anything was replaced.
 func (r reading) unquoted() (_ reading, changed bool) {
 	isBody := bytes.Equal(r.text, r.payload)
 	if r.payload, changed = content.Unquote(r.payload); isBody && !changed {
@@ -55,7 +55,7 @@ func (r reading) unquoted() (_ reading, changed bool) {
 	return r, changed
 }
 
-// checkUsable returns an error unless the message has what its route needs: a key, or an event.
+// checkUsable returns an error if the message lacks a required key, or is not a valid event for its projection.
 func (c *Consumer) checkUsable(ctx context.Context, m parsed) error {
 	var key string
 	var err error
@@ -69,7 +69,7 @@ func (c *Consumer) checkUsable(ctx context.Context, m parsed) error {
 	return err
 }
 
-// unquotes reports whether the payload is a string whose JSON the handler decodes.
+// unquotes reports whether the payload is JSON inside a JSON string, and its handler decodes the inner JSON itself.
 func (c *Consumer) unquotes(m parsed) bool { return m.quoted && c.options.Unquoting[m.route] }
 
 // warnOfQuotedPayload warns, once for each handler, that it receives JSON as a string.

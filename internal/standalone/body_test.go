@@ -82,7 +82,8 @@ func TestDecode_KeepsBytesThatAreThePayload(t *testing.T) {
 	}
 }
 
-// Release 0.2.0 read an AMQP string as it read the same bytes in a data section.
+// Release 0.2.0 wrongly applied the content type's charset to an AMQP string body, as if it were raw bytes.
+// Decode must list that result in Task.Formers, so that the claims of 0.2.0 are still found.
 func TestDecode_AMQPStringHasItsReleasedReadingAsFormer(t *testing.T) {
 	for _, test := range []struct {
 		options           Options

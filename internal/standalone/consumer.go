@@ -75,9 +75,9 @@ type Options struct {
 	KeyFunc     func(Message) (string, error)
 	Type        string // handler for every message; empty: by the message's type
 	TypeFrom    string // jq expression or NoType; empty: the format's type
-	Consumer    string // scope of the claim ids
+	Consumer    string // part of every claim id, so that different consumers share no claims
 	Projections []Projection
-	Unquoting   map[string]bool // by handler: it decodes JSON inside a JSON string itself
+	Unquoting   map[string]bool // the names of the handlers that decode JSON inside a JSON string themselves
 }
 
 // Enabled reports whether the options select standalone mode.
@@ -99,7 +99,7 @@ type Consumer struct {
 	scopes     scopeLog
 	routes     map[string]*Projection // by name; nil for a handler
 
-	warnedOfQuoted sync.Map // has the names of handlers
+	warnedOfQuoted sync.Map // the names of the handlers that warnOfQuotedPayload has warned about
 }
 
 // NewConsumer validates the options against the names of the worker's handlers.
@@ -163,11 +163,11 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 		return worker.Task{}, err
 	}
 	compared, digits := m.payload, ""
-	if c.unquotes(m) { // the object and its string are one message
+	if c.unquotes(m) { // an object gets the same fingerprint whether or not it was sent inside a JSON string
 		compared, _ = content.Unquote(m.payload)
 		digits = message.Digits(compared)
 	}
-	fingerprint, err := claim.Fingerprint("", compared) // without the handler's name
+	fingerprint, err := claim.Fingerprint("", compared) // the handler's name is left out, so that it can change
 	if err != nil {
 		return worker.Task{}, invalid(err, "the payload is invalid"+seeDeadLetter)
 	}
@@ -186,7 +186,8 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 	t := worker.Task{
 		Task: message.Task{
 			ExecutionID: ClaimID(c.options.Consumer, m.messageType, key), Type: m.route, Payload: m.payload,
-			// An earlier deadline would fail a queue's old backlog at the first 429.
+			// The deadline is as late as possible. With an earlier one, messages that have been queued for a
+			// long time would fail at their first 429.
 			Deadline: notAfter, NotAfter: notAfter,
 		},
 		Source:      claim.ExistingQueue,
@@ -205,14 +206,15 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 	return t, err
 }
 
-// advice replaces the worker's own descriptions, which are about executions.
+// advice has dead-letter descriptions by reason. They replace the worker's default descriptions, which are
+// written for the orchestrator's executions.
 var advice = map[string]string{
 	message.TooOld:               "the message was first enqueued more than 21 days ago, so its claim may have expired: check the downstream, then replay it with an assertion or discard it",
 	message.IdempotencyKeyReused: "an earlier message had the same type and key but a different payload: discard this one if it is a resend, replay it with --new-key if it corrects one that failed without an effect, or use a more specific -key",
 }
 
-// WithProjections returns a function that applies the messages of projections, and passes
-// all others to w. projectors are by container.
+// WithProjections returns a message handler that passes the events of projections to their projectors, and all
+// other messages to w. The keys of projectors are container names.
 func (c *Consumer) WithProjections(w *worker.Worker, projectors map[string]*projector.Projector) func(context.Context, delivery.Delivery) delivery.Settlement {
 	return func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 		m, err := c.read(ctx, d)
@@ -281,7 +283,8 @@ func (c *Consumer) read(ctx context.Context, d delivery.Delivery) (parsed, error
 		return parsed{}, invalid(fmt.Errorf("read as -format %s: %w", c.options.Format, err), "the message does not match -format "+c.options.Format+seeDeadLetter)
 	}
 	if d.Slot != nil {
-		d.Slot.Size = max(d.Slot.Size, len(r.d.Body), len(r.payload)) // either may have been compressed
+		// Count the message's size after decompression of its body or payload.
+		d.Slot.Size = max(d.Slot.Size, len(r.d.Body), len(r.payload))
 	}
 	m, err := c.classify(ctx, parsed{reading: r, asSent: r})
 	if c.options.Format == FormatRaw {
@@ -319,14 +322,15 @@ func (c *Consumer) noHandler(ctx context.Context, d delivery.Delivery, m parsed)
 		why = fmt.Sprintf("no handler: the message has no %s: set -type to choose a handler", c.format.typeSource)
 	}
 	s := delivery.Reject(message.UnknownTaskType, message.Line(why))
-	key, err := c.key(ctx, m.reading) // empty if it has none
+	key, err := c.key(ctx, m.reading) // key is empty if the message has none
 	if faultOnly(err) != nil {
 		return err
 	}
 	s.Type, s.Key = m.messageType, key
 	var formers []worker.Former
-	if seenBefore := d.Count > 1 || d.InPlace || d.MessageID != d.OriginalID; seenBefore && s.Key != "" { // a release leaves Count as it is
-		// A worker that had the handler may have started the task. Without a key, none has.
+	// A message that waits in place (locked) may have been released by another worker, which does not raise Count.
+	if seenBefore := d.Count > 1 || d.InPlace || d.MessageID != d.OriginalID; seenBefore && s.Key != "" {
+		// A worker that had the handler may have started the task, so the dead letter names the claim.
 		s.Claim = ClaimID(c.options.Consumer, m.messageType, key)
 		if formers, err = c.formerTasks(ctx, d, m, key); err != nil {
 			return err
@@ -363,7 +367,8 @@ func (f format) routeNames(types []string) iter.Seq[string] {
 			if !yield(name) || !yield(handlerName(messageType)) {
 				return
 			}
-			// A generic type ends with its argument, but Fault<Order> is not an Order.
+			// A .NET type also matches its class name without the namespace. Generic types are excluded: the last
+			// part of Fault<Order> is Order, but the message is not an Order.
 			if f.dotNet && !strings.Contains(messageType, "[") && !yield(name[strings.LastIndexByte(name, '.')+1:]) {
 				return
 			}

@@ -163,7 +163,7 @@ func inputOf(t *testing.T, c *Consumer, d delivery.Delivery) worker.Task {
 }
 
 func TestClaimID_IsStableAndScoped(t *testing.T) {
-	// printf 6:orders6:Placed7 | sha256sum, with the version and variant bits set
+	// The expected id comes from `printf 6:orders6:Placed7 | sha256sum`, with the UUID version and variant bits set.
 	if got, want := ClaimID("orders", "Placed", "7"), "84c38708-4d75-87e2-870d-ed6b64f8bd3c"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -272,7 +272,8 @@ func TestHandle_LogsTheCauseWithoutThePayload(t *testing.T) {
 	}
 }
 
-func TestHandle_NamesTheClaimOfAMessageThatMayHaveBeenReleased(t *testing.T) { // servicebus/S15
+// Invariant servicebus/S15: a worker may release a message to another worker, which does not raise its delivery count.
+func TestHandle_NamesTheClaimOfAMessageThatMayHaveBeenReleased(t *testing.T) {
 	for _, inPlace := range []bool{false, true} {
 		d := newDelivery(massTransit, "", nil)
 		d.MessageID, d.Count, d.InPlace = d.OriginalID, 1, inPlace

@@ -7,7 +7,7 @@ import (
 	"oneeffect/internal/content"
 )
 
-// These types stand for the described value of a later go-amqp.
+// These types imitate ways in which a future go-amqp might represent an AMQP described value.
 type (
 	renamedDescribed struct{ Descriptor, Value any }
 	unknownDescribed struct{ Code, Content any }
@@ -31,7 +31,8 @@ func TestDescribed_UnknownTypeIsNotGuessed(t *testing.T) {
 	uri := unknownDescribed{"com.microsoft:uri", "urn:a"}
 	for _, v := range []any{uri, &uri} {
 		m := Message{Payload: []byte("{}"), Properties: map[string]any{"p": v}}
-		if key, err := evalKey(t.Context(), nil, m, m.Payload); !errors.Is(err, content.ErrUnknownAMQPType) { // no expression runs
+		// The expression can be nil, because evalKey must fail before it evaluates it.
+		if key, err := evalKey(t.Context(), nil, m, m.Payload); !errors.Is(err, content.ErrUnknownAMQPType) {
 			t.Errorf("a property of type %T gives the key %q and the error %v", v, key, err)
 		}
 		if body, err := content.FromAMQP([]any{v}); !errors.Is(err, content.ErrUnknownAMQPType) {

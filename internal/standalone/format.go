@@ -37,7 +37,7 @@ type envelope struct {
 type format struct {
 	// read gets the delivery and its body converted to UTF-8.
 	read       func(d delivery.Delivery, text []byte) (envelope, error)
-	keySource  string // for errors; empty if the format has no default key
+	keySource  string // where the default key comes from, for error messages; empty if the format has none
 	typeSource string
 	dotNet     bool // types are .NET class names
 	// opaque, if set, reports whether read needs the message's bytes as they were sent.
@@ -111,7 +111,7 @@ func readCloudEvent(d delivery.Delivery, text []byte) (envelope, error) {
 // eventData converts an event's bytes to the payload that its structured form has:
 // JSON unchanged, text as a string and other bytes as a base64 string.
 func eventData(data content.Body) (_ jsontext.Value, err error) {
-	mediaType, _, _ := mime.ParseMediaType(data.ContentType) // an invalid one means bytes
+	mediaType, _, _ := mime.ParseMediaType(data.ContentType) // an invalid content type is treated as binary
 	switch {
 	case message.IsJSON(data.ContentType):
 		data, err = data.Unwrap()
@@ -119,7 +119,9 @@ func eventData(data content.Body) (_ jsontext.Value, err error) {
 	case data.ContentType == "" && jsontext.Value(data.Text()).IsValid():
 		return data.Text(), nil
 	case strings.HasPrefix(mediaType, "text/"), strings.HasSuffix(mediaType, "xml"):
-		if content.IsGzip(data.Text()) { // not if its charset makes it text: stored claims have that
+		// Check for gzip after applying the charset. If the charset turns the bytes into text, that text must
+		// remain the payload, because existing claims were created with it.
+		if content.IsGzip(data.Text()) {
 			if data, err = data.Decompress(); err != nil {
 				return nil, err
 			}
@@ -147,7 +149,7 @@ func readEventGrid(_ delivery.Delivery, text []byte) (envelope, error) {
 
 func readMassTransit(d delivery.Delivery, text []byte) (envelope, error) {
 	if types := property(d.Properties, "MT-MessageType"); types != "" && !strings.Contains(d.ContentType, "vnd.masstransit") {
-		// The raw JSON serializer writes headers instead of an envelope.
+		// MassTransit's raw JSON serializer puts the types and the id in message properties, and sends no envelope.
 		e, err := readJSON(d, text)
 		e.types, e.key = strings.Split(types, ";"), headerID(d, property(d.Properties, "MessageId"))
 		return e, err
@@ -180,7 +182,7 @@ func readNServiceBus(d delivery.Delivery, text []byte) (envelope, error) {
 	return e, err
 }
 
-// assembly matches what follows a type's name, or the name of a generic argument.
+// assembly matches the assembly name and version that follow a .NET type name, including those of generic arguments.
 var assembly = regexp.MustCompile(`,[^\[\]]+(\]\]|\],|$)`)
 
 // withoutAssembly returns a .NET type's full name. The assembly version changes with

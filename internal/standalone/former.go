@@ -16,7 +16,7 @@ import (
 	"oneeffect/internal/worker"
 )
 
-// reading is one way to read a message.
+// reading is a decoded message. A message can have several readings: as sent, unquoted, or as release 0.2.0 read it.
 type reading struct {
 	d    delivery.Delivery
 	text []byte // the body as UTF-8
@@ -27,7 +27,7 @@ type reading struct {
 type identity struct {
 	messageType, key string
 	payload          jsontext.Value
-	sameKey          bool // key stands for the present key, and for no other
+	sameKey          bool // key corresponds only to the message's current key, so no unrelated message can have it
 }
 
 func (a identity) equal(b identity) bool {
@@ -46,13 +46,13 @@ func (c *Consumer) formers(ctx context.Context, d delivery.Delivery, m parsed, k
 	if !differs {
 		r, differs = m.asSent, !bytes.Equal(m.asSent.payload, m.payload)
 	}
-	if d.TypedCorrelationID { // 0.2.0 read only strings
+	if d.TypedCorrelationID { // release 0.2.0 ignored a CorrelationId that was not a string
 		r.d.CorrelationID, differs = "", true
 	}
 	misread := differs
 	if properties := releasedProperties(r.d.Properties); properties != nil && c.options.KeyFunc == nil {
 		r.d.Properties, differs = properties, true
-		r, _ = c.format.readText(r.d, r.text) // properties do not make it unreadable
+		r, _ = c.format.readText(r.d, r.text) // the body was read before, and other property values cannot make that fail
 	}
 	if !differs {
 		return list, nil
@@ -60,7 +60,7 @@ func (c *Consumer) formers(ctx context.Context, d delivery.Delivery, m parsed, k
 	released := identity{messageType: r.ownType(), payload: r.payload}
 	if key != "" {
 		if released.key, err = c.key(ctx, r); err != nil {
-			return list, faultOnly(err) // that release dead-lettered the message without a claim
+			return list, faultOnly(err) // release 0.2.0 found no key either, so it created no claim
 		}
 	}
 	if !released.equal(own) {
@@ -97,7 +97,8 @@ func (c *Consumer) formerTasks(ctx context.Context, d delivery.Delivery, m parse
 	if !c.unquotes(m) {
 		return tasks, nil
 	}
-	// A claim has the fingerprint of the object, or of the string if 0.2.0 stored it.
+	// The payload is an object inside a JSON string, so list both forms. Release 0.2.0 stored the fingerprint of
+	// the string, and later releases store that of the object.
 	for _, t := range tasks {
 		if object, quoted := content.Unquote(t.Payload); quoted {
 			tasks = append(tasks, worker.Former{ID: t.ID, Payload: object})
@@ -106,7 +107,8 @@ func (c *Consumer) formerTasks(ctx context.Context, d delivery.Delivery, m parse
 	return append(tasks, worker.Former{ID: ClaimID(c.options.Consumer, m.messageType, key), Payload: m.payload}), nil
 }
 
-// formerEvents returns the former forms of e, which p built from the message and key.
+// formerEvents returns e under each of the identities that formers lists, so that older receipts are found.
+// e is the event that p built from the message and key.
 func (c *Consumer) formerEvents(ctx context.Context, d delivery.Delivery, m parsed, key string, p *Projection, e receipt.Event) (events []receipt.Former, err error) {
 	formers, err := c.formers(ctx, d, m, key)
 	if err != nil {
@@ -119,14 +121,15 @@ func (c *Consumer) formerEvents(ctx context.Context, d delivery.Delivery, m pars
 		}
 		sameKey := former.Entity == e.Entity && f.sameKey && (!p.OwnKey || unscopedKey(former.Key) == unscopedKey(e.Key))
 		if former.Key == e.Key && former.Entity == e.Entity {
-			sameKey = false // the recorder compares the present content itself
+			sameKey = false // the receipt is the same as e's, and the recorder checks it for a conflict anyway
 		}
 		events = append(events, receipt.Former{Event: former, SameKey: sameKey})
 	}
 	return events, nil
 }
 
-// presentKeys returns the message's receipt.Event.PresentKey: nil unless -type-from changes its type.
+// presentKeys returns a function for receipt.Event.PresentKey. It converts a receipt key with the message's own
+// type to one with the type that -type-from gives. It is nil if the two types are equal.
 func (m parsed) presentKeys() func(key string) string {
 	former, present := m.ownType(), m.messageType
 	if former == present {

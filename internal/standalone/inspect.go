@@ -20,12 +20,12 @@ import (
 // messages that it dead-letters. Service Bus does not, so those need a Search.
 type Inspector struct {
 	Claims      claim.Store
-	Consumer    string     // the worker's
-	SourceFlags string     // as in deadletter.Message
-	Registered  Registered // may be zero
+	Consumer    string     // the worker's consumer name
+	SourceFlags string     // the taskctl flags that select the worker's queue or subscription
+	Registered  Registered // derives claim ids from the workers' registered settings; optional
 
-	// OtherConsumers lists those that have an unfinished claim for an inspected message
-	// that has none of Consumer.
+	// OtherConsumers is set by Inspect. If Consumer has no claim for a message, the other consumers that
+	// have an unfinished claim for it are added here.
 	OtherConsumers []string
 
 	mu    sync.Mutex          // guards OtherConsumers, so that Inspect can run concurrently
@@ -40,8 +40,8 @@ type Finder interface {
 	CreatedBy(ctx context.Context, messageIDs []string) (map[string][]string, error)
 }
 
-// Search finds the claims of the dead letters that name none, if there are any. After an
-// error, Inspect reports their outcome as unknown.
+// Search finds the claims of those dead letters in page that carry no claim id. If it fails,
+// Inspect reports their outcome as unknown.
 func (in *Inspector) Search(ctx context.Context, f Finder, page []delivery.Dead) (err error) {
 	var ids []string
 	for _, dead := range page {
@@ -60,7 +60,7 @@ func (in *Inspector) Search(ctx context.Context, f Finder, page []delivery.Dead)
 	return err
 }
 
-// withoutClaim are the reasons of messages that a worker may reject without a claim.
+// withoutClaim lists the dead-letter reasons that a worker may give without having created a claim.
 var withoutClaim = []string{message.InvalidMessage, message.ClaimMissing, message.RepairRejected, message.UnknownTaskType, message.MessageExpired, message.ProjectionFailed, message.StateTooLarge, message.ReceiptConflict, message.UnknownItem, receipt.WriteRefused}
 
 func needsSearch(dead delivery.Dead) bool {
@@ -101,8 +101,8 @@ func (in *Inspector) read(ctx context.Context, id string) (*claim.Stored, error)
 	return &stored, err
 }
 
-// identify returns the claim that the message created, or nil. Nil does not prove that it
-// made no call: it may have no id, or have acquired the claim that a duplicate created.
+// identify returns the claim that the message created, or nil. Nil does not prove that no call was made: the
+// message may have no MessageId, or may have acquired a claim that its duplicate created.
 func (in *Inspector) identify(ctx context.Context, dead delivery.Dead) (own *claim.Stored, ambiguous bool, err error) {
 	var others []string
 	for _, id := range in.found[storable(dead.OriginalID)] {

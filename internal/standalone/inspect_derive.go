@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/worker"
 )
 
-// Registered reads messages as the registered workers of a source do, or did.
+// Registered decodes messages with the settings that the current and earlier workers of a source have registered.
 type Registered struct {
 	workers  []registeredWorker // the most recently seen first
 	complete bool               // every registration is readable, and workers of this format version try to register
@@ -22,10 +22,10 @@ type Registered struct {
 type registeredWorker struct {
 	registry.Setup
 	consumer *Consumer
-	current  bool // it may receive a replay
+	current  bool // the worker may still receive a replayed message
 }
 
-// NewRegistered returns the readers of a source's registrations.
+// NewRegistered builds a decoder for each worker registration of the source.
 func NewRegistered(fleet registry.Fleet, source string) Registered {
 	r := Registered{complete: fleet.Format >= message.Format3} // workers of earlier formats do not register
 	current := fleet.Current(source)
@@ -54,13 +54,13 @@ func readerOf(s registry.Setup, handlers []string) (*Consumer, error) {
 	return NewConsumer(o, handlers)
 }
 
-// derived is what the registrations show about a message.
+// derived is the result of decoding a dead letter with the settings of every registered worker.
 type derived struct {
 	taskType, key string // empty if unknown
 
-	id      string   // of the claim that a replay would create; empty unless that is certain
-	formers []string // of the claims that it would continue instead
-	earlier []string // of the claims that workers with earlier settings would have
+	id      string   // the id of the claim that a replay would create; empty unless it is certain
+	formers []string // the ids of older claims that a replay would continue instead, if they exist
+	earlier []string // the claim ids that workers with earlier settings would have used
 }
 
 // derive reads a dead letter as every registered worker would.
@@ -70,7 +70,7 @@ func (r Registered) derive(ctx context.Context, dead delivery.Dead, consumer str
 	for _, w := range r.workers {
 		t, err := w.consumer.Decode(ctx, received)
 		if rejected, ok := errors.AsType[*worker.DecodeError](err); ok && rejected.Handlers != nil {
-			continue // it would have handed the message on
+			continue // this worker lacks the handler, so it would have left the message to another worker
 		}
 		if w.current && err == nil {
 			d.taskType = cmp.Or(d.taskType, t.Type)
@@ -79,7 +79,7 @@ func (r Registered) derive(ctx context.Context, dead delivery.Dead, consumer str
 		case err != nil:
 			certain = certain && !w.current && !w.KeyFunc
 			continue
-		case w.KeyFunc, !slices.Contains(w.Types, t.Type): // a projection has no claim
+		case w.KeyFunc, !slices.Contains(w.Types, t.Type): // a KeyFunc cannot be run here, and a projection has no claim
 			certain = false
 			continue
 		}
@@ -91,7 +91,7 @@ func (r Registered) derive(ctx context.Context, dead delivery.Dead, consumer str
 			d.earlier = append(append(d.earlier, t.ExecutionID), formers...)
 			continue
 		}
-		continues := t.Run > 1 || t.NeedsClaim || t.Signals > 0 || t.Repair != nil // so it has had a claim
+		continues := t.Run > 1 || t.NeedsClaim || t.Signals > 0 || t.Repair != nil // such a message has had a claim before
 		certain = certain && !continues && w.Consumer == consumer && cmp.Or(d.id, t.ExecutionID) == t.ExecutionID
 		d.key, d.id, d.formers = cmp.Or(d.key, t.Origin.Key), t.ExecutionID, append(d.formers, formers...)
 	}
@@ -101,8 +101,8 @@ func (r Registered) derive(ctx context.Context, dead delivery.Dead, consumer str
 	return d
 }
 
-// derivedClaim returns the claim that a replay of the message would reach, or else one that has completed
-// it under earlier settings. Nil proves nothing, because a worker can run without being registered.
+// derivedClaim returns the claim that a replay of the message would use, or a claim that was completed under
+// earlier worker settings. Nil does not prove that no claim exists, because a worker can run without being registered.
 func (in *Inspector) derivedClaim(ctx context.Context, dead delivery.Dead, d derived) (own *claim.Stored) {
 	reached := append([]string{d.id}, d.formers...)
 	inDoubt := d.id == ""

@@ -24,14 +24,14 @@ type place struct{ entity, key string }
 // receipts are some of one container's receipts. They are read by key, for all entities at once.
 type receipts struct {
 	found   map[place]*receipt.Receipt
-	queried map[string]bool // by key; false if a lookup has needed it
+	queried map[string]bool // by receipt key; false if lookup has requested the key and no query has read it yet
 }
 
 func newReceipts() receipts {
 	return receipts{found: map[place]*receipt.Receipt{}, queried: map[string]bool{}}
 }
 
-// lookup is a receipt.Lookup. It notes a key that has not been queried.
+// lookup is a receipt.Lookup on the receipts read so far. It adds an unread key to the next query.
 func (all receipts) lookup(entity, key string) *receipt.Receipt {
 	if !all.queried[key] {
 		all.queried[key] = false
@@ -39,8 +39,8 @@ func (all receipts) lookup(entity, key string) *receipt.Receipt {
 	return all.found[place{entity, key}]
 }
 
-// read repeats a search until it has queried every key that the search looks up. Each round follows
-// all chains of marks one step further (receipt/R13).
+// read calls search, queries the keys that search has looked up, and repeats until search needs no new key.
+// Several rounds may be needed, because a repaired event's receipt points to the receipt of its repair (receipt/R13).
 func (all receipts) read(ctx context.Context, f ReceiptFinder, container string, search func()) error {
 	for {
 		search()

@@ -39,7 +39,7 @@ func (c *Consumer) key(ctx context.Context, r reading) (key string, err error) {
 			return "", evaluatorFault(r.d, source)
 		}
 		if missing, ok := errors.AsType[jq.MissingError](err); ok {
-			// Suggest no default: it would make unrelated messages duplicates of each other.
+			// The error does not suggest a default value, which would give unrelated messages the same key.
 			return "", noKey(source + ": " + missing.Path + " is missing: correct the producer or -key")
 		}
 		if errors.Is(err, content.ErrUnknownAMQPType) {
@@ -81,7 +81,8 @@ func noKey(cause string) error {
 	return invalid(errors.New(text), text)
 }
 
-// evaluatorFault replaces an error that wraps jq.ErrInternal, whose details may quote the message.
+// evaluatorFault returns the error to report in place of jq.ErrInternal, which means a bug in the jq evaluator.
+// It omits that error's details, because they may quote the message.
 func evaluatorFault(d delivery.Delivery, flag string) error {
 	return &worker.DecoderFault{Summary: fmt.Sprintf("%v (%s)", jq.ErrInternal, flag), NotAfter: d.OriginalEnqueuedAt.Add(MaxAge)}
 }
@@ -119,16 +120,17 @@ func evalKey(ctx context.Context, expression *jq.Expr, m Message, text []byte) (
 			continue
 		}
 		if _, err := content.FromAMQP(value); errors.Is(err, content.ErrUnknownAMQPType) {
-			return "", err // with null, unrelated messages could get the same key
+			return "", err // treating the property as null could give unrelated messages the same key
 		}
 	}
 	input := map[string]jq.Value{"body": body, "payload": payload, "properties": m.Properties}
 	for name, value := range map[string]string{"messageId": m.MessageID, "subject": m.Subject, "correlationId": m.CorrelationID, "sessionId": m.SessionID} {
-		if value != "" { // so that // selects an alternative
+		if value != "" { // an empty field stays null, so that jq's alternative operator (//) skips it
 			input[name] = value
 		}
 	}
-	// A shutdown must not look like a missing key. The limits do not depend on time.
+	// Ignore cancellation, or a shutdown would dead-letter the message as having no key. The evaluator's own
+	// limits still end the evaluation.
 	value, err := expression.Eval(context.WithoutCancel(ctx), input)
 	if err != nil || value == nil {
 		return "", err
@@ -151,7 +153,7 @@ func propertyValue(v any) jq.Value {
 		return v
 	case time.Time:
 		return v.UTC().Format(time.RFC3339Nano)
-	case amqpvalue.Decimal: // a number, not its text
+	case amqpvalue.Decimal: // skips the Stringer case, so that a decimal becomes a JSON number below
 	case fmt.Stringer: // a UUID
 		if !isComposite(v) {
 			return v.String()
@@ -168,8 +170,8 @@ func propertyValue(v any) jq.Value {
 	return value
 }
 
-// isComposite reports whether v may be an AMQP described value. Its text is go-amqp's own, and
-// must not become a key.
+// isComposite reports whether v may be an AMQP described value. The String method of such a value returns
+// go-amqp's diagnostic text, which must not be used as a key.
 func isComposite(v any) bool { return reflect.Indirect(reflect.ValueOf(v)).Kind() == reflect.Struct }
 
 // property returns an application property as text, or "" if it is missing.

@@ -48,7 +48,7 @@ func (e envelope) ownType() string {
 	return e.types[0]
 }
 
-// typesOf returns a message's types under -type-from. The first is part of its identity.
+// typesOf returns a message's types after applying -type-from. The first is part of its claim id or receipt key.
 func (c *Consumer) typesOf(ctx context.Context, d delivery.Delivery, m parsed) ([]string, error) {
 	switch c.options.TypeFrom {
 	case "":
@@ -96,15 +96,16 @@ func handlerName(messageType string) string {
 	return ascii[:min(len(ascii), message.MaxType-len(suffix))] + suffix
 }
 
-// typeWatch detects types that differ with every send, so that no resend is a duplicate.
+// typeWatch detects a producer that gives every message a new type. The type is part of the claim id, so a resend
+// by that producer would not be recognised as a duplicate.
 type typeWatch struct {
 	mu       sync.Mutex
 	seen     map[uint64]bool // hashes of at most typeSample types
-	messages int             // since seen was empty
+	messages int             // the number of messages since seen was last reset
 	warned   bool
 }
 
-// typeSample is how many different types are evidence, if most messages had a new one.
+// typeSample is how many different types typeWatch collects before it compares their number with that of messages.
 const typeSample = 50
 
 var (
@@ -112,7 +113,8 @@ var (
 	uuidText = regexp.MustCompile(`(?i)[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}`)
 )
 
-// looksUnique reports true at most once.
+// looksUnique records a message's type, and reports whether types seem to be unique per message.
+// It returns true at most once, so that only one warning is logged.
 func (w *typeWatch) looksUnique(messageType, messageID string) bool {
 	if messageType == "" {
 		return false
@@ -127,7 +129,7 @@ func (w *typeWatch) looksUnique(messageType, messageID string) bool {
 		w.seen = map[uint64]bool{}
 	}
 	w.seen[hash] = true
-	const shortestID = 8 // a shorter one may be part of a type by chance
+	const shortestID = 8 // a shorter MessageId may occur in a type by chance
 	w.warned = len(messageID) >= shortestID && strings.Contains(messageType, messageID) || uuidText.MatchString(messageType)
 	if len(w.seen) == typeSample {
 		w.warned = w.warned || w.messages < 3*typeSample

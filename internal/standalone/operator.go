@@ -21,12 +21,12 @@ import (
 // An error of Service Bus is a QueueError, and one of the caller's IDs is a SelectionError.
 type Operator struct {
 	Source     Source
-	Consumer   string // the worker's; empty: the source's default
+	Consumer   string // the worker's consumer name; empty: the source's default
 	ErrorQueue string // where the source forwards its dead letters; empty: read its settings
-	Name       string // who acts, as the claim records it
+	Name       string // the operator's name, which is recorded in the claims that they change
 	Announce   bool   // the worker publishes completion events
 
-	Fleet registry.Fleet // for checking that a worker reads Target, and for reading messages as it does; may be zero
+	Fleet registry.Fleet // the registered workers, which show who reads Target and how they decode messages; optional
 
 	Bus     Bus
 	Claims  Claims
@@ -34,7 +34,7 @@ type Operator struct {
 	Timeout time.Duration // of one write to a claim
 	Warn    func(string)  // may be nil
 
-	Removals *Removals // to share with other operators; may be nil
+	Removals *Removals // locks that are shared with other Operators; may be nil
 
 	found    sync.Map // deadletter.Queue by entity
 	removals Removals // used if Removals is nil
@@ -48,11 +48,11 @@ type Bus interface {
 	Resubmit(ctx context.Context, queue string, d delivery.Dead) error
 	// SendStored sends a copy of a message that a worker has stored, with further properties.
 	SendStored(ctx context.Context, queue string, encoded []byte, properties map[string]string) error
-	// ReadStored decodes such a message.
+	// ReadStored decodes a message that a worker has stored.
 	ReadStored(encoded []byte) (delivery.Dead, error)
 	// CheckResubmit predicts whether Resubmit would reject a dead letter, and sends nothing.
 	CheckResubmit(ctx context.Context, queue string, d delivery.Dead) error
-	// Oldest returns since when a message has waited in any of the entities, or zero if none does.
+	// Oldest returns the time since which the oldest message in the entities has waited, or zero if none waits.
 	Oldest(ctx context.Context, entities ...string) (time.Time, error)
 }
 
@@ -66,10 +66,11 @@ type Claims interface {
 	RequireFormat(ctx context.Context, required int, feature string) error
 }
 
-// Records is what an Operator uses for messages that have no claim, and for claims that have no message.
+// Records reads receipts, reserves repairs, and searches for overdue and waiting claims in Cosmos DB.
 type Records interface {
 	FindStore
-	// ReserveRepair stores the digest of a dead letter's new body, unless it has one, and returns the stored one.
+	// ReserveRepair stores the digest of a dead letter's new body, unless a digest is already stored for that
+	// dead letter. It returns the stored digest.
 	ReserveRepair(ctx context.Context, deadLetter, digest string) (string, error)
 	// Late searches for the claims of a consumer that have a status and may be overdue.
 	Late(ctx context.Context, consumer string, status claim.Status) (claim.Candidates, error)
@@ -123,7 +124,7 @@ func (o *Operator) warn(format string, args ...any) {
 type entityQueue struct {
 	deadletter.Queue
 	entity string
-	prefix string // of their IDs
+	prefix string // starts the IDs of this queue's dead letters: "" or RetryPrefix
 }
 
 func (q entityQueue) Browse(ctx context.Context, from int64, limit int) ([]delivery.Dead, error) {
@@ -155,7 +156,8 @@ func (o *Operator) queues(ctx context.Context) ([]entityQueue, error) {
 	return queues, nil
 }
 
-// findQueue applies ErrorQueue to the retry queue only if that forwards its dead letters too.
+// findQueue returns the queue that holds q's dead letters. For the retry queue, it uses ErrorQueue only if the
+// retry queue forwards its dead letters.
 func (o *Operator) findQueue(ctx context.Context, q entityQueue) (deadletter.Queue, error) {
 	if q.prefix == RetryPrefix {
 		found, err := o.Bus.FindDeadLetters(ctx, q.entity, "")
@@ -172,7 +174,7 @@ type Removals struct{ turns sync.Map }
 func (o *Operator) remove(ctx context.Context, q entityQueue, refs []delivery.Ref) (left []delivery.Ref, err error) {
 	queue := strings.ToLower(q.entity)
 	if q.Forwarded() {
-		queue = "" // sources can share an error queue
+		queue = "" // all error queues share one lock, because several sources can forward to the same queue
 	}
 	stored, _ := cmp.Or(o.Removals, &o.removals).turns.LoadOrStore(queue, make(chan struct{}, 1))
 	turn := stored.(chan struct{})

@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// Replays that are rejected before anything is read.
+// Errors for invalid replay requests, which are rejected before any dead letter is read.
 var (
 	ErrBulkAssertion = errors.New("an assertion applies only to dead letters that are selected by ID")
 	ErrBulkRepair    = errors.New("a new body applies to one dead letter, which is selected by its ID")

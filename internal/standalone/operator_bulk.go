@@ -28,7 +28,7 @@ type Action struct {
 type Result struct {
 	deadletter.Message
 	Outcome   deadletter.Outcome
-	Err       error    // nil if it is Done
+	Err       error    // nil if Outcome is Done
 	Excluded  bool     // it was skipped because it must be selected explicitly, which is no failure
 	Remaining []string // the steps that run after a resolve
 }
@@ -36,12 +36,12 @@ type Result struct {
 // ErrChanged reports that Action.IfVersion does not match.
 var ErrChanged = errors.New("its claim has changed since it was read, so nothing was changed: read the dead letter again")
 
-// excludedError is why an action on all dead letters leaves one out.
+// excludedError explains why a bulk action skipped a dead letter that must be selected explicitly.
 type excludedError string
 
 func (e excludedError) Error() string { return string(e) }
 
-// unsendableError is the cause and the fix for a dead letter that cannot be sent, although others can.
+// unsendableError explains why one dead letter cannot be sent. A bulk action continues with the others.
 type unsendableError struct{ error }
 
 func (e unsendableError) Unwrap() error { return e.error }
@@ -52,7 +52,7 @@ type RemovalError struct {
 	Err error
 }
 
-// someOf lists the first of many IDs.
+// someOf joins the first ten IDs, and adds the number of the remaining ones.
 func someOf(ids []string) string {
 	const shown = 10
 	text := strings.Join(ids[:min(len(ids), shown)], ", ")
@@ -105,7 +105,8 @@ func (b *bulkRun) run(ctx context.Context) (deadletter.Progress, error) {
 	return b.bulk.Progress, err
 }
 
-// runNamed reads every claim first, so that a wrong ID changes nothing.
+// runNamed applies the action to the dead letters in b.IDs. It reads them all first, so that a wrong ID
+// changes nothing.
 func (b *bulkRun) runNamed(ctx context.Context, r *reader) error {
 	named, err := r.named(ctx)
 	if err != nil {
@@ -134,7 +135,8 @@ func (b *bulkRun) runNamed(ctx context.Context, r *reader) error {
 	return nil
 }
 
-// runAll measures every queue first, so that it leaves the tasks that fail again meanwhile.
+// runAll applies the action to every matching dead letter. It first notes where each queue ends, so that a task
+// that is replayed and fails again meanwhile is not processed a second time.
 func (b *bulkRun) runAll(ctx context.Context, r *reader) error {
 	extents := make([]deadletter.Extent, len(r.queues))
 	for i, q := range r.queues {
@@ -158,14 +160,14 @@ func (b *bulkRun) runAll(ctx context.Context, r *reader) error {
 			return err
 		}
 	}
-	b.bulk.Total = b.bulk.Handled() // another tool may have removed some
+	b.bulk.Total = b.bulk.Handled() // another tool may have removed some of the counted dead letters
 	return nil
 }
 
-// errStopped ends a scan whose reader has stopped.
+// errStopped ends a scan when the caller breaks out of its loop.
 var errStopped = errors.New("stopped")
 
-// within returns the selected messages that an extent covers.
+// within yields the selected dead letters in extent, which is the part of the queue that runAll has counted.
 func (b *bulkRun) within(ctx context.Context, r *reader, q entityQueue, extent deadletter.Extent) iter.Seq2[*Result, error] {
 	return func(yield func(*Result, error) bool) {
 		err := r.scan(ctx, q, r.From, extent.Last, 0, func(page []delivery.Dead, others int) error {
@@ -201,8 +203,9 @@ func (b *bulkRun) apply(ctx context.Context, q entityQueue, messages iter.Seq2[*
 		}
 		return left, err
 	}
-	// A removal waits until it deletes at least as many messages as it merely locks, which keeps the
-	// whole cost linear. In an error queue a lock counts as a delivery, so others are locked only once.
+	// To reach a dead letter, a removal must also lock the kept messages ahead of it. So it waits until it would
+	// delete at least as many messages as it keeps, which makes the total cost linear. In an error queue, each lock
+	// counts as a delivery, so a removal that would lock kept messages waits until the end.
 	b.bulk.RemovalDue = func(done int) bool {
 		kept := b.ahead - done
 		return len(b.IDs) == 0 && done >= max(deadletter.RemovalBatch, kept) && (kept == 0 && b.From == 0 || !q.Forwarded())

@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// WithKey returns up to limit dead letters of a key, given what Find returned for it. Unlike a
-// filter, it reads no claim of a dead letter that names another one.
+// WithKey returns up to limit dead letters that have a key. found is the result of Find for that key. WithKey is
+// cheaper than a filter, because it skips the dead letters of other claims without reading those claims.
 func (o *Operator) WithKey(ctx context.Context, key string, found []Found, limit int) (letters []deadletter.Message, err error) {
 	claims := map[string]bool{}
 	for _, f := range found {
@@ -41,7 +41,7 @@ func (o *Operator) WithKey(ctx context.Context, key string, found []Found, limit
 // AmbiguousError is an argument that could name dead letters of different tasks. Nothing was changed.
 type AmbiguousError struct {
 	Name   string
-	Number bool     // Name is a sequence number, and also the key of IDs
+	Number bool     // Name is a sequence number, and also the key of the dead letters in IDs
 	IDs    []string // the dead letters with that key
 }
 
@@ -62,14 +62,14 @@ func ofRun(run int) string {
 	return fmt.Sprint(" of run ", run)
 }
 
-// keyed is what selecting by key needs to know of a dead letter.
+// keyed has the fields of a dead letter that are needed to select it by key.
 type keyed struct {
 	id, claim string
 	run       int
 	rank      int
 }
 
-// The ranks of the dead letters of one claim.
+// The values of keyed.rank. If a claim has several dead letters, IDsOf prefers those with the lowest rank.
 const (
 	lastFailure = iota
 	earlierFailure
@@ -82,7 +82,7 @@ func (o *Operator) byName(ctx context.Context, names []string) (map[string][]key
 	for _, name := range names {
 		found[name] = nil
 	}
-	r, err := o.read(ctx, Selection{}) // the action that follows repeats its warnings
+	r, err := o.read(ctx, Selection{}) // r.warn is not called: the action that follows gives the same warnings
 	if err != nil {
 		return nil, err
 	}
@@ -105,9 +105,9 @@ func (o *Operator) byName(ctx context.Context, names []string) (map[string][]key
 
 // Pick chooses among the dead letters of one task. The zero value picks those of its last failure.
 type Pick struct {
-	All bool // also those of earlier runs, and messages that conflict with it
-	One bool // only the first
-	Run int  // if set, only those of this run
+	All bool // also pick the dead letters of earlier runs, and messages that conflict with the task
+	One bool // pick only the first dead letter
+	Run int  // if set, pick only the dead letters of this run
 }
 
 // IDsOf returns the IDs of the dead letters that have these keys or claim ids. Each must name one
@@ -127,7 +127,8 @@ func (o *Operator) IDsOf(ctx context.Context, names []string, pick Pick) (ids []
 		}
 		if !pick.All {
 			best := slices.MinFunc(all, func(a, b keyed) int { return cmp.Compare(a.rank, b.rank) }).rank
-			if all = slices.DeleteFunc(all, func(k keyed) bool { return k.rank > best }); best == neverRan && len(all) > 1 { // their bodies may differ
+			// Several dead letters that never ran are ambiguous, because their bodies may differ.
+			if all = slices.DeleteFunc(all, func(k keyed) bool { return k.rank > best }); best == neverRan && len(all) > 1 {
 				return nil, AmbiguousError{Name: name, IDs: idsOf(all)}
 			}
 		}

@@ -18,27 +18,27 @@ import (
 
 var errOtherRepair = errors.New("it is already being repaired with another body, and both could run: if that repair was interrupted, repeat it with the same body; otherwise discard this dead letter")
 
-// requireRepairs requires format 3 for a repair that a 0.2.0 process would not check against
-// the original's claim or receipt.
+// requireRepairs requires database format 3 to repair a dead letter that has a claim or names a receipt. An older
+// format allows 0.2.0 workers, which would not check the new body against that claim or receipt.
 func (o *Operator) requireRepairs(ctx context.Context, m deadletter.Message) error {
 	if m.Claim == nil && m.Receipts() == nil {
 		return nil
 	}
 	err := o.Claims.RequireFormat(ctx, message.Format3, "a replay with another payload")
 	if m.Claim == nil && errors.Is(err, message.ErrRefused) {
-		return nil // a worker with only projections needs no claims container, which stores the format
+		return nil // the format is stored in the claims container, which need not exist if there are only projections
 	}
 	return err
 }
 
-// reserveRepair lets one new body win for a dead letter without a claim, which would otherwise
-// decide between them. The same body can be sent again after an interruption.
+// reserveRepair ensures that a dead letter without a claim is repaired with only one new body. If a claim exists,
+// the claim ensures that. The same body can be sent again after an interruption.
 func (o *Operator) reserveRepair(ctx context.Context, m deadletter.Message, repaired delivery.Dead) error {
 	if repaired.NewBody == nil || m.Claim != nil || o.Records == nil {
 		return nil
 	}
 	if err := o.predictSend(ctx, repaired); err != nil {
-		return err // a body that cannot be sent must not exclude others
+		return err // reserving a body that cannot be sent would block every other repair
 	}
 	id := fmt.Sprintf("%s %d %d", strings.ToLower(m.Entity), m.Sequence, m.EnqueuedAt.UnixMilli())
 	digest := fmt.Sprintf("%x", sha256.Sum256(repaired.NewBody))
@@ -53,11 +53,13 @@ func (o *Operator) reserveRepair(ctx context.Context, m deadletter.Message, repa
 
 var errRetyped = errors.New("it was rejected before -type-from was set, and the new body has another type, so a resend could be applied too: replay it unchanged, and repair it if it returns")
 
-// checkRetyped refuses a new type for an event whose dead letter names only its former key. A worker
-// sees only the new body, so it could not find the receipt of a resend (R13).
+// checkRetyped rejects a repair that changes the type of an event that was dead-lettered before -type-from was set.
+// The worker sees only the new body, so it could not find the receipt of a resent original, and both could be
+// applied (receipt/R13).
 func (o *Operator) checkRetyped(ctx context.Context, m deadletter.Message, repaired delivery.Dead) error {
 	refs := m.Receipts()
-	if repaired.NewBody == nil || len(refs) == 0 || m.Reason == message.ReceiptConflict { // a resend would conflict too
+	// After a ReceiptConflict, a resent original would conflict again, so it cannot be applied.
+	if repaired.NewBody == nil || len(refs) == 0 || m.Reason == message.ReceiptConflict {
 		return nil
 	}
 	for _, w := range o.Fleet.Current(o.Source.Entity()) {
@@ -80,7 +82,7 @@ func (o *Operator) checkRetyped(ctx context.Context, m deadletter.Message, repai
 // deliveryOf returns a repair as a worker receives it, without its claim's id.
 func deliveryOf(repaired delivery.Dead) delivery.Delivery {
 	d := delivery.Delivery{Metadata: repaired.Metadata, MessageID: repaired.MessageID, CorrelationID: repaired.CorrelationID, Body: repaired.NewBody}
-	d.BodyIsText, d.Properties = true, maps.Clone(d.Properties) // it is sent as UTF-8
+	d.BodyIsText, d.Properties = true, maps.Clone(d.Properties) // the new body is sent as UTF-8
 	delete(d.Properties, delivery.PropertyClaim)
 	return d
 }

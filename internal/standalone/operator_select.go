@@ -34,15 +34,15 @@ type Selection struct {
 // SelectionError is an ID that cannot be used. Nothing was changed.
 type SelectionError struct {
 	ID         string
-	AnotherRun bool // it is a claim id that selects several runs; otherwise it selects nothing
-	Key        bool // it was read as a key or claim id
-	Run        int  // that the dead letter of a key had to have; 0: any
+	AnotherRun bool // true: ID is a claim id that selects several runs; false: ID selects nothing
+	Key        bool // ID was interpreted as a key or claim id
+	Run        int  // the run that was requested together with the key; 0: any
 }
 
 // Unselected is a SelectionError or an AmbiguousError.
 type Unselected interface {
 	error
-	Problem() string // for a command that only reads
+	Problem() string // the error's text without "so nothing was changed", for read-only commands
 }
 
 // nothingChanged ends the error of an action that has selected nothing.
@@ -64,8 +64,8 @@ func (e SelectionError) Problem() string {
 // Is reports an ID that selects nothing as message.ErrNotFound.
 func (e SelectionError) Is(target error) bool { return target == message.ErrNotFound && !e.AnotherRun }
 
-// Page returns up to limit matching dead letters. cursor is empty or the next of an earlier
-// call, and next is empty at the end. A page before the end may be short or empty.
+// Page returns up to limit matching dead letters. Pass an empty cursor for the first page, and the returned next
+// for the following one. next is empty after the last page. Any page may be short or empty.
 func (o *Operator) Page(ctx context.Context, f deadletter.Filter, cursor string, limit int) (page []deadletter.Message, next string, err error) {
 	start, ok := parseID(cursor)
 	prefix, from := start.prefix, start.Sequence
@@ -141,7 +141,7 @@ func (o *Operator) Groups(ctx context.Context, f deadletter.Filter) (deadletter.
 	return groups.Summary(), err
 }
 
-// queueID is the ID of a dead letter of either queue.
+// queueID is the ID of a dead letter, with the prefix that tells the retry queue from the source.
 type queueID struct {
 	prefix string
 	deadletter.ID
@@ -165,7 +165,7 @@ type idSet map[string]deadletter.IDs
 
 func newIDSet() idSet { return idSet{"": {}, RetryPrefix: {}} }
 
-// add reports whether text is the ID of a dead letter.
+// add adds text to the set if it is the ID of a dead letter, and reports whether it is.
 func (s idSet) add(text string) bool {
 	id, ok := parseID(text)
 	if ok {
@@ -180,10 +180,10 @@ type reader struct {
 	o          *Operator
 	queues     []entityQueue
 	ids, only  idSet
-	claims     map[string]bool // the other IDs
+	claims     map[string]bool // the selected IDs that are not dead-letter IDs, and so are treated as claim ids
 	inspector  Inspector
-	searchErr  error // after one, the search is not tried again
-	receiptErr error // likewise
+	searchErr  error // the first error of a search for claims, which is then not tried again
+	receiptErr error // the first error of a search for receipts, which is then not tried again
 }
 
 func (o *Operator) read(ctx context.Context, s Selection) (r *reader, err error) {
@@ -217,10 +217,11 @@ func (r *reader) bounds(q entityQueue) (from, through int64) {
 	return max(from, r.From), through
 }
 
-// searchBatch is how many candidates share one search, which scans every claim.
+// searchBatch is how many dead letters are collected for one search, because each search scans every claim.
 const searchBatch = 1000
 
-// scan passes the candidates to visit a page at a time, with the number of other messages among them.
+// scan peeks a range of sequence numbers. It calls visit with each batch of dead letters that may be selected, and
+// with the number of other messages that it skipped in that batch.
 func (r *reader) scan(ctx context.Context, q entityQueue, from, through int64, limit int, visit func(candidates []delivery.Dead, others int) error) error {
 	if from > through {
 		return nil
@@ -299,13 +300,15 @@ func (r *reader) selector(q entityQueue) deadletter.Selector[deadletter.Message]
 	}
 }
 
-// candidate checks what the message alone shows, which saves reads and perhaps the search.
+// candidate reports whether d may be selected, judging by the message alone. The claims of other dead letters
+// then need not be read or searched for.
 func (r *reader) candidate(q entityQueue, d delivery.Dead) (bool, error) {
 	numbered, err := r.ids[q.prefix].Has(d)
 	allowed, onlyErr := r.only[q.prefix].Has(d)
 	claimID, recorded := d.Properties[delivery.PropertyClaim].(string)
 	named := len(r.IDs) == 0 || numbered || recorded && r.claims[claimID] || len(r.claims) > 0 && !recorded
-	return !d.Foreign && named && (r.Only == nil || allowed) && r.Filter.Matches(d, r.Filter.Type), cmp.Or(err, onlyErr) // only the claim has the type
+	// Passing the filter's own type skips the type check. judge checks the type, which only the claim has.
+	return !d.Foreign && named && (r.Only == nil || allowed) && r.Filter.Matches(d, r.Filter.Type), cmp.Or(err, onlyErr)
 }
 
 // judge reads the claims of candidates, and returns those that are selected.
@@ -333,7 +336,7 @@ func (r *reader) judge(ctx context.Context, q entityQueue, page []delivery.Dead)
 	}), nil
 }
 
-// warn reports what made the verdicts less certain.
+// warn logs the problems, such as a failed search, that may have made the dead letters' replay verdicts wrong.
 func (r *reader) warn() {
 	if r.searchErr != nil {
 		r.o.warn("messages that Service Bus dead-lettered are shown as %q, because the search for their claims failed: %v", deadletter.OutcomeUnknown, r.searchErr)

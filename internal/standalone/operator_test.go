@@ -32,7 +32,7 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// carrier rejects every call, except that the outcome is unknown for a payload with "lost".
+// carrier is a fake downstream. It rejects every call, except that a payload with "lost" has an unknown outcome.
 type carrier struct {
 	mu    sync.Mutex
 	calls map[string]int // by payload
@@ -107,7 +107,7 @@ func order(id string) *azservicebus.Message {
 	return &azservicebus.Message{Subject: new("ship"), Body: fmt.Appendf(nil, `{"id":%q}`, id)}
 }
 
-// send returns when the worker is idle again.
+// send sends the messages, and waits until the worker is idle again.
 func (s *shop) send(to string, messages ...*azservicebus.Message) {
 	sender, err := s.sdk.NewSender(to, nil)
 	s.Must(err)
@@ -173,7 +173,7 @@ func TestOperator_ReplaysEveryDeadLetterOnce(t *testing.T) {
 				t.Errorf("%s was called %d times, want 2", payload, n)
 			}
 		}
-		// Nothing is locked, and only the new failures have taken the place of the old ones.
+		// The replay must have left no message locked, and exactly one new dead letter for each old one.
 		s.wantProgress(deadletter.Progress{Total: total, Done: total})(s.op.Discard(t.Context(), standalone.Action{}))
 		if left := s.list(); len(left) > 0 || len(s.carrier.counts()) != orders {
 			t.Errorf("%d dead letters are left, and %d orders were called", len(left), len(s.carrier.counts()))
@@ -341,7 +341,8 @@ func TestOperator_SharesAnErrorQueue(t *testing.T) {
 		time.Sleep(time.Second)
 		s.wantProgress(one)(s.op.Discard(t.Context(), byID("3")))
 		s.wantProgress(one)(s.op.Discard(t.Context(), byID("4")))
-		// Each removal has counted as a delivery of the foreign message, which must not reach its limit.
+		// Each removal has locked a message of another source in the error queue, which counts as a delivery.
+		// This removal must fail rather than bring that message to its MaxDeliveryCount.
 		if p, err := s.op.Discard(t.Context(), byID("5")); p.Failed != 1 || !strings.Contains(fmt.Sprint(err), "MaxDeliveryCount of 5") {
 			t.Errorf("%+v, %v", p, err)
 		}

@@ -14,17 +14,19 @@ import (
 	"oneeffect/internal/message"
 )
 
-// maxMatched limits the dead letters of each queue that are matched with late claims of a status.
-// On the Standard tier, each costs a credit.
+// maxMatched limits, by claim status, how many dead letters of each queue are peeked to check for overdue claims.
+// On the Standard tier, each peeked message costs a throttling credit.
 var maxMatched = map[claim.Status]int{claim.StatusInProgress: 500, claim.StatusFailed: 10_000}
 
-// Overdue is an unfinished claim whose message should long have come back, or a FAILED one without a dead letter.
+// Overdue is a claim whose message seems lost: it is unfinished and its next delivery is long overdue, or it is
+// FAILED and has no dead letter.
 type Overdue struct {
 	Claim claim.Claim
 	Due   time.Time
 }
 
-// Overdue returns the source's overdue claims, the unfinished ones first. It may return those with an error.
+// Overdue returns the source's overdue claims, the unfinished ones first. If only the search for FAILED claims
+// fails, it returns the unfinished claims together with the error.
 func (o *Operator) Overdue(ctx context.Context) ([]Overdue, error) {
 	unfinished, err := o.OverdueWith(ctx, claim.StatusInProgress)
 	if err != nil {
@@ -46,7 +48,8 @@ func (o *Operator) OverdueWith(ctx context.Context, status claim.Status) ([]Over
 			status, late.Unsearched.UTC().Format(time.RFC3339))
 	}
 	var dead deadLettered
-	late.AllRead = true // or no FAILED claim is returned
+	// A FAILED claim is overdue only if all dead letters were read. Assume so here; deadErr is checked below.
+	late.AllRead = true
 	judge := func() (found []Overdue) {
 		for _, s := range late.Claims {
 			late.DeadLettered = dead.claims[s.Claim.ID] || s.Claim.Origin != nil && dead.messages[s.Claim.Origin.MessageID]
@@ -56,7 +59,7 @@ func (o *Operator) OverdueWith(ctx context.Context, status claim.Status) ([]Over
 		}
 		return found
 	}
-	if len(judge()) == 0 { // the usual case needs no peek
+	if len(judge()) == 0 { // usually no claim can be overdue, so the queues need not be peeked
 		return nil, nil
 	}
 	var backlogErr, deadErr error
@@ -79,8 +82,8 @@ func (o *Operator) RecordDiscard(ctx context.Context, c *claim.Claim) error {
 	return manager.RecordDiscard(ctx, c.ID, c.Fence)
 }
 
-// deadLettered identifies the tasks that have a dead letter. One that Service Bus moved names no
-// claim, so it is known by its original message id.
+// deadLettered identifies the tasks that have a dead letter. A message that Service Bus itself dead-lettered carries
+// no claim id, so it is identified by its original MessageId.
 type deadLettered struct{ claims, messages map[string]bool }
 
 func (o *Operator) deadLettered(ctx context.Context, limit int) (deadLettered, error) {
@@ -99,11 +102,12 @@ func (found deadLettered) read(ctx context.Context, q entityQueue, limit int) (i
 			return err
 		}
 		for _, d := range page {
-			if d.Sequence>>48 != 0 { // these bits name a partition
+			if d.Sequence>>48 != 0 { // the top 16 bits of a sequence number identify the partition
 				incomplete = fmt.Errorf("%s is partitioned, so a peek may skip dead letters", q.entity)
 			}
 			switch id := property(d.Properties, delivery.PropertyClaim); {
-			case d.Foreign, d.Reason == message.IdempotencyKeyReused, d.Reason == message.RepairRejected, d.Reason == message.InvalidMessage: // it cannot continue a task
+			// A dead letter of another source, or with one of these reasons, cannot continue a task.
+			case d.Foreign, d.Reason == message.IdempotencyKeyReused, d.Reason == message.RepairRejected, d.Reason == message.InvalidMessage:
 			case id != "":
 				found.claims[id] = true
 			case d.OriginalID != "":

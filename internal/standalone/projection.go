@@ -20,7 +20,7 @@ const MaxState = 512 << 10
 // maxEventKey limits the key that a receipt stores, in bytes.
 const maxEventKey = 2048
 
-// invalidEntity is the partition in which a repair marks an event that has no valid partition key.
+// invalidEntity is the partition key under which a repair is recorded if the original event has no valid one.
 const invalidEntity = "oneeffect:invalid"
 
 // Projection is a user's projection, with its Go types erased.

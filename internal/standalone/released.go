@@ -6,9 +6,9 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// releasedReading returns the message as release 0.2.0 read it. differs is false if that
-// release rejected the body or read it as this one does. It applied the content type's
-// charset to an AMQP string, which is UTF-8 already.
+// releasedReading returns the message as release 0.2.0 read it. That release wrongly applied the content type's
+// charset to an AMQP string, which is UTF-8 already. differs is false if 0.2.0 rejected the body, or read it as
+// the current release does.
 func releasedReading(f format, d delivery.Delivery) (r reading, differs bool) {
 	if !d.BodyIsText {
 		return reading{}, false

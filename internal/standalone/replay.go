@@ -11,8 +11,8 @@ import (
 	"oneeffect/internal/worker"
 )
 
-// readReplay completes a task from the properties that a replay, a repair or dead-lettering
-// has added to its message. body is the message's text.
+// readReplay fills in the fields of t that come from the properties that a replay, a repair or dead-lettering
+// has added to the message. body is the message's text.
 func (c *Consumer) readReplay(t *worker.Task, d delivery.Delivery, body []byte) error {
 	run, _ := strconv.Atoi(property(d.Properties, delivery.PropertyRun))
 	t.Run = max(run, 1)
@@ -33,7 +33,7 @@ func (c *Consumer) readReplay(t *worker.Task, d delivery.Delivery, body []byte) 
 		t.Run, t.Signals, t.WakeUp, claimID = 1, 0, "", "" // another subscription's dead letter is a duplicate here
 	default:
 		claimID, t.Resubmitted = failed.Claim, true
-		t.Run = min(failed.Run, execution.MaxRuns-1) + 1 // a tool may resubmit in a loop
+		t.Run = min(failed.Run, execution.MaxRuns-1) + 1 // capped, because a tool may resubmit the message in a loop
 		t.Repair = &claim.Repair{Reason: "resubmitted with a changed body"}
 	}
 	if t.Repair != nil {
@@ -48,14 +48,15 @@ func (c *Consumer) readReplay(t *worker.Task, d delivery.Delivery, body []byte) 
 	return &worker.DecodeError{DeadLetter: s, Summary: s.Description}
 }
 
-// leavesProjection reports whether an edit sends an event that a projection has rejected
-// elsewhere, where its receipt is not checked. p is nil for a handler.
+// leavesProjection reports whether an event that a projection rejected was edited so that it is now routed
+// elsewhere, where its receipt would not be checked. p is the new route's projection, or nil for a handler.
 func (c *Consumer) leavesProjection(d delivery.Delivery, p *Projection) bool {
 	refs := d.Receipts()
 	if len(refs) == 0 || p != nil && p.Container == refs[0].Container {
 		return false
 	}
-	// Only a resubmit has its former type. Sent to a topic, it also reaches other projections.
+	// A dead letter that another tool resubmits to a topic also reaches other subscriptions, without any edit.
+	// So it counts as edited only if this consumer routes its recorded type to the container that rejected it.
 	formerType := d.Text(delivery.PropertyType)
 	former := c.routes[c.route([]string{formerType})]
 	return d.Text(delivery.PropertyRepair) != "" || formerType != "" && former != nil && former.Container == refs[0].Container

@@ -29,8 +29,8 @@ func (c *Consumer) unverifiedKey(ctx context.Context, d delivery.Delivery, key s
 	return err != nil || other != key, faultOnly(err)
 }
 
-// rejectUnverified is the effect of such an event. The recorder looks for a receipt before it
-// reports a rejection.
+// rejectUnverified replaces the effect of an event whose key is unverified (see unverifiedKey). A duplicate is still
+// recognised, because the recorder looks for a receipt before it reports the rejection.
 func rejectUnverified(jsontext.Value) (jsontext.Value, error) {
 	return nil, &receipt.Rejection{Reason: message.ClaimMissing, Err: errors.New(unverifiedAdvice)}
 }

@@ -21,10 +21,10 @@ type Admission interface {
 	Admit(ctx context.Context, t message.Task, d delivery.Delivery) (Permit, delivery.Settlement)
 }
 
-// Permit accompanies one admitted delivery, which may make any number of calls,
-// including none. It is used by one goroutine. Lookups are not reported.
+// Permit paces the calls and polls of one admitted delivery, and receives their outcomes. A delivery may make any
+// number of calls, including none. Lookups bypass the Permit. It is used by one goroutine.
 type Permit interface {
-	// Pause is the last pause or resume of the task's type, which moves its deadline.
+	// Pause returns the last pause or resume of the task's type. A pause postpones the task's deadline.
 	Pause() typestate.Pause
 	// SetDeadline passes the deadline that the claim shows, which may be later than the message's.
 	SetDeadline(deadline time.Time)
@@ -34,7 +34,7 @@ type Permit interface {
 	// Start is called just before each request that Before has allowed, and may block briefly.
 	// If it returns false, the request is skipped, at no cost in attempts.
 	Start(ctx context.Context) bool
-	// Postpone returns the delivery's retry, with Yield and Wake set. It may follow Done.
+	// Postpone sets Yield and Wake in s, the settlement that retries the delivery. It may be called after Done.
 	Postpone(ctx context.Context, s delivery.Settlement) delivery.Settlement
 	// Observe receives the outcome of each call. If it returns true for a failed
 	// idempotent call, the call is retried at no cost in attempts.
@@ -49,14 +49,15 @@ type Permit interface {
 func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitted bool) {
 	expired := a.untilNotAfter() < 0
 	if a.handler == nil {
-		// A resent message is not retried, so it must reach the claim, which may show a lost result.
+		// Leave the task to a worker that has its handler. A message that the reconciler has resent is not retried,
+		// so it continues to the claim instead, which may hold a result whose event was lost.
 		if !expired && !a.redundant() && a.Peers != nil {
 			if having, live, _ := a.Peers(ctx, a.task.Type, time.Time{}); having > 0 {
 				return a.handOn(ctx, hopLimit(live)), false
 			}
 		}
-		// The claim records that no handler exists, but a version 1 worker would treat such a
-		// claim as non-idempotent.
+		// Admit the task, so that its claim records that no handler exists. This needs database format 2: a worker
+		// of format 1 would mistake that claim for one of a non-idempotent task.
 		if expired || a.requireFormat(ctx, message.Format2, "no-handler") != nil {
 			return a.postponeUnknownType(ctx, nil), false
 		}
@@ -67,7 +68,7 @@ func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitte
 		return a.postpone(ctx, handlerBackoff, "UpgradeRequired", fmt.Sprintf("the handler of %q: %v", a.task.Type, err)), false
 	}
 	if expired || a.Admission == nil {
-		return later, true // the claim decides
+		return later, true // acquire decides from the claim whether the task may run
 	}
 	if a.permit, later = a.Admission.Admit(ctx, a.task.Task, a.delivery); a.permit != nil {
 		return later, true
@@ -91,7 +92,7 @@ func (w *Worker) requireFormat(ctx context.Context, required int, feature string
 	return err
 }
 
-// briefWait is a wait that is not worth a write to the claim.
+// briefWait is the longest wait for the rate limit after which heldBack does not check for a cancel request.
 const briefWait = 250 * time.Millisecond
 
 // heldBack waits for the rate limit, and reports whether the request must be skipped.
@@ -106,7 +107,8 @@ func (a *attempt) heldBack(ctx context.Context, step handler.Step) (o journal.Ob
 		o.After = wait
 		return o, true
 	}
-	// A task may wait seconds for the fleet's limit, and only a write shows a cancel. A non-idempotent call has its own.
+	// The task may have been cancelled while it waited for the rate limit that all workers share. Only a write to
+	// the claim reveals that, so renew the lease. A non-idempotent step writes callStarted anyway.
 	if step.Idempotent && a.handler.Limits.FleetRate.Calls > 0 && time.Since(began) > briefWait {
 		if err := a.lease.Renew(ctx); err != nil {
 			return skipped("the lease could not be renewed: " + err.Error()), true
@@ -115,8 +117,8 @@ func (a *attempt) heldBack(ctx context.Context, step handler.Step) (o journal.Ob
 	return o, false
 }
 
-// overRate returns why the request must be skipped, or "". It follows every write that precedes
-// the request, so that a slow write cannot make calls bunch up.
+// overRate makes the final rate-limit check, and returns why the request must be skipped, or "". Call it after
+// the last write to the claim, so that slow writes cannot make calls bunch up.
 func (a *attempt) overRate(ctx context.Context) string {
 	if a.permit == nil || a.permit.Start(ctx) {
 		return ""

@@ -32,7 +32,9 @@ func eachNonIdempotentStep(t *testing.T, lookup bool, test func(t *testing.T, b 
 	}
 }
 
-func TestSeveralAtMostOnce_TakeoverRepeatsNone(t *testing.T) { // W1 C11
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+// Invariant claim/C11: a worker continues a task only if the steps that may have been applied are unchanged.
+func TestSeveralAtMostOnce_TakeoverRepeatsNone(t *testing.T) {
 	eachNonIdempotentStep(t, false, func(t *testing.T, b *env, step string, called int) {
 		c := b.wantEnd(taskOfRun(1), message.OutcomeUnknown, journal.EffectUnknown, called)
 		if c.StepToResolve() != step || c.Repeatable() || c.Replay(time.Now()) != claim.ReplayNeedsAssertion {
@@ -45,7 +47,8 @@ func TestSeveralAtMostOnce_TakeoverRepeatsNone(t *testing.T) { // W1 C11
 	})
 }
 
-func TestSeveralAtMostOnce_LookupFindsEach(t *testing.T) { // W5
+// Invariant worker/W5: a lookup completes a step only if it finds the effect, and never causes another call.
+func TestSeveralAtMostOnce_LookupFindsEach(t *testing.T) {
 	eachNonIdempotentStep(t, true, func(t *testing.T, b *env, step string, _ int) {
 		b.replies = outcomes{succeeded}
 		b.wantEnd(taskOfRun(1), "", journal.EffectApplied, 4)
@@ -55,7 +58,8 @@ func TestSeveralAtMostOnce_LookupFindsEach(t *testing.T) { // W5
 	})
 }
 
-func TestSeveralAtMostOnce_IdempotentStepBetweenIsRepeated(t *testing.T) { // W2
+// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+func TestSeveralAtMostOnce_IdempotentStepBetweenIsRepeated(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("-charge", "record", "-post")
 		b.script(succeeded, crashed, succeeded)
@@ -64,7 +68,8 @@ func TestSeveralAtMostOnce_IdempotentStepBetweenIsRepeated(t *testing.T) { // W2
 	})
 }
 
-func TestSeveralAtMostOnce_RejectionIsSafeToReplay(t *testing.T) { // C13
+// Invariant claim/C13: the effect is "none" or "partial" only if no call of the pending step can have been applied.
+func TestSeveralAtMostOnce_RejectionIsSafeToReplay(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("-charge", "-post")
 		b.script(succeeded, rejected, succeeded)
@@ -95,8 +100,11 @@ func TestSeveralAtMostOnce_AloneNeedsFormat3AndItsFields(t *testing.T) {
 	}
 }
 
-// A claim without a plan names one non-idempotent step, so any other may have had a key.
-func TestSeveralAtMostOnce_ClaimWithoutAPlanIsNotAdopted(t *testing.T) { // C11 W1
+// A claim without a stored list of steps can name only one non-idempotent step. Any other step may have been called
+// with a key, so a handler that now declares that step non-idempotent must not call it again.
+// Invariant claim/C11: a worker continues a task only if the steps that may have been applied are unchanged.
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+func TestSeveralAtMostOnce_ClaimWithoutAPlanIsNotAdopted(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.deploy("-a b")
 		b.script(succeeded, timedOut)

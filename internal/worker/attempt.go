@@ -21,16 +21,16 @@ type attempt struct {
 	delivery delivery.Delivery
 	task     Task
 	handler  *handler.Handler  // nil if this worker has none for the type
-	key      journal.KeyWindow // shared by all steps of a fixed list
+	key      journal.KeyWindow // the key window of all the handler's steps; a workflow has one per step instead
 	schedule claim.Schedule
 
 	flow     *flow            // set by acquire, if the handler is a workflow
 	permit   Permit           // set by admit; may be nil
 	lease    *claim.Lease     // set by acquire, if it returns claim.Acquired
 	decision journal.Decision // set by record
-	expired  atomic.Bool      // set by tooLate
+	expired  atomic.Bool      // the message expired before the task could start; set by tooLate
 	fenced   int64            // the fence under which a write was rejected, or 0
-	called   claim.CallRecord // see noteEffect
+	called   claim.CallRecord // the request that the delivery's log line describes; set by noteEffect
 	tookOver bool             // set by reportClaim
 
 	permitReturned bool
@@ -48,7 +48,7 @@ func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task)
 		return a
 	}
 	a.schedule.Length = a.handler.Deadline
-	a.task.Deadline = a.deadline(nil) // for admission
+	a.task.Deadline = a.deadline(nil) // admission needs the deadline before the claim is read
 	a.key.Length = a.handler.KeyWindow()
 	for _, step := range a.handler.Steps {
 		if step.Idempotent { // the whole call must fit into the window
@@ -130,14 +130,14 @@ func (a *attempt) record(ctx context.Context, d journal.Decision) (state claim.S
 			a.returnPermit()
 		}
 	}()
-	ctx, a.decision = context.WithoutCancel(ctx), d // the lease limits each write
+	ctx, a.decision = context.WithoutCancel(ctx), d // the lease gives each write its own timeout
 	switch {
 	case d.Action == journal.Complete:
 		state, err = a.complete(ctx, d.Result)
 		a.logUnconsumed(ctx, &state.Claim)
 	case d.Action == journal.Fail:
 		state, err = a.lease.Fail(ctx, d.Failure)
-	case d.Pause.KeepLease: // the start stays counted, as after a crash
+	case d.Pause.KeepLease: // let the lease expire, so that the attempt counts as interrupted, like a crash
 		state = claim.State{Kind: claim.Busy, Wait: a.lease.Remaining() + a.Claims.OwnerMargin + a.Claims.ChallengerMargin, Claim: a.lease.Claim()}
 	default:
 		state, err = a.lease.Release(ctx, a.withoutBackoff(d.Pause))
@@ -153,7 +153,7 @@ func (a *attempt) record(ctx context.Context, d journal.Decision) (state claim.S
 
 func (a *attempt) complete(ctx context.Context, r handler.Result) (claim.State, error) {
 	result, err := claim.NewResult(r.Ref, r.Value, r.Omitted)
-	if err != nil { // the value is not JSON, but the effect exists
+	if err != nil { // the value is not JSON, but the call was applied, so complete the claim without the value
 		result, err = claim.NewResult(r.Ref, nil, r.Omitted)
 	}
 	if err != nil {

@@ -20,7 +20,8 @@ import (
 // starting matches the write that saves callStarted.
 var starting = control.Match{Operation: "replace", Body: map[string]any{"/callStarted": true, "/status": "IN_PROGRESS"}}
 
-func TestAtMostOnce_CallFollowsCallStarted(t *testing.T) { // W1
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+func TestAtMostOnce_CallFollowsCallStarted(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.nonIdempotent()
 		b.respond = func(_ context.Context, c message.Call) message.Outcome {
@@ -38,8 +39,10 @@ func TestAtMostOnce_CallFollowsCallStarted(t *testing.T) { // W1
 	})
 }
 
-// However that write fails, exactly one call is made: by this delivery or by the next.
-func TestAtMostOnce_LostCallStartedResponseGivesOneCall(t *testing.T) { // W1 C9
+// In whichever way the write of callStarted fails, exactly one call is made: by this delivery or by the next.
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+// Invariant claim/C9: after a write with an unknown outcome, the holder reads the claim back before it continues.
+func TestAtMostOnce_LostCallStartedResponseGivesOneCall(t *testing.T) {
 	for _, fault := range []control.Rule{
 		{When: "before", Do: "drop", Times: 1},
 		{When: "after", Do: "drop", Times: 1},
@@ -65,7 +68,8 @@ func TestAtMostOnce_LostCallStartedResponseGivesOneCall(t *testing.T) { // W1 C9
 }
 
 // Cosmos DB keeps rejecting the write of callStarted. No call is made, during or after the lease.
-func TestAtMostOnce_NoCallWithoutCallStarted(t *testing.T) { // W1
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+func TestAtMostOnce_NoCallWithoutCallStarted(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.nonIdempotent()
 		b.arm(control.Rule{Match: starting, Do: "answer", Status: http.StatusForbidden})
@@ -77,7 +81,8 @@ func TestAtMostOnce_NoCallWithoutCallStarted(t *testing.T) { // W1
 
 // The delivery is interrupted between callStarted and the call. The claim is released, and the
 // next delivery calls.
-func TestAtMostOnce_WithdrawnCallIsMadeLater(t *testing.T) { // W1
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+func TestAtMostOnce_WithdrawnCallIsMadeLater(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		t.Run(fmt.Sprintf("withdrawal lost %t", lost), func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
@@ -113,7 +118,8 @@ func TestAtMostOnce_WithdrawnCallIsMadeLater(t *testing.T) { // W1
 }
 
 // The first run may have made its call, so a replay calls again only with an operator's assertion.
-func TestAtMostOnce_ReplayRequiresAssertion(t *testing.T) { // W1
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+func TestAtMostOnce_ReplayRequiresAssertion(t *testing.T) {
 	for _, asserted := range []bool{false, true} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.nonIdempotent()
@@ -139,7 +145,9 @@ func TestAtMostOnce_ReplayRequiresAssertion(t *testing.T) { // W1
 }
 
 // A handler's advice to retry is ignored for a non-idempotent step.
-func TestAtMostOnce_FirstFailureIsFinal(t *testing.T) { // W1 D1
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+// Invariant worker/D1: a failure is stored in the claim first, then published, and then dead-lettered.
+func TestAtMostOnce_FirstFailureIsFinal(t *testing.T) {
 	for _, test := range []struct {
 		outcome message.Outcome
 		reason  string
@@ -168,8 +176,9 @@ func TestAtMostOnce_FirstFailureIsFinal(t *testing.T) { // W1 D1
 	}
 }
 
-// The window would end during the very first call.
-func TestKeyWindow_SkipsLongerCall(t *testing.T) { // W2
+// No call is made if the key window could end during the very first call.
+// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+func TestKeyWindow_SkipsLongerCall(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.declared.KeyWindow = b.KeyMargin + b.declared.Timeout
 		if s := b.deliver(t.Context(), 1); s.Action != delivery.DeadLetter || s.Reason != message.KeyWindowPassed || len(b.calls) > 0 {
@@ -179,7 +188,8 @@ func TestKeyWindow_SkipsLongerCall(t *testing.T) { // W2
 }
 
 // The key window ends during the wait for the next try.
-func TestKeyWindow_NoCallAfterExpiry(t *testing.T) { // W2
+// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+func TestKeyWindow_NoCallAfterExpiry(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.declared.KeyWindow = time.Hour
 		b.respond = func(context.Context, message.Call) message.Outcome {
@@ -201,7 +211,8 @@ func TestKeyWindow_NoCallAfterExpiry(t *testing.T) { // W2
 }
 
 // Retry-After is longer than the key window, so one last call is made before the key expires.
-func TestKeyWindow_LimitsRetryAfter(t *testing.T) { // W2
+// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+func TestKeyWindow_LimitsRetryAfter(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.declared.KeyWindow = time.Hour
 		b.respond = func(context.Context, message.Call) message.Outcome {

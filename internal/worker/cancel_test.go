@@ -11,7 +11,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestCancel_WaitingTaskMakesNoCall(t *testing.T) { // C12
+// Invariant claim/C12: after a cancel, no new call starts, but a running call may still record its result.
+func TestCancel_WaitingTaskMakesNoCall(t *testing.T) {
 	for _, test := range []struct {
 		script outcomes
 		run    int
@@ -32,7 +33,8 @@ func TestCancel_WaitingTaskMakesNoCall(t *testing.T) { // C12
 	}
 }
 
-func TestCancel_RunningCallRecordsItsResultAndIsTheLast(t *testing.T) { // C12
+// Invariant claim/C12: after a cancel, no new call starts, but a running call may still record its result.
+func TestCancel_RunningCallRecordsItsResultAndIsTheLast(t *testing.T) {
 	for _, test := range []struct {
 		steps   string
 		outcome message.Outcome
@@ -57,7 +59,9 @@ func TestCancel_RunningCallRecordsItsResultAndIsTheLast(t *testing.T) { // C12
 	}
 }
 
-func TestCancel_BeforeCallStartedPreventsTheCall(t *testing.T) { // C12 W1
+// Invariant claim/C12: after a cancel, no new call starts, but a running call may still record its result.
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+func TestCancel_BeforeCallStartedPreventsTheCall(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.nonIdempotent()
 		b.arm(control.Rule{Match: starting, Do: "delay", Delay: control.Duration(2 * time.Second)})
@@ -66,7 +70,8 @@ func TestCancel_BeforeCallStartedPreventsTheCall(t *testing.T) { // C12 W1
 	})
 }
 
-func TestCancel_InterruptsOnlyAnIdempotentCall(t *testing.T) { // C12
+// Invariant claim/C12: after a cancel, no new call starts, but a running call may still record its result.
+func TestCancel_InterruptsOnlyAnIdempotentCall(t *testing.T) {
 	for steps, effect := range map[string]string{"": journal.EffectUnknown, "-": journal.EffectApplied} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy(steps)

@@ -7,7 +7,8 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// deadline ends the free retries of the claim's run. c is nil before the claim is acquired.
+// deadline returns when the task stops making retries that spend no try, such as those during an outage.
+// c is nil before the claim is acquired.
 func (a *attempt) deadline(c *claim.Claim) time.Time {
 	return a.deadlineFor(claim.WaitRetrying, c)
 }
@@ -25,8 +26,8 @@ func (a *attempt) pausedSchedule() claim.Schedule {
 	return s
 }
 
-// extendDeadline gives a task that has had an effect the time to finish, if it has spent
-// more than half of its time waiting (W7).
+// extendDeadline is called after a step was applied or accepted. If the task has used more than half of its time,
+// it gets a new deadline, so that it can finish what it has started (worker/W7).
 func (a *attempt) extendDeadline() {
 	now, current := a.delivery.BrokerNow(), a.lease.Claim()
 	enqueued, length := cmp.Or(a.delivery.OriginalEnqueuedAt, now), a.handler.DeadlineLength()
@@ -35,13 +36,13 @@ func (a *attempt) extendDeadline() {
 	}
 }
 
-// restartDeadline starts the deadline of a replay that no execution has dated. Its message is as old
-// as the original.
+// restartDeadline gives a replayed task on an existing queue a new deadline. The replayed message keeps the
+// original's enqueue time, so a deadline that counts from then may already have passed.
 func (a *attempt) restartDeadline() {
 	if a.lease == nil || a.handler.Deadline == 0 || a.task.Source.HasExecution {
 		return
 	}
-	if current := a.lease.Claim(); current.Run > 1 && current.Starts == 1 && current.Pending.Retries == 0 { // its first attempt
+	if current := a.lease.Claim(); current.Run > 1 && current.Starts == 1 && current.Pending.Retries == 0 { // the replay's first attempt
 		a.lease.Extend(a.delivery.BrokerNow().Add(min(a.handler.Deadline, a.untilNotAfter())))
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// deploy declares steps as "name" or "name:plan". An empty list is one idempotent
-// call, and "-" one that is not.
+// deploy declares the handler's steps from a list of "name" or "name:plan" words. An empty list declares a single
+// idempotent call, and "-" a single non-idempotent call.
 func (b *env) deploy(list string) {
 	var names, plans []string
 	for step := range strings.FieldsSeq(list) {
@@ -32,7 +32,9 @@ func (b *env) deploy(list string) {
 	}
 }
 
-func TestDeploy_IncompatibleHandlerMakesNoCall(t *testing.T) { // C11 W1
+// Invariant claim/C11: a worker continues a task only if the steps that may have been applied are unchanged.
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+func TestDeploy_IncompatibleHandlerMakesNoCall(t *testing.T) {
 	for name, test := range map[string]struct {
 		before, after string
 		script        outcomes
@@ -75,7 +77,8 @@ func TestDeploy_IncompatibleHandlerMakesNoCall(t *testing.T) { // C11 W1
 	}
 }
 
-func TestDeploy_HarmlessChangeGoesThrough(t *testing.T) { // C11
+// Invariant claim/C11: a worker continues a task only if the steps that may have been applied are unchanged.
+func TestDeploy_HarmlessChangeGoesThrough(t *testing.T) {
 	for name, test := range map[string]struct {
 		before, after string
 		first         message.Outcome
@@ -99,7 +102,9 @@ func TestDeploy_HarmlessChangeGoesThrough(t *testing.T) { // C11
 	}
 }
 
-func TestDeploy_ClaimWithoutAPlan(t *testing.T) { // C11 W1
+// Invariant claim/C11: a worker continues a task only if the steps that may have been applied are unchanged.
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+func TestDeploy_ClaimWithoutAPlan(t *testing.T) {
 	for after, adopted := range map[string]bool{"a:v2 b:v2 -c": true, "renamed b -c": false, "a -b c": false} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy("a b -c")
@@ -116,7 +121,8 @@ func TestDeploy_ClaimWithoutAPlan(t *testing.T) { // C11 W1
 	}
 }
 
-func TestDeploy_ExpiredKeyIsNotReused(t *testing.T) { // W2
+// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+func TestDeploy_ExpiredKeyIsNotReused(t *testing.T) {
 	for _, after := range []string{"a -b", "a b"} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy("a -b")
@@ -129,7 +135,8 @@ func TestDeploy_ExpiredKeyIsNotReused(t *testing.T) { // W2
 	}
 }
 
-func TestDeploy_MissingHandlerIsRecorded(t *testing.T) { // W3
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestDeploy_MissingHandlerIsRecorded(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		handlers, from := b.Handlers, b.hub.Last()
 		b.Handlers, b.Format = nil, atFormat(1)

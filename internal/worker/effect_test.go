@@ -19,7 +19,9 @@ import (
 	"oneeffect/internal/wire"
 )
 
-func TestEffect_AccountsForEveryAttempt(t *testing.T) { // C13 W1
+// Invariant claim/C13: the effect is "none" or "partial" only if no call of the pending step can have been applied.
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+func TestEffect_AccountsForEveryAttempt(t *testing.T) {
 	conflict := message.Outcome{Effect: message.EffectNotApplied, Status: 409, Conflict: true}
 	noToken := message.Outcome{Effect: message.EffectNotApplied, NoCall: true, Retry: true, Free: true}
 	for name, test := range map[string]struct {
@@ -55,7 +57,8 @@ func TestEffect_AccountsForEveryAttempt(t *testing.T) { // C13 W1
 	}
 }
 
-func TestEffect_AttemptOfAnOlderWorkerMayHaveApplied(t *testing.T) { // C13
+// Invariant claim/C13: the effect is "none" or "partial" only if no call of the pending step can have been applied.
+func TestEffect_AttemptOfAnOlderWorkerMayHaveApplied(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.script(throttled, rejected)
 		b.deliver(t.Context(), 1)
@@ -64,7 +67,8 @@ func TestEffect_AttemptOfAnOlderWorkerMayHaveApplied(t *testing.T) { // C13
 	})
 }
 
-func TestEffect_RefusalsOutlastTheKeyWindow(t *testing.T) { // C13
+// Invariant claim/C13: the effect is "none" or "partial" only if no call of the pending step can have been applied.
+func TestEffect_RefusalsOutlastTheKeyWindow(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.declared.KeyWindow = 30 * time.Minute
 		b.script(throttled)
@@ -74,7 +78,8 @@ func TestEffect_RefusalsOutlastTheKeyWindow(t *testing.T) { // C13
 	})
 }
 
-func TestReplay_RunsExactlyWhenReportedSafe(t *testing.T) { // C14
+// Invariant claim/C14: a replay that is reported as safe acquires the claim and may call the downstream.
+func TestReplay_RunsExactlyWhenReportedSafe(t *testing.T) {
 	for _, test := range []struct {
 		steps string
 		first message.Outcome
@@ -103,7 +108,8 @@ func TestReplay_RunsExactlyWhenReportedSafe(t *testing.T) { // C14
 	}
 }
 
-func TestReplay_NewKeyOnlyIfNothingCanHaveApplied(t *testing.T) { // C14
+// Invariant claim/C14: a replay gets a new key only on request, and only if the failed step was not applied.
+func TestReplay_NewKeyOnlyIfNothingCanHaveApplied(t *testing.T) {
 	stored := message.Outcome{Effect: message.EffectNotApplied, StoredRejection: true}
 	for _, test := range []struct {
 		first message.Outcome
@@ -120,7 +126,7 @@ func TestReplay_NewKeyOnlyIfNothingCanHaveApplied(t *testing.T) { // C14
 			replay.NewKey = true
 			b.deliverTask(t.Context(), replay, 1)
 			b.onExistingQueue()
-			b.drain(taskOfRun(1)) // a leftover message continues under the replay's key
+			b.drain(taskOfRun(1)) // a late message of run 1 must use the replay's idempotency key
 			b.wantCalls(" 82f3", " 82f3", test.key, test.key)
 		})
 	}
@@ -153,7 +159,8 @@ func TestRecords_CostNoWriteAndStayOutOfTheLog(t *testing.T) {
 	})
 }
 
-func TestResults_AreStoredExactly(t *testing.T) { // C2
+// Invariant claim/C2: a completed claim is never acquired again, and its result never changes.
+func TestResults_AreStoredExactly(t *testing.T) {
 	for _, value := range []string{`{"z":10.50,"a":"\"1.0"}`, `[9007199254740993]`, `1E2`, `-0`, `0.1234567890123456789`, strings.Repeat("[", 200) + strings.Repeat("]", 200)} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.steps("a", "b")
@@ -167,7 +174,8 @@ func TestResults_AreStoredExactly(t *testing.T) { // C2
 	}
 }
 
-func TestPayloads_DifferByTheirLastDigit(t *testing.T) { // C7
+// Invariant claim/C7: a message with the same key but another payload is rejected.
+func TestPayloads_DifferByTheirLastDigit(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		one, other := taskOfRun(1), taskOfRun(1)
 		one.Payload, other.Payload = jsontext.Value(`0.12345678901234567891`), jsontext.Value(`0.12345678901234567892`)
@@ -178,7 +186,9 @@ func TestPayloads_DifferByTheirLastDigit(t *testing.T) { // C7
 	})
 }
 
-func TestDuplicates_SettleTogether(t *testing.T) { // C1 C2
+// Invariant claim/C1: a claim has at most one holder with a valid lease.
+// Invariant claim/C2: a completed claim is never acquired again, and its result never changes.
+func TestDuplicates_SettleTogether(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.Publish = nil
 		b.deliver(t.Context(), 1)
@@ -199,7 +209,8 @@ func TestDuplicates_SettleTogether(t *testing.T) { // C1 C2
 	})
 }
 
-func TestReplay_NewKeyReachesANonIdempotentStep(t *testing.T) { // C14
+// Invariant claim/C14: a replay gets a new key only on request, and only if the failed step was not applied.
+func TestReplay_NewKeyReachesANonIdempotentStep(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.nonIdempotent()
 		b.script(rejected, succeeded)

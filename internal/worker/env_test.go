@@ -31,12 +31,12 @@ type env struct {
 	fixture *fixture.Fixture
 
 	adapting sync.Mutex
-	adapted  message.Declaration // the one in Handlers
+	adapted  message.Declaration // the declaration from which Handlers was last built
 
 	declared  message.Declaration
 	respond   func(ctx context.Context, c message.Call) message.Outcome
 	queries   []message.Call    // polls and lookups
-	replies   []message.Outcome // to them; the last one repeats
+	replies   []message.Outcome // the outcomes of the polls and lookups; the last one repeats
 	calls     []message.Call
 	published []message.Message
 }

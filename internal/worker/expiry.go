@@ -12,12 +12,12 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// An expiry belongs to a message, not to its task (W9). An expired message acquires the claim
-// like any other, because only that write proves that nothing was applied. It then releases the
-// claim and is dead-lettered alone, so a resend or a replay can still run the task.
+// A message's expiry ends only that message, not its task (worker/W9). An expired message still acquires the claim,
+// because only that write proves that nothing was applied. The worker then releases the claim without failing it,
+// and dead-letters the message. So a resend or a replay can still run the task.
 
-// tooLate returns why the holder must not start the task, or "". A task that has or may have
-// an effect continues, and so does a workflow that has waited. A handler's goroutine may call it.
+// tooLate returns a reason if the message has expired and its task must not start, and otherwise "". A task that
+// has or may have an effect continues, and so does a workflow that has waited. A handler's goroutine may call tooLate.
 func (a *attempt) tooLate() string {
 	if !a.delivery.Expired() {
 		return ""
@@ -29,7 +29,7 @@ func (a *attempt) tooLate() string {
 	return "the message has expired"
 }
 
-// withoutBackoff makes a task that was skipped for its message's expiry due at once.
+// withoutBackoff removes the retry delay from p if the message has expired, so that a resend can run the task at once.
 func (a *attempt) withoutBackoff(p journal.Pause) journal.Pause {
 	if a.expired.Load() {
 		p.Delay, p.Until = 0, time.Time{}
@@ -37,7 +37,8 @@ func (a *attempt) withoutBackoff(p journal.Pause) journal.Pause {
 	return p
 }
 
-// unlessExpired ends the wait of an unstarted task at its message's expiry.
+// unlessExpired returns retry unchanged for a task that has started. For any other task, it dead-letters an expired
+// message, or makes the retry due by the message's expiry.
 func (a *attempt) unlessExpired(c *claim.Claim, retry delivery.Settlement) delivery.Settlement {
 	switch {
 	case !c.Unstarted():
@@ -48,8 +49,8 @@ func (a *attempt) unlessExpired(c *claim.Claim, retry delivery.Settlement) deliv
 	return a.delivery.ByExpiry(retry)
 }
 
-// admitExpired lets an expired message that is held back reach its claim, if the task seems
-// unstarted, so that it need not wait for the end of a pause or an outage to be dead-lettered.
+// admitExpired admits an expired message that Admission has postponed, if its task seems not to have started.
+// The message may make no call, but can be dead-lettered without waiting for the pause or outage to end.
 func (a *attempt) admitExpired(ctx context.Context, wait time.Duration) bool {
 	if !a.delivery.Expired() {
 		return false

@@ -32,7 +32,8 @@ func (b *env) deliverUntil(expiry time.Time) (s delivery.Settlement) {
 	}
 }
 
-func TestExpiry_StartsNoTask(t *testing.T) { // W9
+// Invariant worker/W9: on an existing queue, no task starts after its message has expired.
+func TestExpiry_StartsNoTask(t *testing.T) {
 	const ttl = 10 * time.Second
 	longThrottle := throttled
 	longThrottle.After = time.Minute
@@ -69,15 +70,16 @@ func TestExpiry_StartsNoTask(t *testing.T) { // W9
 				}
 				b.Admission = nil
 				b.script(succeeded)
-				b.wantEnd(taskOfRun(1), "", journal.EffectApplied, c.calls+1) // a resend or a replay
+				b.wantEnd(taskOfRun(1), "", journal.EffectApplied, c.calls+1) // a resend or a replay still runs the task
 			})
 		})
 	}
 }
 
-func TestExpiry_BarsAFirstCallThatWaited(t *testing.T) { // W9
+// Invariant worker/W9: on an existing queue, no task starts after its message has expired.
+func TestExpiry_BarsAFirstCallThatWaited(t *testing.T) {
 	for _, c := range []struct {
-		steps  []string // the last one waits past the expiry, as for a token
+		steps  []string // the last step waits until the message has expired, as if for an access token
 		reason string
 		sent   int
 	}{
@@ -109,7 +111,8 @@ func TestExpiry_BarsAFirstCallThatWaited(t *testing.T) { // W9
 	}
 }
 
-func TestExpiry_DelaysNoResend(t *testing.T) { // W9
+// Invariant worker/W9: an expired message leaves its claim open for a resend or a replay.
+func TestExpiry_DelaysNoResend(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.deliverUntil(b.expiring(0))
 		if s := b.deliver(t.Context(), 1); s.Action != delivery.Complete {
@@ -118,7 +121,8 @@ func TestExpiry_DelaysNoResend(t *testing.T) { // W9
 	})
 }
 
-func TestExpiry_StopsNoTaskThatMayHaveAnEffect(t *testing.T) { // W9
+// Invariant worker/W9: a task that may have had an effect continues after its message expires.
+func TestExpiry_StopsNoTaskThatMayHaveAnEffect(t *testing.T) {
 	for name, c := range map[string]struct {
 		steps []string
 		calls outcomes
@@ -143,7 +147,8 @@ func TestExpiry_StopsNoTaskThatMayHaveAnEffect(t *testing.T) { // W9
 	}
 }
 
-func TestExpiry_DoesNotBypassAPause(t *testing.T) { // W9
+// Invariant worker/W9: on an existing queue, no task starts after its message has expired.
+func TestExpiry_DoesNotBypassAPause(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.script(timedOut)
 		expiry := b.expiring(time.Second)
@@ -156,7 +161,8 @@ func TestExpiry_DoesNotBypassAPause(t *testing.T) { // W9
 	})
 }
 
-func TestExpiry_UsesBrokerTime(t *testing.T) { // W9
+// Invariant worker/W9: on an existing queue, no task starts after its message has expired.
+func TestExpiry_UsesBrokerTime(t *testing.T) {
 	for ahead, want := range map[time.Duration]delivery.Action{time.Minute: delivery.DeadLetter, -time.Minute: delivery.Complete} {
 		withEnv(t, func(t *testing.T, b *env) {
 			d := b.delivery(taskOfRun(1), 1)
@@ -168,7 +174,8 @@ func TestExpiry_UsesBrokerTime(t *testing.T) { // W9
 	}
 }
 
-func TestExpiry_DoesNotApplyToAnExecution(t *testing.T) { // W9
+// Invariant worker/W9: on an existing queue, no task starts after its message has expired.
+func TestExpiry_DoesNotApplyToAnExecution(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		if s := b.deliverUntil(time.Now()); s.Action != delivery.Complete || len(b.calls) != 1 {
 			t.Errorf("%+v after %d calls", s, len(b.calls))

@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// deliverAs delivers a message of an existing queue, from which these ids were derived.
+// deliverAs delivers a message of an existing queue that decodes to the given claim id and former ids.
 func (b *env) deliverAs(id, payload string, run int, formers ...Former) delivery.Settlement {
 	b.Decode = func(context.Context, delivery.Delivery) (Task, error) {
 		task := taskOfRun(run)
@@ -24,15 +24,17 @@ func (b *env) deliverAs(id, payload string, run int, formers ...Former) delivery
 	return b.deliver(b.t.Context(), 1)
 }
 
-func TestFormer_DecidesTheTask(t *testing.T) { // W8
+// Invariant worker/W8: if a message has a claim under the id that an earlier release or setting gave it, that claim is
+// used.
+func TestFormer_DecidesTheTask(t *testing.T) {
 	const misread, corrected = `{"n":9007199254740993,"s":"Ã©"}`, `{"s":"é"}`
 	for _, test := range []struct {
 		name         string
-		first        message.Outcome // of the call under the former id
-		id           string          // the present one; the former is "old"
+		first        message.Outcome // the outcome of the first call, which is made under the former claim id
+		id           string          // the current claim id; the former id is "old"
 		former       Former
 		run          int
-		reason, call string // of the dead letter; the id and payload of the second call
+		reason, call string // the expected dead-letter reason, and the id and payload of the second call
 	}{
 		{"completed", succeeded, "new", Former{"old", []byte(misread), false}, 1, "", ""},
 		{"only the payload differs", succeeded, "old", Former{"old", []byte(misread), true}, 1, "", ""},
@@ -100,7 +102,9 @@ func TestReject_NamesTheFormerClaim(t *testing.T) {
 	})
 }
 
-func TestFormer_LateCreateDoesNotRestartTheTask(t *testing.T) { // W8
+// Invariant worker/W8: if a message has a claim under the id that an earlier release or setting gave it, that claim is
+// used.
+func TestFormer_LateCreateDoesNotRestartTheTask(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.script(timedOut, succeeded)
 		former := Former{"old", []byte(`{}`), true}
@@ -123,7 +127,8 @@ func TestFormer_LateCreateDoesNotRestartTheTask(t *testing.T) { // W8
 	})
 }
 
-func TestFormer_RecordsTheKeyOfTheFormerID(t *testing.T) { // C25
+// Invariant claim/C25: operators are shown a step's idempotency key only if a worker has recorded the key or its form.
+func TestFormer_RecordsTheKeyOfTheFormerID(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.script(timedOut, succeeded)
 		b.deliverAs("old", `{}`, 1)

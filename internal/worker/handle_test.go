@@ -18,7 +18,8 @@ import (
 )
 
 // After a failed publish, the next delivery publishes the event from the claim.
-func TestPublish_RepeatedByNextDelivery(t *testing.T) { // D1
+// Invariant worker/D1: a failure is stored in the claim first, then published, and then dead-lettered.
+func TestPublish_RepeatedByNextDelivery(t *testing.T) {
 	for _, test := range []struct {
 		what    string
 		outcome message.Outcome
@@ -52,7 +53,9 @@ func TestPublish_RepeatedByNextDelivery(t *testing.T) { // D1
 
 // The process stops during a call. The call is cancelled, the claim released, and the next
 // delivery calls with the same key.
-func TestShutdown_CancelsCallAndReleasesClaim(t *testing.T) { // C8 W3
+// Invariant claim/C8: attempts are counted when they start, so even a task that kills its worker eventually fails.
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestShutdown_CancelsCallAndReleasesClaim(t *testing.T) {
 	inBothWays(t, func(t *testing.T, b *env) {
 		ctx, stop := context.WithCancelCause(t.Context())
 		stopping := errors.New("stopping")
@@ -81,7 +84,10 @@ func TestShutdown_CancelsCallAndReleasesClaim(t *testing.T) { // C8 W3
 
 // Another worker takes over during the call. The call is cancelled, its result is dropped, and the
 // other worker's result is published.
-func TestTakeover_CancelsCallAndDropsResult(t *testing.T) { // C4 C5 W2
+// Invariant claim/C4: only the newest holder can complete, fail, renew or release a claim.
+// Invariant claim/C5: a holder stops trusting its lease before another worker may take over.
+// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+func TestTakeover_CancelsCallAndDropsResult(t *testing.T) {
 	inBothWays(t, func(t *testing.T, b *env) {
 		other := &claim.Manager{Store: b.Claims.Store, Process: "worker-2/77aa", Timeout: storeTimeout, Policy: b.Claims.Policy}
 		var theirs *claim.Lease
@@ -122,7 +128,9 @@ func TestTakeover_CancelsCallAndDropsResult(t *testing.T) { // C4 C5 W2
 
 // Another worker has acquired and released the claim by the time that the first one writes.
 // The first one writes nothing more, and leaves the task to a scheduled retry.
-func TestRecord_FencedWorkerDoesNotAcquireAgain(t *testing.T) { // C4 C8
+// Invariant claim/C4: only the newest holder can complete, fail, renew or release a claim.
+// Invariant claim/C8: attempts are counted when they start, so even a task that kills its worker eventually fails.
+func TestRecord_FencedWorkerDoesNotAcquireAgain(t *testing.T) {
 	inBothWays(t, func(t *testing.T, b *env) {
 		other := b.another("worker-2").Claims
 		var err error
@@ -150,7 +158,8 @@ func TestRecord_FencedWorkerDoesNotAcquireAgain(t *testing.T) { // C4 C8
 
 // Another worker keeps renewing a short lease. The delivery waits up to BusyWait, then schedules a
 // retry.
-func TestAcquire_WaitsAtMostBusyWait(t *testing.T) { // W3
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestAcquire_WaitsAtMostBusyWait(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		other := b.another("worker-2").Claims
 		other.Lease, other.OwnerMargin = 10*time.Second, 2*time.Second
@@ -172,7 +181,8 @@ func TestAcquire_WaitsAtMostBusyWait(t *testing.T) { // W3
 }
 
 // Retries end at notAfter even if Cosmos DB never recovers.
-func TestOutage_EndsAtNotAfter(t *testing.T) { // W3
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestOutage_EndsAtNotAfter(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.arm(control.Rule{Do: "answer", Status: http.StatusForbidden})
 		task := message.Task{ExecutionID: "82f3", Run: 1, Type: "t", Payload: jsontext.Value(`{}`), Deadline: time.Now().Add(time.Minute), NotAfter: time.Now().Add(time.Minute)}
@@ -193,12 +203,13 @@ func TestOutage_EndsAtNotAfter(t *testing.T) { // W3
 
 // During a long outage, or while no worker has the handler, retries back off to five minutes. A
 // delivery that makes progress resets the backoff.
-func TestBackoff_GrowsWithConsecutiveFailures(t *testing.T) { // W3
+// Invariant worker/W3: retries back off after consecutive failures.
+func TestBackoff_GrowsWithConsecutiveFailures(t *testing.T) {
 	for _, test := range []struct {
 		what     string
 		taskType string
 		first    time.Duration
-		most     int // retries in an hour
+		most     int // the most retries allowed in an hour
 	}{
 		{"Cosmos DB is down", "t", 10 * time.Second, 26},
 		{"the type is not known", "of-a-newer-worker", time.Minute, 24},
@@ -238,7 +249,9 @@ func TestBackoff_GrowsWithConsecutiveFailures(t *testing.T) { // W3
 }
 
 // Every kind of wait ends at notAfter.
-func TestRetry_NeverDueAfterNotAfter(t *testing.T) { // W3 H25
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+// Invariant constraints/H25: a scheduled retry waits at least a second.
+func TestRetry_NeverDueAfterNotAfter(t *testing.T) {
 	const left = 3 * time.Minute
 	for _, test := range []struct {
 		what     string
@@ -275,13 +288,15 @@ func TestRetry_NeverDueAfterNotAfter(t *testing.T) { // W3 H25
 }
 
 // Retries end however the downstream fails.
-func TestRetry_AlwaysEnds(t *testing.T) { // C8 W3
+// Invariant claim/C8: attempts are counted when they start, so even a task that kills its worker eventually fails.
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestRetry_AlwaysEnds(t *testing.T) {
 	for _, test := range []struct {
 		what        string
 		outcome     message.Outcome
 		reason      string
-		calls       int           // at least
-		after, upTo time.Duration // when it ends
+		calls       int           // the minimum number of calls
+		after, upTo time.Duration // the earliest and latest time at which the retries may end
 	}{
 		{"it cannot be reached", message.Outcome{Effect: message.EffectNotApplied, Retry: true, Free: true}, message.DeadlinePassed, 10, time.Hour, time.Hour + 7*time.Minute},
 		{"it asks for more time than there is", message.Outcome{Effect: message.EffectUnknown, Retry: true, Free: true, After: 5 * time.Hour}, message.DeadlinePassed, 1, 0, time.Minute},

@@ -10,9 +10,10 @@ import (
 	"oneeffect/internal/message"
 )
 
-// hopLimit limits the immediate retries between two backoffs. A worker that counts as live may have
-// crashed or may hold the type back, and every hop spends Service Bus credits. Any worker may get the
-// next hop, and idle ones do so most often, so the limit grows with their number.
+// hopLimit returns how often in a row workers without the handler retry a task at once (a hop) before they back off.
+// A limit is needed because the worker with the handler may have crashed or be postponing the type, and every hop
+// spends Service Bus credits. Any worker may receive the retry, most often an idle one, so the limit grows with
+// the number of live workers.
 func hopLimit(live int) int {
 	const perWorker, most = 5, 30
 	return min(perWorker*max(live-1, 1), most)
@@ -21,7 +22,8 @@ func hopLimit(live int) int {
 // handOn leaves a task to a live worker that has its handler. It does not touch the claim.
 func (a *attempt) handOn(ctx context.Context, maxHops int) delivery.Settlement {
 	description := fmt.Sprintf("no handler for task type %q here: the task waits for a worker that has it, and is live or has just stopped", a.task.Type)
-	if a.delivery.Hops >= maxHops && !a.delivery.InPlace { // a wait in place would keep it from that worker
+	// Never back off while keeping the message locked: the worker with the handler could not receive it.
+	if a.delivery.Hops >= maxHops && !a.delivery.InPlace {
 		return a.postpone(ctx, handOnBackoff, message.UnknownTaskType, description)
 	}
 	s := delivery.RetryAfter(time.Second)
@@ -40,7 +42,7 @@ func (w *Worker) handOnMessage(ctx context.Context, d delivery.Delivery, e *Deco
 		return s
 	}
 	name, live, err := w.peerWith(ctx, e.Handlers, time.Time{})
-	if name == "" { // a worker may have started just before the message was sent
+	if name == "" { // retry with fresh registrations: a worker may have started just before the message was sent
 		name, live, err = w.peerWith(ctx, e.Handlers, d.Received)
 	}
 	switch a.task.Type = name; {

@@ -47,7 +47,7 @@ func (a *attempt) invoke(ctx context.Context, step handler.Step, kind string, f 
 		input.Barred = a.tooLate
 	}
 
-	var inTime atomic.Bool // only a middleware can have reached the timeout
+	var inTime atomic.Bool // f returned before the timeout, so any timeout was caused by a middleware
 	timed := func(ctx context.Context, c handler.Call) handler.Outcome {
 		defer func() { inTime.Store(time.Since(start) < step.Timeout) }()
 		return f(ctx, c)

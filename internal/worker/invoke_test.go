@@ -30,7 +30,10 @@ func inBothWays(t *testing.T, test func(t *testing.T, b *env)) {
 	}
 }
 
-func TestPanic_EndsOnlyItsCall(t *testing.T) { // W1 W2 C8
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+// Invariant claim/C8: attempts are counted when they start, so even a task that kills its worker eventually fails.
+func TestPanic_EndsOnlyItsCall(t *testing.T) {
 	for _, test := range []struct {
 		keyed bool
 		words any
@@ -57,8 +60,10 @@ func TestPanic_EndsOnlyItsCall(t *testing.T) { // W1 W2 C8
 }
 
 // A handler that ignores cancellation is abandoned. Its claim is not released: the lease expires,
-// and the start stays counted. A non-idempotent call is not repeated.
-func TestInvoke_AbandonsStuckHandler(t *testing.T) { // C8 W1
+// and the attempt counts as interrupted. A non-idempotent call is not repeated.
+// Invariant claim/C8: attempts are counted when they start, so even a task that kills its worker eventually fails.
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+func TestInvoke_AbandonsStuckHandler(t *testing.T) {
 	for _, keyed := range []bool{true, false} {
 		t.Run(fmt.Sprintf("idempotent %t", keyed), func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
@@ -107,7 +112,8 @@ func TestInvoke_AbandonsStuckHandler(t *testing.T) { // C8 W1
 	}
 }
 
-func TestResults_OversizedValueBecomesDigest(t *testing.T) { // C2
+// Invariant claim/C2: a completed claim is never acquired again, and its result never changes.
+func TestResults_OversizedValueBecomesDigest(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.respond = func(context.Context, message.Call) message.Outcome {
 			return message.Outcome{Effect: message.EffectApplied, Ref: "/c/1", Value: jsontext.Value(`"` + strings.Repeat("x", 5<<20) + `"`)}
@@ -132,7 +138,9 @@ func TestResults_OversizedValueBecomesDigest(t *testing.T) { // C2
 
 // A handler's description may be any text, but the claim, the event and the dead letter store one
 // line.
-func TestInvoke_TruncatesDescriptions(t *testing.T) { // D1 C8
+// Invariant worker/D1: a failure is stored in the claim first, then published, and then dead-lettered.
+// Invariant claim/C8: attempts are counted when they start, so even a task that kills its worker eventually fails.
+func TestInvoke_TruncatesDescriptions(t *testing.T) {
 	for name, words := range map[string]string{"no text": "\xff\xfe", "megabytes": strings.Repeat("x", 3<<20), "lines": "one\r\ntwo"} {
 		for how, answer := range map[string]func() message.Outcome{
 			"refused": func() message.Outcome {
@@ -158,7 +166,8 @@ func TestInvoke_TruncatesDescriptions(t *testing.T) { // D1 C8
 }
 
 // An applied effect must not be lost because its result cannot be stored.
-func TestResults_UnstorableValueStillCompletes(t *testing.T) { // C2
+// Invariant claim/C2: a completed claim is never acquired again, and its result never changes.
+func TestResults_UnstorableValueStillCompletes(t *testing.T) {
 	for name, o := range map[string]message.Outcome{
 		"a value that is no JSON":  {Ref: "/c/1", Value: jsontext.Value(`{"a":1,"a":2}`)},
 		"a reference that is none": {Ref: "\xff"},
@@ -200,7 +209,7 @@ func TestPanic_DoesNotRevealPayload(t *testing.T) {
 	})
 }
 
-// A parse error may be as long as the message.
+// A parse error may be as long as the message, so it is cut to one line.
 func TestDecode_ErrorIsOneLine(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		long := strings.Repeat("secret ", 10_000)

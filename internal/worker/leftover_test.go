@@ -10,7 +10,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// failBeforeItsTimer fails run 1 after a signal has ended its wait, and returns the timer's task.
+// failBeforeItsTimer ends the workflow's wait with a signal, and then fails run 1. It returns the task of the
+// message that is still scheduled for the wait's timeout.
 func (f *flowEnv) failBeforeItsTimer() (timer message.Task) {
 	f.receive("timer")
 	f.signal("s", "true")
@@ -22,7 +23,10 @@ func (f *flowEnv) failBeforeItsTimer() (timer message.Task) {
 	return f.task
 }
 
-func TestLeftover_ChangesNothingInALaterRun(t *testing.T) { // C24 W3
+// Invariant claim/C24: a message of an earlier run neither sets a later run's deadline nor reports its own run as
+// failed.
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestLeftover_ChangesNothingInALaterRun(t *testing.T) {
 	withFlow(t, "@s a", func(t *testing.T, f *flowEnv) {
 		timer := f.failBeforeItsTimer()
 		f.outcomes["a"] = handler.Outcome{Kind: handler.NotApplied, Retry: handler.Free}
@@ -41,7 +45,9 @@ func TestLeftover_ChangesNothingInALaterRun(t *testing.T) { // C24 W3
 	})
 }
 
-func TestLeftover_OnAnExistingQueueReportsTheClaimsRun(t *testing.T) { // C24
+// Invariant claim/C24: a message of an earlier run neither sets a later run's deadline nor reports its own run as
+// failed.
+func TestLeftover_OnAnExistingQueueReportsTheClaimsRun(t *testing.T) {
 	withFlow(t, "a", func(t *testing.T, f *flowEnv) {
 		f.onExistingQueue()
 		for range 2 {
@@ -55,7 +61,10 @@ func TestLeftover_OnAnExistingQueueReportsTheClaimsRun(t *testing.T) { // C24
 	})
 }
 
-func TestLeftover_OnAnExistingQueueKeepsTheDeadlineOfTheReplay(t *testing.T) { // C24 W3
+// Invariant claim/C24: a message of an earlier run neither sets a later run's deadline nor reports its own run as
+// failed.
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestLeftover_OnAnExistingQueueKeepsTheDeadlineOfTheReplay(t *testing.T) {
 	withFlow(t, "a", func(t *testing.T, f *flowEnv) {
 		f.onExistingQueue()
 		f.Handlers["t"].Deadline, f.outcomes["a"] = time.Hour, refusal
@@ -73,7 +82,9 @@ func TestLeftover_OnAnExistingQueueKeepsTheDeadlineOfTheReplay(t *testing.T) { /
 	})
 }
 
-func TestLeftover_ReportsAFailureOfTheReconciler(t *testing.T) { // C18
+// Invariant claim/C18: a workflow's message is dropped only if another message continues the task or reports its
+// failure.
+func TestLeftover_ReportsAFailureOfTheReconciler(t *testing.T) {
 	withFlow(t, "a", func(t *testing.T, f *flowEnv) {
 		f.outcomes["a"] = refusal
 		f.receive("m")
@@ -84,7 +95,9 @@ func TestLeftover_ReportsAFailureOfTheReconciler(t *testing.T) { // C18
 	})
 }
 
-func TestLeftover_IsDroppedAfterAFailureOnlyIfTheDueMessageReportsIt(t *testing.T) { // C18
+// Invariant claim/C18: a workflow's message is dropped only if another message continues the task or reports its
+// failure.
+func TestLeftover_IsDroppedAfterAFailureOnlyIfTheDueMessageReportsIt(t *testing.T) {
 	withFlow(t, "@s a", func(_ *testing.T, f *flowEnv) {
 		f.failBeforeItsTimer()
 		f.receive("timer")
@@ -93,7 +106,9 @@ func TestLeftover_IsDroppedAfterAFailureOnlyIfTheDueMessageReportsIt(t *testing.
 	withFlow(t, "~s a", func(_ *testing.T, f *flowEnv) {
 		f.receive("timer")
 		f.outcomes["a"] = refusal
-		f.retry("duplicate") // whose lock may be lost, and whose redelivery was dropped during the sleep
+		// A duplicate fails the task. It may have lost its lock, and its redelivery may have been dropped during
+		// the sleep. So the timer's message must be dead-lettered too.
+		f.retry("duplicate")
 		f.receive("timer")
 		f.expect("dead-letter, DownstreamRejected none: a")
 	})

@@ -17,7 +17,9 @@ func withShortLease(w *Worker) *Worker {
 	return w
 }
 
-func TestLongCall_RunsUnderARenewedLease(t *testing.T) { // W1 W2
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+func TestLongCall_RunsUnderARenewedLease(t *testing.T) {
 	for _, steps := range []string{"", "-"} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.deploy(steps)
@@ -37,7 +39,9 @@ func TestLongCall_RunsUnderARenewedLease(t *testing.T) { // W1 W2
 	}
 }
 
-func TestLongCall_IsTakenOverWithinTheLeasePlusSevenSeconds(t *testing.T) { // C5 W2
+// Invariant claim/C5: a holder stops trusting its lease before another worker may take over.
+// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+func TestLongCall_IsTakenOverWithinTheLeasePlusSevenSeconds(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		withShortLease(b.Worker)
 		b.declared.Timeout = time.Hour

@@ -22,7 +22,8 @@ type request struct {
 	input       handler.Call
 	deliveryCtx context.Context // cancelled at the end of the grace period
 
-	// outcome leaves nil once: for running, or for a refusal, after which f can never start.
+	// outcome starts as nil. It becomes either running, when f starts, or the reason why the request was not
+	// made. In the second case, f can never start.
 	outcome atomic.Pointer[journal.Observation]
 	decided chan struct{} // closed when outcome is final
 }
@@ -79,7 +80,8 @@ func (r *request) enter(ctx context.Context, middleware []handler.Middleware) {
 	}, r.input)
 }
 
-// pass enters the remaining middleware with the context that next was given, limited by outer.
+// pass runs the remaining middleware under given, the context that the previous middleware passed to next.
+// The deadline and cancellation of outer still apply.
 func (r *request) pass(outer, given context.Context, middleware []handler.Middleware) {
 	if why := r.mustNotStart(); why != "" {
 		r.prevent(skipped(why))
@@ -92,13 +94,14 @@ func (r *request) pass(outer, given context.Context, middleware []handler.Middle
 	ctx, cancel := context.WithCancelCause(given)
 	defer cancel(nil)
 	defer context.AfterFunc(outer, func() { cancel(context.Cause(outer)) })()
-	deadline, _ := outer.Deadline() // invoke has set one
+	deadline, _ := outer.Deadline() // invoke always sets a deadline
 	ctx, stop := context.WithDeadline(ctx, deadline)
 	defer stop()
 	r.enter(ctx, middleware)
 }
 
-// mustNotStart repeats the checks that preceded the middleware, because it may have waited (W6).
+// mustNotStart returns why the request must not start, or "". It repeats earlier checks, because a middleware may
+// have waited. For example, a worker that is now stopping starts no call (worker/W6).
 func (r *request) mustNotStart() string {
 	switch {
 	case r.lease.Context().Err() != nil:
@@ -109,15 +112,16 @@ func (r *request) mustNotStart() string {
 	return cmp.Or(r.barred(r.deliveryCtx), r.tooLate())
 }
 
-// refuse ends a request that a middleware has not passed on. The middleware can end a task before
-// its call, but cannot decide what a poll or a lookup would have found.
+// refuse sets the outcome of a request whose middleware did not call next. A middleware can fail a task by rejecting
+// its call. A rejected poll or lookup is retried, because it shows nothing about the earlier call.
 func (r *request) refuse(advice handler.Outcome) {
 	o := skipped(message.NotPassedOn + advice.Description)
 	o.Retry, o.After = advice.Retry, advice.After
 	if o.Retry == handler.Final && (advice.Kind != handler.NotApplied || r.kind != claim.KindCall) {
 		o.Retry = handler.Counted
 	}
-	if why := cmp.Or(r.barred(r.deliveryCtx), r.mustNotStart()); why != "" { // which may have caused the refusal
+	// A shutdown or a lost lease may be why the middleware gave up, so such a reason takes precedence.
+	if why := cmp.Or(r.barred(r.deliveryCtx), r.mustNotStart()); why != "" {
 		o = skipped(why)
 	}
 	r.prevent(o)

@@ -15,11 +15,12 @@ import (
 
 type nextFunc = func(context.Context) handler.Outcome
 
-func TestMiddleware_GracefulStopFailsNoTask(t *testing.T) { // W6
+// Invariant worker/W6: a stopping worker starts no call, and releases the claim between steps.
+func TestMiddleware_GracefulStopFailsNoTask(t *testing.T) {
 	const grace = 15 * time.Second
 	for name, test := range map[string]struct {
 		middleware func(ctx context.Context, next nextFunc)
-		calls      int // by the stopping worker
+		calls      int // the calls that the stopping worker makes
 	}{
 		"waits, then calls next": {func(ctx context.Context, next nextFunc) { time.Sleep(2 * time.Second); next(ctx) }, 0},
 		"waits, then fails":      {func(context.Context, nextFunc) { time.Sleep(2 * time.Second) }, 0},

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// fakeGate is an Admission that makes timeouts free.
+// fakeGate is an Admission under which a timeout does not count towards the retry limit.
 type fakeGate struct {
 	closed  bool
 	wait    time.Duration
@@ -37,7 +37,9 @@ func (g *fakeGate) Observe(_ handler.Step, o handler.Outcome) bool {
 	return o.Class == message.FailureTimeout
 }
 
-func TestPermit_SpendsNoAttemptAndNeverRepeatsANonIdempotentCall(t *testing.T) { // W1 W3
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestPermit_SpendsNoAttemptAndNeverRepeatsANonIdempotentCall(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		gate, from := &fakeGate{closed: true, wait: 10 * time.Minute}, b.hub.Last()
 		b.steps("a", "-b")

@@ -11,7 +11,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestPoll_NeverRepeatsTheCall(t *testing.T) { // W4
+// Invariant worker/W4: once the downstream's acceptance of an operation is saved, the call is not repeated.
+func TestPoll_NeverRepeatsTheCall(t *testing.T) {
 	for name, test := range map[string]struct {
 		replies        outcomes
 		reason, effect string
@@ -30,7 +31,7 @@ func TestPoll_NeverRepeatsTheCall(t *testing.T) { // W4
 					b.script(accepted)
 					b.deliver(t.Context(), 1)
 					b.wantWaiting(claim.WaitPolling)
-					time.Sleep(48 * time.Hour) // polling needs no key
+					time.Sleep(48 * time.Hour) // polling continues after the key window has ended
 					b.wantEnd(taskOfRun(1), test.reason, test.effect, 1)
 					if last := b.queries[len(b.queries)-1]; last.Operation != accepted.Operation {
 						t.Errorf("polled %q", last.Operation)
@@ -45,7 +46,8 @@ func TestPoll_NeverRepeatsTheCall(t *testing.T) { // W4
 	}
 }
 
-func TestPoll_WaitsForTheUpgradeThenFeedsTheNextStep(t *testing.T) { // W4
+// Invariant worker/W4: once the downstream's acceptance of an operation is saved, the call is not repeated.
+func TestPoll_WaitsForTheUpgradeThenFeedsTheNextStep(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("-a", "b")
 		b.declared.Steps[0].Polls, b.replies = true, outcomes{succeeded}
@@ -62,7 +64,8 @@ func TestPoll_WaitsForTheUpgradeThenFeedsTheNextStep(t *testing.T) { // W4
 	})
 }
 
-func TestLookup_NeverRepeatsTheCall(t *testing.T) { // W5
+// Invariant worker/W5: a lookup completes a step only if it finds the effect, and never causes another call.
+func TestLookup_NeverRepeatsTheCall(t *testing.T) {
 	for cause, c := range map[string]struct {
 		steps  string
 		call   message.Outcome
@@ -82,7 +85,7 @@ func TestLookup_NeverRepeatsTheCall(t *testing.T) { // W5
 					b.deploy(c.steps)
 					b.declared.Steps[0].Lookup, b.replies = true, replies
 					b.script(c.call, succeeded)
-					if cause == "crash" { // the lookup of the worker that is cut off is lost with it
+					if cause == "crash" { // the crashing worker makes a lookup too, but cannot record its result
 						b.replies = append(outcomes{timedOut}, replies...)
 					}
 					lookups := len(b.replies)

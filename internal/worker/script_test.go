@@ -70,7 +70,7 @@ func (b *env) drain(task message.Task) (s delivery.Settlement) {
 	return s
 }
 
-// wantEnd drains a task. reason is that of its dead letter, or empty.
+// wantEnd delivers a task until it finishes, and checks how it ended. reason is the expected dead-letter reason, or "".
 func (b *env) wantEnd(task message.Task, reason, effect string, calls int) claim.Claim {
 	b.t.Helper()
 	s := b.drain(task)

@@ -18,7 +18,7 @@ import (
 // twenty scheduled retries, and its end is noticed within five minutes.
 var (
 	handlerBackoff = backoff.Policy{Min: time.Minute, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}                // until a worker with the handler receives the task
-	handOnBackoff  = backoff.Policy{Min: 2 * time.Second, Max: 4 * time.Minute, Factor: 3, Early: 0.25, Late: 0.25} // after the hops to a live worker, which may only be busy
+	handOnBackoff  = backoff.Policy{Min: 2 * time.Second, Max: 4 * time.Minute, Factor: 3, Early: 0.25, Late: 0.25} // after hopLimit retries missed the worker with the handler, which may only be busy
 	outageBackoff  = backoff.Policy{Min: 10 * time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}           // after an error of Cosmos DB or the topic
 	wakeUpBackoff  = backoff.Policy{Min: time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}                // until the claim shows the signal
 	publishBackoff = backoff.Policy{Min: time.Second, Max: time.Second, Early: 0.25, Late: 0.25}
@@ -43,7 +43,8 @@ func (a *attempt) publishAndSettle(ctx context.Context, state claim.State, err e
 	a.measureDelivery(ctx, state, s, err)
 	a.logDelivery(ctx, state, s, err)
 	final := state.Kind == claim.Completed || state.Kind == claim.Failed
-	duplicate := a.lease == nil && a.delivery.ConsecutiveFailures == 0 // not the retry of a failed publish
+	// A delivery that did not acquire the claim is a duplicate, unless it retries a failure, such as a failed publish.
+	duplicate := a.lease == nil && a.delivery.ConsecutiveFailures == 0
 	return s.WithResult(final && !duplicate, err)
 }
 
@@ -95,8 +96,8 @@ func (a *attempt) event(state claim.State) (event message.Event, final bool) {
 func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 	switch {
 	case err != nil && a.untilNotAfter() < 0:
-		// Retries must end even if Cosmos DB or the topic never recovers (W3). The task's result,
-		// if any, is in the claim, so this dead letter does not state one (D1).
+		// Retries must end even if Cosmos DB or the topic never recovers (worker/W3). The claim may hold a result,
+		// so this dead letter does not say that the task has failed (worker/D1).
 		return a.deadLetter(message.TooOld, "past notAfter; last error: "+err.Error())
 	case err != nil:
 		return a.retryWith(outageBackoff) // an outage spends no delivery count
@@ -105,7 +106,9 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 	case a.superseded(state):
 		return delivery.Done()
 	case state.Kind == claim.Busy && state.Reason == "" && state.Claim.SignalCount() < a.task.Signals:
-		return a.retryWith(wakeUpBackoff) // a replica lags: the wait that it shows has ended (claim/C17)
+		// The message announces a signal that the claim lacks, so the read came from a lagging replica. Retry soon:
+		// a workflow must not keep waiting for a stored signal (claim/C17).
+		return a.retryWith(wakeUpBackoff)
 	case state.Kind == claim.Failed:
 		s := a.deadLetter(state.Claim.Failure.Reason, state.Claim.Failure.Description)
 		s.Private = true // the description includes the downstream's detail
@@ -116,7 +119,8 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 	case state.Kind != claim.Busy:
 		return delivery.Settlement{} // a bug: the receiver logs it and lets the lock expire
 	case a.redundant() && state.Reason != claim.WaitHandlerChanged:
-		// After a handler change, only retries reach the one worker that may still fit.
+		// Drop the resent message. After a handler change it is retried instead, because it may take several
+		// deliveries to reach a worker that still has the previous handler.
 		return delivery.Done()
 	case state.Reason != "": // the task waits for another worker
 		return a.retryWith(outageBackoff)
@@ -161,15 +165,15 @@ func (a *attempt) redundant() bool {
 	return a.task.Resent && a.lease == nil && d.OriginalID == d.MessageID && d.Count == 1 && d.Retries == 0
 }
 
-// superseded reports whether another message carries the workflow, so that this one is not needed.
+// superseded reports whether another message now continues the workflow, so that this message can be dropped.
 func (a *attempt) superseded(state claim.State) bool {
 	waits := state.Kind == claim.Busy && state.Reason == ""
 	return (waits || state.Kind == claim.Failed) && a.task.Run <= state.Claim.Run &&
 		state.Claim.Superseded(a.delivery.OriginalID, a.task.Signals, a.delivery.BrokerNow())
 }
 
-// outlivedWorkflow reports whether the message is a timer that fires long after another has
-// finished its workflow. The execution may have expired since, so nothing is published.
+// outlivedWorkflow reports whether the message is the timer of a wait, and arrives long after another message
+// finished the workflow. The execution may have expired since, so no event is published.
 func (a *attempt) outlivedWorkflow(c *claim.Claim) bool {
 	if c.Workflow == nil || c.Workflow.Carrier == a.delivery.OriginalID || a.delivery.NotAfter.IsZero() || len(c.Attempts) == 0 {
 		return false
@@ -200,12 +204,12 @@ func (a *attempt) deadLetter(reason, description string) delivery.Settlement {
 	return s
 }
 
-// mark records the failed run on a dead letter of an existing queue (claim/C22). Only the
-// orchestrator starts a run of an execution, so a task gets no marker.
+// mark records the failed run on a dead letter of an existing queue, so that resubmitting the dead letter starts the
+// next run (claim/C22). An execution's dead letter is not marked, because only the orchestrator starts its runs.
 func (a *attempt) mark(s *delivery.Settlement, c *claim.Claim) {
 	if a.task.Source.HasExecution {
 		return
 	}
 	s.Failed = delivery.FailedRun{Claim: c.ID, Run: c.Run, Consumer: a.task.Origin.Consumer}
-	s.Run = c.Run // whichever run the message states (claim/C24)
+	s.Run = c.Run // the dead letter names the claim's run, even if the message is from an earlier one (claim/C24)
 }

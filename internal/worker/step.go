@@ -15,7 +15,7 @@ import (
 	"oneeffect/internal/observe"
 )
 
-// run drives a fixed list of steps, and returns the first decision other than Continue.
+// run runs the handler's workflow or its list of steps, and returns the first decision other than Continue.
 func (a *attempt) run(ctx context.Context) (d journal.Decision) {
 	if a.handler.Workflow != nil {
 		return a.runWorkflow(ctx)
@@ -31,12 +31,12 @@ func (a *attempt) run(ctx context.Context) (d journal.Decision) {
 	return d
 }
 
-// position is all that runStep knows about the other steps. It never reads their list.
+// position tells runStep what it needs to know about the rest of the handler, so that it needs no list of steps.
 type position struct {
-	last        bool              // this step's result is the task's
-	key         journal.KeyWindow // a fixed list has one for all its steps
-	longestCall time.Duration     // must fit before the end of that window
-	workflow    bool              // the caller stores the result, together with what follows it
+	last        bool              // this is the last step, so its result is the task's result
+	key         journal.KeyWindow // the step's key window; outside a workflow, all steps share it
+	longestCall time.Duration     // the longest call timeout, which must fit before the end of the key window
+	workflow    bool              // runStep does not store the result: the workflow's next write does
 }
 
 // runStep advances one step as far as this attempt can. If it returns Continue, the step's
@@ -53,7 +53,7 @@ func (a *attempt) runStep(ctx context.Context, step handler.Step, at position) j
 	switch {
 	case polling:
 		o = a.poll(ctx, step)
-	case startedEarlier: // the claim was acquired only for a lookup (W5)
+	case startedEarlier: // the call must not be repeated, so only a lookup can complete the step (worker/W5)
 		o = unknown(handler.Final, "an earlier attempt started a non-idempotent call and recorded no result")
 	default:
 		o = a.call(ctx, step, at.key)
@@ -70,7 +70,7 @@ func (a *attempt) runStep(ctx context.Context, step handler.Step, at position) j
 	}
 	if d.Action == journal.Continue && !at.workflow {
 		if err := a.saveResult(ctx, step, d.Result); err != nil {
-			// An idempotent step is repeated. For any other, callStarted is still set.
+			// Retrying is safe. An idempotent step can be repeated, and callStarted prevents a second call of any other.
 			o = unknown(handler.Free, "the step was applied, but its result may not be saved: "+err.Error())
 			o.RetryLookup = step.Lookup != nil
 			return a.decide(step, at, o)
@@ -110,7 +110,7 @@ func (a *attempt) call(ctx context.Context, step handler.Step, key journal.KeyWi
 
 // prepare runs the step's Prepare, and treats a failure like a call that sent nothing.
 func (a *attempt) prepare(ctx context.Context, step handler.Step) (o journal.Observation, ready bool) {
-	if step.Prepare == nil || a.barred(ctx) != "" { // authorise reports that
+	if step.Prepare == nil || a.barred(ctx) != "" { // if no call may start, authorise reports why
 		return o, true
 	}
 	start := time.Now()
@@ -122,11 +122,11 @@ func (a *attempt) prepare(ctx context.Context, step handler.Step) (o journal.Obs
 	return o, ready
 }
 
-// authorise returns why the step must not be called now, or "" (W1, W2). For a
-// non-idempotent step, it first saves callStarted.
+// authorise returns why the step must not be called now, or "". Every call needs a valid lease. For a non-idempotent
+// step, authorise first saves callStarted (worker/W1). An idempotent call must fit in its key window (worker/W2).
 func (a *attempt) authorise(ctx context.Context, step handler.Step, key journal.KeyWindow) string {
-	// The lease covers a short call whole, so that it survives an outage of Cosmos DB. A long
-	// call relies on renewals.
+	// Make sure that the lease outlasts a short call, so that the call can finish during an outage of Cosmos DB.
+	// A long call relies on renewals.
 	cover := min(step.Timeout, (a.Claims.Lease-a.Claims.OwnerMargin)/2)
 	if err := a.lease.Ensure(ctx, cover+a.Claims.Timeout); err != nil {
 		return "the lease could not be renewed: " + err.Error()
@@ -148,7 +148,7 @@ func (a *attempt) authorise(ctx context.Context, step handler.Step, key journal.
 	if err := a.lease.StartCall(ctx); err != nil {
 		return "could not confirm that callStarted was saved to the claim: " + err.Error()
 	}
-	// The write took time, and may have found a cancel request.
+	// Check again: saving callStarted took time, and may have revealed a cancel request.
 	why := cmp.Or(a.overRate(ctx), a.barred(ctx), a.tooLate())
 	if why == "" && a.lease.Remaining() < cover {
 		why = "the lease became too short for the call"
@@ -211,8 +211,8 @@ func (a *attempt) poll(ctx context.Context, step handler.Step) journal.Observati
 	return o
 }
 
-// lookUp queries the downstream for the effect of a call whose outcome is unknown (W5). If
-// the effect exists, that replaces the observation. Otherwise it is added to it.
+// lookUp queries the downstream for the effect of a call whose outcome, o, is unknown. If the effect exists, it returns
+// the lookup's result, which completes the step (worker/W5). Otherwise it returns o with a note about the lookup.
 func (a *attempt) lookUp(ctx context.Context, step handler.Step, o journal.Observation) journal.Observation {
 	if why := a.interrupted(ctx); why != "" {
 		o.Lookup, o.RetryLookup, o.LookupPostponed = "lookup skipped: "+why, true, true

@@ -68,7 +68,8 @@ func (b *env) writes(after uint64) int {
 	return n
 }
 
-func TestSteps_RunInOrderWithOwnKeys(t *testing.T) { // W2
+// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+func TestSteps_RunInOrderWithOwnKeys(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("customer", "account", "mail")
 		from := b.hub.Last()
@@ -91,7 +92,9 @@ func TestSteps_RunInOrderWithOwnKeys(t *testing.T) { // W2
 }
 
 // However a step fails, the finished ones are not called again.
-func TestSteps_FinishedStepIsNotRepeated(t *testing.T) { // W2 C8
+// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+// Invariant claim/C8: attempts are counted when they start, so even a task that kills its worker eventually fails.
+func TestSteps_FinishedStepIsNotRepeated(t *testing.T) {
 	for name, first := range map[string]message.Outcome{
 		"unknown":     {Effect: message.EffectUnknown, Retry: true},
 		"not applied": {Effect: message.EffectNotApplied, Retry: true, Free: true},
@@ -121,10 +124,13 @@ func TestSteps_FinishedStepIsNotRepeated(t *testing.T) { // W2 C8
 }
 
 // The worker dies in a step, and another takes over when the lease has expired.
-func TestSteps_TakeoverResumesAtPendingStep(t *testing.T) { // W1 W2 C3
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+// Invariant claim/C3: every attempt has a larger fence than the one before it.
+func TestSteps_TakeoverResumesAtPendingStep(t *testing.T) {
 	for _, test := range []struct {
 		steps  []string
-		dies   string // in which step
+		dies   string // the step in which the worker dies
 		end    delivery.Action
 		reason string
 		made   []string
@@ -161,7 +167,8 @@ func TestSteps_TakeoverResumesAtPendingStep(t *testing.T) { // W1 W2 C3
 }
 
 // callStarted is set only around the non-idempotent step.
-func TestSteps_CallStartedOnlyForNonIdempotentStep(t *testing.T) { // W1
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+func TestSteps_CallStartedOnlyForNonIdempotentStep(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("customer", "-letter", "mail")
 		succeed := b.respond
@@ -186,7 +193,9 @@ func TestSteps_CallStartedOnlyForNonIdempotentStep(t *testing.T) { // W1
 	})
 }
 
-func TestSteps_FinalFailureReportsTheEffect(t *testing.T) { // W1 D1
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+// Invariant worker/D1: a failure is stored in the claim first, then published, and then dead-lettered.
+func TestSteps_FinalFailureReportsTheEffect(t *testing.T) {
 	for _, test := range []struct {
 		fails   string
 		outcome message.Outcome
@@ -221,7 +230,9 @@ func TestSteps_FinalFailureReportsTheEffect(t *testing.T) { // W1 D1
 }
 
 // Whether or not its result was stored, a non-idempotent step is not called again.
-func TestSteps_LostWriteResponseCausesNoSecondCall(t *testing.T) { // W1 C9
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+// Invariant claim/C9: after a write with an unknown outcome, the holder reads the claim back before it continues.
+func TestSteps_LostWriteResponseCausesNoSecondCall(t *testing.T) {
 	kept := control.Match{Operation: "replace", Body: map[string]any{"/steps/letter/resultRef": "/letter", "/status": "IN_PROGRESS"}}
 	for _, fault := range []control.Rule{
 		{When: "before", Do: "drop", Times: 1},
@@ -243,7 +254,9 @@ func TestSteps_LostWriteResponseCausesNoSecondCall(t *testing.T) { // W1 C9
 	}
 }
 
-func TestSteps_UnsavedNonIdempotentResultFailsTask(t *testing.T) { // W1 C9
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+// Invariant claim/C9: after a write with an unknown outcome, the holder reads the claim back before it continues.
+func TestSteps_UnsavedNonIdempotentResultFailsTask(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("-letter", "mail")
 		b.arm(control.Rule{Match: control.Match{Operation: "replace", Body: map[string]any{"/steps/letter/resultRef": "/letter"}}, Do: "drop"})
@@ -260,7 +273,8 @@ func TestSteps_UnsavedNonIdempotentResultFailsTask(t *testing.T) { // W1 C9
 }
 
 // A rolling deployment drops the steps after a finished one, or moves it to the end.
-func TestSteps_FinishedStepIsNotRepeatedAfterReordering(t *testing.T) { // W1
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+func TestSteps_FinishedStepIsNotRepeatedAfterReordering(t *testing.T) {
 	for _, now := range [][]string{{"-letter"}, {"mail", "-letter"}} {
 		t.Run(fmt.Sprint(now), func(t *testing.T) {
 			withEnv(t, func(t *testing.T, b *env) {
@@ -293,8 +307,9 @@ func TestSteps_FinishedStepIsNotRepeatedAfterReordering(t *testing.T) { // W1
 	}
 }
 
-// Later steps get a small value. A step with a larger one is finished too.
-func TestSteps_SmallValueReachesLaterSteps(t *testing.T) { // C2
+// A step's result is passed to later steps only if it is small. A step with a larger result still counts as finished.
+// Invariant claim/C2: a completed claim is never acquired again, and its result never changes.
+func TestSteps_SmallValueReachesLaterSteps(t *testing.T) {
 	for size, kept := range map[int]bool{claim.MaxStepValue: true, claim.MaxStepValue + 1: false} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.steps("customer", "account")
@@ -317,7 +332,9 @@ func TestSteps_SmallValueReachesLaterSteps(t *testing.T) { // C2
 }
 
 // The handler declares no steps here: each is chosen from the result of the one before it.
-func TestRunStep_NeedsNoListOfSteps(t *testing.T) { // W1 W2
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+func TestRunStep_NeedsNoListOfSteps(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.Handlers["t"] = &handler.Handler{Type: "t"}
 		d := b.delivery(taskOfRun(1), 1)

@@ -138,7 +138,7 @@ func (a *attempt) logDelivery(ctx context.Context, state claim.State, s delivery
 	if a.lease != nil {
 		fence = a.lease.Claim().Fence
 	}
-	attrs := append(make([]slog.Attr, 0, 16), // room for all, on the stack
+	attrs := append(make([]slog.Attr, 0, 16), // a constant capacity for all attributes keeps the slice on the stack
 		slog.String("task", a.task.ExecutionID), slog.Int("run", a.task.Run), slog.Int("delivery", a.delivery.Count),
 		slog.Int64("fence", fence), slog.String("verdict", state.Kind.String()), slog.String("settlement", s.Action.String()),
 	)
@@ -173,8 +173,8 @@ func (a *attempt) logDelivery(ctx context.Context, state claim.State, s delivery
 	a.Log.LogAttrs(ctx, level, "handled", attrs...)
 }
 
-// noteEffect keeps the request that the log line describes: the newest call, or the poll or lookup
-// that has decided it. A read-only step does not hide an earlier call.
+// noteEffect remembers the request that the delivery's log line describes: the newest call, or the poll or lookup
+// that revealed the call's outcome. A read-only step does not replace an earlier call.
 func (a *attempt) noteEffect(step handler.Step, r claim.CallRecord, o handler.Outcome) {
 	decides := r.Kind == claim.KindCall || o.Kind == handler.Applied || r.Kind == claim.KindPoll && o.Kind == handler.NotApplied
 	if decides && (!step.ReadOnly || a.called.Effect == "") {
@@ -182,9 +182,9 @@ func (a *attempt) noteEffect(step handler.Step, r claim.CallRecord, o handler.Ou
 	}
 }
 
-// effect describes this delivery's newest call, or is empty. It distinguishes work from a suppressed
-// duplicate, which is "done" too. The last decision may concern no call: a sleep, a skipped step, or
-// the end of a workflow function.
+// effect returns the outcome of this delivery's newest call for the log, or "" if it made none. That distinguishes a
+// delivery that did the work from a duplicate, since both are logged as "done". The last decision alone is not
+// enough, because it may be about a sleep, a skipped step or the end of a workflow function.
 func (a *attempt) effect() string {
 	switch d := &a.decision; {
 	case d.Outcome == 0,
@@ -196,7 +196,7 @@ func (a *attempt) effect() string {
 	}
 }
 
-// waitingFor explains the verdict "busy".
+// waitingFor describes what a busy claim is waiting for, for the log.
 func waitingFor(c *claim.Claim) string {
 	w := c.WaitingFor()
 	if w == nil {
@@ -219,7 +219,7 @@ func waitingFor(c *claim.Claim) string {
 	return "the next attempt"
 }
 
-// logUnconsumed warns of the signals of a task that this delivery has completed.
+// logUnconsumed warns if the completed task has received signals that its workflow never read.
 func (a *attempt) logUnconsumed(ctx context.Context, c *claim.Claim) {
 	if signals := c.Unconsumed(); len(signals) > 0 {
 		a.logStep(ctx, slog.LevelWarn, "signal not consumed", signals[0].Name, slog.Int("signals", len(signals)))

@@ -67,7 +67,7 @@ func TestTelemetry_OmitsDetail(t *testing.T) {
 		b.respond = func(context.Context, message.Call) message.Outcome {
 			return message.Outcome{Effect: message.EffectNotApplied, Description: "POST: 422: Not valid", Detail: "no customer Ada"}
 		}
-		for count := range 2 { // the second finds the claim failed
+		for count := range 2 { // the second delivery finds that the claim has already failed
 			ctx, span := tracer.Start(t.Context(), "process tasks")
 			if s := b.deliver(ctx, count+1); s.Action != delivery.DeadLetter || s.Description != "POST: 422: Not valid: no customer Ada" || !s.Private {
 				t.Errorf("delivery %d: %+v", count+1, s)
@@ -135,7 +135,7 @@ func TestMetrics_CountLeaseEvents(t *testing.T) {
 			b.respond = func(context.Context, message.Call) message.Outcome { panic("no") }
 			b.Worker = other
 			b.deliver(t.Context(), 1)
-			<-ctx.Done() // with the next renewal, which is fenced
+			<-ctx.Done() // the next renewal finds the takeover, and cancels ctx
 			return message.Outcome{Effect: message.EffectApplied, Ref: "/c/1"}
 		}
 		b.deliver(t.Context(), 1)
@@ -149,8 +149,7 @@ func TestMetrics_CountLeaseEvents(t *testing.T) {
 	})
 }
 
-// A log line has the fence of its own attempt, even if that was taken over and reports its
-// successor's result.
+// A worker logs the fence of its own attempt, even if another worker took over and produced the reported result.
 func TestLog_HasFenceOfOwnAttempt(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		other := b.another("worker-2")

@@ -10,7 +10,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestShutdown_ReleasesTheClaimBetweenSteps(t *testing.T) { // W6
+// Invariant worker/W6: a stopping worker starts no call, and releases the claim between steps.
+func TestShutdown_ReleasesTheClaimBetweenSteps(t *testing.T) {
 	for _, second := range []string{"b", "-b"} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.steps("a", second)
@@ -30,7 +31,8 @@ func TestShutdown_ReleasesTheClaimBetweenSteps(t *testing.T) { // W6
 	}
 }
 
-func TestBackoff_CountsOnlyThePendingStep(t *testing.T) { // W3
+// Invariant worker/W3: retries back off after consecutive failures.
+func TestBackoff_CountsOnlyThePendingStep(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("a", "b")
 		b.declared.Steps[0].Polls = true
@@ -46,7 +48,8 @@ func TestBackoff_CountsOnlyThePendingStep(t *testing.T) { // W3
 	})
 }
 
-func TestDeadline_RestartsWhenAnOperationIsAcceptedLate(t *testing.T) { // W7
+// Invariant worker/W7: a task that has an effect shortly before its deadline gets a new deadline.
+func TestDeadline_RestartsWhenAnOperationIsAcceptedLate(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.declared.Polls = true
 		b.script(accepted)
@@ -57,7 +60,8 @@ func TestDeadline_RestartsWhenAnOperationIsAcceptedLate(t *testing.T) { // W7
 	})
 }
 
-func TestResentMessage_DoesNotWaitWithItsOriginal(t *testing.T) { // W3
+// Invariant worker/W3: a message that the reconciler has resent does not wait in addition to its original.
+func TestResentMessage_DoesNotWaitWithItsOriginal(t *testing.T) {
 	for name, wait := range map[string]func(*env){
 		"retrying":             func(b *env) { b.script(throttled) },
 		"no handler":           func(b *env) { b.Handlers = nil },
@@ -79,7 +83,8 @@ func TestResentMessage_DoesNotWaitWithItsOriginal(t *testing.T) { // W3
 	}
 }
 
-func TestResentMessage_ReplacesALostOriginal(t *testing.T) { // W3
+// Invariant worker/W3: a message that the reconciler has resent does not wait in addition to its original.
+func TestResentMessage_ReplacesALostOriginal(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.script(throttled, succeeded)
 		task := taskOfRun(1)

@@ -26,14 +26,15 @@ type Worker struct {
 	Middleware []handler.Middleware
 	// Admission may postpone a task before its claim is acquired; nil admits every task.
 	Admission Admission
-	// Format returns the database's format version, which may be stale if it is at least
-	// wanted. nil means the latest.
+	// Format returns the database's format version. It may return a cached version if that is at least wanted.
+	// If Format is nil, the latest version is assumed.
 	Format func(ctx context.Context, wanted int) (int, error)
 	// StoreMessage stores the message of a workflow that waits for a signal on an existing queue.
 	StoreMessage func(ctx context.Context, id string, encoded []byte, retention time.Duration) error
-	// Peers counts the live workers of the same source that have a type, and all of them. nil means that none has it.
-	// It returns an error, and its last result, while the registrations cannot be read.
-	// The counts are no older than since, and include a worker that may be restarting.
+	// Peers returns how many live workers of the same queue or subscription have a handler for taskType, and how
+	// many are live in total. The counts are no older than since, and include a worker that may be restarting.
+	// While the registrations cannot be read, it returns its last counts and an error.
+	// If Peers is nil, no other worker is assumed to have the handler.
 	Peers func(ctx context.Context, taskType string, since time.Time) (having, live int, err error)
 
 	BusyWait       time.Duration // how long a delivery waits for another worker's lease to expire
@@ -87,13 +88,13 @@ func (w *Worker) Wait(ctx context.Context) error {
 type Task struct {
 	message.Task
 	Fingerprint string // identifies the payload
-	Digits      string // set if Fingerprint is that of another form of the payload
+	Digits      string // replaces message.Digits(Payload) if Fingerprint was computed from the unquoted payload
 
 	Source claim.Source
 
 	// Origin is set if the id was derived from the message. It is stored in a new claim.
 	Origin *claim.Origin
-	// Body accompanies Origin. It is the message's body, decompressed and unwrapped.
+	// Body is the message's body, decompressed and unwrapped. It is set only if Origin is.
 	Body []byte
 	// Formers lists the ids and payloads under which the message may already have a claim.
 	Formers []Former
@@ -101,15 +102,16 @@ type Task struct {
 	Repair *claim.Repair
 	// NeedsClaim is set if the message continues a failed run, so it must not create the claim.
 	NeedsClaim bool
-	// Resubmitted is set if another tool has sent a dead letter of that run again (claim/C22).
+	// Resubmitted is set if the message is a failed run's dead letter that another tool has sent again (claim/C22).
 	Resubmitted bool
-	// WakeUp accompanies Signals in a wake-up on an existing queue. It is that message's id (claim/C27).
+	// WakeUp is the id of the message that a signal's sender sent to resume the workflow. It is set together with
+	// Signals, and only on an existing queue (claim/C27).
 	WakeUp string
 	// Advice replaces the description of a dead letter, by reason.
 	Advice map[string]string
 }
 
-// digits returns the message.Digits that belong to Fingerprint.
+// digits returns message.Digits for the form of the payload from which Fingerprint was computed.
 func (t *Task) digits() string { return cmp.Or(t.Digits, message.Digits(t.Payload)) }
 
 // DecodeTask decodes a message of the orchestrator's task queue.
@@ -121,7 +123,7 @@ func DecodeTask(_ context.Context, d delivery.Delivery) (Task, error) {
 	fingerprint, err := claim.Fingerprint(task.Type, task.Payload)
 	t := Task{Task: task, Source: claim.TaskQueue, Fingerprint: fingerprint, NeedsClaim: task.RepairedIn > 0}
 	if task.RepairedIn > 0 {
-		t.Repair = &claim.Repair{Run: task.RepairedIn} // the execution has the history
+		t.Repair = &claim.Repair{Run: task.RepairedIn} // the repair's details are stored in the execution instead
 	}
 	return t, err
 }
@@ -130,10 +132,10 @@ func DecodeTask(_ context.Context, d delivery.Delivery) (Task, error) {
 type DecodeError struct {
 	DeadLetter delivery.Settlement
 	Summary    string   // logged instead of the description, which may quote the message
-	Formers    []Former // the first that has a claim replaces DeadLetter.Claim
+	Formers    []Former // older ids of the message; the first that has a claim replaces DeadLetter.Claim
 
-	// Handlers is set if the message only lacks a handler, and lists the names that one may have.
-	// Until NotAfter, the message is handed on to a live worker that has one of them.
+	// Handlers is set if the only problem is a missing handler, and lists the names that the handler may have.
+	// Until NotAfter, the message is left to a live worker that has one of them.
 	Handlers []string
 	NotAfter time.Time
 }
@@ -143,7 +145,7 @@ func (e *DecodeError) Error() string { return e.Summary }
 // DecoderFault is a decoder's own failure, which implies nothing about the message.
 type DecoderFault struct {
 	Summary  string    // logged, so it must not quote the message
-	NotAfter time.Time // until which the message is retried
+	NotAfter time.Time // the message is retried until this time
 }
 
 func (e *DecoderFault) Error() string { return e.Summary }
@@ -165,12 +167,12 @@ func (w *Worker) Reject(ctx context.Context, d delivery.Delivery, err error) del
 			return s
 		}
 		if former, stored, err := w.formerClaim(ctx, chosen.Formers); err != nil {
-			return delivery.Hold(d.Count) // the dead letter must not name the wrong claim
+			return delivery.Hold(d.Count) // retry later, rather than dead-letter the message with the wrong claim id
 		} else if stored != nil {
 			s.Claim = former.ID
 		}
 	}
-	s.Claim = cmp.Or(d.RepairedClaim(), s.Claim) // so that the next repair is checked against it too
+	s.Claim = cmp.Or(d.RepairedClaim(), s.Claim) // a rejected repair keeps its claim id, to check the next repair against
 	w.reportNotRun(ctx, level, d, s, summary)
 	return s
 }

@@ -16,7 +16,9 @@ import (
 
 // These tests cover cases that test/sim cannot reach individually.
 
-func TestSettlement_CoversEveryState(t *testing.T) { // D1 W3
+// Invariant worker/D1: a failure is stored in the claim first, then published, and then dead-lettered.
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestSettlement_CoversEveryState(t *testing.T) {
 	failure := claim.Document{Failure: &journal.Failure{Reason: message.OutcomeUnknown, Description: "cut off"}}.Claim()
 	for _, test := range []struct {
 		state  claim.State
@@ -41,7 +43,7 @@ func TestSettlement_CoversEveryState(t *testing.T) { // D1 W3
 		if got.Action != test.want || got.Reason != test.reason {
 			t.Errorf("%v, %v: %v %q, want %v %q", test.state.Kind, test.err, got.Action, got.Reason, test.want, test.reason)
 		}
-		// Past notAfter, only the retries after an error end.
+		// Past notAfter, a retry after an error becomes a dead letter. The other cases keep their action.
 		late := attemptWith(-time.Hour).settlement(test.state, test.err)
 		if test.err != nil {
 			if late.Action != delivery.DeadLetter || late.Reason != message.TooOld {
@@ -104,7 +106,8 @@ func TestLog_ExplainsRetry(t *testing.T) {
 	}
 }
 
-func TestEvent_OnlyForCompletedOrFailed(t *testing.T) { // D1
+// Invariant worker/D1: a failure is stored in the claim first, then published, and then dead-lettered.
+func TestEvent_OnlyForCompletedOrFailed(t *testing.T) {
 	c := claim.Document{ID: "82f3", Run: 3, Fence: 7, Result: &claim.Result{Ref: "/c/1", Digest: "sha256:00"}, Failure: &journal.Failure{Reason: "r", Outcome: "none"}}.Claim()
 	task := Task{Task: message.Task{Run: 2, ExecutionETag: `"e"`}}
 	for kind, published := range map[claim.Kind]bool{claim.Completed: true, claim.Failed: true, claim.Busy: false, claim.Cancelled: false, claim.Rejected: false} {

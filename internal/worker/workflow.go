@@ -19,19 +19,19 @@ type flow struct {
 	*attempt
 	function *workflow.Run
 	event    workflow.Event // the request to serve next, or the function's end
-	served   bool           // runFunction has used this run
-	declined []string       // patches whose old branch this run takes, although they are recorded
-	matched  bool           // the function has asked for all that the journal has
-	mismatch string         // how it differs from the journal, if it does
+	served   bool           // runFunction has already used this flow, and must start a new one
+	declined []string       // patches for which Patched returns false, although the journal records them
+	matched  bool           // the function has repeated every request that the journal records
+	mismatch string         // how the function differs from the journal, or ""
 	waited   bool           // this run has ended a wait for which the workflow was suspended
 
-	at            int             // entries that the function has passed
-	requests      int             // that count towards journal.MaxSteps
-	names         map[string]bool // of steps and compensations
+	at            int             // how many journal entries the function has passed
+	requests      int             // how many requests count towards journal.MaxSteps so far
+	names         map[string]bool // the names that steps and compensations have used
 	patches       map[string]bool
 	newest        handler.Step // the step that was requested last
 	applied       int          // the position of the newest applied step, from 1
-	rejected      string       // a step after that one which was rejected
+	rejected      string       // the name of a step that was rejected after the newest applied step, or ""
 	compensations []compensation
 	undoing       string // the function's error, once it has returned one
 }
@@ -54,7 +54,7 @@ func (a *attempt) startWorkflow() *flow {
 	return f
 }
 
-// firstStep declares the function's first request to a new claim, if it is a step.
+// firstStep returns the plan to store in a new claim. It names the function's first request, if that is a valid step.
 func (f *flow) firstStep() claim.Handler {
 	step := storable(f.event.Step)
 	if f.event.Kind != handler.AskStep || f.invalid(step) != "" {
@@ -72,7 +72,8 @@ func (a *attempt) runWorkflow(ctx context.Context) journal.Decision {
 	}
 }
 
-// runRound returns proceed if the workflow's next round is to run at once.
+// runRound runs one round of the workflow. If the function differs from the journal, it tries the other branches of
+// the function's patches. It returns proceed if the next round is to run at once.
 func (a *attempt) runRound(ctx context.Context) journal.Decision {
 	d := a.runFunction(ctx, nil)
 	first := a.flow
@@ -89,7 +90,8 @@ func (a *attempt) runRound(ctx context.Context) journal.Decision {
 
 // runFunction runs the function once. Patched is false for the declined patches.
 func (a *attempt) runFunction(ctx context.Context, declined []string) journal.Decision {
-	if a.flow.served || a.lease.Claim().Rounds.Ended > 0 { // acquire has started it as the first round
+	// acquire started the function with the first round's payload. Restart it if it was used, or for a later round.
+	if a.flow.served || a.lease.Claim().Rounds.Ended > 0 {
 		a.flow.function.Leave()
 		a.flow = a.startWorkflow()
 	}
@@ -141,7 +143,7 @@ func storable(step handler.Step) handler.Step {
 	return step
 }
 
-// keyWindow returns the key window of a step. A short one gets a shorter margin.
+// keyWindow returns the key window of a step. A short window gets a smaller safety margin.
 func (f *flow) keyWindow(step handler.Step) journal.KeyWindow {
 	if !step.Idempotent || step.ReadOnly {
 		return journal.KeyWindow{}
@@ -182,8 +184,8 @@ func (f *flow) step(ctx context.Context, step handler.Step, read func(message.St
 	return handler.Reply{}, f.readValue(step, entry, fresh, read)
 }
 
-// entryOf returns the entry of a step or compensation. If none is recorded, it runs the step,
-// and the entry is fresh.
+// entryOf returns the journal entry of a step or compensation. If none is recorded, it runs the step,
+// and fresh is true.
 func (f *flow) entryOf(ctx context.Context, step handler.Step, undoes int) (e journal.Entry, fresh bool, d journal.Decision) {
 	plan := journal.NextStep(step, undoes)
 	asked := plan.Steps[0]
@@ -216,7 +218,7 @@ func (f *flow) entryOf(ctx context.Context, step handler.Step, undoes int) (e jo
 	return e, true, proceed
 }
 
-// appendStep is append for the pending step, whose entry retains its call.
+// appendStep appends the pending step's entry to the journal, and records what the step's call sent.
 func (f *flow) appendStep(e journal.Entry) {
 	sent := f.called.Sent
 	if f.called.Step != e.Name { // a poll or lookup has found the result of an earlier attempt's call
@@ -227,7 +229,7 @@ func (f *flow) appendStep(e journal.Entry) {
 	f.lease.Stage(func(c *claim.Claim) { c.NoteSent(c.ID, e.Name, sent) })
 }
 
-// begin makes a step the pending one, in the write that stores the results before it (claim/C16).
+// begin records step as pending before it is called. The same write stores all earlier results (claim/C16).
 func (f *flow) begin(ctx context.Context, step handler.Step, plan journal.Plan, at position) journal.Decision {
 	current, now := f.lease.Claim(), f.delivery.BrokerNow()
 	was, pending := current.PendingStep()
@@ -253,7 +255,7 @@ func (f *flow) begin(ctx context.Context, step handler.Step, plan journal.Plan, 
 	return proceed
 }
 
-// append stages an entry, and moves the function past it.
+// append adds an entry to the journal, to be saved with the claim's next write, and advances f.at past it.
 func (f *flow) append(e journal.Entry) {
 	e.At = f.delivery.BrokerNow().Unix()
 	f.lease.Stage(func(c *claim.Claim) { c.Record(e) })
@@ -269,7 +271,8 @@ func (f *flow) atEnd() bool {
 	return f.at == len(current.Workflow.Entries) && !pending && current.Workflow.Wait == nil
 }
 
-// storableResult returns what the journal records of a result, and why that lacks the value.
+// storableResult returns the reference and value to record in the journal. If the function needs a value that
+// cannot be stored, problem explains why.
 func (f *flow) storableResult(step handler.Step, r handler.Result) (ref, value, problem string) {
 	switch {
 	case len(r.Value) == 0 && r.Omitted != "":
@@ -302,7 +305,9 @@ func (f *flow) readValue(step handler.Step, e journal.Entry, fresh bool, read fu
 	} else if err := read(e.Result()); err != nil {
 		problem, detail = "it does not decode into the step's result type", err.Error()
 	} else {
-		if e.Problem != "" && f.atEnd() { // a corrected function reads it, so no resolve may replace it
+		// The value was marked as unusable, but a corrected function has now read it. Clear the mark, so that an
+		// operator can no longer replace the value with a resolve.
+		if e.Problem != "" && f.atEnd() {
 			f.lease.Stage(func(c *claim.Claim) { c.MarkValue("", journal.Example{}) })
 		}
 		return proceed

@@ -10,11 +10,11 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// roundPause separates two rounds if no wait does. Such a loop then neither keeps its concurrency
-// slot nor writes its claim as fast as it can.
+// roundPause is the delay after a round that did not wait. Without it, a loop of such rounds would occupy a
+// concurrency slot for ever, and write its claim as fast as it can.
 const roundPause = time.Second
 
-// payload returns the payload of the task's present round. Only the claim has that of a later round.
+// payload returns the payload of the task's current round: the message's in the first round, and the claim's later.
 func (a *attempt) payload() jsontext.Value {
 	if a.lease != nil {
 		if continued := a.lease.Claim().Rounds.Payload; continued != "" {

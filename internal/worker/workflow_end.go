@@ -15,7 +15,7 @@ import (
 	"oneeffect/internal/workflow"
 )
 
-// compensation is a step that undoes the entry at a position.
+// compensation is a step that undoes an earlier step. undoes is the earlier step's position in the journal.
 type compensation struct {
 	step   handler.Step
 	undoes int
@@ -26,7 +26,8 @@ func (f *flow) register(step handler.Step) journal.Decision {
 	switch why := f.invalid(step); {
 	case why != "":
 		return f.stop("%s", why)
-	case f.rejected != "": // it is probably meant for that step, and would pass for the undoing of an earlier one
+	// The compensation is probably meant for the rejected step, but would be recorded as undoing an earlier step.
+	case f.rejected != "":
 		return f.stop("compensation %q follows step %q, which was rejected: register a compensation directly after its step, and only if that returned no error", step.Name, f.rejected)
 	case f.applied == 0:
 		return f.stop("compensation %q has no step to undo: register it after the step has succeeded", step.Name)
@@ -37,7 +38,7 @@ func (f *flow) register(step handler.Step) journal.Decision {
 	return proceed
 }
 
-// complete decides on a function that has returned its result.
+// complete returns the decision for a workflow function that has returned its result.
 func (f *flow) complete(o handler.Outcome) journal.Decision {
 	if _, _, d := f.match("", journal.KindStep); d.Action != journal.Continue {
 		return d
@@ -52,8 +53,8 @@ func (f *flow) complete(o handler.Outcome) journal.Decision {
 	return journal.Decision{Action: journal.Complete, Result: o.Result, Outcome: handler.Applied}
 }
 
-// fail decides on a function that has returned an error. The function cannot return while a
-// step is pending, so nothing that it compensates is in doubt (claim/C19).
+// fail runs the compensations of a workflow function that has returned an error, and then fails the task. The function
+// cannot return while a step is pending, so the outcome of every compensated step is known (claim/C19).
 func (f *flow) fail(ctx context.Context, err error) journal.Decision {
 	failure := journal.Failure{Reason: message.WorkflowFailed, Description: err.Error()}
 	rejection, rejected := errors.AsType[*handler.Rejection](err)
@@ -91,7 +92,7 @@ func (f *flow) retract() {
 	})
 }
 
-// stopped decides on a function that has panicked, broken a rule or asked to stop.
+// stopped fails the run of a workflow function that has panicked, misused the workflow API or asked to stop.
 func (f *flow) stopped(ctx context.Context, e workflow.Event) journal.Decision {
 	if f.newest.Name != "" {
 		e.Report.Description = fmt.Sprintf("after step %q, %s", f.newest.Name, e.Report.Description)

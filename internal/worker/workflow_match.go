@@ -16,7 +16,7 @@ func (f *flow) match(name string, kind journal.Kind) (e journal.Entry, recorded 
 	current := f.lease.Claim()
 	entries := current.Workflow.Entries
 	for f.at < len(entries) && (entries[f.at].Kind == journal.KindPatch || entries[f.at].Kind == journal.KindIgnored) {
-		f.at++ // code from before a patch, or from after its removal, does not ask about it
+		f.at++ // skip ignored signals and patches: older or newer code may not call Patched here
 	}
 	was, wasKind, binding := current.Binding()
 	if recorded = f.at < len(entries); recorded {
@@ -35,7 +35,8 @@ func (f *flow) match(name string, kind journal.Kind) (e journal.Entry, recorded 
 	return e, recorded, proceed
 }
 
-// class maps the kinds that one request can produce to the same value.
+// class groups the kinds of journal entry that match the same request. A wait, for example, may be recorded as a
+// signal or as a timeout.
 func class(kind journal.Kind) journal.Kind {
 	switch kind {
 	case journal.KindRead:
@@ -74,7 +75,7 @@ func (f *flow) awaitOtherCode() journal.Decision {
 	description := f.mismatch + ": run a worker with the previous code and stop the others"
 	if patch := f.unaskedPatch(); patch != "" {
 		description = fmt.Sprintf("%s: the task has passed patch %q, which this function lacks, so run a worker with the code that has it and stop the others", f.mismatch, patch)
-	} else if len(f.handler.Steps) == 0 { // a workflow that declares its steps cannot ask for a patch
+	} else if len(f.handler.Steps) == 0 { // a workflow with a declared list of steps cannot call Patched
 		description += ", or guard the change with Patched"
 	}
 	since := cmp.Or(current.Workflow.ChangedAt, now)

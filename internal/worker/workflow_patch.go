@@ -7,9 +7,9 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// A recorded patch shows that the function once took the new branch. Code from before the patch may have
-// continued the task since, and taken the old one. That code records nothing about it, and may be of any
-// release. So the journal's steps decide: the function takes the branches that they match (W10).
+// A patch in the journal shows that Patched once returned true, but not that the new branch ran. A worker with code
+// from before the patch may have continued the task on the old branch. That worker, which may be of any release,
+// records nothing about the patch. So the function takes whichever branches match the recorded steps (worker/W10).
 
 // patched reports whether the task takes the new branch of a change: it does unless it
 // passed this point before the change existed.
@@ -30,8 +30,9 @@ func (f *flow) patched(name string) bool {
 // maxOpenPatches limits the patches whose branches are tried in every combination.
 const maxOpenPatches = 8
 
-// otherBranches returns the sets of patches to decline after this run has differed from the journal: each
-// combination of the newest patches that it took, and then each earlier one, alone and with all after it.
+// otherBranches yields the sets of patches whose old branch to try after the function has differed from the journal.
+// It first yields every combination of the newest maxOpenPatches patches that returned true. It then yields each
+// older patch, both alone and together with all newer ones.
 func (f *flow) otherBranches() iter.Seq[[]string] {
 	var taken []string // the newest first
 	for _, e := range slices.Backward(f.entries()) {
@@ -60,7 +61,7 @@ func (f *flow) otherBranches() iter.Seq[[]string] {
 	}
 }
 
-// unaskedPatch returns a patch that the function has passed without asking about it, or "".
+// unaskedPatch returns a patch in the journal that the function has passed without calling Patched for it, or "".
 func (f *flow) unaskedPatch() string {
 	for _, e := range f.entries()[:min(f.at, len(f.entries()))] {
 		if _, asked := f.patches[e.Name]; e.Kind == journal.KindPatch && !asked {

@@ -9,7 +9,8 @@ import (
 	"oneeffect/internal/journal"
 )
 
-func TestWorkflow_PinnedStepMustNotChange(t *testing.T) { // C11
+// Invariant claim/C11: a worker continues a task only if the steps that may have been applied are unchanged.
+func TestWorkflow_PinnedStepMustNotChange(t *testing.T) {
 	for _, pinned := range []bool{false, true} {
 		withEnv(t, func(t *testing.T, b *env) {
 			b.steps("charge", "mail")

@@ -12,7 +12,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// To the worker, a claim without the wake-up's signal looks like one from a lagging replica.
+// A lagging replica may return the claim without the signal that a wake-up message announces. The test imitates
+// that by delivering the wake-up before it stores the signal.
 func TestWorkflow_WakeUpThatOvertakesItsSignalIsRetriedSoon(t *testing.T) {
 	withFlow(t, "@vote a", func(t *testing.T, f *flowEnv) {
 		f.receive("task")
@@ -49,7 +50,8 @@ func TestWorkflow_ValueThatACorrectedFunctionReadsCannotBeResolved(t *testing.T)
 	})
 }
 
-func TestWorkflow_SignalDuringAStepEndsAWaitWithoutTimeout(t *testing.T) { // C17
+// Invariant claim/C17: a wait times out only after a write has shown that no signal arrived in time.
+func TestWorkflow_SignalDuringAStepEndsAWaitWithoutTimeout(t *testing.T) {
 	withFlow(t, "a #s", func(_ *testing.T, f *flowEnv) {
 		f.during = func(string) { f.signal("s", "true") }
 		f.receive("m")

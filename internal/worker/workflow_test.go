@@ -263,7 +263,9 @@ func TestWorkflow_PatchedFollowsTheBranchThatAReplayTook(t *testing.T) {
 	}
 }
 
-func TestWorkflow_PatchedSurvivesAnyAlternationOfCode(t *testing.T) { // W10
+// Invariant worker/W10: code that guards a change with Patched can continue any journal that it and the older code
+// wrote.
+func TestWorkflow_PatchedSurvivesAnyAlternationOfCode(t *testing.T) {
 	releases := []string{"a ~1 ~2 b ~3 ~4 c", "^p a ~1 +p ~2 b ~3 ~4 c", "^p ^q a ~1 +p ~2 +q b ~3 +q ~4 c"}
 	const deployments = 4
 	for order := range 81 { // every sequence of three releases
@@ -348,7 +350,7 @@ func TestWorkflow_SignalDuringTheReleaseContinues(t *testing.T) {
 	withFlow(t, "a @x b", func(_ *testing.T, f *flowEnv) {
 		f.during = func(step string) {
 			if step == "a" {
-				f.signal("x", "true") // the holder has not read the claim since
+				f.signal("x", "true") // the running worker's copy of the claim lacks this signal
 			}
 		}
 		f.receive("m")

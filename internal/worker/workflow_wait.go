@@ -44,7 +44,8 @@ func (f *flow) wait(ctx context.Context, r handler.Request) (handler.Reply, jour
 		if !over {
 			return handler.Reply{}, f.suspend(ctx, w, now)
 		}
-		if kind == journal.KindTimeout && !saved { // only a write reveals a signal that was stored since the last one (claim/C17)
+		// Write the claim before timing out: only a write reveals a signal that arrived since the last write (claim/C17).
+		if kind == journal.KindTimeout && !saved {
 			if err := f.lease.Save(context.WithoutCancel(ctx)); err != nil {
 				return handler.Reply{}, retryWait(err)
 			}
@@ -53,7 +54,7 @@ func (f *flow) wait(ctx context.Context, r handler.Request) (handler.Reply, jour
 		}
 		if kind == journal.KindSignal {
 			if err := r.ReadSignal(signal.Name, signal.Value); err != nil {
-				// One malformed request must neither block the workflow nor start its compensations.
+				// Ignore a signal that does not decode. It must neither block the workflow nor start its compensations.
 				f.logStep(ctx, slog.LevelWarn, "signal ignored", signal.Name, slog.String("remedy", "send the signal again, with a value that decodes into the type that the workflow expects"))
 				ignored := w.Entry(journal.KindIgnored, signal)
 				ignored.Problem = message.Clip(err.Error(), journal.MaxSummary)
@@ -63,7 +64,7 @@ func (f *flow) wait(ctx context.Context, r handler.Request) (handler.Reply, jour
 		}
 		if f.append(w.Entry(kind, signal)); started {
 			f.waited = true
-			f.lease.Extend(now.Add(f.handler.DeadlineLength())) // the wait has used none of the time for retries
+			f.lease.Extend(now.Add(f.handler.DeadlineLength())) // restart the deadline, so that the wait uses up no retry time
 		}
 		return handler.Reply{TimedOut: kind == journal.KindTimeout, Signal: signal.Name}, proceed
 	}
@@ -101,7 +102,8 @@ func (f *flow) unlisted(w journal.Timer, name string) journal.Decision {
 	return f.changed("signal %q has ended the wait %q, but the workflow function does not list it there", name, w.Name)
 }
 
-// requireFormat4 stops a workflow that asks for what release 0.3.0 would mishandle, until the database is upgraded.
+// requireFormat4 stops the workflow unless the database has format version 4. It guards the features that a worker
+// of release 0.3.0 would mishandle.
 func (f *flow) requireFormat4(ctx context.Context, what, feature string) journal.Decision {
 	if f.Claims.RequireFormat == nil {
 		return proceed

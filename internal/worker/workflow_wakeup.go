@@ -11,21 +11,23 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Without an execution, only the message has the payload, and the sender of a signal cannot reach a
-// scheduled one. So the worker stores a copy, from which the sender builds the wake-up. A workflow
-// that has none polls its claim instead.
+// The sender of a signal resumes a waiting workflow with a wake-up: a copy of the workflow's message. On an existing
+// queue, the only copy is a scheduled message, which the sender cannot reach. So the worker stores the message
+// in Cosmos DB. A workflow without a stored message polls its claim for signals instead.
 
-// The intervals of those polls.
+// The intervals at which a workflow without a stored message polls its claim for signals.
 const (
-	pollInPlace   = 5 * time.Second  // costs one read
-	pollMoved     = 15 * time.Second // for a wait that began in place, before its subscription got a retry queue
+	pollInPlace   = 5 * time.Second  // for a message that stays locked while it waits; a poll costs one read
+	pollMoved     = 15 * time.Second // for a wait that began with a locked message, before its subscription got a retry queue
 	pollScheduled = 5 * time.Minute  // for a message that is too large to store
 )
 
-// maxMovedBody limits the messages that are copied at every pollMoved. It is the limit of the Standard tier.
+// maxMovedBody is the largest body that is polled at the pollMoved interval, since each poll copies the message.
+// It equals the message size limit of the Standard tier.
 const maxMovedBody = 256 << 10
 
-// prepareWakeUp stages a stored message that outlasts the wait, or none if the workflow must poll.
+// prepareWakeUp makes sure that a copy of the message is stored until after the wait, and notes its id in the claim.
+// It notes no copy if the workflow must poll instead.
 func (f *flow) prepareWakeUp(ctx context.Context, w journal.Timer, now time.Time) error {
 	stored := f.lease.Claim().Workflow.Message
 	switch {
@@ -68,7 +70,8 @@ func (a *attempt) untilNextPoll(state claim.State) time.Duration {
 		return state.Wait
 	case a.delivery.InPlace:
 		return min(state.Wait, pollInPlace)
-	case state.Wait <= maxSleepInPlace && len(a.delivery.Body) <= maxMovedBody: // only the claim's holder could store the message
+	// The wait probably began with a locked message. Only the claim's holder could store the message, so keep polling.
+	case state.Wait <= maxSleepInPlace && len(a.delivery.Body) <= maxMovedBody:
 		return min(state.Wait, pollMoved)
 	}
 	return min(state.Wait, pollScheduled)
