@@ -64,7 +64,7 @@ func renderReference(t *testing.T) string {
 	return page.String()
 }
 
-// renderGateway validates the example rule, and shows its response in every form.
+// renderGateway validates the example of a gateway fault rule, and writes its response in every body format.
 func renderGateway(t *testing.T, page *strings.Builder) {
 	t.Helper()
 	const example = `{"match": {"service": "downstream"}, "when": "after", "do": "answer", "status": 504, "gateway": "json"}`

@@ -67,7 +67,7 @@ type book struct {
 	lsns    map[string]bool // session tokens of writes
 	extras  map[string][2]known
 	marks   int
-	settled map[string]int // counts of acknowledged writes by type, and of doubts by outcome
+	settled map[string]int // counts of acknowledged writes by type, and of unanswered requests by outcome
 }
 
 func newBook(t *testing.T) *book {

@@ -32,7 +32,7 @@ type fate struct {
 	deferred  known
 	count     uint32 // acknowledged abandons and deferrals
 	failing   bool   // an abandon or deferral has had no response
-	number    int64  // its sequence number, once it was seen
+	number    int64  // the message's sequence number, once a client has seen it
 	held      *azservicebus.ReceivedMessage
 }
 
@@ -46,7 +46,7 @@ type ledger struct {
 	batches [][]*fate        // batches sent since the last audit
 	news    map[string]known // IDs sent to the topic "news"
 	once    map[string]known // IDs sent twice to the queue "once"
-	older   []string         // some IDs of once from before the last kill
+	older   []string         // some IDs sent to the queue "once" before the last kill
 	state   int              // last acknowledged session state
 	asked   int              // last session state sent
 	settled int              // number of acknowledged settlements

@@ -320,7 +320,7 @@ func TestShutdown_WithOpenConnectionsOfEveryTransport(t *testing.T) {
 		defer c.Close()
 		connections = append(connections, c)
 	}
-	for i, first := range []string{"AMQP\x03\x01\x00\x00", "\x16\x03\x01", "GET /hea"} { // the fourth only completes a TLS handshake
+	for i, first := range []string{"AMQP\x03\x01\x00\x00", "\x16\x03\x01", "GET /hea"} { // the fourth connection only completes a TLS handshake
 		if _, err := io.WriteString(connections[i], first); err != nil {
 			t.Fatal(err)
 		}

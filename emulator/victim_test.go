@@ -103,7 +103,7 @@ func (v *victim) kill() {
 	}
 }
 
-// await polls the control API until an event satisfies like.
+// await polls the control API until it returns an event that the given function accepts.
 func (v *victim) await(ctx context.Context, like func(control.Event) bool) error {
 	transport := &http.Transport{}
 	defer transport.CloseIdleConnections()

@@ -140,7 +140,8 @@ func TestAppend_Uses32BitFormsForLargeValues(t *testing.T) {
 	}
 }
 
-func TestDecode_RejectsMalformedInput(t *testing.T) { // A1
+// The decoder never panics, and reports invalid input as a *DecodeError (amqp/A1).
+func TestDecode_RejectsMalformedInput(t *testing.T) {
 	nested := func(n int, s string) string { return strings.Repeat(s, n) + "40" }
 	for _, c := range []struct {
 		name, hex string
@@ -180,7 +181,9 @@ func TestDecode_RejectsMalformedInput(t *testing.T) { // A1
 	}
 }
 
-func TestDecode_LimitsNesting(t *testing.T) { // A1, A7
+// The decoder never panics, and reports invalid input as a *DecodeError (amqp/A1). The input that a peer may send has
+// limits (amqp/A7).
+func TestDecode_LimitsNesting(t *testing.T) {
 	nest := func(n int) []byte {
 		var v any = List{true}
 		for range n {

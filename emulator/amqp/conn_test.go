@@ -252,7 +252,9 @@ func TestConn_CutSendsNoCloseFrame(t *testing.T) {
 	})
 }
 
-func TestServe_CleansUpAfterDisconnect(t *testing.T) { // A3, A8
+// Closed is the last call that the handler receives (amqp/A3). When Serve returns, its goroutines have exited and the
+// connection is closed (amqp/A8).
+func TestServe_CleansUpAfterDisconnect(t *testing.T) {
 	// synctest fails the test if a goroutine leaks.
 	for _, stage := range []string{"connected", "opened", "sending", "receiving"} {
 		t.Run(stage, func(t *testing.T) {

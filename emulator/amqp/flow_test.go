@@ -155,7 +155,8 @@ func TestCredit_GrantedBeforeAccept(t *testing.T) {
 	})
 }
 
-func TestBackpressure_LimitsWriteQueue(t *testing.T) { // A7
+// The server limits how much data it queues for a peer (amqp/A7).
+func TestBackpressure_LimitsWriteQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const room = 64 << 10
 		var link *Link
@@ -199,7 +200,8 @@ func TestBackpressure_LimitsWriteQueue(t *testing.T) { // A7
 	})
 }
 
-func TestBackpressure_LimitsPendingMessages(t *testing.T) { // A7
+// The server limits how much data it queues for a peer (amqp/A7).
+func TestBackpressure_LimitsPendingMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const room = 64 << 10
 		var link *Link
@@ -243,7 +245,8 @@ func TestBackpressure_LimitsPendingMessages(t *testing.T) { // A7
 	})
 }
 
-func TestConn_WriteTimeout(t *testing.T) { // A7
+// A peer that stops reading cannot hold the server's resources for ever (amqp/A7).
+func TestConn_WriteTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serveOn(t, &testHandler{}, Options{WriteTimeout: 30 * time.Second})
 		p := newPeer(t, s, Open{})
@@ -356,7 +359,7 @@ func TestDetach_DiscardsPendingMessages(t *testing.T) {
 			p.send(0, f, nil)
 		}
 		synctest.Wait()
-		for _, name := range []string{"a", "a", "b", "a"} { // one is sent, three wait
+		for _, name := range []string{"a", "a", "b", "a"} { // the window lets only the first message through
 			if _, err := links[name].Send(Outgoing{Message: [][]byte{[]byte(name)}}); err != nil {
 				t.Fatal(err)
 			}

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// FuzzDecodeFrame checks that any input yields a frame or a *DecodeError, and that a decoded frame survives
-// being encoded and decoded again.
-func FuzzDecodeFrame(f *testing.F) { // A1
+// FuzzDecodeFrame checks that any input yields a frame or a *DecodeError, and that a decoded frame survives being
+// encoded and decoded again (amqp/A1).
+func FuzzDecodeFrame(f *testing.F) {
 	for _, c := range frames {
 		f.Add(unhex(c.hex))
 	}
@@ -37,9 +37,9 @@ func FuzzDecodeFrame(f *testing.F) { // A1
 	})
 }
 
-// FuzzDecodeMessage checks that any input yields a message or a *DecodeError, that the sections add up to the
-// input, and that unmodified map values keep their encoding.
-func FuzzDecodeMessage(f *testing.F) { // A1
+// FuzzDecodeMessage checks that any input yields a message or a *DecodeError, that the sections add up to the input,
+// and that unmodified map values keep their encoding (amqp/A1).
+func FuzzDecodeMessage(f *testing.F) {
 	f.Add(unhex("00 53 70 c0 04 02 41 50 07 00 53 75 a0 01 61"))
 	f.Add(unhex("00 53 72 c1 21 06  a3 01 61 71 00000007  a3 01 62 81 0000000000000008  a3 01 63 d0 00000004 00000000 00 53 77 40"))
 	f.Add(unhex("00 80 0000000000000073 c0 0a 01 80 0000000000000009 00 53 74 c1 0d 02 a1 01 61 81 0000000000000001 00 53 76 45 00 53 76 45"))

@@ -122,7 +122,8 @@ func TestAttach_DelayedAccept(t *testing.T) {
 	})
 }
 
-func TestAttach_NoResponseAfterSessionEnds(t *testing.T) { // A5
+// No frame is sent for a link after its session has ended (amqp/A5).
+func TestAttach_NoResponseAfterSessionEnds(t *testing.T) {
 	answers := map[string]func(*Link) error{
 		"accept": func(l *Link) error { return l.Accept(Acceptance{Credit: 10}) },
 		"refuse": func(l *Link) error { return l.Refuse(Errorf("com.microsoft:timeout", "nothing came")) },
@@ -210,7 +211,8 @@ func TestDetach_BeforeAccept(t *testing.T) {
 	})
 }
 
-func TestDetach_ForcedByServer(t *testing.T) { // A6
+// The handler is notified when a link is detached or its session ends (amqp/A6).
+func TestDetach_ForcedByServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		detached := make(chan *Link, 2)
 		h := &testHandler{
@@ -242,7 +244,8 @@ func TestDetach_ForcedByServer(t *testing.T) { // A6
 	})
 }
 
-func TestSession_EndDetachesLinks(t *testing.T) { // A6
+// The handler is notified when a link is detached or its session ends (amqp/A6).
+func TestSession_EndDetachesLinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := 0
 		h := &testHandler{

@@ -12,7 +12,8 @@ import (
 	client "github.com/Azure/go-amqp"
 )
 
-func TestMessage_SplitsIntoSections(t *testing.T) { // A2
+// The sections of a message keep their original bytes (amqp/A2).
+func TestMessage_SplitsIntoSections(t *testing.T) {
 	header := unhex("00 53 70 c0 04 02 41 50 07")
 	delivery := unhex("00 53 71 d1 0000000f 00000002 b3 00000001 61 71 00000005")
 	annotations := unhex("00 a3 1c 616d71703a6d6573736167652d616e6e6f746174696f6e733a6d6170 c1 09 02 a3 01 62 71 00000007")
@@ -50,7 +51,8 @@ func TestMessage_SplitsIntoSections(t *testing.T) { // A2
 	}
 }
 
-func TestMessage_UnmodifiedAnnotationsKeepEncoding(t *testing.T) { // A2
+// Unmodified values in a map section keep their original encoding (amqp/A2).
+func TestMessage_UnmodifiedAnnotationsKeepEncoding(t *testing.T) {
 	raw := unhex("00 53 72 c1 21 06  a3 01 61 71 00000007  a3 01 62 81 0000000000000008  a3 01 63 d0 00000004 00000000")
 	m, err := SplitMessage(append(raw, unhex("00 53 77 40")...))
 	if err != nil {

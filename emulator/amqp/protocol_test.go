@@ -295,7 +295,9 @@ func TestReader_ReassemblesSplitFrames(t *testing.T) {
 	})
 }
 
-func TestServe_ShutdownDuringTraffic(t *testing.T) { // A4, A8
+// Connections, links and deliveries are safe for concurrent use (amqp/A4). When Serve returns, its goroutines have
+// exited and the connection is closed (amqp/A8).
+func TestServe_ShutdownDuringTraffic(t *testing.T) {
 	ends := map[string]func(*served, *Conn, *Link){
 		"the server's context": func(s *served, _ *Conn, _ *Link) { s.cut() },
 		"close":                func(_ *served, c *Conn, _ *Link) { c.Close(Errorf(ErrCondConnectionForced, "now")) },

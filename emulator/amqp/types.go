@@ -229,7 +229,7 @@ type Optional[T any] struct {
 // Some returns an Optional set to v.
 func Some[T any](v T) Optional[T] { return Optional[T]{v, true} }
 
-// Or returns the value if it is set, and otherwise absent.
+// Or returns the value if it is set. Otherwise it returns its argument.
 func (o Optional[T]) Or(absent T) T {
 	if o.Set {
 		return o.Value

@@ -184,8 +184,8 @@ func TestWriter_PartialWritesKeepOrder(t *testing.T) {
 	}
 }
 
-// received reads frames until it has at least each dispositions and each messages. It returns their delivery
-// ids and message numbers in order of arrival.
+// received reads frames until the number of dispositions and the number of messages have both reached the
+// argument each. It returns their delivery ids and message numbers in order of arrival.
 func received(p *peer, each int) (answers []uint32, messages []int) {
 	p.t.Helper()
 	for len(answers) < each || len(messages) < each {

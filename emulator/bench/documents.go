@@ -77,7 +77,8 @@ func (d *documents) item(i int, kind string) []byte {
 		id(i), d.partition(i), kind, i%16, i%5, d.padding)
 }
 
-// each calls do for every i from 0 to n-1, on callers goroutines. It stops at the first error.
+// each calls do for every i from 0 to n-1, and stops at the first error. The constant callers limits how many
+// calls run at once.
 func each(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// The benchmark opens this many connections. Each has one sender link and this many receiver links, in
-	// addition to its two $cbs links.
+	// connections is how many connections the benchmark opens, and receivers is the number of receiver links on
+	// each. Each connection also has one sender link and two $cbs links.
 	connections = 1000
 	receivers   = 3
 )

@@ -12,7 +12,7 @@ import (
 
 var ruleName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 
-// check validates a rule and compiles its body matchers. The error lists every problem.
+// check validates a fault rule and compiles its body matchers. The error lists every problem.
 func (r Rule) check() ([]bodyMatch, error) {
 	var mistakes []error
 	wrong := func(format string, args ...any) { mistakes = append(mistakes, fmt.Errorf(format, args...)) }
@@ -53,7 +53,7 @@ func (r Rule) check() ([]bodyMatch, error) {
 // underLock lists the Service Bus operations that require a message or session lock.
 var underLock = []string{"complete", "abandon", "dead-letter", "release", "defer", "renew-lock", "renew-session-lock"}
 
-// checkDo validates the rule's action. It rejects fields that belong to a different action, because such a
+// checkDo validates the fault rule's action. It rejects fields that belong to a different action, because such a
 // field is usually a mistake.
 func (r Rule) checkDo() (mistakes []error) {
 	wrong := func(format string, args ...any) { mistakes = append(mistakes, fmt.Errorf(format, args...)) }

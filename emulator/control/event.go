@@ -27,7 +27,7 @@ type Event struct {
 	Client  string    `json:"client,omitempty"`
 	Key     string    `json:"key,omitempty"`
 
-	// Service Bus.
+	// Fields of Service Bus events.
 	CorrelationID  string     `json:"correlationId,omitempty"`
 	Subject        string     `json:"subject,omitempty"`
 	Session        string     `json:"session,omitempty"` // SessionID
@@ -38,14 +38,14 @@ type Event struct {
 	Reason         string     `json:"reason,omitempty"`
 	Until          *time.Time `json:"until,omitempty"` // activation time of a scheduled message
 
-	// Cosmos DB.
+	// Fields of Cosmos DB events.
 	Operation  string  `json:"operation,omitempty"`
 	ETagBefore string  `json:"etagBefore,omitempty"`
 	ETagAfter  string  `json:"etagAfter,omitempty"`
 	BodyStatus string  `json:"bodyStatus,omitempty"` // the body's "status" field; comma-separated per operation for a batch
 	Charge     float64 `json:"charge,omitempty"`     // request units
 
-	// Downstream. Cosmos DB also sets Status.
+	// Fields of downstream events. Cosmos DB events also set Status.
 	Method   string `json:"method,omitempty"`
 	Path     string `json:"path,omitempty"`
 	Status   int    `json:"status,omitempty"`
@@ -55,7 +55,7 @@ type Event struct {
 
 	Traceparent string `json:"traceparent,omitempty"` // the call's header; distinguishes calls that have no key
 
-	// Rules.
+	// Fields of events about fault rules.
 	Rule string `json:"rule,omitempty"`
 }
 

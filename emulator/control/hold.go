@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// ErrNoRule is returned when no armed rule has the given name.
+// ErrNoRule is returned when no armed fault rule has the given name.
 var ErrNoRule = errors.New("no such rule is armed")
 
 // ErrNotReached is returned by Release for a rule that has not fired since it
@@ -18,7 +18,7 @@ var ErrNotReached = errors.New("the rule has not been reached")
 
 const rulesKept = 1024
 
-// armed is an active rule with its counters. rule and body are immutable; Hub.mu guards the other fields.
+// armed is an active fault rule with its counters. rule and body are immutable; Hub.mu guards the other fields.
 type armed struct {
 	rule Rule
 	body []bodyMatch
@@ -40,11 +40,12 @@ type hold struct {
 	released chan struct{}
 }
 
-// Before evaluates the rules for an operation that has not been applied. It blocks while a rule holds or delays the
-// operation. ctx must be cancelled when the client disconnects or abandons the request.
+// Before evaluates the fault rules for an operation that has not been applied. It blocks while a rule holds or delays
+// the operation. ctx must be cancelled when the client disconnects or abandons the request.
 func (h *Hub) Before(ctx context.Context, op Op) Decision { return h.ask(ctx, "before", op) }
 
-// After evaluates the rules for an applied operation before its response is sent. No decision undoes the operation.
+// After evaluates the fault rules for an applied operation before its response is sent. No decision undoes the
+// operation.
 func (h *Hub) After(ctx context.Context, op Op) Decision { return h.ask(ctx, "after", op) }
 
 func (h *Hub) ask(ctx context.Context, when string, op Op) Decision {
@@ -75,7 +76,7 @@ func (h *Hub) ask(ctx context.Context, when string, op Op) Decision {
 	return Decision{}
 }
 
-// decision returns the Decision of a rule that does not block the operation.
+// decision returns the Decision of a fault rule that does not block the operation.
 func (r *armed) decision() Decision {
 	kinds := map[string]Kind{"drop": Drop, "answer": Answer, "detach": Detach, "end": End, "close": Close, "lose-lock": LoseLock, "reset": Reset, "silence": Silence}
 	return Decision{
@@ -184,7 +185,7 @@ func (r *armed) notify() {
 	r.changed = make(chan struct{})
 }
 
-// releaseHeld releases every operation that the rule holds. The caller holds h.mu.
+// releaseHeld releases every operation that the fault rule holds. The caller holds h.mu.
 func (h *Hub) releaseHeld(r *armed, decision Decision, how string) {
 	for _, held := range slices.Clone(r.held) {
 		h.recordRule("rule-released", r, held.firing.Op, how)
@@ -194,7 +195,7 @@ func (h *Hub) releaseHeld(r *armed, decision Decision, how string) {
 	r.notify()
 }
 
-// recordRule logs a rule event for an operation. The caller holds h.mu.
+// recordRule logs a fault rule event for an operation. The caller holds h.mu.
 func (h *Hub) recordRule(kind string, r *armed, op Op, reason string) {
 	h.Record(Event{
 		Service: op.Service, Kind: kind, Entity: op.Entity, Client: op.Client, Key: op.Key,
@@ -202,7 +203,7 @@ func (h *Hub) recordRule(kind string, r *armed, op Op, reason string) {
 	})
 }
 
-// Arm activates a rule and returns its name. If the rule is invalid, the error lists every problem.
+// Arm activates a fault rule and returns its name. If the rule is invalid, the error lists every problem.
 func (h *Hub) Arm(rule Rule) (string, error) {
 	if rule.When == "" {
 		rule.When = "before"
@@ -236,20 +237,20 @@ func (h *Hub) Arm(rule Rule) (string, error) {
 	return r.rule.Name, nil
 }
 
-// Concerns reports whether any rule could match op, ignoring op.Body. It is cheap, so a service can call it for
+// Concerns reports whether any fault rule could match op, ignoring op.Body. It is cheap, so a service can call it for
 // every operation and start a goroutine for Before and After, which may block, only when it returns true.
 func (h *Hub) Concerns(op Op) bool {
 	rules := h.concerns.Load()
 	return rules != nil && slices.ContainsFunc(*rules, func(r *armed) bool { return r.rule.Match.covers(op) })
 }
 
-// setRules replaces the rules. The caller holds h.mu.
+// setRules replaces the fault rules. The caller holds h.mu.
 func (h *Hub) setRules(rules []*armed) {
 	h.rules = rules
 	h.concerns.Store(&rules)
 }
 
-// find returns the armed rule with the given name, or nil. The caller holds h.mu.
+// find returns the armed fault rule with the given name, or nil. The caller holds h.mu.
 func (h *Hub) find(name string) *armed {
 	i := slices.IndexFunc(h.rules, func(r *armed) bool { return r.rule.Name == name })
 	if i < 0 {
@@ -258,7 +259,7 @@ func (h *Hub) find(name string) *armed {
 	return h.rules[i]
 }
 
-// Disarm removes a rule and releases its held operations with "go".
+// Disarm removes a fault rule and releases its held operations with "go".
 func (h *Hub) Disarm(name string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -292,8 +293,8 @@ func (h *Hub) Release(name string, how Release) error {
 	return nil
 }
 
-// WaitReached waits until a rule has fired at least once since it was armed or
-// last released, and returns the first such firing.
+// WaitReached waits until a fault rule has fired at least once since it was armed or last released, and returns the
+// first such firing.
 func (h *Hub) WaitReached(ctx context.Context, name string) (Firing, error) {
 	firing, err := h.waitRule(ctx, name, func(r *armed) *Firing { return r.reached })
 	if err != nil {
@@ -339,7 +340,7 @@ func (h *Hub) waitRule(ctx context.Context, name string, happened func(*armed) *
 	}
 }
 
-// Rules lists the armed rules in evaluation order.
+// Rules lists the armed fault rules in evaluation order.
 func (h *Hub) Rules() []RuleState {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -350,7 +351,7 @@ func (h *Hub) Rules() []RuleState {
 	return states
 }
 
-// state returns a snapshot of the rule and its counters. The caller holds Hub.mu.
+// state returns a snapshot of the fault rule and its counters. The caller holds Hub.mu.
 func (r *armed) state() RuleState {
 	return RuleState{
 		Rule: r.rule, Matched: r.matched, Fired: r.fired, Held: len(r.held),

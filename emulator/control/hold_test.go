@@ -66,7 +66,9 @@ var claimWrite = Op{
 	Body: []byte(`{"id":"82f3","status":"COMPLETED","fence":1}`),
 }
 
-func TestHold_BlocksOnlyItsCaller(t *testing.T) { // H1, H8
+// An operation that a fault rule holds blocks only its own caller (control/H1). The hub works inside a synctest bubble
+// (control/H8).
+func TestHold_BlocksOnlyItsCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := New()
 		name := mustArm(t, h, Rule{Match: Match{Key: "82f3"}, Do: "hold"})
@@ -123,7 +125,8 @@ func TestRelease_SetsDecision(t *testing.T) {
 	}
 }
 
-func TestHold_DroppedWhenClientDisconnects(t *testing.T) { // H2
+// A held operation is discarded if its client disconnects, unless the fault rule sets Late (control/H2).
+func TestHold_DroppedWhenClientDisconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := New()
 		name := mustArm(t, h, Rule{Do: "hold"})
@@ -152,7 +155,8 @@ func TestHold_DroppedWhenClientDisconnects(t *testing.T) { // H2
 	})
 }
 
-func TestHold_LateAppliedAfterDisconnect(t *testing.T) { // H2
+// If the fault rule sets Late, a held operation is applied even after its client has gone (control/H2).
+func TestHold_LateAppliedAfterDisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := New()
 		name := mustArm(t, h, Rule{Do: "hold", Late: true})
@@ -171,7 +175,8 @@ func TestHold_LateAppliedAfterDisconnect(t *testing.T) { // H2
 	})
 }
 
-func TestRelease_WinsOverLaterDisconnect(t *testing.T) { // H2
+// A disconnect discards an operation only while the operation is still held (control/H2).
+func TestRelease_WinsOverLaterDisconnect(t *testing.T) {
 	for range 50 { // both select cases in wait are ready and Go picks one at random, so repeat
 		h := New()
 		name := mustArm(t, h, Rule{Do: "hold"})
@@ -214,7 +219,8 @@ func TestDelay_ContinuesToNextRule(t *testing.T) {
 	})
 }
 
-func TestDelay_DroppedOnDisconnectUnlessLate(t *testing.T) { // H2
+// A held operation is discarded if its client disconnects, unless the fault rule sets Late (control/H2).
+func TestDelay_DroppedOnDisconnectUnlessLate(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		late bool
@@ -240,7 +246,8 @@ func TestDelay_DroppedOnDisconnectUnlessLate(t *testing.T) { // H2
 	}
 }
 
-func TestWaitReached_SeesEarlierAndLaterFirings(t *testing.T) { // H3
+// A wait for a fault rule succeeds whether the rule fires before or during the wait (control/H3).
+func TestWaitReached_SeesEarlierAndLaterFirings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := New()
 		name := mustArm(t, h, Rule{Do: "hold"})
@@ -252,11 +259,11 @@ func TestWaitReached_SeesEarlierAndLaterFirings(t *testing.T) { // H3
 			}
 			reached <- firing
 		}
-		go wait() // starts before the rule fires
+		go wait() // starts before the fault rule fires
 		synctest.Wait()
 		held := ask(t.Context(), h.Before, claimWrite)
 		<-reached
-		go wait() // starts after the rule has fired
+		go wait() // starts after the fault rule has fired
 		<-reached
 
 		if err := h.Release(name, Release{Action: "go"}); err != nil {
@@ -326,7 +333,8 @@ func TestClose_DropsHeldOperations(t *testing.T) {
 	})
 }
 
-func TestIsolate_BlocksRequestsAndResponses(t *testing.T) { // H5
+// An isolated client's requests and responses are blocked (control/H5).
+func TestIsolate_BlocksRequestsAndResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := New()
 		name := mustArm(t, h, Rule{Match: Match{Operation: "replace"}, Do: "hold"})
@@ -365,7 +373,9 @@ func TestIsolate_BlocksRequestsAndResponses(t *testing.T) { // H5
 	})
 }
 
-func TestIsolate_LateHoldAppliedOnRelease(t *testing.T) { // H2, H5
+// If the fault rule sets Late, a held operation is applied even after its client has gone (control/H2). An isolated
+// client's requests and responses are blocked (control/H5).
+func TestIsolate_LateHoldAppliedOnRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := New()
 		name := mustArm(t, h, Rule{Do: "hold", Late: true})

@@ -49,7 +49,8 @@ func wantContains(t *testing.T, got string, wanted ...string) {
 	}
 }
 
-func TestHTTP_ArmsWatchesAndReleasesRule(t *testing.T) { // H3
+// A wait for a fault rule succeeds whether the rule fires before or during the wait (control/H3).
+func TestHTTP_ArmsWatchesAndReleasesRule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := New()
 		got := want(t, h, 201, "POST", "/control/rules",
@@ -78,7 +79,8 @@ func TestHTTP_ArmsWatchesAndReleasesRule(t *testing.T) { // H3
 	})
 }
 
-func TestHTTP_ReportsAllBodyErrors(t *testing.T) { // H7
+// Invalid input is rejected with all its validation errors (control/H7).
+func TestHTTP_ReportsAllBodyErrors(t *testing.T) {
 	h := New()
 	got := want(t, h, 400, "POST", "/control/rules",
 		`{"match":{"entitty":"x","body":[]},"do":7,"delay":5,"nth":1.5,"late":"yes","seed":-1,"probability":"half","when":"after"}`)
@@ -102,7 +104,8 @@ func TestHTTP_ReportsAllBodyErrors(t *testing.T) { // H7
 	want(t, h, 413, "POST", "/control/rules", `{"name":"`+strings.Repeat("x", bodyLimit)+`"}`)
 }
 
-func TestHTTP_RejectsInvalidQueryAndRoute(t *testing.T) { // H7
+// Invalid input is rejected with all its validation errors (control/H7).
+func TestHTTP_RejectsInvalidQueryAndRoute(t *testing.T) {
 	h := New()
 	mustArm(t, h, Rule{Name: "r", Do: "hold"})
 	for target, says := range map[string]string{
@@ -118,7 +121,8 @@ func TestHTTP_RejectsInvalidQueryAndRoute(t *testing.T) { // H7
 	wantContains(t, want(t, h, 404, "PATCH", "/control/rules", ""), "no route for PATCH /control/rules")
 }
 
-func TestHTTP_LongPollsEventsAsJSONLines(t *testing.T) { // H6
+// Events are numbered consecutively, in the order in which they were recorded (control/H6).
+func TestHTTP_LongPollsEventsAsJSONLines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := New()
 		start := time.Now()
@@ -230,7 +234,8 @@ func TestLag_SetAndRemove(t *testing.T) {
 	see(nil, nil, `[]`)
 }
 
-func TestLag_RejectsInvalidValues(t *testing.T) { // H7
+// Invalid input is rejected with all its validation errors (control/H7).
+func TestLag_RejectsInvalidValues(t *testing.T) {
 	h := New()
 	for body, says := range map[string]string{
 		`{}`:                            "set either commits",

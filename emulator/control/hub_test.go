@@ -68,7 +68,8 @@ func TestSwitch_OffGloballyOrPerEntity(t *testing.T) {
 	}
 }
 
-func TestSwitch_RejectsInvalidName(t *testing.T) { // H7
+// Invalid input is rejected with all its validation errors (control/H7).
+func TestSwitch_RejectsInvalidName(t *testing.T) {
 	for name, want := range map[string]string{
 		"cosmos.etags":                 "unknown name; valid switches are cosmos.absent, ",
 		"servicebus.lock-expiry/tasks": "cannot be set per entity",
@@ -80,7 +81,8 @@ func TestSwitch_RejectsInvalidName(t *testing.T) { // H7
 	}
 }
 
-func TestEvents_NumberedConsecutively(t *testing.T) { // H6
+// Events are numbered consecutively, in the order in which they were recorded (control/H6).
+func TestEvents_NumberedConsecutively(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := New()
 		if h.Last() != 0 || h.Events(0) != nil {
@@ -103,7 +105,8 @@ func TestEvents_NumberedConsecutively(t *testing.T) { // H6
 	})
 }
 
-func TestEvents_EvictionIsReported(t *testing.T) { // H6
+// A reader can always detect that it has missed evicted events (control/H6).
+func TestEvents_EvictionIsReported(t *testing.T) {
 	h := New()
 	for range eventsKept + 10 {
 		h.Record(Event{Kind: "request"})

@@ -115,8 +115,8 @@ func compileContains(contains map[string]string) (matches []bodyMatch, mistakes 
 	return matches, mistakes
 }
 
-// about reports whether the rule matches op in the phase when ("before" or "after"). It reads only
-// immutable fields, so it needs no lock.
+// about reports whether the fault rule matches op in the given phase, "before" or "after". It reads only immutable
+// fields, so it needs no lock.
 func (r *armed) about(when string, op Op) bool {
 	if r.rule.When != when || !r.rule.Match.covers(op) {
 		return false

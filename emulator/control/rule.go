@@ -86,7 +86,7 @@ type Decision struct {
 	Condition   string // AMQP error condition of an Answer or Detach
 	Description string
 	RetryAfter  time.Duration
-	Gateway     string // body form of an Answer that the downstream's gateway writes, or ""
+	Gateway     string // Rule.Gateway: the body format if the Answer comes from a gateway, or ""
 }
 
 // Rule describes a fault: the operations it affects (Match, Nth, Times, Probability), its timing (When) and its

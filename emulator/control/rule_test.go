@@ -136,7 +136,8 @@ func TestRule_NthTimesAndProbability(t *testing.T) {
 	}
 }
 
-func TestRule_SeedIsDeterministic(t *testing.T) { // H4
+// A fault rule with a seed fires on the same operations in every run (control/H4).
+func TestRule_SeedIsDeterministic(t *testing.T) {
 	const n = 400
 	first := firings(t, Rule{Probability: 0.25, Seed: 1}, n)
 	if again := firings(t, Rule{Probability: 0.25, Seed: 1}, n); again != first {
@@ -163,7 +164,8 @@ func TestRule_DecisionSkipsLaterRules(t *testing.T) {
 	}
 }
 
-func TestArm_ReportsAllErrors(t *testing.T) { // H7
+// Invalid input is rejected with all its validation errors (control/H7).
+func TestArm_ReportsAllErrors(t *testing.T) {
 	_, err := New().Arm(Rule{
 		Name: "no spaces", When: "during", Do: "delay", Status: 99, Condition: "x", Late: true,
 		Match: Match{Service: "redis", Operation: "get", Entity: "Claims", Body: map[string]any{
@@ -185,7 +187,8 @@ func TestArm_ReportsAllErrors(t *testing.T) { // H7
 	}
 }
 
-func TestArm_RejectsInvalidRule(t *testing.T) { // H7
+// Invalid input is rejected with all its validation errors (control/H7).
+func TestArm_RejectsInvalidRule(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		rule Rule

@@ -21,9 +21,9 @@ const unauthorized = "The input authorization token can't serve the request. The
 
 // authorize validates the Authorization header.
 //
-// It checks x-ms-date and the lifetime of test tokens against the system clock, not the hub's clock. A
-// simulated clock jump therefore ages items and leases without invalidating every request. Options.TokenCheck
-// uses its own clock.
+// It checks x-ms-date and the lifetime of test tokens against the system clock, not the emulator's clock. A simulated
+// clock jump therefore ages items and leases without invalidating every request. Options.TokenCheck uses its own
+// clock.
 func (s *Server) authorize(r *http.Request, t target) *failure {
 	if s.hub.Off("cosmos.auth") {
 		return nil

@@ -18,7 +18,8 @@ func codes(response azcosmos.TransactionalBatchResponse) []int {
 	return list
 }
 
-func TestBatch_AppliesAllOperations(t *testing.T) { // V2
+// A transactional batch is atomic and isolated (cosmos/V2).
+func TestBatch_AppliesAllOperations(t *testing.T) {
 	w := newWorld(t)
 	c := w.container("inventory", "/sku")
 	key := pk("A")
@@ -48,7 +49,8 @@ func TestBatch_AppliesAllOperations(t *testing.T) { // V2
 	wantStatus(t, err, http.StatusNotFound)
 }
 
-func TestBatch_RollsBackOnFailure(t *testing.T) { // V2
+// A transactional batch is atomic and isolated (cosmos/V2).
+func TestBatch_RollsBackOnFailure(t *testing.T) {
 	stale := azcore.ETag(`"stale"`)
 	for name, test := range map[string]struct {
 		fail func(b *azcosmos.TransactionalBatch)
@@ -112,7 +114,8 @@ func TestSwitches_DisableBatchAtomicity(t *testing.T) {
 	must2(c.ReadItem(t.Context(), pk("A"), "r:1", nil))(t)
 }
 
-func TestBatch_EnforcesLimits(t *testing.T) { // V6
+// As in Azure, a batch is limited to 100 operations and 2 MB (cosmos/V6).
+func TestBatch_EnforcesLimits(t *testing.T) {
 	w := newWorld(t)
 	c := w.container("inventory", "/sku")
 	batch := func(operations, padding int) error {

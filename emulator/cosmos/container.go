@@ -149,7 +149,7 @@ func (s *Server) replaceContainer(c *call, k *container) reply {
 	return reply{status: http.StatusOK, body: appendValue(nil, k.body), etag: k.etag, session: k.sessionToken()}
 }
 
-// containerList returns a database's containers in creation order. The caller holds the lock.
+// containerList returns a database's containers in creation order. The caller holds the store's lock.
 func (s *Server) containerList(c *call) (string, []*object, *failure) {
 	d, ok := s.store.databases[c.target.database]
 	if !ok {

@@ -144,7 +144,7 @@ func (s *Server) createDatabase(c *call) reply {
 	return reply{status: http.StatusCreated, body: appendValue(nil, d.body), etag: d.etag}
 }
 
-// databaseList returns the databases in creation order. The caller holds the lock.
+// databaseList returns the databases in creation order. The caller holds the store's lock.
 func (s *Server) databaseList(*call) (string, []*object, *failure) {
 	all := slices.SortedFunc(maps.Values(s.store.databases), func(a, b *database) int {
 		return cmp.Compare(a.serial, b.serial)

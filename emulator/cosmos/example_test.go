@@ -18,7 +18,7 @@ func Example() {
 	hub := control.New()
 	server := cosmos.New(hub, cosmos.Options{})
 	defer server.Close()
-	defer hub.Close() // runs first, to release any requests that a rule still holds
+	defer hub.Close() // runs first, to release any requests that a fault rule still holds
 
 	credential, err := azcosmos.NewKeyCredential(cosmos.EmulatorKey)
 	if err != nil {

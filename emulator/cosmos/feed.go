@@ -80,7 +80,7 @@ func (c *call) feedRefusal() *failure {
 	return nil
 }
 
-// feedStart returns where to start the feed: after the LSN in If-None-Match, or at the Unix time in
+// feedStart returns where to start the change feed: after the LSN in If-None-Match, or at the Unix time in
 // If-Modified-Since.
 func (c *call) feedStart() (lsn uint64, since int64, f *failure) {
 	if text := c.header("If-None-Match"); text != "" && text != "*" {
@@ -101,8 +101,8 @@ func (c *call) feedStart() (lsn uint64, since int64, f *failure) {
 	return 0, at.Unix(), nil
 }
 
-// changes yields, in commit order, the unexpired items last written after the LSN after and no earlier than
-// the Unix time since. The caller holds the lock.
+// changes yields, in commit order, the unexpired items whose last write has LSN > after and _ts >= since.
+// The caller holds the store's lock.
 func (k *container) changes(key partitionKey, now clock, after uint64, since int64) iter.Seq[*document] {
 	all := k.changed.from(&document{lsn: after + 1})
 	if key != nil {

@@ -21,7 +21,7 @@ func nothingHeld() held {
 	}
 }
 
-// clock is the hub's time in Unix seconds, plus the switches that disable parts of TTL handling in tests.
+// clock is the emulator's time in Unix seconds, plus the switches that disable parts of TTL handling in tests.
 type clock struct {
 	seconds int64
 	expiry  bool // items expire

@@ -96,7 +96,7 @@ type run struct{ low, high indexKey }
 func (r run) holds(k indexKey) bool { return r.low.compare(k) <= 0 && k.compare(r.high) <= 0 }
 
 // bound is a condition on one property path, derived from a WHERE clause. Every item that matches the clause
-// has its key in one of the runs. The reverse need not hold, so the clause is still evaluated.
+// has its index key in one of the ranges in runs. Other items may too, so the clause is still evaluated.
 type bound struct {
 	path []string
 	runs []run
@@ -168,8 +168,8 @@ func bounds(filter expression, alias string) []bound {
 	return nil
 }
 
-// eitherBound returns the bounds of "left OR right": for each path that both sides restrict, the union of
-// their runs.
+// eitherBound returns the indexable conditions of "left OR right": for each path that both sides restrict, the
+// union of their key ranges.
 func eitherBound(left, right []bound) []bound {
 	var both []bound
 	for _, l := range left {
@@ -236,8 +236,8 @@ func greatest(v value) (indexKey, bool) {
 	return indexKey{}, false
 }
 
-// in yields the items whose keys are in the run, in index order. Among the items with key r.low, it skips
-// those with an ordinal up to and including after.
+// in yields the items whose index keys are in the range r, in index order. Among the items with key r.low, it
+// skips those with ordinal <= after.
 func (r run) in(entries *sequence[indexEntry], after uint64) iter.Seq[*document] {
 	return func(yield func(*document) bool) {
 		for e := range entries.from(indexEntry{r.low, &document{ordinal: after + 1}}) {
@@ -248,7 +248,7 @@ func (r run) in(entries *sequence[indexEntry], after uint64) iter.Seq[*document]
 	}
 }
 
-// count returns the number of index entries in the bound's runs.
+// count returns the number of index entries in the key ranges of b.
 func (x *index) count(b bound) int {
 	n := 0
 	for _, r := range b.runs {

@@ -18,8 +18,8 @@ type operation struct {
 	ifMatch     string
 	ifNoneMatch string
 	partition   string         // partition key as JSON; bulk requests only
-	body        *object        // create, upsert, replace
-	patch       *patchDocument // patch
+	body        *object        // set only for a create, upsert or replace
+	patch       *patchDocument // set only for a patch
 	failure     *failure       // validation error that does not depend on the stored item
 }
 
@@ -32,7 +32,7 @@ type outcome struct {
 	failure       *failure
 }
 
-// apply runs one operation against the overlay. The caller holds the lock until after commit, so the
+// apply runs one operation against the overlay. The caller holds the store's lock until after commit, so the
 // preconditions checked here still hold when the write commits.
 func (o *overlay) apply(op operation) outcome {
 	if op.patch != nil && op.failure == nil && len(op.patch.operations) > maxPatchOperations && !o.store.off("cosmos.patch-limit") {
@@ -250,7 +250,7 @@ func (s *Server) serveItem(c *call) reply {
 	return s.record(c, rep)
 }
 
-// overlay starts a transaction for the given kind of operation, which may be a read. The caller holds the
+// overlay starts a transaction for the given kind of operation, which may be a read. The caller holds the store's
 // lock.
 func (s *Server) overlay(k *container, key partitionKey, kind string) *overlay {
 	rule := "cosmos.ttl-write"

@@ -125,7 +125,8 @@ func onPaper(t *testing.T) (*world, *paper) {
 	return w, p
 }
 
-func TestPersistence_RespondsOnlyAfterSync(t *testing.T) { // V9
+// No response is sent until the state that it reports is on disk (cosmos/V9).
+func TestPersistence_RespondsOnlyAfterSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, p := onPaper(t)
 		c, ctx := w.on(w.client, "claims"), t.Context()
@@ -184,7 +185,8 @@ func TestPersistence_RespondsOnlyAfterSync(t *testing.T) { // V9
 	})
 }
 
-func TestPersistence_DiskFailureAbortsResponse(t *testing.T) { // V9
+// No response is sent until the state that it reports is on disk (cosmos/V9).
+func TestPersistence_DiskFailureAbortsResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, p := onPaper(t)
 		p.Stop()
@@ -211,7 +213,9 @@ func TestPersistence_DiskFailureAbortsResponse(t *testing.T) { // V9
 	})
 }
 
-func TestPersistence_KeepsWriteWithDroppedResponse(t *testing.T) { // V3, V9
+// A disconnect discards only a request that has not been applied yet (cosmos/V3). The state of a persistent account
+// survives any exit of the process (cosmos/V9).
+func TestPersistence_KeepsWriteWithDroppedResponse(t *testing.T) {
 	w, p := onPaper(t)
 	for when, want := range map[string]int{"before": http.StatusNotFound, "after": 0} {
 		must2(w.hub.Arm(control.Rule{Name: when, Match: control.Match{Operation: "create", Key: when}, When: when, Do: "drop"}))(t)

@@ -82,7 +82,7 @@ func validThroughput(content *object) *failure {
 	return nil
 }
 
-// addOffer creates the offer of the database or container whose _rid is owner. The caller holds the lock.
+// addOffer creates the offer of the database or container whose _rid is owner. The caller holds the store's lock.
 func (s *store) addOffer(content *object, owner, link string, now int64) {
 	o := &offer{serial: s.nextSerial(), owner: owner}
 	// Clients address an offer by its lower-cased _rid, so generate one without upper case to avoid
@@ -163,7 +163,7 @@ func (s *Server) replaceOffer(c *call, o *offer) reply {
 	return reply{status: http.StatusOK, body: appendValue(nil, o.body), etag: o.etag, extra: offerHeaders}
 }
 
-// offerList returns all offers in creation order. The caller holds the lock.
+// offerList returns all offers in creation order. The caller holds the store's lock.
 func (s *Server) offerList(*call) (string, []*object, *failure) {
 	var list []*object
 	for _, o := range slices.SortedFunc(maps.Values(s.store.offers), func(a, b *offer) int { return cmp.Compare(a.serial, b.serial) }) {

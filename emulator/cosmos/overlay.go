@@ -22,7 +22,7 @@ type overlay struct {
 	written []changed // pending writes, in order of each item's first write
 }
 
-// begin opens an overlay. The caller holds the lock until after commit.
+// begin opens an overlay. The caller holds the store's lock until after commit.
 func (s *store) begin(c *container, key partitionKey, now clock) *overlay {
 	return &overlay{
 		store: s, container: c, partition: key.canonical(), now: now,

@@ -35,7 +35,7 @@ type evaluation struct {
 	partial  bool     // parse only the properties in needs, not the whole item
 }
 
-// page evaluates the query over a snapshot of items and returns the page that starts at the continuation at.
+// page evaluates the query over a snapshot of items, and returns one page. The argument at is where to resume.
 func (s *selection) page(all items, size int, at continuation, now time.Time) (page, *failure) {
 	if len(s.from) == 0 {
 		all = nothing // without FROM, a query has one row whatever the container holds

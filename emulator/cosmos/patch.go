@@ -331,7 +331,7 @@ func replaceStep(v value) func(value, string) (value, error) {
 	}
 }
 
-// incrementStep implements "incr": it adds by to a number. A missing property is created with the value by.
+// incrementStep implements "incr": it adds its argument to a number. A missing property is set to the argument.
 func incrementStep(by number) func(value, string) (value, error) {
 	return func(parent value, name string) (value, error) {
 		if o, ok := parent.(*object); ok {

@@ -93,7 +93,8 @@ func TestPatch_Operations(t *testing.T) {
 	}
 }
 
-func TestPatch_LimitsOperationCount(t *testing.T) { // V6
+// As in Azure, a patch is limited to 10 operations (cosmos/V6).
+func TestPatch_LimitsOperationCount(t *testing.T) {
 	w := newWorld(t)
 	c := w.container("claims", "/id")
 	must2(c.CreateItem(t.Context(), pk("1"), []byte(`{"id":"1"}`), nil))(t)
@@ -111,7 +112,8 @@ func TestPatch_LimitsOperationCount(t *testing.T) { // V6
 	wantStatus(t, patch(11), http.StatusBadRequest)
 }
 
-func TestPatch_ChecksCondition(t *testing.T) { // V1
+// A write's precondition is checked atomically with the write (cosmos/V1).
+func TestPatch_ChecksCondition(t *testing.T) {
 	for condition, want := range map[string]int{
 		"from c where c.stock >= 5":                          0,
 		"FROM c WHERE c.stock = 5 AND c._ts > 0":             0,

@@ -130,7 +130,7 @@ func (s *Server) serveQuery(c *call) reply {
 		}
 		return s.record(c, rep)
 	}
-	// From here on the snapshot is read without the lock.
+	// From here on the snapshot is read without the store's lock.
 	at, f := parseContinuation(c.header("X-Ms-Continuation"), k.rid, spec, c.header("X-Ms-Documentdb-Partitionkey"))
 	if f != nil {
 		return s.record(c, reply{failure: f, session: k.session})

@@ -10,7 +10,8 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-// fill creates each items in every partition "1", "2", …, alternating between the partitions.
+// fill creates items in the partitions "1", "2", …, alternating between them. The argument each is the number
+// of items per partition.
 func fill(t *testing.T, c *azcosmos.ContainerClient, partitions, each int) {
 	t.Helper()
 	for i := range each {
@@ -242,7 +243,8 @@ func TestQuery_OrderByRequiresIndex(t *testing.T) {
 	}
 }
 
-func TestQuery_ErrorsNameTheCause(t *testing.T) { // V7
+// An unsupported query gets a 400 response that names the cause (cosmos/V7).
+func TestQuery_ErrorsNameTheCause(t *testing.T) {
 	w := newWorld(t)
 	c := w.container("items", "/pk")
 	for sql, says := range map[string]string{
@@ -309,7 +311,8 @@ func TestQuery_ErrorsNameTheCause(t *testing.T) { // V7
 	}
 }
 
-func TestGateway_LimitsCrossPartitionQueries(t *testing.T) { // V7
+// A query that Azure's gateway cannot serve is rejected (cosmos/V7).
+func TestGateway_LimitsCrossPartitionQueries(t *testing.T) {
 	w := newWorld(t)
 	c := w.container("items", "/pk")
 	fill(t, c, 2, 3)

@@ -38,7 +38,8 @@ func round(racers int, attempt func(i int) error) map[int]int {
 	return ended
 }
 
-func TestConcurrency_OneOfMixedWritesWins(t *testing.T) { // V1
+// A precondition is checked atomically with its write, so exactly one concurrent writer succeeds (cosmos/V1).
+func TestConcurrency_OneOfMixedWritesWins(t *testing.T) {
 	w := newWorld(t)
 	c := w.container("executions", "/executionId")
 	key := pk("e1")
@@ -78,7 +79,8 @@ func TestConcurrency_OneOfMixedWritesWins(t *testing.T) { // V1
 	}
 }
 
-func TestConcurrency_OneCreateWins(t *testing.T) { // V1
+// A precondition is checked atomically with its write, so exactly one concurrent writer succeeds (cosmos/V1).
+func TestConcurrency_OneCreateWins(t *testing.T) {
 	w := newWorld(t)
 	c := w.container("claims", "/id")
 	for r := range 40 {

@@ -227,7 +227,8 @@ func TestResponses_HaveRequiredHeaders(t *testing.T) {
 	}
 }
 
-func TestAuth_RequiresValidSignature(t *testing.T) { // V5
+// A request without valid credentials is rejected (cosmos/V5).
+func TestAuth_RequiresValidSignature(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.container("claims", "/id")
@@ -262,14 +263,15 @@ func TestAuth_RequiresValidSignature(t *testing.T) { // V5
 		if got := w.send(request{method: "GET", path: docs + "/1", unsigned: true, headers: with(keyOne, "Authorization", good, "x-ms-date", date)}); got.status != 403 {
 			t.Errorf("an old signature: %d %s", got.status, got.body)
 		}
-		w.hub.Jump(24 * time.Hour) // a jump of the hub's clock does not invalidate signatures
+		w.hub.Jump(24 * time.Hour) // a jump of the emulator's clock does not invalidate signatures
 		if got := w.send(request{method: "GET", path: docs + "/1", headers: keyOne}); got.status != 404 {
 			t.Errorf("after a jump: %d %s", got.status, got.body)
 		}
 	})
 }
 
-func TestAuth_ValidatesTestToken(t *testing.T) { // V5
+// A request without valid credentials is rejected (cosmos/V5).
+func TestAuth_ValidatesTestToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.container("claims", "/id")

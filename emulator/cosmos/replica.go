@@ -26,7 +26,7 @@ type replica struct {
 // commit is a committed transaction that is waiting to be applied to a replica.
 type commit struct {
 	lsn     uint64
-	at      time.Time // commit time on the hub's clock
+	at      time.Time // commit time on the emulator's clock
 	changes []changed
 }
 

@@ -33,8 +33,8 @@ type told struct{ before, after, bodyStatus string }
 // leastCharge is the minimum charge of any request. Azure's clients treat a charge of zero as an error.
 const leastCharge = 1
 
-// write sends the response. The Date header comes from the hub's clock, like every _ts, so their difference
-// is the item's age (cosmos/V4).
+// write sends the response. The Date header comes from the emulator's clock, like every _ts, so their difference is
+// the item's age (cosmos/V4).
 func (s *Server) write(w http.ResponseWriter, c *call, rep reply) {
 	h := w.Header()
 	activity := c.header("X-Ms-Activity-Id")

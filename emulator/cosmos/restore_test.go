@@ -116,9 +116,11 @@ func step(w *world, random *rand.Rand, n int) answer {
 	return w.send(request{method: "POST", path: database, headers: map[string]string{"x-ms-offer-throughput": "500"}, body: fmt.Sprintf(`{"id":%q,%s}`, name, historyContainers[name])})
 }
 
+// The state of a persistent account survives any exit of the process (cosmos/V9).
+//
 // The test sends random requests, then simulates a crash after each one. The restored account must match the
 // state after that request, and no request may need more than one atomic write.
-func TestPersistence_ConsistentAfterAnyCrash(t *testing.T) { // V9
+func TestPersistence_ConsistentAfterAnyCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		seed := rand.Uint64()
 		t.Logf("seed %d", seed)
@@ -151,7 +153,8 @@ func TestPersistence_ConsistentAfterAnyCrash(t *testing.T) { // V9
 	})
 }
 
-func TestPersistence_ReopensDirectory(t *testing.T) { // V9
+// The state of a persistent account survives any exit of the process (cosmos/V9).
+func TestPersistence_ReopensDirectory(t *testing.T) {
 	folder := t.TempDir()
 	var before map[string]string
 	for start := range 3 {
@@ -175,7 +178,8 @@ func TestPersistence_ReopensDirectory(t *testing.T) { // V9
 	}
 }
 
-func TestPersistence_NeverReusesETagLSNOrRID(t *testing.T) { // V9
+// No ETag, LSN or _rid is reused after a restart (cosmos/V9).
+func TestPersistence_NeverReusesETagLSNOrRID(t *testing.T) {
 	p := newPaper()
 	w := reopened(t, p)
 	w.send(request{method: "POST", path: "/dbs", body: `{"id":"oneeffect"}`})
@@ -217,7 +221,8 @@ func TestPersistence_NeverReusesETagLSNOrRID(t *testing.T) { // V9
 	}
 }
 
-func TestPersistence_TokensAndETagsSurviveRestart(t *testing.T) { // V9
+// The state of a persistent account survives any exit of the process (cosmos/V9).
+func TestPersistence_TokensAndETagsSurviveRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, p := onPaper(t)
 		c := w.on(w.client, "claims")

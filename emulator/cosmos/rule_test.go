@@ -23,7 +23,8 @@ func (w *world) arm(r control.Rule) string {
 	return must2(w.hub.Arm(r))(w.t)
 }
 
-func TestFaultRule_HoldDiscardsOnDisconnect(t *testing.T) { // V3
+// A request that a fault rule holds is discarded if its client disconnects, unless the rule sets Late (cosmos/V3).
+func TestFaultRule_HoldDiscardsOnDisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		c := w.container("claims", "/id")
@@ -54,7 +55,8 @@ func TestFaultRule_HoldDiscardsOnDisconnect(t *testing.T) { // V3
 	})
 }
 
-func TestFaultRule_LateHoldAppliesAfterDisconnect(t *testing.T) { // V3
+// A request that a fault rule holds is discarded if its client disconnects, unless the rule sets Late (cosmos/V3).
+func TestFaultRule_LateHoldAppliesAfterDisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		c := w.container("claims", "/id")
@@ -108,7 +110,8 @@ func TestFaultRule_DropsResponseAfterApplying(t *testing.T) {
 	})
 }
 
-func TestFaultRule_HoldBlocksNoOtherRequest(t *testing.T) { // V8
+// A request that a fault rule holds blocks no other request (cosmos/V8).
+func TestFaultRule_HoldBlocksNoOtherRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		c := w.container("claims", "/id")
@@ -155,7 +158,7 @@ func TestFaultRule_InjectsErrorResponse(t *testing.T) {
 
 		bare := w.arm(control.Rule{Do: "answer", Condition: "Odd", Match: control.Match{Operation: "create"}})
 		err = create()
-		wantStatus(t, err, http.StatusInternalServerError) // the default for a rule without a status
+		wantStatus(t, err, http.StatusInternalServerError) // the default for a fault rule without a status
 		if err == nil || !strings.Contains(err.Error(), "Odd") {
 			t.Errorf("the condition of a rule without a status is not told: %v", err)
 		}
@@ -245,7 +248,8 @@ func TestIsolation_BlocksWritesAndResponses(t *testing.T) {
 	})
 }
 
-func TestIsolation_AppliesLateWrite(t *testing.T) { // V3
+// A request that a fault rule holds is discarded if its client disconnects, unless the rule sets Late (cosmos/V3).
+func TestIsolation_AppliesLateWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		c := w.container("claims", "/id")

@@ -82,9 +82,11 @@ func partition(t *testing.T, c *azcosmos.ContainerClient) map[string]string {
 	return items
 }
 
+// A transactional batch is atomic and isolated (cosmos/V2).
+//
 // Each failing operation is tried at every position in a batch, while concurrent readers check for partial
 // writes.
-func TestBatch_RollsBackAtEveryPosition(t *testing.T) { // V2
+func TestBatch_RollsBackAtEveryPosition(t *testing.T) {
 	for name, fails := range failing() {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -156,7 +158,8 @@ func watch(watchers int, look func()) *sync.WaitGroup {
 	return &watching
 }
 
-func TestBatch_IsolatedFromReaders(t *testing.T) { // V2
+// A transactional batch is atomic and isolated (cosmos/V2).
+func TestBatch_IsolatedFromReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		c := w.container("items", "/pk")
@@ -184,7 +187,8 @@ func TestBatch_IsolatedFromReaders(t *testing.T) { // V2
 	})
 }
 
-func TestTTL_BatchIgnoresExpiredItem(t *testing.T) { // V2
+// A transactional batch is atomic and isolated (cosmos/V2).
+func TestTTL_BatchIgnoresExpiredItem(t *testing.T) {
 	for name, test := range map[string]struct {
 		add  func(b *azcosmos.TransactionalBatch)
 		want int

@@ -71,7 +71,8 @@ func writes() map[string]write {
 	return all
 }
 
-func TestIfMatch_CheckedByEveryWrite(t *testing.T) { // V1
+// A write's precondition is checked atomically with the write (cosmos/V1).
+func TestIfMatch_CheckedByEveryWrite(t *testing.T) {
 	for name, do := range writes() {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -132,8 +133,8 @@ func TestETag_ChangesOnEveryWrite(t *testing.T) {
 	}
 }
 
-// raced runs several rounds of 100 concurrent writers. In each round exactly one must succeed, and the others
-// must get the status loses.
+// raced runs several rounds of 100 concurrent writers. In each round exactly one must succeed. loses is the
+// HTTP status that the others must get.
 func raced(t *testing.T, loses int, prepare func(round int) func(i int) error) {
 	t.Helper()
 	const racers = 100
@@ -145,7 +146,8 @@ func raced(t *testing.T, loses int, prepare func(round int) func(i int) error) {
 	}
 }
 
-func TestConcurrency_OneOf100CreatesWins(t *testing.T) { // V1
+// A precondition is checked atomically with its write, so exactly one concurrent writer succeeds (cosmos/V1).
+func TestConcurrency_OneOf100CreatesWins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		c := w.container("claims", "/id")
@@ -159,7 +161,8 @@ func TestConcurrency_OneOf100CreatesWins(t *testing.T) { // V1
 	})
 }
 
-func TestConcurrency_OneOf100ReplacesWins(t *testing.T) { // V1
+// A precondition is checked atomically with its write, so exactly one concurrent writer succeeds (cosmos/V1).
+func TestConcurrency_OneOf100ReplacesWins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		c := w.container("claims", "/id")
@@ -174,7 +177,8 @@ func TestConcurrency_OneOf100ReplacesWins(t *testing.T) { // V1
 	})
 }
 
-func TestConcurrency_OneOf100ConditionalPatchesWins(t *testing.T) { // V1
+// A precondition is checked atomically with its write, so exactly one concurrent writer succeeds (cosmos/V1).
+func TestConcurrency_OneOf100ConditionalPatchesWins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		c := w.container("claims", "/id")
@@ -232,7 +236,8 @@ func TestPartitionKey_MustMatchHeader(t *testing.T) {
 	})
 }
 
-func TestItem_LimitedTo2MB(t *testing.T) { // V6
+// As in Azure, an item is limited to 2 MB (cosmos/V6).
+func TestItem_LimitedTo2MB(t *testing.T) {
 	w := newWorld(t)
 	c := w.container("claims", "/id")
 	create := func(id string, size int) error {

@@ -26,7 +26,7 @@ const indexAt = 64
 // if key is nil) that satisfy the demanded bounds on indexed paths. The result depends only on the filter and
 // the indexing policy, not on whether an index was really used, so the request charge is deterministic.
 //
-// The caller holds the lock, but may read the result after releasing it.
+// The caller holds the store's lock, but may read the result after releasing it.
 func (c *container) scope(key partitionKey, now clock, demanded []bound) items {
 	demanded = slices.DeleteFunc(demanded, func(b bound) bool {
 		// In consistent mode, id and _ts are always indexed: see "Indexing policies in Azure Cosmos DB".
@@ -109,11 +109,11 @@ func (b bound) find(entries *sequence[indexEntry], after uint64) iter.Seq[*docum
 		}
 	}
 	slices.SortFunc(found, byAge)
-	return slices.Values(slices.Compact(found)) // runs may overlap
+	return slices.Values(slices.Compact(found)) // key ranges may overlap, so remove duplicates
 }
 
 // indexOf returns the index for a path, building it on first use. It returns nil if the container already has
-// maxIndexes others. The caller holds the lock.
+// maxIndexes others. The caller holds the store's lock.
 func (c *container) indexOf(path []string) *index {
 	name := joinPath(path)
 	x := c.indexes[name]

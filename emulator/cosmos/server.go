@@ -83,7 +83,7 @@ func (s *Server) ComputeGateway() http.Handler {
 }
 
 // Close cancels calls made through Transport and waits for them. All other calls must already have returned. Calls
-// held by a late rule return when the hub is closed.
+// held by a fault rule that sets Late return when the hub is closed.
 func (s *Server) Close() error {
 	s.transport.Close()
 	if s.store.kept == nil {
@@ -100,7 +100,7 @@ type call struct {
 	op      control.Op
 
 	// call.key parses the body to find the item ID for fault rules. These fields cache the result.
-	item         *object // create, upsert
+	item         *object // set only for a create or upsert
 	itemErr      error
 	batch        []operation
 	batchFailure *failure
@@ -123,8 +123,8 @@ func (c *call) minimal() bool { return strings.EqualFold(c.header("Prefer"), "re
 // ServeHTTP handles one REST API request.
 //
 // Client isolation is checked after reading the request (net/http cannot detect a disconnect earlier) and again
-// before responding. In between, a request held by a late rule is applied even if its client is isolated, like a
-// write already in flight.
+// before responding. In between, a request held by a fault rule that sets Late is applied even if its client is
+// isolated, like a write already in flight.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{request: r}
 	c.op = control.Op{Service: "cosmos", Client: applicationID(r.UserAgent())}
@@ -328,7 +328,7 @@ func notAllowed(c *call) *failure {
 	return refuse(http.StatusMethodNotAllowed, "%s is not a method of %s.", c.request.Method, c.request.URL.EscapedPath())
 }
 
-// clock returns the hub's time and TTL switches. rule names the switch that disables expiry for the calling
+// clock returns the emulator's time and TTL switches. rule names the switch that disables expiry for the calling
 // operation, such as "cosmos.ttl-read".
 func (s *Server) clock(rule string) clock {
 	return clock{

@@ -214,7 +214,8 @@ func must2[T any](v T, err error) func(*testing.T) T {
 	}
 }
 
-func TestAuth_RejectsWrongKey(t *testing.T) { // V5
+// A request without valid credentials is rejected (cosmos/V5).
+func TestAuth_RejectsWrongKey(t *testing.T) {
 	w := newWorld(t)
 	w.container("claims", "/id")
 	intruder := w.connect("intruder", "d3Jvbmcga2V5")
@@ -231,7 +232,7 @@ func TestAuth_RejectsWrongKey(t *testing.T) { // V5
 	}
 }
 
-// lastRequest returns the latest request event in the hub's event log.
+// lastRequest returns the latest request event in the emulator's event log.
 func (w *world) lastRequest() control.Event {
 	w.t.Helper()
 	var last control.Event

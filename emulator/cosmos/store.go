@@ -73,14 +73,14 @@ func (s *store) newContainer(id string, serial uint32, d *database) *container {
 	}
 }
 
-// nextSerial returns a new serial number for a database, container or offer, so that a resource recreated
-// under the same name gets a different _rid. The caller holds the lock.
+// nextSerial returns a new serial number for a database, container or offer, so that a resource recreated under the
+// same name gets a different _rid. The caller holds the store's lock.
 func (s *store) nextSerial() uint32 {
 	s.serial++
 	return s.serial
 }
 
-// nextETag returns an ETag that has never been used before. The caller holds the lock.
+// nextETag returns an ETag that has never been used before. The caller holds the store's lock.
 func (s *store) nextETag(ts int64) string {
 	s.stamps++
 	b := append(make([]byte, 0, 48), '"')
@@ -124,7 +124,7 @@ func containerBytes(serial uint32) []byte {
 
 // putDatabase adds a database.
 //
-// The caller of this and the following methods holds the lock.
+// The caller of this and the following methods holds the store's lock.
 func (s *store) putDatabase(d *database) {
 	s.databases[d.id] = d
 	s.write(resourceKey(kindDatabase, d.serial), appendValue(nil, d.body))
@@ -170,8 +170,8 @@ func (s *store) dropOffers(owner string) {
 	}
 }
 
-// find returns the target's container, or a 404 that names the missing database or container. The caller
-// holds the lock.
+// find returns the target's container, or a 404 that names the missing database or container. The caller holds the
+// store's lock.
 func (s *store) find(t target) (*container, *failure) {
 	d, ok := s.databases[t.database]
 	if !ok {

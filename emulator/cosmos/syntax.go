@@ -68,7 +68,7 @@ type (
 	literal  struct{ v value }
 	variable struct{ name string }
 
-	// access is of.name or of[key].
+	// access is a property or element access, such as c.name or c.list[0].
 	access struct{ of, key expression }
 
 	unary struct {

@@ -13,7 +13,8 @@ import (
 	"oneeffect/emulator/identity"
 )
 
-func TestAuth_ValidatesIssuedToken(t *testing.T) { // V5
+// A request without valid credentials is rejected (cosmos/V5).
+func TestAuth_ValidatesIssuedToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hub := control.New()
 		issuer := identity.New(hub.Now)
@@ -57,7 +58,7 @@ func TestAuth_ValidatesIssuedToken(t *testing.T) { // V5
 			t.Errorf("expired: %d %s", got.status, got.body)
 		}
 		again, _ := issuer.Token("https://cosmos.test")
-		hub.Jump(identity.Lifetime) // the issuer's tokens expire by the hub's clock
+		hub.Jump(identity.Lifetime) // the issuer's tokens expire by the emulator's clock
 		if got := ask(again); got.status != http.StatusUnauthorized {
 			t.Errorf("expired by a jump: %d %s", got.status, got.body)
 		}

@@ -171,7 +171,8 @@ func TestTTL_RejectsInvalidValues(t *testing.T) {
 	}
 }
 
-func TestClock_SharedByDateHeaderAndTimestamp(t *testing.T) { // V4
+// The Date header and _ts use the same clock, so their difference is the item's age (cosmos/V4).
+func TestClock_SharedByDateHeaderAndTimestamp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		c := w.container("claims", "/id")

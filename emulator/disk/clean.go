@@ -8,20 +8,21 @@ import (
 
 // cleaner tracks how far the oldest segment has been compacted.
 type cleaner struct {
-	offset  int64  // file offset of the next group to read
-	content []byte // the current group
+	offset  int64  // file offset of the next group of records to read
+	content []byte // the group of records that is being compacted
 	rest    []byte // the records of the current group that are not yet examined
-	debt    int64  // bytes to examine before the next group is written
+	debt    int64  // bytes to examine before the next group of records is written
 }
 
 // haste is the number of bytes compacted for each byte written. At 2, the log would grow whenever more than
 // half of the oldest segment is live.
 const haste = 4
 
-// clean performs one step of compaction if the log is overgrown. It copies live records from the oldest segment
-// to l.front, examining haste times written bytes, where written is the size of the next group. It reports
-// whether the segment can be deleted once that group is on disk. A record is copied only if the index still
-// points to it, so deleted or overwritten values never reappear.
+// clean performs one step of compaction if the log has too much obsolete data. It copies live records from the
+// oldest segment to l.front. It examines haste*written bytes, where written is the size of the next group. It
+// reports whether the segment can be deleted once that group is on disk.
+//
+// A record is copied only if the index still points to it, so deleted or overwritten values never reappear.
 func (l *log) clean(written int64) (released bool, err error) {
 	c := &l.cleaner
 	if !l.overgrown() {

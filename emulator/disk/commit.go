@@ -1,6 +1,6 @@
 package disk
 
-// commit is the goroutine that writes pending groups to the log.
+// commit is the goroutine that writes pending records to the log, in groups that share one fsync.
 func (s *Store) commit() {
 	defer close(s.over)
 	for closing := false; !closing; {
@@ -23,7 +23,8 @@ func (s *Store) commit() {
 	}
 }
 
-// take waits for running operations to end, then removes and returns the pending group, or nil if it is empty.
+// take waits for running operations to end, then removes and returns the pending group of records, or nil if it is
+// empty.
 func (s *Store) take() *group {
 	s.gate.Lock()
 	defer s.gate.Unlock()
@@ -41,7 +42,7 @@ func (s *Store) take() *group {
 	return &g
 }
 
-// done passes the callbacks of a persisted group to the callback goroutine, in order.
+// done passes the callbacks of a persisted group of records to the callback goroutine, in order.
 func (s *Store) done(g *group) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

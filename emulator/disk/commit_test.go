@@ -21,7 +21,8 @@ func slow(t *testing.T, folder string, segment int64) (s *Store, d *device, disk
 	return s, d, disk
 }
 
-func TestKept_RunsAfterSync(t *testing.T) { // D1
+// A callback passed to Kept runs only after all earlier operations are on disk (disk/D1).
+func TestKept_RunsAfterSync(t *testing.T) {
 	folder := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		s, d, disk := slow(t, folder, 1<<20)
@@ -72,7 +73,8 @@ func TestKept_RunsAfterSync(t *testing.T) { // D1
 	})
 }
 
-func TestBegin_BlocksWhileBufferIsFull(t *testing.T) { // D6
+// The write buffer is limited, so Begin blocks until it has room (disk/D6).
+func TestBegin_BlocksWhileBufferIsFull(t *testing.T) {
 	folder := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		s, _, disk := slow(t, folder, segmentSize)
@@ -98,7 +100,8 @@ func TestBegin_BlocksWhileBufferIsFull(t *testing.T) { // D6
 	})
 }
 
-func TestKept_StopsAfterDiskFailure(t *testing.T) { // D5
+// After a write has failed, nothing more is acknowledged and no caller blocks for ever (disk/D5).
+func TestKept_StopsAfterDiskFailure(t *testing.T) {
 	broken := errors.New("input/output error")
 	for name, spoil := range map[string]func(d *device){
 		"full": func(d *device) { d.room = 1 << 20 },
@@ -166,7 +169,9 @@ func awaitKept(s *Store) {
 	}
 }
 
-func TestFail_DiscardsPartialOperation(t *testing.T) { // D2, D5
+// Only complete operations are persisted (disk/D2). After a write has failed, nothing more is acknowledged and no
+// caller blocks for ever (disk/D5).
+func TestFail_DiscardsPartialOperation(t *testing.T) {
 	folder := t.TempDir()
 	s := mustOpen(t, folder, small())
 	put(s, "", "before", "")

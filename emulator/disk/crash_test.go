@@ -15,9 +15,12 @@ import (
 	"testing"
 )
 
+// Only complete operations are persisted (disk/D2). Load returns the latest value of each key, however often the store
+// is reopened (disk/D3).
+//
 // The test simulates a crash by copying the directory before, during and after every file operation, across
 // many segments. Each copy must contain the current store operation either completely or not at all.
-func TestRecovery_CrashAtEveryFileOperation(t *testing.T) { // D2, D3
+func TestRecovery_CrashAtEveryFileOperation(t *testing.T) {
 	folder, work := t.TempDir(), t.TempDir()
 	d := newDevice()
 	s := mustOpen(t, folder, d.medium(1<<10, 128))
@@ -78,7 +81,7 @@ func TestRecovery_CrashAtEveryFileOperation(t *testing.T) { // D2, D3
 	mustClose(t, s)
 }
 
-// change updates the store from before to after in one operation, and waits until it is on disk.
+// change makes the store's content equal the argument after, in one operation, and waits until that is on disk.
 func change(s *Store, before, after content) {
 	s.Begin()
 	for bucket, keys := range before {
@@ -103,8 +106,8 @@ func change(s *Store, before, after content) {
 	kept(s)
 }
 
-// lastGroup writes several groups to one segment and reads the file as a killed process would leave it. It
-// returns the bytes before the last group, the last group, and the store's content without and with that group.
+// lastGroup writes several groups to one segment and reads the file as a killed process would leave it. It returns
+// the bytes before the last group of records, the last group, and the store's content without and with that group.
 func lastGroup(t *testing.T) (before, last []byte, without, with content) {
 	t.Helper()
 	folder := t.TempDir()
@@ -123,7 +126,9 @@ func lastGroup(t *testing.T) (before, last []byte, without, with content) {
 	return before, last, without, with
 }
 
-func TestRecovery_TruncatesTornGroup(t *testing.T) { // D2, D4
+// Only complete operations are persisted (disk/D2). Open rejects corrupt data, but an interrupted last write is not
+// corruption (disk/D4).
+func TestRecovery_TruncatesTornGroup(t *testing.T) {
 	before, last, without, with := lastGroup(t)
 	for _, beyond := range [][]byte{nil, make([]byte, 1000), bytes.Repeat([]byte(groupMagic), 20)} {
 		for n := range len(last) + 1 {
@@ -146,9 +151,11 @@ func TestRecovery_TruncatesTornGroup(t *testing.T) { // D2, D4
 	}
 }
 
-// The test truncates a group whose value looks like groups: a copy of its own segment, and a header with a
+// Open rejects corrupt data, but an interrupted last write is not corruption (disk/D4).
+//
+// The test truncates a group of records whose value looks like groups: a copy of its own segment, and a header with a
 // later sequence number from another segment. Recovery must not mistake them for evidence of corruption.
-func TestRecovery_IgnoresGroupHeadersInValues(t *testing.T) { // D4
+func TestRecovery_IgnoresGroupHeadersInValues(t *testing.T) {
 	folder := t.TempDir()
 	s := mustOpen(t, folder, large())
 	put(s, "", "one", "1")
@@ -170,9 +177,11 @@ func TestRecovery_IgnoresGroupHeadersInValues(t *testing.T) { // D4
 	mustClose(t, s)
 }
 
+// A corrupt data directory is rejected and left unmodified (disk/D4).
+//
 // The test corrupts each byte in turn of a closed store with several segments. Open must reject every change,
 // except in the empty group that Close appends.
-func TestOpen_RejectsCorruption(t *testing.T) { // D4
+func TestOpen_RejectsCorruption(t *testing.T) {
 	whole := t.TempDir()
 	s := mustOpen(t, whole, newDevice().medium(512, 64))
 	for i := range 12 {
@@ -261,9 +270,11 @@ func contents(t *testing.T, folder string) content {
 	return c
 }
 
+// Only complete operations are persisted (disk/D2).
+//
 // Several goroutines write two keys per operation, and the log is then truncated at random offsets. Recovery
 // must find only complete pairs, with no earlier pair missing.
-func TestRecovery_ConcurrentOperationsAreAtomic(t *testing.T) { // D2
+func TestRecovery_ConcurrentOperationsAreAtomic(t *testing.T) {
 	folder := t.TempDir()
 	s := mustOpen(t, folder, large())
 	var writing sync.WaitGroup

@@ -23,7 +23,7 @@ type medium struct {
 	open       opener
 	syncFolder func(path string) error // makes new directory entries durable
 	segment    int64                   // size in bytes at which a new segment is started
-	ahead      int                     // zero bytes to preallocate when a group extends the file
+	ahead      int                     // zero bytes to preallocate when a group of records extends the file
 }
 
 // files returns the medium that is used outside tests.
@@ -38,7 +38,7 @@ type log struct {
 
 	segments []*segment // oldest first; writes go to the last one
 	total    int64      // combined size of the segments in bytes
-	next     uint64     // sequence number of the next group
+	next     uint64     // sequence number of the next group of records
 	index    index
 	cleaner  cleaner
 	zeros    []byte

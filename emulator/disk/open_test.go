@@ -39,7 +39,8 @@ func made(t *testing.T) string {
 	return folder
 }
 
-func TestOpen_RejectsUnusableDirectory(t *testing.T) { // D4
+// A data directory that is in use, incompatible or corrupt is rejected (disk/D4).
+func TestOpen_RejectsUnusableDirectory(t *testing.T) {
 	for _, row := range []struct {
 		name  string
 		spoil func(t *testing.T) (folder string)
@@ -137,7 +138,9 @@ func hold(t *testing.T, folder string) {
 	})
 }
 
-func TestCompaction_LimitsLogAcrossReopens(t *testing.T) { // D3, D7
+// Load returns the latest value of each key, however often the store is reopened (disk/D3). The log stays within a few
+// times the size of the live data, plus a few segments (disk/D7).
+func TestCompaction_LimitsLogAcrossReopens(t *testing.T) {
 	folder := made(t)
 	for i := range 400 {
 		s := mustOpen(t, folder, newDevice().medium(1<<10, 128))
@@ -151,8 +154,10 @@ func TestCompaction_LimitsLogAcrossReopens(t *testing.T) { // D3, D7
 	}
 }
 
+// The log stays within a few times the size of the live data, plus a few segments (disk/D7).
+//
 // The test overwrites a few keys many times, in a store with many keys that never change.
-func TestCompaction_LimitsLogUnderOverwrites(t *testing.T) { // D7
+func TestCompaction_LimitsLogUnderOverwrites(t *testing.T) {
 	folder := t.TempDir()
 	s := mustOpen(t, folder, small())
 	for i := range 300 {

@@ -52,13 +52,13 @@ func openFile(path string, flag int) (file, error) { return os.OpenFile(path, fl
 // segment is one file of the log, with the fields of its header.
 type segment struct {
 	number, oldest uint32
-	first          uint64 // sequence number of the first group
+	first          uint64 // sequence number of the first group of records
 	salt           [saltSize]byte
 	schema         string
 
 	path  string
 	file  file
-	size  int64 // offset of the end of the last group
+	size  int64 // offset of the end of the last group of records
 	taken int64 // file size, including preallocated zeros
 }
 
@@ -112,7 +112,7 @@ func (g *segment) make(open opener) (err error) {
 	return nil
 }
 
-// append writes b after the segment's last group.
+// append writes b after the segment's last group of records.
 func (g *segment) append(b []byte) error {
 	n, err := g.file.WriteAt(b, g.size)
 	g.size += int64(n)

@@ -28,12 +28,12 @@ type Store struct {
 	folder string
 	log    *log // after the first operation, only the commit goroutine uses it until Close
 
-	gate sync.RWMutex // read-locked during an operation; write-locked to swap the pending group
+	gate sync.RWMutex // read-locked during an operation; write-locked to swap the pending group of records
 
 	mu       sync.Mutex
 	room     sync.Cond // signalled when pending has room or the store has failed
 	pending  group
-	writing  *group   // the group being written, or nil
+	writing  *group   // the group of records being written, or nil
 	spare    []byte   // the previous group's buffer, kept for reuse
 	inFlight int      // groups taken for writing whose callbacks have not all run
 	answers  []func() // callbacks of persisted groups, waiting to run
@@ -41,7 +41,7 @@ type Store struct {
 	err      error    // the error that stopped writes
 
 	wake   chan struct{} // signals the commit goroutine that pending is not empty
-	tell   chan struct{} // signals the callback goroutine that a group is on disk
+	tell   chan struct{} // signals the callback goroutine that a group of records is on disk
 	quit   chan struct{}
 	over   chan struct{} // closed when the commit goroutine has exited
 	failed chan struct{}

@@ -16,7 +16,8 @@ import (
 	"oneeffect/emulator/door"
 )
 
-func TestDetection_HandlerReadsFromFirstByte(t *testing.T) { // D2
+// The protocol's handler reads the connection from its first byte, including the bytes used for detection (door/D2).
+func TestDetection_HandlerReadsFromFirstByte(t *testing.T) {
 	for _, road := range roads {
 		for _, piece := range []int{1, 3, 8, 100} { // bytes per write
 			t.Run(fmt.Sprintf("AMQP %s in pieces of %d", road, piece), func(t *testing.T) {
@@ -63,9 +64,11 @@ func TestDetection_HandlerReadsFromFirstByte(t *testing.T) { // D2
 	}
 }
 
+// The protocol's handler reads the connection from its first byte, including the bytes used for detection (door/D2).
+//
 // These methods need raw requests. A HEAD response has no body to echo the method in, CONNECT has no path, and
 // PRI starts an HTTP/2 connection without negotiation.
-func TestDetection_UnusualHTTPMethods(t *testing.T) { // D2
+func TestDetection_UnusualHTTPMethods(t *testing.T) {
 	for method, request := range map[string]string{
 		"HEAD":    "HEAD / HTTP/1.1\r\nHost: localhost\r\n\r\n",
 		"CONNECT": "CONNECT localhost:443 HTTP/1.1\r\nHost: localhost:443\r\n\r\n",
@@ -93,7 +96,8 @@ func TestDetection_UnusualHTTPMethods(t *testing.T) { // D2
 	}
 }
 
-func TestDetection_RejectsUnknownProtocol(t *testing.T) { // D1
+// A client with an unknown protocol gets an error message (door/D1).
+func TestDetection_RejectsUnknownProtocol(t *testing.T) {
 	for name, test := range map[string]struct{ first, got string }{
 		"a byte that nothing begins with": {"*", "2a"},
 		"Kafka":                           {"\x00\x00\x00\x2c\x00\x12\x00\x03", "00 00 00 2c 00 12 00 03"},
@@ -138,7 +142,8 @@ func TestDetection_RejectsDisabledProtocol(t *testing.T) {
 	}
 }
 
-func TestDetection_TimesOut(t *testing.T) { // D1
+// A client that does not identify its protocol in time is disconnected (door/D1).
+func TestDetection_TimesOut(t *testing.T) {
 	for name, hesitate := range map[string]func(w *world) net.Conn{
 		"says nothing":       func(w *world) net.Conn { return w.dial() },
 		"stops at AM":        func(w *world) net.Conn { c := w.dial(); w.send(c, "AM"); return c },
@@ -206,7 +211,8 @@ func TestDetection_ClearsDeadline(t *testing.T) {
 	}
 }
 
-func TestHTTP_AbortDropsConnection(t *testing.T) { // D3
+// HTTP is always HTTP/1.1, so a handler that aborts drops the whole connection (door/D3).
+func TestHTTP_AbortDropsConnection(t *testing.T) {
 	for _, road := range roads {
 		inBubble(t, func(t *testing.T, w *world) {
 			c, _ := w.come(road) // over TLS, the client offers HTTP/2
@@ -218,7 +224,8 @@ func TestHTTP_AbortDropsConnection(t *testing.T) { // D3
 	}
 }
 
-func TestServe_LimitsConnections(t *testing.T) { // D4
+// Connections beyond the limit wait to be accepted (door/D4).
+func TestServe_LimitsConnections(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var cuts []func()
 		for i := range door.Connections {
@@ -249,7 +256,8 @@ func TestServe_LimitsConnections(t *testing.T) { // D4
 	})
 }
 
-func TestServe_ShutdownLeaksNothing(t *testing.T) { // D5; synctest fails the test if a goroutine leaks
+// When Serve returns, all its goroutines have exited (door/D5). synctest fails the test if a goroutine leaks.
+func TestServe_ShutdownLeaksNothing(t *testing.T) {
 	for name, busy := range map[string]func(w *world){
 		"nothing":            func(*world) {},
 		"silence":            func(w *world) { w.dial() },

@@ -83,7 +83,8 @@ func TestSocket_AllProtocols(t *testing.T) {
 	w.shut()
 }
 
-func TestSocket_NonBlockingReadAndWrite(t *testing.T) { // D2
+// The protocol's handler reads the connection from its first byte, including the bytes used for detection (door/D2).
+func TestSocket_NonBlockingReadAndWrite(t *testing.T) {
 	for _, road := range roads {
 		t.Run(road, func(t *testing.T) {
 			d, trust := served(t)
@@ -136,7 +137,8 @@ func TestSocket_NonBlockingReadAndWrite(t *testing.T) { // D2
 	}
 }
 
-func TestSocket_DetectionTimesOut(t *testing.T) { // D1
+// A client that does not identify its protocol in time is disconnected (door/D1).
+func TestSocket_DetectionTimesOut(t *testing.T) {
 	d, _ := served(t)
 	d.Patience = time.Millisecond
 	w := onSockets(t, d)

@@ -17,7 +17,7 @@ func Example() {
 	hub := control.New()
 	server := downstream.New(hub)
 	defer server.Close()
-	defer hub.Close()                                     // runs first, and releases any call that a rule still holds
+	defer hub.Close()                                     // runs first, and releases any call that a fault rule still holds
 	client := &http.Client{Transport: server.Transport()} // in-process, without a socket
 
 	_, err := hub.Arm(control.Rule{

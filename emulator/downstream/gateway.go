@@ -18,7 +18,7 @@ const (
 	GatewayEmpty     GatewayBody = "empty"      // no body
 )
 
-// GatewayBodies returns every form.
+// GatewayBodies returns every value of GatewayBody.
 func GatewayBodies() []GatewayBody {
 	return []GatewayBody{GatewayJSON, GatewayJSONError, GatewayHTML, GatewayEmpty}
 }

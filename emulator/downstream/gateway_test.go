@@ -12,7 +12,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-func TestGateway_RespondsBeforeOrAfterTheEffect(t *testing.T) { // S8
+// If the gateway responds instead of the API, the call has an effect only if it was already applied (downstream/S8).
+func TestGateway_RespondsBeforeOrAfterTheEffect(t *testing.T) {
 	forms := map[GatewayBody]struct{ contentType, body string }{
 		GatewayJSON:      {"application/json", `{"message":"Bad Gateway","statusCode":502}`},
 		GatewayJSONError: {"application/json", `{"error":{"code":"BadGateway","message":"Bad Gateway"}}`},
@@ -48,7 +49,8 @@ func TestGateway_RespondsBeforeOrAfterTheEffect(t *testing.T) { // S8
 	}
 }
 
-func TestGateway_RemovesTheHeadersOfTheAPI(t *testing.T) { // S8
+// A gateway's response has neither the API's Location header nor its replay header (downstream/S8).
+func TestGateway_RemovesTheHeadersOfTheAPI(t *testing.T) {
 	for _, form := range GatewayBodies() {
 		w := httptest.NewRecorder()
 		for _, name := range []string{"Location", "Operation-Location", "Idempotent-Replayed", "Content-Type", "Retry-After"} {
@@ -65,7 +67,8 @@ func TestGateway_RemovesTheHeadersOfTheAPI(t *testing.T) { // S8
 	}
 }
 
-func TestGateway_RulesAcceptExactlyItsBodies(t *testing.T) { // S8
+// A fault rule can make the gateway respond in JSON, in HTML or without a body (downstream/S8).
+func TestGateway_RulesAcceptExactlyItsBodies(t *testing.T) {
 	_, err := control.New().Arm(control.Rule{Match: control.Match{Service: "downstream"}, Do: "answer", Status: 502, Gateway: "xml"})
 	var names []string
 	for _, form := range GatewayBodies() {

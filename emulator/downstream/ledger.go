@@ -17,7 +17,7 @@ const (
 	keyWindow = 24 * time.Hour
 )
 
-// Reply records a response that was sent, including error responses and those injected by a rule.
+// Reply records a response that was sent, including error responses and those injected by a fault rule.
 type Reply struct {
 	At          time.Time `json:"at"`
 	Status      int       `json:"status"`
@@ -167,7 +167,7 @@ func (l *ledger) replied(c call, r Reply) {
 	e.Replies = appendNewest(e.Replies, r)
 }
 
-// summary returns a copy of the entries for which only returns true, with their totals.
+// summary returns a copy of the ledger entries that the filter function selects, with their totals.
 func (l *ledger) summary(only func(Entry) bool) Summary {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -14,7 +14,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-func TestIdempotencyKey_HasOneEffect(t *testing.T) { // S1
+// The CRM applies one effect per idempotency key, even for repeated or concurrent calls (downstream/S1).
+func TestIdempotencyKey_HasOneEffect(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		first := w.mustSend("/customers", `{"name":"Ada","n":1.50}`, key)
 		if first.status != 201 || first.header.Get("Location") != "/customers/1001" || first.body != "{\"id\":\"1001\"}\n" ||
@@ -43,7 +44,8 @@ func TestIdempotencyKey_HasOneEffect(t *testing.T) { // S1
 	})
 }
 
-func TestIdempotencyKey_ConcurrentCallsHaveOneEffect(t *testing.T) { // S1
+// The CRM applies one effect per idempotency key, even for repeated or concurrent calls (downstream/S1).
+func TestIdempotencyKey_ConcurrentCallsHaveOneEffect(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		const n = 64
 		answers := make(chan answer, n)
@@ -61,7 +63,8 @@ func TestIdempotencyKey_ConcurrentCallsHaveOneEffect(t *testing.T) { // S1
 	})
 }
 
-func TestIdempotencyKey_RejectedInProgressOrWithOtherPayload(t *testing.T) { // S2
+// The CRM rejects a key whose first call is still in progress, or had a different payload (downstream/S2).
+func TestIdempotencyKey_RejectedInProgressOrWithOtherPayload(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		rule := w.arm(control.Rule{Match: control.Match{Service: "downstream", Operation: "call", Entity: "/customers", Key: "82f3"}, When: "after", Do: "hold", Nth: 1})
 		first := make(chan answer, 1)
@@ -94,7 +97,9 @@ func TestIdempotencyKey_RejectedInProgressOrWithOtherPayload(t *testing.T) { // 
 	})
 }
 
-func TestRequest_InvalidHasNoEffect(t *testing.T) { // S2, S4
+// The CRM rejects a call without a usable idempotency key (downstream/S2). A rejected call has no effect
+// (downstream/S4).
+func TestRequest_InvalidHasNoEffect(t *testing.T) {
 	long := "Idempotency-Key: " + strings.Repeat("k", keyLimit+1)
 	for _, test := range []struct {
 		name, path, body string
@@ -135,7 +140,8 @@ func TestRequest_InvalidHasNoEffect(t *testing.T) { // S2, S4
 	}
 }
 
-func TestIdempotencyKey_RejectsRepeatedHeader(t *testing.T) { // S2
+// The CRM rejects a call without a usable idempotency key (downstream/S2).
+func TestIdempotencyKey_RejectsRepeatedHeader(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		r, err := http.NewRequestWithContext(t.Context(), "POST", "http://downstream/customers", strings.NewReader(`{}`))
 		if err != nil {
@@ -149,7 +155,9 @@ func TestIdempotencyKey_RejectsRepeatedHeader(t *testing.T) { // S2
 	})
 }
 
-func TestLetters_EveryCallHasAnEffect(t *testing.T) { // S3, S4
+// Every call that the print shop accepts has a new effect (downstream/S3). A rejected call has no effect
+// (downstream/S4).
+func TestLetters_EveryCallHasAnEffect(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		for i := range 3 {
 			got := w.mustSend("/letters", `{"to":"Ada"}`, key)
@@ -170,7 +178,8 @@ func TestLetters_EveryCallHasAnEffect(t *testing.T) { // S3, S4
 	})
 }
 
-func TestFaultRule_TimingDecidesEffect(t *testing.T) { // S4
+// A call has an effect only once it is applied, whether or not its response arrives (downstream/S4).
+func TestFaultRule_TimingDecidesEffect(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		rule    control.Rule
@@ -215,7 +224,8 @@ func TestFaultRule_TimingDecidesEffect(t *testing.T) { // S4
 	}
 }
 
-func TestFaultRule_HoldBeforeApplyHasNoEffectYet(t *testing.T) { // S4
+// A call has an effect only once it is applied, whether or not its response arrives (downstream/S4).
+func TestFaultRule_HoldBeforeApplyHasNoEffectYet(t *testing.T) {
 	for _, test := range []struct {
 		name          string
 		late          bool
@@ -247,7 +257,8 @@ func TestFaultRule_HoldBeforeApplyHasNoEffectYet(t *testing.T) { // S4
 	}
 }
 
-func TestIdempotencyKey_IgnoredWhenSwitchedOff(t *testing.T) { // S6
+// With the switch downstream.idempotency off, every call has a new effect (downstream/S6).
+func TestIdempotencyKey_IgnoredWhenSwitchedOff(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		if err := w.hub.Switch("downstream.idempotency", true); err != nil {
 			t.Fatal(err)

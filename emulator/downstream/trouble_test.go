@@ -12,7 +12,9 @@ import (
 	"oneeffect/emulator/control"
 )
 
-func TestIdempotencyKey_ReplaysFailureUntilExpiry(t *testing.T) { // S4 S5
+// The CRM stores a failure under its key, and returns it again for that key (downstream/S4). A key expires after 24
+// hours, and the next call with that key counts as its first (downstream/S5).
+func TestIdempotencyKey_ReplaysFailureUntilExpiry(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		const failing = `{"name":"Ada","fail":500}`
 		first := w.mustSend("/customers", failing, key)
@@ -33,7 +35,8 @@ func TestIdempotencyKey_ReplaysFailureUntilExpiry(t *testing.T) { // S4 S5
 	})
 }
 
-func TestIdempotencyKey_ExpiresAfterWindow(t *testing.T) { // S5
+// A key expires after 24 hours, and the next call with that key counts as its first (downstream/S5).
+func TestIdempotencyKey_ExpiresAfterWindow(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		first := w.mustSend("/customers", `{}`, key)
 		time.Sleep(keyWindow - time.Second)
@@ -51,7 +54,8 @@ func TestIdempotencyKey_ExpiresAfterWindow(t *testing.T) { // S5
 	})
 }
 
-func TestFaultRule_RedirectsToAnotherHost(t *testing.T) { // S7
+// A 3xx response that a fault rule injects has a Location on another host (downstream/S7).
+func TestFaultRule_RedirectsToAnotherHost(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		w.arm(control.Rule{Match: control.Match{Service: "downstream"}, Do: "answer", Status: http.StatusTemporaryRedirect})
 		a := w.mustSend("/letters", `{}`)
@@ -61,7 +65,8 @@ func TestFaultRule_RedirectsToAnotherHost(t *testing.T) { // S7
 	})
 }
 
-func TestEndlessBody_StopsWhenClientCancels(t *testing.T) { // S7
+// With the switch downstream.reply-ends off, a response body never ends (downstream/S7).
+func TestEndlessBody_StopsWhenClientCancels(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		if err := w.hub.Switch("downstream.reply-ends", true); err != nil {
 			t.Fatal(err)

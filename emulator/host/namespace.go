@@ -32,7 +32,7 @@ func ServiceBus(broker *servicebus.Server, log *slog.Logger) door.Door {
 			switch {
 			case strings.EqualFold(r.URL.Path, webSocketPath):
 				webSocket.ServeHTTP(w, r)
-			case r.URL.Path == "/health" && !r.URL.Query().Has("api-version"): // with it, "health" is a queue name
+			case r.URL.Path == "/health" && !r.URL.Query().Has("api-version"): // with api-version, "health" is a queue name
 				health(w)
 			default:
 				management.ServeHTTP(w, r)

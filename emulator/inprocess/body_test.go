@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-func TestResponse_StreamsWithLimitedBuffer(t *testing.T) { // T3
+// Bodies are streamed in both directions, with limited buffering (inprocess/T3).
+func TestResponse_StreamsWithLimitedBuffer(t *testing.T) {
 	const size = 5*streamSize + 123
 	written := 0
 	bubble(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -42,7 +43,9 @@ func TestResponse_StreamsWithLimitedBuffer(t *testing.T) { // T3
 	})
 }
 
-func TestResponse_DisconnectUnblocksHandler(t *testing.T) { // T1, T3
+// Cancelling a call makes it return at once, and cancels the handler's context (inprocess/T1). Bodies are streamed in
+// both directions, with limited buffering (inprocess/T3).
+func TestResponse_DisconnectUnblocksHandler(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		hangUp func(resp *http.Response, cancel context.CancelFunc)
@@ -77,7 +80,8 @@ func TestResponse_DisconnectUnblocksHandler(t *testing.T) { // T1, T3
 	}
 }
 
-func TestRoundTrip_FullDuplex(t *testing.T) { // T3
+// Bodies are streamed in both directions, with limited buffering (inprocess/T3).
+func TestRoundTrip_FullDuplex(t *testing.T) {
 	bubble(t, func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusOK)
 		w.(http.Flusher).Flush()
@@ -141,7 +145,8 @@ func (b *watched) Close() error {
 	return nil
 }
 
-func TestRequest_BodyNotReadAfterCall(t *testing.T) { // T4
+// The request body is not read after RoundTrip has failed or the response body is closed (inprocess/T4).
+func TestRequest_BodyNotReadAfterCall(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		url    string

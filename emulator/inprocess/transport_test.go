@@ -82,7 +82,8 @@ func TestRequest_MatchesNetHTTP(t *testing.T) {
 	})
 }
 
-func TestResponse_ShortBodyHasLengthAndDate(t *testing.T) { // T3
+// A short response has a Content-Length (inprocess/T3).
+func TestResponse_ShortBodyHasLengthAndDate(t *testing.T) {
 	bubble(t, func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/json":
@@ -126,7 +127,8 @@ func TestResponse_ShortBodyHasLengthAndDate(t *testing.T) { // T3
 	})
 }
 
-func TestRoundTrip_CancelReturnsImmediately(t *testing.T) { // T1
+// Cancelling a call makes it return at once, and cancels the handler's context (inprocess/T1).
+func TestRoundTrip_CancelReturnsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		ended := make(chan time.Duration, 1)
@@ -161,7 +163,8 @@ func TestRoundTrip_CancelReturnsImmediately(t *testing.T) { // T1
 	})
 }
 
-func TestRoundTrip_ReturnsContextCause(t *testing.T) { // T1; net/http also returns the cause
+// A call returns as soon as its context is cancelled (inprocess/T1). Like net/http, it returns the context's cause.
+func TestRoundTrip_ReturnsContextCause(t *testing.T) {
 	lost := errors.New("the lease is lost")
 	bubble(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
 		func(t *testing.T, tr *RoundTripper) {
@@ -183,7 +186,8 @@ func wantBroken(t *testing.T, err error) {
 	}
 }
 
-func TestHandler_AbortBreaksConnection(t *testing.T) { // T2
+// To the client, a response that the handler does not finish looks like a broken connection (inprocess/T2).
+func TestHandler_AbortBreaksConnection(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		handler func(w http.ResponseWriter)
@@ -205,7 +209,7 @@ func TestHandler_AbortBreaksConnection(t *testing.T) { // T2
 				panic(http.ErrAbortHandler)
 			}, func(t *testing.T, tr *RoundTripper) {
 				r := request(t.Context(), t, "POST", "http://x/", "{}")
-				r.Header.Set("Idempotency-Key", "82f3") // makes http.Transport retry; this one must not
+				r.Header.Set("Idempotency-Key", "82f3") // this header makes http.Transport retry; the in-process transport must not
 				resp, err := (&http.Client{Transport: tr}).Do(r)
 				if test.begins {
 					if err != nil {
@@ -223,7 +227,8 @@ func TestHandler_AbortBreaksConnection(t *testing.T) { // T2
 	}
 }
 
-func TestResponse_TruncatedBodyBreaksConnection(t *testing.T) { // T2
+// To the client, a response that the handler does not finish looks like a broken connection (inprocess/T2).
+func TestResponse_TruncatedBodyBreaksConnection(t *testing.T) {
 	bubble(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Length", "10")
 		_, _ = io.WriteString(w, "12345")
@@ -236,7 +241,8 @@ func TestResponse_TruncatedBodyBreaksConnection(t *testing.T) { // T2
 	})
 }
 
-func TestRoundTrip_CopiesHeaders(t *testing.T) { // T5
+// The handler and the caller do not see each other's later changes to the headers (inprocess/T5).
+func TestRoundTrip_CopiesHeaders(t *testing.T) {
 	changed := make(chan struct{})
 	bubble(t, func(w http.ResponseWriter, r *http.Request) {
 		r.Header.Set("X-Request", "changed")
@@ -335,7 +341,8 @@ func TestRoundTrip_LimitsConcurrentHandlers(t *testing.T) {
 	})
 }
 
-func TestHandler_GoexitBreaksConnection(t *testing.T) { // T2; t.FailNow in a handler has this effect
+// A handler that calls runtime.Goexit, as t.FailNow does, breaks the connection like one that aborts (inprocess/T2).
+func TestHandler_GoexitBreaksConnection(t *testing.T) {
 	bubble(t, func(http.ResponseWriter, *http.Request) { runtime.Goexit() }, func(t *testing.T, tr *RoundTripper) {
 		_, err := tr.RoundTrip(request(t.Context(), t, "GET", "http://x/", ""))
 		wantBroken(t, err)

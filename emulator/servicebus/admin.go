@@ -224,8 +224,8 @@ func (q *adminRequest) operation() string {
 	return "admin-read"
 }
 
-// apply executes the request if its token has the Manage claim. After a PUT or DELETE, it waits until the links
-// of the changed entity are detached (D4).
+// apply executes the request if its token has the Manage right. After a PUT or DELETE, it waits until the links of
+// the changed entity are detached (servicebus/D4).
 func (q *adminRequest) apply() (answer, error) {
 	if !q.mayManage {
 		return q.unauthorized()

@@ -13,7 +13,7 @@ const (
 	forwardDeadLetterToken = "ServiceBusDlqSupplementaryAuthorization"
 )
 
-// authorize validates the request's token and reports whether it has the Manage claim.
+// authorize validates the request's token and reports whether it has the Manage right.
 func (q *adminRequest) authorize() (bool, error) {
 	token := strings.TrimPrefix(q.Header.Get("Authorization"), "Bearer ")
 	if token == "" {
@@ -34,7 +34,7 @@ func tokenRefused(err error) error {
 	return refuse(http.StatusUnauthorized, "%s", strings.TrimPrefix(err.Error(), "unauthorized: "))
 }
 
-// forwarding validates the tokens for the forwarding targets. They are optional, because the Manage claim on the
+// forwarding validates the tokens for the forwarding targets. They are optional, because the Manage right on the
 // namespace allows sending to every entity in it.
 func (q *adminRequest) forwarding(to, deadLettersTo *string) error {
 	for header, target := range map[string]*string{forwardToken: to, forwardDeadLetterToken: deadLettersTo} {
@@ -52,7 +52,7 @@ func (q *adminRequest) forwarding(to, deadLettersTo *string) error {
 // operations maps HTTP methods to the verbs in Azure's authorization errors for subscriptions and rules.
 var operations = map[string]string{http.MethodGet: "Get", http.MethodPut: "CreateOrUpdate", http.MethodDelete: "Delete"}
 
-// unauthorized responds to a token without the Manage claim. Reading a missing queue or topic still gets the
+// unauthorized responds to a token without the Manage right. Reading a missing queue or topic still gets the
 // not-found response instead of 401.
 func (q *adminRequest) unauthorized() (answer, error) {
 	if q.to.nested {

@@ -26,7 +26,8 @@ func same(t *testing.T, what string, got, want any) {
 	t.Errorf("%s is\n%s\nand should be\n%s", what, g, w)
 }
 
-func TestAdmin_QueueCRUD(t *testing.T) { // M1
+// The management API creates, reads, updates and deletes an entity as the client described it (servicebus/M1).
+func TestAdmin_QueueCRUD(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createQueue(a, "Dead", nil)
 		given := admin.QueueProperties{
@@ -63,7 +64,8 @@ func TestAdmin_QueueCRUD(t *testing.T) { // M1
 	})
 }
 
-func TestAdmin_QueueDefaults(t *testing.T) { // M1
+// Omitted properties get Azure's defaults (servicebus/M1).
+func TestAdmin_QueueDefaults(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		made, err := a.CreateQueue(w.ctx, "q", nil)
 		w.must(err)
@@ -78,7 +80,8 @@ func TestAdmin_QueueDefaults(t *testing.T) { // M1
 	})
 }
 
-func TestAdmin_TopicCRUD(t *testing.T) { // M1
+// The management API creates, reads, updates and deletes an entity as the client described it (servicebus/M1).
+func TestAdmin_TopicCRUD(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		given := admin.TopicProperties{
 			MaxSizeInMegabytes: new(int32(5120)), RequiresDuplicateDetection: new(true), DefaultMessageTimeToLive: new("PT3M"),
@@ -108,7 +111,8 @@ func TestAdmin_TopicCRUD(t *testing.T) { // M1
 	})
 }
 
-func TestAdmin_SubscriptionCRUD(t *testing.T) { // M1
+// The management API creates, reads, updates and deletes an entity as the client described it (servicebus/M1).
+func TestAdmin_SubscriptionCRUD(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createTopic(a, "Events")
 		w.createQueue(a, "audit", nil)
@@ -137,7 +141,8 @@ func TestAdmin_SubscriptionCRUD(t *testing.T) { // M1
 	})
 }
 
-func TestAdmin_RuleCRUD(t *testing.T) { // M1
+// The management API creates, reads, updates and deletes an entity as the client described it (servicebus/M1).
+func TestAdmin_RuleCRUD(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createTopic(a, "events", "s")
 		noon := time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
@@ -176,7 +181,8 @@ func TestAdmin_RuleCRUD(t *testing.T) { // M1
 	})
 }
 
-func TestAdmin_NotFoundAndConflict(t *testing.T) { // M2
+// A missing entity gets Azure's not-found response, and creating an existing name is a conflict (servicebus/M2).
+func TestAdmin_NotFoundAndConflict(t *testing.T) {
 	const notFound, conflict = http.StatusNotFound, http.StatusConflict
 	for name, row := range map[string]struct {
 		call   func(w *world, a *admin.Client) (any, error)

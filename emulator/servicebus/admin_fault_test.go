@@ -55,7 +55,8 @@ func TestFault_MatchesEveryAdminOperation(t *testing.T) {
 	})
 }
 
-func TestFault_HeldCreateIsDroppedOnDisconnectUnlessLate(t *testing.T) { // H2
+// A held operation is discarded if its client disconnects, unless the fault rule sets Late (control/H2).
+func TestFault_HeldCreateIsDroppedOnDisconnectUnlessLate(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		for name, late := range map[string]bool{"jobs": false, "late": true} {
 			w.arm(name, "admin-create", func(r *control.Rule) { r.Match.Entity, r.Late = name, late })
@@ -91,9 +92,11 @@ func TestFault_InjectsAdminError(t *testing.T) {
 	})
 }
 
+// An isolated client's requests and responses are blocked (control/H5).
+//
 // net/http detects a client disconnect only after the request body has been read, so this test uses a real
 // socket.
-func TestIsolation_AdminHandlerReturnsOnDisconnect(t *testing.T) { // H5
+func TestIsolation_AdminHandlerReturnsOnDisconnect(t *testing.T) {
 	hub := control.New()
 	server, err := servicebus.New(hub, servicebus.Config{})
 	if err != nil {

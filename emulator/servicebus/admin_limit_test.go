@@ -14,7 +14,8 @@ import (
 	"oneeffect/emulator/servicebus/broker"
 )
 
-func TestAdmin_EnforcesQueueLimits(t *testing.T) { // M3
+// The management API enforces Azure's limits (servicebus/M3).
+func TestAdmin_EnforcesQueueLimits(t *testing.T) {
 	type q = admin.QueueProperties
 	keys := make([]admin.AuthorizationRule, 13)
 	for i := range keys {
@@ -63,7 +64,8 @@ func TestAdmin_EnforcesQueueLimits(t *testing.T) { // M3
 	}
 }
 
-func TestAdmin_EnforcesTopicAndSubscriptionLimits(t *testing.T) { // M3
+// The management API enforces Azure's limits (servicebus/M3).
+func TestAdmin_EnforcesTopicAndSubscriptionLimits(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createTopic(a, "topic", "sub")
 		for says, p := range map[string]admin.TopicProperties{
@@ -93,7 +95,8 @@ func TestAdmin_EnforcesTopicAndSubscriptionLimits(t *testing.T) { // M3
 	})
 }
 
-func TestAdmin_ValidatesNames(t *testing.T) { // M3
+// The management API enforces Azure's limits (servicebus/M3).
+func TestAdmin_ValidatesNames(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createTopic(a, "topic", "sub")
 		for _, name := range []string{"-a", "a-", "a b", "a?", strings.Repeat("a", 261), "ä"} {
@@ -112,7 +115,8 @@ func TestAdmin_ValidatesNames(t *testing.T) { // M3
 	})
 }
 
-func TestAdmin_RejectsChangeOfImmutableProperties(t *testing.T) { // M4
+// Sessions, duplicate detection and partitioning cannot be changed after creation (servicebus/M4).
+func TestAdmin_RejectsChangeOfImmutableProperties(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createQueue(a, "q", nil)
 		w.createTopic(a, "t", "s")
@@ -136,7 +140,8 @@ func TestAdmin_RejectsChangeOfImmutableProperties(t *testing.T) { // M4
 	})
 }
 
-func TestAdmin_UpdateRetainsShortConfiguredDurations(t *testing.T) { // M3
+// An update may retain a duration from the configuration that is below Azure's minimum (servicebus/M3).
+func TestAdmin_UpdateRetainsShortConfiguredDurations(t *testing.T) {
 	const text = `{"UserConfig": {"Namespaces": [{"Name": "sbemulatorns", "Queues": [
 		{"Name": "q", "Properties": {"LockDuration": "PT1S", "DefaultMessageTimeToLive": "PT0.5S", "DuplicateDetectionHistoryTimeWindow": "PT2S"}}
 	], "Topics": [{"Name": "t", "Subscriptions": [{"Name": "s", "Properties": {"LockDuration": "PT0.2S"}}]}]}], "Logging": {"Type": "File"}}}`
@@ -162,7 +167,8 @@ func TestAdmin_UpdateRetainsShortConfiguredDurations(t *testing.T) { // M3
 	})
 }
 
-func TestTier_LimitsEntityAndMessageSize(t *testing.T) { // M5
+// The namespace's tier determines the size limits of messages and entities (servicebus/M5).
+func TestTier_LimitsEntityAndMessageSize(t *testing.T) {
 	type q = admin.QueueProperties
 	for _, row := range []struct {
 		tier, says string // says is the expected error; empty for success
@@ -199,7 +205,8 @@ func TestTier_LimitsEntityAndMessageSize(t *testing.T) { // M5
 	}
 }
 
-func TestTier_ReportedInNamespaceInfo(t *testing.T) { // M5
+// The namespace's tier determines the size limits of messages and entities (servicebus/M5).
+func TestTier_ReportedInNamespaceInfo(t *testing.T) {
 	for tier, want := range map[string]admin.NamespaceProperties{
 		servicebus.Standard: {SKU: "Standard", Name: "sbemulatorns"},
 		servicebus.AnyTier:  {SKU: "Standard", Name: "sbemulatorns"},
@@ -214,7 +221,8 @@ func TestTier_ReportedInNamespaceInfo(t *testing.T) { // M5
 	}
 }
 
-func TestTier_LimitsMessageSizeOfConfiguredEntities(t *testing.T) { // M5
+// The namespace's tier determines the size limits of messages and entities (servicebus/M5).
+func TestTier_LimitsMessageSizeOfConfiguredEntities(t *testing.T) {
 	const kilobyte = 1 << 10
 	for tier, most := range map[string]int{servicebus.Standard: 256, servicebus.AnyTier: 256, servicebus.Premium: 1024} {
 		c := servicebus.Config{MessagingSKU: tier}

@@ -7,7 +7,9 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-func TestUpdate_DetachesOnlyLinksOfChangedEntity(t *testing.T) { // D4, M10
+// Updating an entity detaches its links and releases their resources before the response is sent (servicebus/D4). A
+// change to a subscription's rules applies from the next message, and detaches no links (servicebus/M10).
+func TestUpdate_DetachesOnlyLinksOfChangedEntity(t *testing.T) {
 	type ends struct{ toTopic, toFirst, toSecond bool }
 	for name, row := range map[string]struct {
 		change func(w *world, a *admin.Client) (any, error)
@@ -81,9 +83,9 @@ func (w *world) refused(got any, err error) (any, error) {
 	return got, nil
 }
 
-// An attach must use the entity's state at the time that a fault rule releases it, not at the time that it
-// arrived.
-func TestUpdate_HeldAttachSeesCurrentEntity(t *testing.T) { // D4
+// An attach must use the entity's state at the time that a fault rule releases it, not at the time that it arrived
+// (servicebus/D4).
+func TestUpdate_HeldAttachSeesCurrentEntity(t *testing.T) {
 	for _, row := range []struct {
 		name   string
 		attach func(w *world, s *amqp.Session) error

@@ -33,7 +33,8 @@ func namesOf[T any](items []T, name func(T) string) []string {
 	return names
 }
 
-func TestAdmin_ListsArePagedAndSorted(t *testing.T) { // M7
+// Lists are sorted by name and paginated, with a link to the next page (servicebus/M7).
+func TestAdmin_ListsArePagedAndSorted(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		for _, name := range []string{"d", "B", "a", "E", "c"} {
 			w.createQueue(a, "q"+name, nil)
@@ -74,7 +75,8 @@ func TestAdmin_ListsArePagedAndSorted(t *testing.T) { // M7
 	})
 }
 
-func TestAdmin_QueueRuntimeProperties(t *testing.T) { // M9
+// The management API reports up-to-date message counts (servicebus/M9).
+func TestAdmin_QueueRuntimeProperties(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createQueue(a, "q", nil)
 		created := w.hub.Now()
@@ -111,7 +113,8 @@ func TestAdmin_QueueRuntimeProperties(t *testing.T) { // M9
 	})
 }
 
-func TestAdmin_TopicAndSubscriptionRuntimeProperties(t *testing.T) { // M9
+// The management API reports up-to-date message counts (servicebus/M9).
+func TestAdmin_TopicAndSubscriptionRuntimeProperties(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createTopic(a, "t", "all")
 		w.createSubscription(a, "t", "none", &admin.FalseFilter{}, nil)
@@ -151,7 +154,8 @@ func TestAdmin_TopicAndSubscriptionRuntimeProperties(t *testing.T) { // M9
 	})
 }
 
-func TestAdmin_TimestampsUseServerClock(t *testing.T) { // M9
+// An entity's timestamps use the server's clock (servicebus/M9).
+func TestAdmin_TimestampsUseServerClock(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.hub.Jump(time.Hour) // within the lifetime of the SDK's token, which uses the client's clock
 		created := w.hub.Now()

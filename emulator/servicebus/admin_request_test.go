@@ -20,7 +20,8 @@ func description(kind, members string) string {
 		`<%s xmlns="http://schemas.microsoft.com/netservices/2010/10/servicebus/connect">%s</%s></content></entry>`, kind, members, kind)
 }
 
-func TestAdmin_RejectsInvalidRequests(t *testing.T) { // M6
+// An invalid request is rejected with a specific error and changes nothing (servicebus/M6).
+func TestAdmin_RejectsInvalidRequests(t *testing.T) {
 	queue := description("QueueDescription", "")
 	for _, row := range []struct {
 		method, path, body string
@@ -69,7 +70,8 @@ func TestAdmin_RejectsInvalidRequests(t *testing.T) { // M6
 	}
 }
 
-func TestAdmin_ResponseFieldsFollowAPIVersion(t *testing.T) { // M6
+// A response contains only the fields of the requested API version (servicebus/M6).
+func TestAdmin_ResponseFieldsFollowAPIVersion(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createTopic(a, "t", "s")
 		for version, wants := range map[string][2]bool{"": {}, "?api-version=2017-04": {}, "?api-version=2021-05": {true, false}, "?api-version=2024-05": {true, true}} {
@@ -87,7 +89,8 @@ func TestAdmin_ResponseFieldsFollowAPIVersion(t *testing.T) { // M6
 	})
 }
 
-func TestAdmin_ListLinksToNextPage(t *testing.T) { // M7
+// Lists are sorted by name and paginated, with a link to the next page (servicebus/M7).
+func TestAdmin_ListLinksToNextPage(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		for _, name := range []string{"a", "b", "c"} {
 			w.createQueue(a, name, nil)
@@ -104,7 +107,8 @@ func TestAdmin_ListLinksToNextPage(t *testing.T) { // M7
 	})
 }
 
-func TestAdmin_MissingQueueReturnsEmptyFeed(t *testing.T) { // M2
+// A missing queue gets the same response as in Azure, which is an empty feed (servicebus/M2).
+func TestAdmin_MissingQueueReturnsEmptyFeed(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, _ *admin.Client) {
 		r := w.ask(http.MethodGet, "/none", "", nil)
 		if r.status != http.StatusOK || !strings.Contains(r.body, "<feed") || !strings.Contains(r.body, "Publicly Listed Services") || strings.Contains(r.body, "<entry") {
@@ -116,7 +120,8 @@ func TestAdmin_MissingQueueReturnsEmptyFeed(t *testing.T) { // M2
 	})
 }
 
-func TestAdmin_RequiresManageClaim(t *testing.T) { // M8
+// Every management request requires a valid token with the Manage right (servicebus/M8).
+func TestAdmin_RequiresManageClaim(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createQueue(a, "q", nil)
 		w.createTopic(a, "t", "s")
@@ -149,7 +154,8 @@ func TestAdmin_RequiresManageClaim(t *testing.T) { // M8
 	})
 }
 
-func TestAdmin_ValidatesToken(t *testing.T) { // M8
+// Every management request requires a valid token with the Manage right (servicebus/M8).
+func TestAdmin_ValidatesToken(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createQueue(a, "q", nil)
 		later := w.hub.Now().Add(time.Hour)

@@ -10,7 +10,8 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-func TestUpdate_DetachesLinks(t *testing.T) { // D4
+// Updating an entity detaches its links and releases their resources before the response is sent (servicebus/D4).
+func TestUpdate_DetachesLinks(t *testing.T) {
 	for _, row := range []struct {
 		name   string
 		change func(w *world, a *admin.Client) error
@@ -27,7 +28,7 @@ func TestUpdate_DetachesLinks(t *testing.T) { // D4
 		t.Run(row.name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
 				a := w.management()
-				w.must(w.update(a, "tasks", 3)) // "the same update again" repeats this
+				w.must(w.update(a, "tasks", 3)) // the case "the same update again" repeats this update
 				p := w.plain()
 				p.authorize()
 				links := make(map[string]*amqp.Receiver)
@@ -72,7 +73,8 @@ func (w *world) wantDetached(err error, code, text string) {
 	}
 }
 
-func TestUpdate_ReleasesSessionBeforeDetach(t *testing.T) { // D4
+// Updating an entity detaches its links and releases their resources before the response is sent (servicebus/D4).
+func TestUpdate_ReleasesSessionBeforeDetach(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.sendSteps("a/1")
 		r := w.accept(w.client("worker-1"), "a")
@@ -107,7 +109,8 @@ func TestStatus_DisabledRejectsSendAndReceive(t *testing.T) {
 	})
 }
 
-func TestForward_RejectsReceiverOnSource(t *testing.T) { // B15
+// A forwarding queue sends every message to its destination, so it allows no receivers (broker/B15).
+func TestForward_RejectsReceiverOnSource(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		a := w.management()
 		_, err := a.CreateQueue(w.ctx, "way", &admin.CreateQueueOptions{Properties: &admin.QueueProperties{ForwardTo: new("Once")}})
@@ -126,7 +129,8 @@ func TestForward_RejectsReceiverOnSource(t *testing.T) { // B15
 	})
 }
 
-func TestDeadLetter_OnHeaderSizeExceeded(t *testing.T) { // B14
+// A message is dead-lettered if a settlement makes its properties exceed the size limit (broker/B14).
+func TestDeadLetter_OnHeaderSizeExceeded(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("tasks", "a")
 		c := w.client("worker-1")

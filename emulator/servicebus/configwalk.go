@@ -28,7 +28,8 @@ const (
 	officialMaxDelivery   = 10
 )
 
-// span holds the limits of a duration. least and most are the official emulator's, and never is Azure's maximum.
+// span holds the limits of a duration. The fields least and most are the official emulator's limits. The
+// field never is Azure's maximum.
 type span struct{ least, most, never time.Duration }
 
 var (

@@ -47,9 +47,9 @@ type connection struct {
 	repliers  map[string]*replier        // by reply-to address
 	links     map[*amqp.Link]*attachment // attached links
 	open      int                        // number of attached links, excluding $cbs
-	hadLink   bool                       // open has been above 0
-	linkless  time.Time                  // when open last became 0
-	tokenless time.Time                  // since when no token is valid; zero if one is
+	hadLink   bool                       // the connection has had a link other than $cbs
+	linkless  time.Time                  // when the last link other than $cbs was detached
+	tokenless time.Time                  // since when the connection has had no valid token; zero while it has one
 }
 
 var _ amqp.Handler = (*connection)(nil)

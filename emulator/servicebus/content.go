@@ -96,7 +96,7 @@ func parseMessage(hub *control.Hub, raw []byte) (*broker.Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Allocate both together, because a queue may hold a million messages.
+	// Allocate the message and its content together, because a queue may hold a million messages.
 	var made struct {
 		message broker.Message
 		content content
@@ -113,7 +113,8 @@ func parseMessage(hub *control.Hub, raw []byte) (*broker.Message, error) {
 		return nil, fmt.Errorf("properties: %w", err)
 	}
 	if properties.MessageID == nil && !hub.Off("servicebus.message-id") {
-		// Azure generates a missing ID. Clients also report no delivery count for a message without properties.
+		// Azure generates a MessageID if the sender set none. This also gives every message a properties
+		// section, without which clients report no delivery count.
 		properties.MessageID = rand.Text()
 		if c.properties, err = amqp.AppendProperties(nil, properties); err != nil {
 			return nil, fmt.Errorf("properties: %w", err)

@@ -17,7 +17,7 @@ const StandardCredits = 1000
 
 const managementCredits = 10 // to create, read, update or delete an entity or a rule
 
-// errThrottled has Azure's text.
+// errThrottled is the error for a throttled request, in Azure's wording.
 var errThrottled error = &refusedRequest{http.StatusTooManyRequests,
 	"The request was terminated because the entity is being throttled. Error code: 50009. Please wait 2 seconds and try again."}
 

@@ -26,7 +26,8 @@ func (w *world) receiveDeferred(r *azservicebus.Receiver, number int64) *azservi
 	return got[0]
 }
 
-func TestDefer_ReceivesOnlyBySequenceNumber(t *testing.T) { // B13
+// A deferred message can be received only by its sequence number (broker/B13).
+func TestDefer_ReceivesOnlyBySequenceNumber(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver(w.client("worker-1"), "tasks")
 		number := w.deferred(r, "a")
@@ -53,7 +54,9 @@ func TestDefer_ReceivesOnlyBySequenceNumber(t *testing.T) { // B13
 	})
 }
 
-func TestDefer_SettlementAndLockExpiry(t *testing.T) { // B3, B13
+// Only abandoning, deferring and lock expiry increment the delivery count (broker/B3). A deferred message stays
+// deferred if it is abandoned or its lock expires (broker/B13).
+func TestDefer_SettlementAndLockExpiry(t *testing.T) {
 	for _, row := range []struct {
 		name     string
 		do       func(w *world, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage)
@@ -94,7 +97,9 @@ func TestDefer_SettlementAndLockExpiry(t *testing.T) { // B3, B13
 	}
 }
 
-func TestDefer_DeadLettersAtMaxDeliveryCount(t *testing.T) { // B5, B13
+// A message is dead-lettered after MaxDelivery deliveries (broker/B5). Failed deliveries of a deferred message count
+// towards that limit (broker/B13).
+func TestDefer_DeadLettersAtMaxDeliveryCount(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
 		r := w.receiver(c, "tasks")
@@ -108,7 +113,8 @@ func TestDefer_DeadLettersAtMaxDeliveryCount(t *testing.T) { // B5, B13
 	})
 }
 
-func TestDefer_IgnoresTTL(t *testing.T) { // B9, B13
+// An ordinary message expires after its time to live (broker/B9). A deferred message does not expire (broker/B13).
+func TestDefer_IgnoresTTL(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver(w.client("worker-1"), "tasks")
 		number := w.deferred(r, "a")
@@ -120,7 +126,8 @@ func TestDefer_IgnoresTTL(t *testing.T) { // B9, B13
 	})
 }
 
-func TestDefer_ReceiveAndDelete(t *testing.T) { // B13
+// A deferred message can be received only by its sequence number (broker/B13).
+func TestDefer_ReceiveAndDelete(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
 		number := w.deferred(w.receiver(c, "tasks"), "a")
@@ -134,7 +141,9 @@ func TestDefer_ReceiveAndDelete(t *testing.T) { // B13
 	})
 }
 
-func TestDefer_RequiresSessionLock(t *testing.T) { // B11, B13
+// Only the receiver that has locked a session can use it (broker/B11). A deferred message can be received only by its
+// sequence number (broker/B13).
+func TestDefer_RequiresSessionLock(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.sendSteps("a/1", "a/2")
 		c := w.client("worker-1")

@@ -29,7 +29,8 @@ func order() *azservicebus.Message {
 	}
 }
 
-func TestRule_FiltersMessages(t *testing.T) { // R1 to R5, through the SDK
+// SQL and correlation filters select the right messages when they are created through the SDK (rule/R1 to R5).
+func TestRule_FiltersMessages(t *testing.T) {
 	filters := map[admin.RuleFilter]bool{
 		&admin.TrueFilter{}: true, &admin.FalseFilter{}: false,
 		&admin.CorrelationFilter{Subject: new("order")}: true,
@@ -126,7 +127,8 @@ func TestRule_ComparesDotNetTimes(t *testing.T) {
 	})
 }
 
-func TestRule_OneCopyPerActionAndOneForOtherMatches(t *testing.T) { // R8
+// An action modifies its own copy of the message, one statement at a time (rule/R8).
+func TestRule_OneCopyPerActionAndOneForOtherMatches(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createTopic(a, "t", "copies", "plain")
 		for name, r := range map[string]admin.CreateRuleOptions{
@@ -178,7 +180,8 @@ func TestRule_UnmatchedMessageIsDiscarded(t *testing.T) {
 	})
 }
 
-func TestRule_EvaluationErrorDeadLettersIfEnabled(t *testing.T) { // R7
+// A rule that cannot be evaluated for a message yields an error, not a mismatch (rule/R7).
+func TestRule_EvaluationErrorDeadLettersIfEnabled(t *testing.T) {
 	for kept, filter := range map[bool]string{true: "quantity / 0 = 1", false: "color - 1 = 0"} {
 		managed(t, func(t *testing.T, w *world, a *admin.Client) {
 			w.createTopic(a, "t")
@@ -207,7 +210,8 @@ func TestRule_EvaluationErrorDeadLettersIfEnabled(t *testing.T) { // R7
 	}
 }
 
-func TestRule_OversizedActionResultDeadLettersOriginal(t *testing.T) { // R7
+// A rule that cannot be evaluated for a message yields an error, not a mismatch (rule/R7).
+func TestRule_OversizedActionResultDeadLettersOriginal(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createTopic(a, "t", "plain")
 		w.createSubscription(a, "t", "s", &admin.TrueFilter{}, &admin.SQLAction{Expression: "SET more = large"})
@@ -227,7 +231,8 @@ func TestRule_OversizedActionResultDeadLettersOriginal(t *testing.T) { // R7
 	})
 }
 
-func TestRule_UpdateAppliesToNextMessage(t *testing.T) { // M10
+// A change to a subscription's rules applies from the next message, and detaches no links (servicebus/M10).
+func TestRule_UpdateAppliesToNextMessage(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createTopic(a, "t")
 		w.createSubscription(a, "t", "even", &admin.SQLFilter{Expression: "n % 2 = 0"}, nil)
@@ -273,7 +278,8 @@ func TestRule_UpdateAppliesToNextMessage(t *testing.T) { // M10
 	})
 }
 
-func TestRule_AppliesToScheduledMessageWhenDue(t *testing.T) { // M10
+// A scheduled message is filtered by the rules in effect when it is due (servicebus/M10).
+func TestRule_AppliesToScheduledMessageWhenDue(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createTopic(a, "t", "s")
 		c := w.client("sender")
@@ -288,7 +294,8 @@ func TestRule_AppliesToScheduledMessageWhenDue(t *testing.T) { // M10
 	})
 }
 
-func TestRule_RejectsInvalidExpression(t *testing.T) { // R6
+// An invalid expression is rejected when the rule is created, with the position of the error (rule/R6).
+func TestRule_RejectsInvalidExpression(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createTopic(a, "t", "s")
 		refused := func(r admin.RuleProperties, says string) {

@@ -51,7 +51,8 @@ var armers = map[string]func(w *world, rule []byte){
 	},
 }
 
-func TestFault_CatalogueHasDocumentedEffects(t *testing.T) { // D5
+// Every fault in testdata/faults.json has the effect on a client that the file specifies (servicebus/D5).
+func TestFault_CatalogueHasDocumentedEffects(t *testing.T) {
 	var examples []fault
 	d := json.NewDecoder(bytes.NewReader(faults))
 	d.DisallowUnknownFields()
@@ -139,8 +140,10 @@ func (w *world) connections(client string) (n int) {
 	return n
 }
 
+// An injected fault has its specified effect on a client (servicebus/D5).
+//
 // These faults are not in testdata/faults.json: a clock jump, an isolated client and a lost session lock.
-func TestFault_ClockJumpIsolationAndLostSessionLock(t *testing.T) { // D5
+func TestFault_ClockJumpIsolationAndLostSessionLock(t *testing.T) {
 	t.Run("the clock jumps over a lock", func(t *testing.T) {
 		inBubble(t, func(t *testing.T, w *world) {
 			w.send("tasks", "a")

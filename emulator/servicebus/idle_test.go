@@ -41,7 +41,8 @@ func (w *world) wantThere(a *admin.Client, when string, there bool, paths ...str
 	}
 }
 
-func TestAutoDelete_IdleQueue(t *testing.T) { // B17
+// An entity with AutoDeleteOnIdle is deleted, with its messages, after being idle for that long (broker/B17).
+func TestAutoDelete_IdleQueue(t *testing.T) {
 	c := servicebus.Config{Namespace: broker.Config{Queues: []broker.QueueConfig{
 		{Name: "q", AutoDelete: idle}, {Name: "unused", AutoDelete: idle}, {Name: "lasting"},
 		{Name: "on", AutoDelete: idle, ForwardTo: "lasting"},
@@ -108,7 +109,8 @@ func peekOnce(w *world, o *azservicebus.ReceiverOptions) error {
 	return r.Close(w.ctx)
 }
 
-func TestAutoDelete_IdleTopicAndSubscription(t *testing.T) { // B17
+// An entity with AutoDeleteOnIdle is deleted, with its messages, after being idle for that long (broker/B17).
+func TestAutoDelete_IdleTopicAndSubscription(t *testing.T) {
 	c := servicebus.Config{Namespace: broker.Config{Topics: []broker.TopicConfig{{
 		Name: "t", AutoDelete: 2 * idle,
 		Subscriptions: []broker.SubscriptionConfig{{Name: "a", AutoDelete: idle}, {Name: "b"}},
@@ -138,7 +140,8 @@ func TestAutoDelete_IdleTopicAndSubscription(t *testing.T) { // B17
 	})
 }
 
-func TestAutoDelete_MinimumIsFiveMinutes(t *testing.T) { // M3
+// The management API enforces Azure's limits (servicebus/M3).
+func TestAutoDelete_MinimumIsFiveMinutes(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		_, err := a.CreateQueue(w.ctx, "q", &admin.CreateQueueOptions{Properties: &admin.QueueProperties{AutoDeleteOnIdle: new("PT4M59S")}})
 		w.wantStatus(err, 400, "AutoDeleteOnIdle must be at least PT5M, is PT4M59S")

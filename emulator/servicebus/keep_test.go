@@ -47,7 +47,8 @@ func (w *world) told(call func() error) func() bool {
 	})
 }
 
-func TestJournal_ResponseWaitsForCommit(t *testing.T) { // B16
+// A restart restores only persisted operations, so a client must not see an operation earlier (broker/B16).
+func TestJournal_ResponseWaitsForCommit(t *testing.T) {
 	onPaper(t, func(t *testing.T, w *world, p *paper) {
 		c := w.client("worker-1")
 		s, r, a := w.sender(c, "tasks"), w.receiver(c, "tasks"), w.management()
@@ -87,7 +88,8 @@ func TestJournal_ResponseWaitsForCommit(t *testing.T) { // B16
 	})
 }
 
-func TestJournal_DeliveryWaitsForCommit(t *testing.T) { // B16
+// A restart restores only persisted operations, so a client must not see an operation earlier (broker/B16).
+func TestJournal_DeliveryWaitsForCommit(t *testing.T) {
 	for name, mode := range map[string]azservicebus.ReceiveMode{"locked": azservicebus.ReceiveModePeekLock, "deleted": azservicebus.ReceiveModeReceiveAndDelete} {
 		t.Run(name, func(t *testing.T) {
 			onPaper(t, func(t *testing.T, w *world, p *paper) {
@@ -211,7 +213,8 @@ func (w *world) again(c servicebus.Config) {
 	})
 }
 
-func TestJournal_RestartRestoresState(t *testing.T) { // B16
+// After a restart, the namespace reflects the last persisted operation (broker/B16).
+func TestJournal_RestartRestoresState(t *testing.T) {
 	config := usual
 	config.Data = t.TempDir()
 	full := &azservicebus.Message{

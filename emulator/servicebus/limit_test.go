@@ -18,7 +18,8 @@ func large(id string) *azservicebus.Message {
 	return m
 }
 
-func TestSend_RejectedWhileEntityIsFull(t *testing.T) { // B6
+// A batch is enqueued completely or not at all (broker/B6).
+func TestSend_RejectedWhileEntityIsFull(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
 		s := w.sender(c, "small")
@@ -38,7 +39,8 @@ func TestSend_RejectedWhileEntityIsFull(t *testing.T) { // B6
 	})
 }
 
-func TestTTL_ShorterAppliesUnlessLocked(t *testing.T) { // B9
+// An expired message is never delivered, unless it was locked before it expired (broker/B9).
+func TestTTL_ShorterAppliesUnlessLocked(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
 		s, r := w.sender(c, "tasks"), w.receiver(c, "tasks") // TTL of one hour, then dead-lettered

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-func TestRule_AddRemoveAndListOverAMQP(t *testing.T) { // B10
+// A topic delivers a message to all matching subscriptions atomically (broker/B10).
+func TestRule_AddRemoveAndListOverAMQP(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		p := w.plain()
 		p.authorize()

@@ -215,7 +215,7 @@ func (r *receiver) drained() {
 		r.begin(reservation)
 	}
 	if r.unsent.Load() > 0 {
-		return // deliver completes the drain after the last of them is sent
+		return // deliver completes the drain once the last unsent delivery has been sent
 	}
 	r.connection.log("drain", r.link.Drained())
 }

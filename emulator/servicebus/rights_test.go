@@ -22,7 +22,8 @@ func signedBy(key string) string {
 	return strings.Replace(connectionString, servicebus.DefaultKeyName, key, 1)
 }
 
-func TestAuth_EnforcesKeyRights(t *testing.T) { // D1
+// Every link and request requires a valid token with the necessary right (servicebus/D1).
+func TestAuth_EnforcesKeyRights(t *testing.T) {
 	send := func(w *world, c *azservicebus.Client) error {
 		return w.sender(c, "tasks").SendMessage(w.ctx, message("b"), nil)
 	}
@@ -41,7 +42,7 @@ func TestAuth_EnforcesKeyRights(t *testing.T) { // D1
 	for _, row := range []struct {
 		key, what string
 		do        func(*world, *azservicebus.Client) error
-		need      string // the missing claim; empty for success
+		need      string // the access right that the key lacks; empty for success
 	}{
 		{"SendOnly", "send", send, ""},
 		{"SendOnly", "schedule", schedule, ""},
@@ -71,8 +72,10 @@ func TestAuth_EnforcesKeyRights(t *testing.T) { // D1
 	}
 }
 
-// Either Send or Listen allows attaching to $management, so each operation must check its own claim.
-func TestAuth_ManagementOperationRequiresItsClaim(t *testing.T) { // D1
+// Every link and request requires a valid token with the necessary right (servicebus/D1).
+//
+// Either Send or Listen allows attaching to $management, so each operation must check its own right.
+func TestAuth_ManagementOperationRequiresItsClaim(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		for _, row := range []struct {
 			key, operation string
@@ -104,7 +107,8 @@ func (i identity) GetToken(context.Context, policy.TokenRequestOptions) (azcore.
 	return azcore.AccessToken{Token: string(i), ExpiresOn: time.Now().Add(time.Hour)}, nil
 }
 
-func TestAuth_JWTUsesTokenCheck(t *testing.T) { // D1
+// Every link and request requires a valid token with the necessary right (servicebus/D1).
+func TestAuth_JWTUsesTokenCheck(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		client := func(token string) *azservicebus.Client {
 			c, err := azservicebus.NewClient("localhost", identity(token), &azservicebus.ClientOptions{
@@ -136,7 +140,8 @@ func (w *world) linkError(r *amqp.Receiver) *amqp.Error {
 	return ended.RemoteErr
 }
 
-func TestAuth_TokenExpiryDetachesLink(t *testing.T) { // D2
+// A link is detached when the last token that covers it expires (servicebus/D2).
+func TestAuth_TokenExpiryDetachesLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		p := w.plain()
 		status, text := p.putToken("servicebus.windows.net:sastoken", token("amqp://localhost", w.hub.Now().Add(5*time.Minute)), "")
@@ -161,7 +166,8 @@ func TestAuth_TokenExpiryDetachesLink(t *testing.T) { // D2
 	})
 }
 
-func TestAuth_RenewedTokenRetainsLink(t *testing.T) { // D2
+// A link is detached when the last token that covers it expires (servicebus/D2).
+func TestAuth_RenewedTokenRetainsLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		p := w.plain()
 		p.authorize()
@@ -187,7 +193,8 @@ func (p *plain) closed() error {
 	return err
 }
 
-func TestAuth_ClosesConnectionWithoutToken(t *testing.T) { // D2
+// A connection without a valid token is closed after 20 seconds (servicebus/D2).
+func TestAuth_ClosesConnectionWithoutToken(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		start := time.Now()
 		w.wantCondition(w.plain().closed(), amqp.ErrCondConnectionForced, "no valid token")
@@ -197,7 +204,8 @@ func TestAuth_ClosesConnectionWithoutToken(t *testing.T) { // D2
 	})
 }
 
-func TestIdleTimeout_DetachesLink(t *testing.T) { // D3
+// An idle link is detached after ten minutes (servicebus/D3).
+func TestIdleTimeout_DetachesLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		p := w.plain()
 		p.authorize()
@@ -208,7 +216,7 @@ func TestIdleTimeout_DetachesLink(t *testing.T) { // D3
 		w.send("tasks", "a") // a delivery resets the idle time
 		m, err := r.Receive(w.ctx, nil)
 		w.must(err)
-		w.must(r.AcceptMessage(w.ctx, m)) // so does a settlement
+		w.must(r.AcceptMessage(w.ctx, m)) // a settlement also resets the idle time
 		e := w.linkError(r)
 		if e.Condition != amqp.ErrCondDetachForced || !strings.Contains(e.Description, "IdleTimerExpired: Idle timeout: 00:10:00.") {
 			t.Errorf("ended with %v", e)
@@ -219,9 +227,11 @@ func TestIdleTimeout_DetachesLink(t *testing.T) { // D3
 	})
 }
 
+// An idle link is detached after ten minutes (servicebus/D3).
+//
 // A worker with a slow handler only renews its lock. Those $management requests must keep its receiver link
 // attached.
-func TestIdleTimeout_ResetByAssociatedRequests(t *testing.T) { // D3
+func TestIdleTimeout_ResetByAssociatedRequests(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("tasks", "a")
 		c := w.client("worker-1")
@@ -242,7 +252,9 @@ func TestIdleTimeout_ResetByAssociatedRequests(t *testing.T) { // D3
 	})
 }
 
-func TestIdleTimeout_ClosesConnectionWithoutLinks(t *testing.T) { // D3
+// A connection without links to entities is closed after five minutes, or one minute if it never had any
+// (servicebus/D3).
+func TestIdleTimeout_ClosesConnectionWithoutLinks(t *testing.T) {
 	for _, row := range []struct {
 		name  string
 		had   bool // the connection once had a link to an entity

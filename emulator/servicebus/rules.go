@@ -245,7 +245,6 @@ func tierMessage(tier string) int {
 }
 
 // writtenDuration formats d for a description. It returns nil for zero, so that validation fills in the default.
-
 func writtenDuration(d time.Duration) *string {
 	if d == 0 {
 		return nil

@@ -15,7 +15,8 @@ func byToken(m *azservicebus.ReceivedMessage) *azservicebus.ReceivedMessage {
 	return &azservicebus.ReceivedMessage{LockToken: m.LockToken}
 }
 
-func TestDeliveryCount_HeaderStartsAtZero(t *testing.T) { // B3
+// The delivery count in the AMQP header starts at 0 (broker/B3).
+func TestDeliveryCount_HeaderStartsAtZero(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("tasks", "a")
 		if m := w.receive(w.receiver(w.client("worker-1"), "tasks")); m.RawAMQPMessage.Header.DeliveryCount != 0 || m.DeliveryCount != 1 {
@@ -24,12 +25,14 @@ func TestDeliveryCount_HeaderStartsAtZero(t *testing.T) { // B3
 	})
 }
 
+// Releasing a message does not increment its delivery count (broker/B3).
+//
 // The SDK automatically releases messages that arrive after ReceiveMessages has returned.
-func TestDeliveryCount_UnchangedByRelease(t *testing.T) { // B3
+func TestDeliveryCount_UnchangedByRelease(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver(w.client("worker-1"), "tasks")
 		w.send("tasks", "a")
-		got, err := r.ReceiveMessages(w.ctx, 10, nil) // nine credits remain; each causes one release
+		got, err := r.ReceiveMessages(w.ctx, 10, nil) // leaves nine credits, so the SDK releases the next nine deliveries
 		w.must(err)
 		if len(got) != 1 {
 			t.Fatalf("received %d messages, want 1", len(got))
@@ -52,7 +55,8 @@ func TestDeliveryCount_UnchangedByRelease(t *testing.T) { // B3
 	})
 }
 
-func TestDeliveryCount_UnchangedInDeadLetterQueue(t *testing.T) { // B3
+// The delivery count never changes in a dead-letter queue (broker/B3).
+func TestDeliveryCount_UnchangedInDeadLetterQueue(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("tasks", "a")
 		c := w.client("worker-1")
@@ -73,7 +77,9 @@ func TestDeliveryCount_UnchangedInDeadLetterQueue(t *testing.T) { // B3
 	})
 }
 
-func TestDeliveryCount_RetainedOnDeadLetter(t *testing.T) { // B3, B5
+// Dead-lettering does not increment the delivery count (broker/B3). A message is dead-lettered after MaxDelivery
+// deliveries (broker/B5).
+func TestDeliveryCount_RetainedOnDeadLetter(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("tasks", "a")
 		c := w.client("worker-1")
@@ -86,7 +92,9 @@ func TestDeliveryCount_RetainedOnDeadLetter(t *testing.T) { // B3, B5
 	})
 }
 
-func TestDeadLetter_BrokerSetsReasonAndDescription(t *testing.T) { // B5, B9
+// A message is dead-lettered after MaxDelivery deliveries (broker/B5). An expired message is never delivered, unless it
+// was locked before it expired (broker/B9).
+func TestDeadLetter_BrokerSetsReasonAndDescription(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
 		s, r, d := w.sender(c, "tasks"), w.receiver(c, "tasks"), w.deadLetters(c, "tasks")
@@ -112,7 +120,8 @@ func TestDeadLetter_BrokerSetsReasonAndDescription(t *testing.T) { // B5, B9
 	})
 }
 
-func TestReceive_RedeliveryPreservesOrder(t *testing.T) { // B4
+// A message that becomes available again keeps its position in the queue (broker/B4).
+func TestReceive_RedeliveryPreservesOrder(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		back func(w *world) // receives message "a" and returns it to the queue
@@ -156,9 +165,11 @@ func TestReceive_RedeliveryPreservesOrder(t *testing.T) { // B4
 	}
 }
 
+// A settlement or renewal with a stale lock token is rejected and changes nothing (broker/B2).
+//
 // If a settlement with an expired lock succeeded, two workers would each believe that they had settled the
 // message.
-func TestLock_RejectsStaleSettlement(t *testing.T) { // B2
+func TestLock_RejectsStaleSettlement(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("tasks", "a")
 		r := w.receiver(w.client("worker-1"), "tasks")
@@ -174,7 +185,8 @@ func TestLock_RejectsStaleSettlement(t *testing.T) { // B2
 	})
 }
 
-func TestLock_SurvivesLinkClose(t *testing.T) { // B1
+// Only settlement or expiry releases a message's lock (broker/B1).
+func TestLock_SurvivesLinkClose(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("tasks", "a")
 		c := w.client("worker-1")
@@ -191,7 +203,8 @@ func TestLock_SurvivesLinkClose(t *testing.T) { // B1
 	})
 }
 
-func TestDefer_DeliveryHasLockToken(t *testing.T) { // B13
+// A deferred message is received with a new lock (broker/B13).
+func TestDefer_DeliveryHasLockToken(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver(w.client("worker-1"), "tasks")
 		m := w.receiveDeferred(r, w.deferred(r, "a"))

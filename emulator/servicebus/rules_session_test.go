@@ -6,12 +6,13 @@ import (
 	"time"
 )
 
-func TestSession_ReceivesOnlyItsOwnMessages(t *testing.T) { // B11
+// One receiver at a time locks a session, and receives only that session's messages, in order (broker/B11).
+func TestSession_ReceivesOnlyItsOwnMessages(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
 		r := w.accept(c, "a")
 		w.sendSteps("b/1")
-		ctx, cancel := context.WithTimeout(w.ctx, 30*time.Second) // half of the lock
+		ctx, cancel := context.WithTimeout(w.ctx, 30*time.Second) // half of the lock duration
 		defer cancel()
 		if got, _ := r.ReceiveMessages(ctx, 1, nil); len(got) != 0 {
 			t.Fatalf("the receiver of session a got %s of session %s", got[0].MessageID, *got[0].SessionID)

@@ -25,7 +25,8 @@ func (w *world) peek(r *azservicebus.Receiver) []*azservicebus.ReceivedMessage {
 	return got
 }
 
-func TestTTL_ExpiredMessageIsNotDelivered(t *testing.T) { // B9
+// An expired message is never delivered, unless it was locked before it expired (broker/B9).
+func TestTTL_ExpiredMessageIsNotDelivered(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
 		s, r := w.sender(c, "Once"), w.receiver(c, "Once")
@@ -41,7 +42,8 @@ func TestTTL_ExpiredMessageIsNotDelivered(t *testing.T) { // B9
 	})
 }
 
-func TestTTL_CappedByEntity(t *testing.T) { // B9
+// An expired message is never delivered, unless it was locked before it expired (broker/B9).
+func TestTTL_CappedByEntity(t *testing.T) {
 	c := servicebus.Config{Namespace: broker.Config{
 		Queues: []broker.QueueConfig{{Name: "short", TimeToLive: 10 * time.Minute}},
 		Topics: []broker.TopicConfig{{Name: "news", TimeToLive: 10 * time.Minute, Subscriptions: []broker.SubscriptionConfig{{Name: "reader"}}}},
@@ -64,7 +66,8 @@ func TestTTL_CappedByEntity(t *testing.T) { // B9
 	})
 }
 
-func TestTTL_LockedMessageDoesNotExpire(t *testing.T) { // B9
+// An expired message is never delivered, unless it was locked before it expired (broker/B9).
+func TestTTL_LockedMessageDoesNotExpire(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
 		s, r := w.sender(c, "tasks"), w.receiver(c, "tasks")
@@ -85,7 +88,8 @@ func TestTTL_LockedMessageDoesNotExpire(t *testing.T) { // B9
 	})
 }
 
-func TestTTL_DeadLettersDoNotExpire(t *testing.T) { // B9
+// Dead letters never expire (broker/B9).
+func TestTTL_DeadLettersDoNotExpire(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
 		w.must(w.sender(c, "tasks").SendMessage(w.ctx, mortal("a", time.Minute), nil))
@@ -98,7 +102,8 @@ func TestTTL_DeadLettersDoNotExpire(t *testing.T) { // B9
 	})
 }
 
-func TestDuplicateDetection_CoversScheduledMessages(t *testing.T) { // B7
+// A scheduled message is checked for duplicates when it is scheduled, and again when it is due (broker/B7).
+func TestDuplicateDetection_CoversScheduledMessages(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
 		s, r := w.sender(c, "Once"), w.receiver(c, "Once")
@@ -125,7 +130,8 @@ func TestDuplicateDetection_CoversScheduledMessages(t *testing.T) { // B7
 	})
 }
 
-func TestSchedule_NotDeliveredUntilDue(t *testing.T) { // B8
+// A scheduled message is invisible to receivers until it is due (broker/B8).
+func TestSchedule_NotDeliveredUntilDue(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
 		s, r := w.sender(c, "tasks"), w.receiver(c, "tasks")
@@ -142,7 +148,8 @@ func TestSchedule_NotDeliveredUntilDue(t *testing.T) { // B8
 	})
 }
 
-func TestSchedule_ActivationAssignsNewSequenceNumber(t *testing.T) { // B8
+// A scheduled message gets a new sequence number when it is due (broker/B8).
+func TestSchedule_ActivationAssignsNewSequenceNumber(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
 		s, r := w.sender(c, "tasks"), w.receiver(c, "tasks")
@@ -165,7 +172,8 @@ func TestSchedule_ActivationAssignsNewSequenceNumber(t *testing.T) { // B8
 	})
 }
 
-func TestSchedule_CancelledMessageIsNotDelivered(t *testing.T) { // B8
+// A scheduled message is invisible to receivers until it is due (broker/B8).
+func TestSchedule_CancelledMessageIsNotDelivered(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
 		s, r := w.sender(c, "tasks"), w.receiver(c, "tasks")

@@ -66,7 +66,8 @@ func (w *world) inSubscription(topic, name string) map[string]*azservicebus.Rece
 	return found
 }
 
-func TestRule_SubscriptionsReceiveOnlyMatches(t *testing.T) { // B10
+// A topic delivers a message to all matching subscriptions atomically (broker/B10).
+func TestRule_SubscriptionsReceiveOnlyMatches(t *testing.T) {
 	inBubbleOfPaints(t, func(t *testing.T, w *world) {
 		for name, want := range map[string][]string{
 			"all": {"red", "Red", "blue", "unmeasured"}, "red": {"red"}, "large": {"red", "blue"},
@@ -84,7 +85,9 @@ func TestRule_SubscriptionsReceiveOnlyMatches(t *testing.T) { // B10
 	})
 }
 
-func TestDuplicateDetection_PrecedesTopicFanOut(t *testing.T) { // B7, B10
+// A MessageID is enqueued only once within the duplicate detection window (broker/B7). A topic delivers a message to
+// all matching subscriptions atomically (broker/B10).
+func TestDuplicateDetection_PrecedesTopicFanOut(t *testing.T) {
 	c := servicebus.Config{Namespace: broker.Config{Topics: []broker.TopicConfig{{
 		Name: "news", DetectDuplicates: true, Subscriptions: []broker.SubscriptionConfig{{Name: "one"}, {Name: "two"}},
 	}}}}
@@ -101,7 +104,8 @@ func TestDuplicateDetection_PrecedesTopicFanOut(t *testing.T) { // B7, B10
 	})
 }
 
-func TestRule_ActionChangesOnlyItsCopy(t *testing.T) { // B10
+// A topic delivers a message to all matching subscriptions atomically (broker/B10).
+func TestRule_ActionChangesOnlyItsCopy(t *testing.T) {
 	inBubbleOfPaints(t, func(t *testing.T, w *world) {
 		if m := w.inSubscription("paints", "large")["blue"]; m == nil || m.ApplicationProperties["priority"] != "high" {
 			t.Errorf("the copy of the rule is %+v", m)
@@ -112,7 +116,8 @@ func TestRule_ActionChangesOnlyItsCopy(t *testing.T) { // B10
 	})
 }
 
-func TestForward_SetsEnqueuedSequenceNumber(t *testing.T) { // B15
+// A forwarded message records its original sequence number (broker/B15).
+func TestForward_SetsEnqueuedSequenceNumber(t *testing.T) {
 	c := servicebus.Config{Namespace: broker.Config{Queues: []broker.QueueConfig{{Name: "in", ForwardTo: "out"}, {Name: "out"}}}}
 	inBubbleOf(t, c, func(t *testing.T, w *world) {
 		w.send("out", "a", "b")
@@ -127,7 +132,8 @@ func TestForward_SetsEnqueuedSequenceNumber(t *testing.T) { // B15
 	})
 }
 
-func TestForward_LimitedToFourHops(t *testing.T) { // B15
+// A message is dead-lettered instead of being forwarded a fifth time (broker/B15).
+func TestForward_LimitedToFourHops(t *testing.T) {
 	var c servicebus.Config
 	for n := range 6 {
 		q := broker.QueueConfig{Name: fmt.Sprint("q", n)}
@@ -154,7 +160,8 @@ func TestForward_LimitedToFourHops(t *testing.T) { // B15
 	})
 }
 
-func TestForward_DeadLettersRetainReason(t *testing.T) { // B15
+// A dead letter is forwarded with its dead-letter reason (broker/B15).
+func TestForward_DeadLettersRetainReason(t *testing.T) {
 	c := servicebus.Config{Namespace: broker.Config{Queues: []broker.QueueConfig{
 		{Name: "work", MaxDelivery: 1, ForwardDeadLettersTo: "graves"}, {Name: "graves"},
 	}}}

@@ -45,7 +45,8 @@ func (w *world) acceptNext(c *azservicebus.Client) *azservicebus.SessionReceiver
 	return r
 }
 
-func TestSession_DeliversInOrderToOneReceiver(t *testing.T) { // B11
+// One receiver at a time locks a session, and receives only that session's messages, in order (broker/B11).
+func TestSession_DeliversInOrderToOneReceiver(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.sendSteps("a/1", "b/1", "a/2", "b/2", "a/3")
 		one, two := w.accept(w.client("worker-1"), "b"), w.acceptNext(w.client("worker-2"))
@@ -67,7 +68,8 @@ func TestSession_DeliversInOrderToOneReceiver(t *testing.T) { // B11
 	})
 }
 
-func TestSession_RejectsSecondReceiver(t *testing.T) { // B11
+// Only the receiver that has locked a session can use it (broker/B11).
+func TestSession_RejectsSecondReceiver(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.accept(w.client("worker-1"), "a")
 		_, err := w.client("worker-2").AcceptSessionForQueue(w.ctx, "steps", "a", nil)
@@ -77,7 +79,8 @@ func TestSession_RejectsSecondReceiver(t *testing.T) { // B11
 	})
 }
 
-func TestSession_OnlyLockExpiryCountsDelivery(t *testing.T) { // B12
+// When a session's lock expires, each message locked under it counts as a failed delivery (broker/B12).
+func TestSession_OnlyLockExpiryCountsDelivery(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		end  func(w *world, c *azservicebus.Client, r *azservicebus.SessionReceiver)
@@ -113,7 +116,8 @@ func TestSession_OnlyLockExpiryCountsDelivery(t *testing.T) { // B12
 	}
 }
 
-func TestSession_RenewExtendsLock(t *testing.T) { // B12
+// When a session's lock expires, each message locked under it counts as a failed delivery (broker/B12).
+func TestSession_RenewExtendsLock(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.sendSteps("a/1")
 		r := w.accept(w.client("worker-1"), "a")
@@ -132,7 +136,9 @@ func TestSession_RenewExtendsLock(t *testing.T) { // B12
 	})
 }
 
-func TestSession_RejectsSettlementAfterLockLoss(t *testing.T) { // B2, B12
+// A settlement or renewal with a stale lock token is rejected and changes nothing (broker/B2). When a session's lock
+// expires, each message locked under it counts as a failed delivery (broker/B12).
+func TestSession_RejectsSettlementAfterLockLoss(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.sendSteps("a/1")
 		r := w.accept(w.client("worker-1"), "a")
@@ -178,8 +184,8 @@ func TestSession_AcceptNextWaitsForClientTimeout(t *testing.T) {
 	})
 }
 
-// After a waiting client gives up, the session must go to the next client that requests one.
-func TestSession_NotGrantedAfterClientGivesUp(t *testing.T) { // B11
+// After a waiting client gives up, the session must go to the next client that requests one (broker/B11).
+func TestSession_NotGrantedAfterClientGivesUp(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		p := w.plain()
 		p.authorize()
@@ -233,7 +239,8 @@ func TestSession_RejectsMismatchedReceiver(t *testing.T) {
 	})
 }
 
-func TestSession_MissingIDRejectsWholeBatch(t *testing.T) { // B6
+// A batch is enqueued completely or not at all (broker/B6).
+func TestSession_MissingIDRejectsWholeBatch(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		s := w.sender(w.client("sender"), "steps")
 		w.wantCondition(s.SendMessage(w.ctx, message("a"), nil), amqp.ErrCondNotAllowed, "The SessionId was not set on a message")
@@ -337,8 +344,8 @@ func TestSession_ListsByMessagesOrState(t *testing.T) {
 	})
 }
 
-// The session that has waited longest is accepted next, so that a busy session cannot starve the others.
-func TestSession_AcceptNextRotates(t *testing.T) { // B11
+// The session that has waited longest is accepted next, so that a busy session cannot starve the others (broker/B11).
+func TestSession_AcceptNextRotates(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.sendSteps("a/1", "a/2", "b/1", "c/1", "b/2")
 		c := w.client("worker-1")

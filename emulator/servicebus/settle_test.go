@@ -216,7 +216,7 @@ func TestLock_SurvivesConnectionClose(t *testing.T) {
 		if e := w.event("settled", "a"); e.Client != "worker-2" || e.Disposition != "completed" {
 			t.Errorf("settlement recorded as %+v", e)
 		}
-		again := w.receive(second) // b, when its lock has expired
+		again := w.receive(second) // waits until the lock of message b has expired
 		if again.MessageID != "b" || again.DeliveryCount != 2 {
 			t.Errorf("received %s, delivery %d", again.MessageID, again.DeliveryCount)
 		}

@@ -301,7 +301,8 @@ func TestBatch_OneBadMessageEnqueuesNone(t *testing.T) {
 	})
 }
 
-func TestSend_AcceptsPresettledTransfer(t *testing.T) { // package amqp tests that no response is sent
+// A pre-settled message is enqueued. Package amqp tests that it gets no response.
+func TestSend_AcceptsPresettledTransfer(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		p := w.plain()
 		p.authorize()

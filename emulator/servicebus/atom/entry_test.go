@@ -79,7 +79,9 @@ func decoded(t *testing.T, document []byte, kind atom.Description) atom.Descript
 	return d
 }
 
-func TestDecode_RoundTripsExceptReadOnlyFields(t *testing.T) { // A1, A3
+// Encoding and decoding preserve a description (atom/A1). Decoding discards read-only elements, such as counts and
+// timestamps (atom/A3).
+func TestDecode_RoundTripsExceptReadOnlyFields(t *testing.T) {
 	always := []string{"CreatedAt", "UpdatedAt", "AccessedAt", "EntityAvailabilityStatus", "CountDetails"}
 	for _, row := range []struct {
 		kind     atom.Description
@@ -106,7 +108,8 @@ func TestDecode_RoundTripsExceptReadOnlyFields(t *testing.T) { // A1, A3
 	}
 }
 
-func TestDecode_OmittedElementsAreNil(t *testing.T) { // A2
+// An omitted element decodes as nil, so that callers can distinguish it from a zero value (atom/A2).
+func TestDecode_OmittedElementsAreNil(t *testing.T) {
 	for _, d := range empty() {
 		got := decoded(t, encoded(t, d), d)
 		if want := fresh(d); !reflect.DeepEqual(got, want) {
@@ -125,7 +128,8 @@ func by(t *testing.T, name string) []byte {
 	return document
 }
 
-func TestDecode_AcceptsAnyOrderPrefixAndUnknownElements(t *testing.T) { // A4
+// Elements may have any order and any namespace prefix, and unknown elements are ignored (atom/A4).
+func TestDecode_AcceptsAnyOrderPrefixAndUnknownElements(t *testing.T) {
 	var q atom.Queue
 	if err := atom.Decode(by(t, "queue.xml"), &q); err != nil {
 		t.Fatal(err)
@@ -157,7 +161,8 @@ func TestDecode_AcceptsAnyOrderPrefixAndUnknownElements(t *testing.T) { // A4
 	}
 }
 
-func TestEncode_MatchesAzureFormat(t *testing.T) { // A5
+// Elements are encoded with Azure's order and prefixes, because some clients depend on them (atom/A5).
+func TestEncode_MatchesAzureFormat(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 678_900_000, time.FixedZone("east", 3600))
 	entry := atom.Entry{ID: "https://n/q", Title: "q", Author: "n", Published: at, Updated: at, Description: &atom.Queue{
 		LockDuration: new("PT1M"), RequiresSession: new(false), CountDetails: &atom.Counts{Active: 1, DeadLetters: 2, Scheduled: 3, TransferringDeadLetters: 4}, AccessedAt: new(atom.Time(time.Time{})),
@@ -235,7 +240,8 @@ var broken = map[string]string{
 	"<entry><content><QueueDescription><RequiresSession>maybe</RequiresSession></QueueDescription>": "invalid syntax",
 }
 
-func TestDecode_ReportsCauseOfMalformedDocument(t *testing.T) { // A6
+// A malformed document produces an error that gives the cause (atom/A6).
+func TestDecode_ReportsCauseOfMalformedDocument(t *testing.T) {
 	for document, want := range broken {
 		if err := atom.Decode([]byte(document), &atom.Queue{}); !errors.Is(err, atom.ErrDocument) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v; want %q", document, err, want)

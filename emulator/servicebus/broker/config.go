@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Azure's defaults and limits. The defaults apply to zero configuration fields.
+// Azure's defaults and limits. A default applies if its configuration field is zero.
 const (
 	defaultLock        = time.Minute
 	defaultMaxDelivery = 10

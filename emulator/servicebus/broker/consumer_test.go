@@ -70,7 +70,8 @@ func TestConsumer_WokenByNewMessage(t *testing.T) {
 	})
 }
 
-func TestTopic_CopiesToEverySubscription(t *testing.T) { // B10
+// A topic delivers a message to all matching subscriptions atomically (broker/B10).
+func TestTopic_CopiesToEverySubscription(t *testing.T) {
 	config := Config{Topics: []TopicConfig{{
 		Name: "Task-Events", TimeToLive: time.Minute, DetectDuplicates: true,
 		Subscriptions: []SubscriptionConfig{{Name: "One", TimeToLive: time.Hour}, {Name: "two"}},
@@ -98,7 +99,8 @@ func TestTopic_CopiesToEverySubscription(t *testing.T) { // B10
 	})
 }
 
-func TestTopic_RequiresQuotaForAllCopies(t *testing.T) { // B10
+// A topic delivers a message to all matching subscriptions atomically (broker/B10).
+func TestTopic_RequiresQuotaForAllCopies(t *testing.T) {
 	config := Config{Topics: []TopicConfig{{Name: "events", MaxSize: 150, Subscriptions: []SubscriptionConfig{{Name: "one"}, {Name: "two"}}}}}
 	bubble(t, config, func(t *testing.T, r *rig) {
 		topic, err := r.ns.Find("events")

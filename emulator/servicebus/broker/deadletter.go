@@ -58,7 +58,8 @@ func (q *Queue) move(e *entry, reason, client string, delivery int) {
 	dead.beginInner()
 	defer dead.endInner()
 	for !dead.shelf.insert(moved) {
-		// An older data directory numbers dead letters separately, so the number can be in use.
+		// The sequence number is in use, so assign a new one. This happens with a data directory from an older
+		// version, which numbered dead letters separately.
 		q.sequence++
 		moved.seq = q.sequence
 	}

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-func TestDeadLetter_KeepsSequenceNumber(t *testing.T) { // B5
+// A message that is dead-lettered keeps its sequence number (broker/B5).
+func TestDeadLetter_KeepsSequenceNumber(t *testing.T) {
 	const dead = "tasks" + DeadLetterSuffix
 	for seed := range uint64(20) {
 		bubble(t, tasks(nil), func(t *testing.T, r *rig) {
@@ -31,7 +32,8 @@ func TestDeadLetter_KeepsSequenceNumber(t *testing.T) { // B5
 	}
 }
 
-func TestDeadLetter_KeepsOlderOneWithSameNumber(t *testing.T) { // B5
+// Dead-lettering a message never replaces an older dead letter with the same sequence number (broker/B5).
+func TestDeadLetter_KeepsOlderOneWithSameNumber(t *testing.T) {
 	bubble(t, tasks(nil), func(t *testing.T, r *rig) {
 		const dead = "tasks" + DeadLetterSuffix
 		r.queue(dead).refill(&Contents{Messages: []Stored{{Message: ids("old")[0], SequenceNumber: 1, TimeToLive: Forever}}})

@@ -16,15 +16,15 @@ const TransferSuffix = "/$Transfer" + DeadLetterSuffix
 
 // passage describes the origin of a message that arrives in a queue.
 type passage struct {
-	client  string         // the sender; empty for the broker
+	client  string         // the client that sent the message; empty if the broker moved it
 	hops    int            // number of times it was forwarded
 	number  int64          // sequence number in the first entity; 0 if it was not forwarded
 	source  string         // the path it was dead-lettered from
 	changes map[string]any // application properties set since it was sent
 }
 
-// send adds a message to the outbox, from which the timekeeper forwards it. Consumers cannot receive it
-// there.
+// send adds a message to q.outbox, the list of messages that the timekeeper goroutine will forward.
+// Consumers cannot receive a message in that list.
 func (q *Queue) send(e *entry) {
 	e.state = Forwarding
 	q.setDeadline(e, time.Time{})
@@ -41,8 +41,8 @@ func (q *Queue) divert() {
 	}
 }
 
-// forward sends every message in the outbox to its destination. The timekeeper calls it without holding a
-// lock. Two queues may forward to each other, so their mutexes must never be held together.
+// forward sends every message that awaits forwarding to its destination. The timekeeper goroutine calls it
+// without holding a lock. Two queues may forward to each other, so their mutexes must never be held together.
 func (q *Queue) forward() {
 	for q.forwardNext() {
 	}
@@ -61,7 +61,7 @@ func (q *Queue) forwardNext() bool {
 	return true
 }
 
-// nextToForward removes the next message from the outbox and returns it with its origin and destination.
+// nextToForward removes the next message that awaits forwarding, and returns it with its origin and destination.
 func (q *Queue) nextToForward() (*entry, *Message, passage, string) {
 	q.mu.Lock()
 	defer q.endInner()
@@ -87,7 +87,7 @@ func (q *Queue) nextToForward() (*entry, *Message, passage, string) {
 	return nil, nil, passage{}, ""
 }
 
-// carry enqueues a forwarded message in the entity at path to, subject to that entity's status and limits.
+// carry enqueues a forwarded message in its destination, subject to that entity's status and limits.
 func (n *Namespace) carry(to string, m *Message, p passage) error {
 	e, err := n.Find(to)
 	if err != nil {

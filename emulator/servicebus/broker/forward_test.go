@@ -22,7 +22,8 @@ func chain(names ...string) Config {
 	return c
 }
 
-func TestForward_KeepsOriginalSequenceNumber(t *testing.T) { // B15
+// A forwarded message records its original sequence number (broker/B15).
+func TestForward_KeepsOriginalSequenceNumber(t *testing.T) {
 	bubble(t, chain("a", "b", "c"), func(t *testing.T, r *rig) {
 		r.send("c", ids("before")...)
 		r.send("a", ids("one", "two")...)
@@ -41,7 +42,8 @@ func TestForward_KeepsOriginalSequenceNumber(t *testing.T) { // B15
 	})
 }
 
-func TestForward_DeadLettersAfterFourHops(t *testing.T) { // B15
+// A message is dead-lettered instead of being forwarded a fifth time (broker/B15).
+func TestForward_DeadLettersAfterFourHops(t *testing.T) {
 	bubble(t, chain("a", "b", "c", "d", "e", "f"), func(t *testing.T, r *rig) {
 		r.send("a", ids("far")...)
 		r.send("b", ids("near")...)
@@ -55,7 +57,8 @@ func TestForward_DeadLettersAfterFourHops(t *testing.T) { // B15
 	})
 }
 
-func TestForward_CycleEndsInDeadLetterQueue(t *testing.T) { // B15
+// A message is dead-lettered instead of being forwarded a fifth time (broker/B15).
+func TestForward_CycleEndsInDeadLetterQueue(t *testing.T) {
 	c := chain("a", "b")
 	c.Queues[1].ForwardTo = "a"
 	bubble(t, c, func(t *testing.T, r *rig) {
@@ -65,7 +68,8 @@ func TestForward_CycleEndsInDeadLetterQueue(t *testing.T) { // B15
 	})
 }
 
-func TestForward_FailureDeadLettersAtSource(t *testing.T) { // B15
+// If the destination rejects a forwarded message, the forwarding queue dead-letters it (broker/B15).
+func TestForward_FailureDeadLettersAtSource(t *testing.T) {
 	for _, row := range []struct {
 		name   string
 		spoil  func(r *rig) error
@@ -94,7 +98,8 @@ func TestForward_FailureDeadLettersAtSource(t *testing.T) { // B15
 	}
 }
 
-func TestForward_DeadLetterKeepsReason(t *testing.T) { // B15
+// A dead letter is forwarded with its dead-letter reason (broker/B15).
+func TestForward_DeadLetterKeepsReason(t *testing.T) {
 	c := chain("a")
 	c.Queues[0].ForwardDeadLettersTo = "failed"
 	c.Topics = []TopicConfig{{Name: "failed", Subscriptions: []SubscriptionConfig{{Name: "all", MaxDelivery: 2}}}}
@@ -112,7 +117,8 @@ func TestForward_DeadLetterKeepsReason(t *testing.T) { // B15
 	})
 }
 
-func TestForward_DeadLetterStaysOnFailure(t *testing.T) { // B15
+// A dead letter that cannot be forwarded stays where it is (broker/B15).
+func TestForward_DeadLetterStaysOnFailure(t *testing.T) {
 	c := chain("a", "b")
 	c.Queues[0].ForwardTo, c.Queues[0].ForwardDeadLettersTo = "", "b"
 	bubble(t, c, func(t *testing.T, r *rig) {
@@ -128,7 +134,8 @@ func TestForward_DeadLetterStaysOnFailure(t *testing.T) { // B15
 	})
 }
 
-func TestForward_EnablingMovesExistingMessages(t *testing.T) { // B15
+// A forwarding entity sends each message to its destination once, in order (broker/B15).
+func TestForward_EnablingMovesExistingMessages(t *testing.T) {
 	c := chain("a", "b")
 	c.Queues[0].ForwardTo = ""
 	bubble(t, c, func(t *testing.T, r *rig) {
@@ -145,7 +152,10 @@ func TestForward_EnablingMovesExistingMessages(t *testing.T) { // B15
 	})
 }
 
-func TestForward_AppliesDestinationSettings(t *testing.T) { // B7, B9, B15
+// A MessageID is enqueued only once within the duplicate detection window (broker/B7). An expired message is never
+// delivered, unless it was locked before it expired (broker/B9). A forwarding entity sends each message to its
+// destination once, in order (broker/B15).
+func TestForward_AppliesDestinationSettings(t *testing.T) {
 	c := chain("a", "b")
 	c.Queues[1].DetectDuplicates, c.Queues[1].TimeToLive = true, time.Minute
 	bubble(t, c, func(t *testing.T, r *rig) {
@@ -160,7 +170,8 @@ func TestForward_AppliesDestinationSettings(t *testing.T) { // B7, B9, B15
 	})
 }
 
-func TestForward_RejectsInvalidConfig(t *testing.T) { // B15
+// A forwarding entity needs a valid destination for its messages (broker/B15).
+func TestForward_RejectsInvalidConfig(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, r *rig) {
 		_, err := New(r.hub, Config{Queues: []QueueConfig{{Name: "a", ForwardTo: "nowhere"}}})
 		if !errors.Is(err, ErrNotFound) {
@@ -173,7 +184,8 @@ func TestForward_RejectsInvalidConfig(t *testing.T) { // B15
 	})
 }
 
-func TestSession_SubscriptionDeadLettersMissingID(t *testing.T) { // B11
+// A subscription that requires sessions dead-letters a message without a SessionID (broker/B11).
+func TestSession_SubscriptionDeadLettersMissingID(t *testing.T) {
 	c := Config{Topics: []TopicConfig{{Name: "events", Subscriptions: []SubscriptionConfig{{Name: "steps", RequiresSession: true}}}}}
 	bubble(t, c, func(t *testing.T, r *rig) {
 		r.send("events", ids("none")...)
@@ -185,7 +197,9 @@ func TestSession_SubscriptionDeadLettersMissingID(t *testing.T) { // B11
 	})
 }
 
-func TestForward_PreservesOrder(t *testing.T) { // B4, B15
+// Messages stay in sequence number order (broker/B4). A forwarding entity sends each message to its destination once,
+// in order (broker/B15).
+func TestForward_PreservesOrder(t *testing.T) {
 	bubble(t, chain("a", "b"), func(t *testing.T, r *rig) {
 		for i := range 1000 {
 			r.send("a", ids(fmt.Sprint(i))...)

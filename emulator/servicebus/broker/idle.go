@@ -49,7 +49,7 @@ func (q *Queue) lastUse() time.Time {
 // idle reports whether the AutoDelete period has elapsed. discardIdle makes the final decision.
 func (q *Queue) idle() bool {
 	q.mu.Lock()
-	defer q.endInner() // also reschedules the timekeeper if the period has not elapsed
+	defer q.endInner() // also reschedules the timekeeper goroutine if the period has not elapsed
 	at := q.idleAt()
 	return !at.IsZero() && !at.After(q.hub.Now())
 }
@@ -61,14 +61,14 @@ func (q *Queue) use() {
 	q.endInner()
 }
 
-// wind registers a new queue's AutoDelete deadline with the timekeeper.
+// wind registers a new queue's AutoDelete deadline with the timekeeper goroutine.
 func (q *Queue) wind() {
 	q.mu.Lock()
 	q.endInner()
 }
 
-// reap deletes the queue, subscription or topic that q belongs to if it has been idle for its AutoDelete
-// period. The timekeeper calls it without holding a lock.
+// reap deletes the queue, subscription or topic that q belongs to if it has been idle for its AutoDelete period. The
+// timekeeper goroutine calls it without holding a lock.
 func (n *Namespace) reap(q *Queue) {
 	if !q.idle() {
 		return

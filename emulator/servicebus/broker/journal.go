@@ -186,8 +186,8 @@ func (e *entry) stored() Stored {
 	return s
 }
 
-// describe writes the configuration of a queue or topic to the journal. The caller has called enter and
-// holds n.changes.
+// describe writes the configuration of a queue or topic to the journal. The caller has started a journal operation
+// and holds n.changes.
 func (n *Namespace) describe(e Entity) {
 	if n.journal == nil {
 		return

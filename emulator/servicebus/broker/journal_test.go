@@ -65,9 +65,13 @@ func (j *tape) since() []string {
 	return past
 }
 
+// A batch is enqueued completely or not at all (broker/B6). A topic delivers a message to all matching subscriptions
+// atomically (broker/B10). A forwarding entity sends each message to its destination once, in order (broker/B15). After
+// a restart, the namespace reflects the last persisted operation (broker/B16).
+//
 // A journal persists each operation (one line here) entirely or not at all, so no operation may leave a
 // message in two queues or in none.
-func TestJournal_GroupsRecordsByOperation(t *testing.T) { // B6, B10, B15, B16
+func TestJournal_GroupsRecordsByOperation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := &tape{t: t}
 		hub := control.New()

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-func TestDeliveryCount_CountsOnlyFailures(t *testing.T) { // B3
+// Only abandoning, deferring and lock expiry increment the delivery count (broker/B3).
+func TestDeliveryCount_CountsOnlyFailures(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		end  func(r *rig, d *Delivery)
@@ -33,7 +34,8 @@ func TestDeliveryCount_CountsOnlyFailures(t *testing.T) { // B3
 	}
 }
 
-func TestLock_ExpiresAtExactDeadline(t *testing.T) { // B1
+// Only settlement or expiry releases a message's lock (broker/B1).
+func TestLock_ExpiresAtExactDeadline(t *testing.T) {
 	bubble(t, tasks(nil), func(t *testing.T, r *rig) {
 		r.send("tasks", ids("a")...)
 		d := r.take("tasks", 1)[0]
@@ -43,7 +45,7 @@ func TestLock_ExpiresAtExactDeadline(t *testing.T) { // B1
 		time.Sleep(5*time.Minute - time.Nanosecond)
 		r.want(r.take("tasks", 1))
 		time.Sleep(time.Nanosecond)
-		// Settle at the exact expiry time. The result must not depend on whether the timekeeper has run.
+		// Settle at the exact expiry time. The result must not depend on whether the timekeeper goroutine has run.
 		if err := r.settle("tasks", d, Complete); !errors.Is(err, ErrLockLost) {
 			t.Errorf("settle at the end of the lock: %v, want %v", err, ErrLockLost)
 		}
@@ -51,7 +53,8 @@ func TestLock_ExpiresAtExactDeadline(t *testing.T) { // B1
 	})
 }
 
-func TestLock_StaleTokenChangesNothing(t *testing.T) { // B2
+// A settlement or renewal with a stale lock token is rejected and changes nothing (broker/B2).
+func TestLock_StaleTokenChangesNothing(t *testing.T) {
 	for _, disposition := range []Disposition{Complete, Abandon, Release, Defer, DeadLetter} {
 		t.Run(string(disposition), func(t *testing.T) {
 			bubble(t, tasks(nil), func(t *testing.T, r *rig) {
@@ -76,7 +79,8 @@ func TestLock_StaleTokenChangesNothing(t *testing.T) { // B2
 	}
 }
 
-func TestSettle_RejectsSecondSettlement(t *testing.T) { // B2
+// A settlement or renewal with a stale lock token is rejected and changes nothing (broker/B2).
+func TestSettle_RejectsSecondSettlement(t *testing.T) {
 	bubble(t, tasks(nil), func(t *testing.T, r *rig) {
 		r.send("tasks", ids("a")...)
 		d := r.take("tasks", 1)[0]
@@ -114,7 +118,8 @@ func TestLock_RenewalExtendsFromNow(t *testing.T) {
 	})
 }
 
-func TestLock_SurvivesConsumerClose(t *testing.T) { // B1
+// Only settlement or expiry releases a message's lock (broker/B1).
+func TestLock_SurvivesConsumerClose(t *testing.T) {
 	bubble(t, tasks(nil), func(t *testing.T, r *rig) {
 		r.send("tasks", ids("a")...)
 		d := r.take("tasks", 1)[0] // take closes its consumer
@@ -123,7 +128,8 @@ func TestLock_SurvivesConsumerClose(t *testing.T) { // B1
 	})
 }
 
-func TestRedelivery_KeepsOriginalPosition(t *testing.T) { // B4
+// A message that becomes available again keeps its position in the queue (broker/B4).
+func TestRedelivery_KeepsOriginalPosition(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		end  func(r *rig, d *Delivery)
@@ -143,7 +149,8 @@ func TestRedelivery_KeepsOriginalPosition(t *testing.T) { // B4
 	}
 }
 
-func TestDeadLetter_AfterMaxDeliveryCount(t *testing.T) { // B5
+// A message is dead-lettered after MaxDelivery deliveries (broker/B5).
+func TestDeadLetter_AfterMaxDeliveryCount(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		fail func(r *rig, path string, d *Delivery)
@@ -163,7 +170,7 @@ func TestDeadLetter_AfterMaxDeliveryCount(t *testing.T) { // B5
 					row.fail(r, "tasks", got[0])
 				}
 				r.want(r.take("tasks", 1))
-				// The delivery count never changes in a dead-letter queue (B3).
+				// The delivery count never changes in a dead-letter queue (broker/B3).
 				for range 5 {
 					dead := r.take("tasks/$deadletterqueue", 1)
 					r.want(dead, "a")
@@ -180,7 +187,8 @@ func TestDeadLetter_AfterMaxDeliveryCount(t *testing.T) { // B5
 	}
 }
 
-func TestDeadLetter_KeepsCountAndReason(t *testing.T) { // B3
+// Dead-lettering does not increment the delivery count (broker/B3).
+func TestDeadLetter_KeepsCountAndReason(t *testing.T) {
 	bubble(t, tasks(nil), func(t *testing.T, r *rig) {
 		r.send("tasks", ids("a")...)
 		r.mustSettle("tasks", r.take("tasks", 1)[0], Abandon)
@@ -260,7 +268,7 @@ func TestLock_ExpiresOnClockJump(t *testing.T) {
 		d := r.take("tasks", 1)[0]
 		before := r.hub.Last()
 		r.hub.Jump(5 * time.Minute)
-		// No operation touches the queue, so the timekeeper must notice the expiry by itself.
+		// No operation touches the queue, so the timekeeper goroutine must notice the expiry by itself.
 		e, err := r.hub.WaitEvent(t.Context(), before, nil)
 		if err != nil || e.Kind != "lock-expired" || e.Key != "a" || e.Delivery != 1 || e.Client != "worker-1" {
 			t.Errorf("event %+v, %v", e, err)

@@ -81,7 +81,7 @@ func (n *Namespace) Find(path string) (Entity, error) {
 	return e, nil
 }
 
-// check validates the configuration. what names the entity in errors.
+// check validates the configuration. Errors refer to the entity by the argument what.
 func (c QueueConfig) check(what string) error {
 	var errs []error
 	if c.Name == "" {

@@ -42,8 +42,8 @@ type Queue struct {
 	locks     map[Token]*entry
 	history   history
 	hungry    []*Consumer // consumers waiting for messages, in the order they got credit
-	announced time.Time   // the deadline registered with the timekeeper
-	outbox    []*entry    // to be forwarded by the timekeeper
+	announced time.Time   // the deadline registered with the timekeeper goroutine
+	outbox    []*entry    // messages that the timekeeper goroutine has yet to forward
 
 	// Used only if the queue requires sessions.
 	sessions   map[string]*session
@@ -107,8 +107,8 @@ func (q *Queue) LockDuration() time.Duration {
 func (q *Queue) TakesSends() bool { return q.source == nil }
 
 // begin starts a client operation: it starts a journal operation, locks the queue, processes overdue
-// deadlines and returns the current time. end registers the next deadline with the timekeeper and undoes
-// the rest.
+// deadlines and returns the current time. end registers the next deadline with the timekeeper, unlocks the
+// queue and finishes the journal operation.
 //
 //	now := q.begin()
 //	defer q.end()
@@ -154,7 +154,7 @@ func (q *Queue) endInner() {
 	q.mu.Unlock()
 }
 
-// elapse is called by the timekeeper at the queue's registered deadline. It processes deadlines, forwards
+// elapse is called by the timekeeper goroutine at the queue's registered deadline. It processes deadlines, forwards
 // messages and deletes the entity if it is idle.
 func (q *Queue) elapse() {
 	q.namespace.enter()

@@ -10,7 +10,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-func TestDuplicateDetection(t *testing.T) { // B7
+// A MessageID is enqueued only once within the duplicate detection window (broker/B7).
+func TestDuplicateDetection(t *testing.T) {
 	const window = 5 * time.Minute
 	detecting := tasks(func(q *QueueConfig) { q.DetectDuplicates, q.DuplicateWindow = true, window })
 	at := func(r *rig, id string, in time.Duration) *Message {
@@ -101,7 +102,8 @@ func TestDuplicateDetection_HistoryIsBounded(t *testing.T) {
 	}
 }
 
-func TestSchedule_ActivatesWithNewSequenceNumber(t *testing.T) { // B8
+// A scheduled message gets a new sequence number when it is due (broker/B8).
+func TestSchedule_ActivatesWithNewSequenceNumber(t *testing.T) {
 	bubble(t, tasks(nil), func(t *testing.T, r *rig) {
 		when := r.hub.Now().Add(10 * time.Minute)
 		first := r.send("tasks", &Message{ID: "later", Size: 1, ScheduledFor: when})[0]
@@ -152,7 +154,8 @@ func TestSchedule_CancelIsAtomic(t *testing.T) {
 	})
 }
 
-func TestTimeToLive(t *testing.T) { // B9
+// An expired message is never delivered, unless it was locked before it expired (broker/B9).
+func TestTimeToLive(t *testing.T) {
 	expiring := func(deadLetter bool) Config {
 		return tasks(func(q *QueueConfig) { q.TimeToLive, q.DeadLetterExpired = time.Hour, deadLetter })
 	}
@@ -203,7 +206,8 @@ func TestTimeToLive(t *testing.T) { // B9
 	}
 }
 
-func TestEnqueue_BatchIsAtomic(t *testing.T) { // B6
+// A batch is enqueued completely or not at all (broker/B6).
+func TestEnqueue_BatchIsAtomic(t *testing.T) {
 	for _, row := range []struct {
 		name  string
 		batch []*Message

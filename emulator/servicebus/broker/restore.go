@@ -77,7 +77,7 @@ func (q *Queue) refill(c *Contents) {
 		q.history.add(s)
 	}
 	q.shelf.entries = make([]*entry, 0, len(c.Messages))
-	taken := 0 // initial cursor; available messages before it go in the shelf's returned heap
+	taken := 0 // becomes shelf.cursor; available messages before that index go into shelf.returned
 	for i := range c.Messages {
 		e := q.entryOf(&c.Messages[i])
 		q.sequence = max(q.sequence, e.seq)

@@ -63,8 +63,8 @@ func (q *Queue) enter(e *entry) {
 	q.offer(e)
 }
 
-// anyHeld returns any locked session, or given if it is locked itself or no session is. It misroutes
-// messages when servicebus.session-messages is switched off.
+// anyHeld misroutes messages for the mutation test that switches off servicebus.session-messages. It returns
+// the given session if that is locked, or if no session is locked. Otherwise it returns some locked session.
 func (q *Queue) anyHeld(given *session) *session {
 	for _, s := range q.sessions {
 		if s.holder != nil && given.holder == nil {

@@ -47,7 +47,9 @@ func begin(c *Consumer, n int) (got []*Delivery) {
 	return got
 }
 
-func TestSession_DeliversInOrder(t *testing.T) { // B4, B11
+// Messages stay in sequence number order (broker/B4). One receiver at a time locks a session, and receives only that
+// session's messages, in order (broker/B11).
+func TestSession_DeliversInOrder(t *testing.T) {
 	bubble(t, steps(nil), func(t *testing.T, r *rig) {
 		r.send("tasks", of("a1", "b1", "a2", "b2", "a3")...)
 		a, b := r.accept("a"), r.accept("b")
@@ -62,7 +64,8 @@ func TestSession_DeliversInOrder(t *testing.T) { // B4, B11
 	})
 }
 
-func TestSession_NextGoesToLongestWaiter(t *testing.T) { // B11
+// Sessions are assigned in order, and only to receivers that are still waiting (broker/B11).
+func TestSession_NextGoesToLongestWaiter(t *testing.T) {
 	bubble(t, steps(nil), func(t *testing.T, r *rig) {
 		q := r.queue("tasks")
 		wait := func() *Applicant {
@@ -90,7 +93,8 @@ func TestSession_NextGoesToLongestWaiter(t *testing.T) { // B11
 	})
 }
 
-func TestSession_LateGrantCanBeReleased(t *testing.T) { // B11
+// Sessions are assigned in order, and only to receivers that are still waiting (broker/B11).
+func TestSession_LateGrantCanBeReleased(t *testing.T) {
 	bubble(t, steps(nil), func(t *testing.T, r *rig) {
 		a, err := r.queue("tasks").AwaitSession("worker-1", PeekLock, make(chan struct{}, 1))
 		if err != nil {
@@ -106,7 +110,9 @@ func TestSession_LateGrantCanBeReleased(t *testing.T) { // B11
 	})
 }
 
-func TestSession_LockExpiryCountsLockedMessages(t *testing.T) { // B3, B12
+// Only abandoning, deferring and lock expiry increment the delivery count (broker/B3). When a session's lock expires,
+// each message locked under it counts as a failed delivery (broker/B12).
+func TestSession_LockExpiryCountsLockedMessages(t *testing.T) {
 	bubble(t, steps(nil), func(t *testing.T, r *rig) {
 		r.send("tasks", of("a1", "a2", "a3")...)
 		c := r.accept("a")
@@ -136,7 +142,8 @@ func TestSession_LockExpiryCountsLockedMessages(t *testing.T) { // B3, B12
 	})
 }
 
-func TestSession_LockExpirySwitchedOff(t *testing.T) { // B12
+// When a session's lock expires, each message locked under it counts as a failed delivery (broker/B12).
+func TestSession_LockExpirySwitchedOff(t *testing.T) {
 	bubble(t, steps(nil), func(t *testing.T, r *rig) {
 		if err := r.hub.Switch("servicebus.lock-expiry", true); err != nil {
 			t.Fatal(err)
@@ -166,7 +173,7 @@ func TestSession_RemovedWhenEmpty(t *testing.T) {
 		r.mustSettle("tasks", begin(c, 1)[0], Complete)
 		c.Close()
 		r.accept("empty").Close()
-		time.Sleep(time.Hour) // d1 expires
+		time.Sleep(time.Hour) // the message d1 expires
 		if got := q.Sessions(time.Unix(endOfTime, 0), 0, 10); !slices.Equal(got, []string{"c"}) {
 			t.Errorf("sessions %q, want c", got)
 		}
@@ -184,7 +191,8 @@ func TestSession_RemovedWhenEmpty(t *testing.T) {
 	})
 }
 
-func TestSession_OperationsRequireLock(t *testing.T) { // B11
+// Only the receiver that has locked a session can use it (broker/B11).
+func TestSession_OperationsRequireLock(t *testing.T) {
 	bubble(t, steps(nil), func(t *testing.T, r *rig) {
 		q := r.queue("tasks")
 		r.send("tasks", of("a1")...)
@@ -208,7 +216,8 @@ func TestSession_OperationsRequireLock(t *testing.T) { // B11
 	})
 }
 
-func TestSession_OnlyHolderRenewsLock(t *testing.T) { // B11
+// Only the receiver that has locked a session can use it (broker/B11).
+func TestSession_OnlyHolderRenewsLock(t *testing.T) {
 	bubble(t, steps(nil), func(t *testing.T, r *rig) {
 		r.accept("a")
 		if _, err := r.queue("tasks").RenewSession("worker-2", "a"); !errors.Is(err, ErrSessionLockLost) {

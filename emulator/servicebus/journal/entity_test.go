@@ -35,8 +35,8 @@ func (r *rig) wantKept(when string, q broker.QueueConfig, topic broker.TopicConf
 	}
 }
 
-// wantFull fails the test if a field of description is zero, except for the fields named in but. A new
-// configuration field therefore cannot go untested.
+// wantFull fails the test if a field of description is zero, unless the remaining arguments name that field.
+// A new configuration field therefore cannot go untested.
 func wantFull(t *testing.T, description any, but ...string) {
 	t.Helper()
 	v := reflect.ValueOf(description)
@@ -54,7 +54,8 @@ func wantFull(t *testing.T, description any, but ...string) {
 	}
 }
 
-func TestRestore_KeepsEveryEntityField(t *testing.T) { // J3
+// Load restores the state exactly as it was last written (journal/J3).
+func TestRestore_KeepsEveryEntityField(t *testing.T) {
 	q := broker.QueueConfig{
 		Name: "Queue", LockDuration: time.Second, MaxDelivery: 2, TimeToLive: 3 * time.Hour, DeadLetterExpired: true,
 		DetectDuplicates: true, DuplicateWindow: 4 * time.Minute, RequiresSession: true, ForwardDeadLettersTo: "topic",

@@ -30,9 +30,11 @@ func load(t *testing.T, folder string) *broker.Snapshot {
 	return past
 }
 
+// Load restores the state exactly as it was last written (journal/J3).
+//
 // Messages are settled in random order between restarts, so the one with the highest number is sometimes
 // the first to be removed.
-func TestRestore_NeverReusesSequenceNumber(t *testing.T) { // J3
+func TestRestore_NeverReusesSequenceNumber(t *testing.T) {
 	c := broker.Config{Queues: []broker.QueueConfig{{Name: "tasks", LockDuration: time.Hour}}}
 	bubble(t, c, func(t *testing.T, r *rig) {
 		random := rand.New(rand.NewPCG(1, 2))
@@ -63,8 +65,10 @@ func TestRestore_NeverReusesSequenceNumber(t *testing.T) { // J3
 	})
 }
 
+// Load restores the duplicate detection history as it was last written (journal/J3).
+//
 // The test sends messages for ten times the duplicate detection window.
-func TestDuplicateHistory_ExpiresOnDisk(t *testing.T) { // J3
+func TestDuplicateHistory_ExpiresOnDisk(t *testing.T) {
 	c := broker.Config{Queues: []broker.QueueConfig{{Name: "tasks", DetectDuplicates: true, DuplicateWindow: time.Minute}}}
 	bubble(t, c, func(t *testing.T, r *rig) {
 		for i := range 600 {
@@ -89,8 +93,8 @@ func TestDuplicateHistory_ExpiresOnDisk(t *testing.T) { // J3
 	})
 }
 
-// An encoding error stops the journal, and no part of the failed operation is persisted.
-func TestWrite_EncodingErrorStopsJournal(t *testing.T) { // D2, D5
+// An encoding error stops the journal, and no part of the failed operation is persisted (disk/D2, disk/D5).
+func TestWrite_EncodingErrorStopsJournal(t *testing.T) {
 	c := broker.Config{Topics: []broker.TopicConfig{{Name: "events", Subscriptions: []broker.SubscriptionConfig{{Name: "one"}, {Name: "two"}}}}}
 	bubble(t, c, func(t *testing.T, r *rig) {
 		r.send("events", message("whole"))
@@ -119,7 +123,8 @@ func TestWrite_EncodingErrorStopsJournal(t *testing.T) { // D2, D5
 	})
 }
 
-func TestDelete_RemovesEntityFromDisk(t *testing.T) { // J3
+// Load restores the state as it was last written, so deleted data must not return (journal/J3).
+func TestDelete_RemovesEntityFromDisk(t *testing.T) {
 	bubble(t, everything(), func(t *testing.T, r *rig) {
 		r.send("doomed", message("one"))
 		r.must(r.ns.Delete("doomed"))
@@ -138,8 +143,10 @@ func TestDelete_RemovesEntityFromDisk(t *testing.T) { // J3
 	})
 }
 
+// Incompatible or corrupt data is rejected (disk/D4).
+//
 // Each store here is valid for package disk but is not a valid journal.
-func TestLoad_RejectsInvalidData(t *testing.T) { // D4
+func TestLoad_RejectsInvalidData(t *testing.T) {
 	for _, row := range []struct {
 		name, schema string
 		key, value   string

@@ -36,7 +36,9 @@ var everywhere = []string{
 	"events/subscriptions/some",
 }
 
-func TestRestore_KeepsEveryKindOfState(t *testing.T) { // J3, B16
+// Load restores the state exactly as it was last written (journal/J3). After a restart, the namespace reflects the last
+// persisted operation (broker/B16).
+func TestRestore_KeepsEveryKindOfState(t *testing.T) {
 	bubble(t, everything(), func(t *testing.T, r *rig) {
 		scheduled := message("scheduled")
 		scheduled.ScheduledFor = r.hub.Now().Add(20 * time.Minute)
@@ -119,7 +121,8 @@ func TestRestore_KeepsEveryKindOfState(t *testing.T) { // J3, B16
 	})
 }
 
-func TestRestore_UnlocksSessionsAndKeepsState(t *testing.T) { // B16
+// A restart unlocks all sessions and restores their state (broker/B16).
+func TestRestore_UnlocksSessionsAndKeepsState(t *testing.T) {
 	bubble(t, everything(), func(t *testing.T, r *rig) {
 		q := r.queue("steps")
 		r.send("steps", inSession("one", "s"), inSession("two", "s"), inSession("three", "s"))
@@ -157,7 +160,8 @@ func TestRestore_UnlocksSessionsAndKeepsState(t *testing.T) { // B16
 	})
 }
 
-func TestRestore_ProcessesOverdueDeadlines(t *testing.T) { // B16
+// Deadlines that passed during the downtime take effect immediately after a restart (broker/B16).
+func TestRestore_ProcessesOverdueDeadlines(t *testing.T) {
 	bubble(t, everything(), func(t *testing.T, r *rig) {
 		soon := message("scheduled")
 		soon.ScheduledFor = r.hub.Now().Add(8 * time.Minute)
@@ -192,7 +196,9 @@ func TestRestore_ProcessesOverdueDeadlines(t *testing.T) { // B16
 	})
 }
 
-func TestRestore_ResumesForwarding(t *testing.T) { // B15, B16
+// A forwarding entity sends each message to its destination once, in order (broker/B15). After a restart, the namespace
+// reflects the last persisted operation (broker/B16).
+func TestRestore_ResumesForwarding(t *testing.T) {
 	c := broker.Config{Queues: []broker.QueueConfig{{Name: "a", ForwardTo: "b"}, {Name: "b"}}}
 	bubble(t, c, func(t *testing.T, r *rig) {
 		for i := range 500 {
@@ -215,7 +221,8 @@ func TestRestore_ResumesForwarding(t *testing.T) { // B15, B16
 	})
 }
 
-func TestDelete_RecreatedQueueStartsEmpty(t *testing.T) { // J3
+// Load restores the state as it was last written, so deleted data must not return (journal/J3).
+func TestDelete_RecreatedQueueStartsEmpty(t *testing.T) {
 	bubble(t, everything(), func(t *testing.T, r *rig) {
 		r.send("doomed", message("one"), message("two"))
 		held := r.queue("doomed").Consume("worker-1", broker.PeekLock, make(chan struct{}, 1)).Collect(1)[0]
@@ -231,7 +238,8 @@ func TestDelete_RecreatedQueueStartsEmpty(t *testing.T) { // J3
 	})
 }
 
-func TestRestore_AppliesChangedConfig(t *testing.T) { // B16
+// After a restart, the namespace reflects the last persisted operation (broker/B16).
+func TestRestore_AppliesChangedConfig(t *testing.T) {
 	bubble(t, everything(), func(t *testing.T, r *rig) {
 		r.send("tasks", message("kept"))
 		r.must(r.ns.UpdateQueue(broker.QueueConfig{Name: "steps", LockDuration: 2 * time.Minute}))

@@ -20,7 +20,8 @@ func act(t *testing.T, expression string) (letter, error) {
 	return l, a.Apply(l)
 }
 
-func TestAction_SetsAndRemovesProperties(t *testing.T) { // R8
+// An action modifies its own copy of the message, one statement at a time (rule/R8).
+func TestAction_SetsAndRemovesProperties(t *testing.T) {
 	for expression, want := range map[string]map[string]any{
 		"SET color = 'red'":                             {"Color": "red"},
 		"set COLOR = @text;":                            {"Color": "red"},
@@ -79,7 +80,8 @@ func TestAction_SetsSystemPropertiesAsStrings(t *testing.T) {
 	}
 }
 
-func TestAction_EvaluationErrors(t *testing.T) { // R7
+// A rule that cannot be evaluated for a message yields an error, not a mismatch (rule/R7).
+func TestAction_EvaluationErrors(t *testing.T) {
 	for expression, want := range map[string]string{
 		"SET a = 'grows' " + strings.Repeat("SET a=a+a ", 31): "a string of 81920 bytes is too large for a message",
 		"SET a = 1 / 0":         "division by zero",
@@ -95,7 +97,8 @@ func TestAction_EvaluationErrors(t *testing.T) { // R7
 	}
 }
 
-func TestAction_KeepsNumericTypeIfValueFits(t *testing.T) { // R8
+// A number that an action assigns keeps the property's existing type if it fits (rule/R8).
+func TestAction_KeepsNumericTypeIfValueFits(t *testing.T) {
 	for _, row := range []struct{ old, given, want any }{
 		{int8(1), 127, int8(127)}, {int8(1), 128, int64(128)},
 		{int16(1), -1 << 15, int16(-1 << 15)}, {int16(1), 1 << 15, int64(1 << 15)},
@@ -137,7 +140,8 @@ func TestAction_FormatsValuesLikeCSharp(t *testing.T) {
 	}
 }
 
-func TestParseAction_ReportsErrorPosition(t *testing.T) { // R6
+// An invalid expression is rejected when the rule is created, with the position of the error (rule/R6).
+func TestParseAction_ReportsErrorPosition(t *testing.T) {
 	for expression, want := range map[string]string{
 		"":                              "character 1: an action needs at least one statement",
 		"color = 1":                     `character 1: found "color", expected SET or REMOVE`,

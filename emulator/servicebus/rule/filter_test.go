@@ -8,7 +8,9 @@ import (
 	"oneeffect/emulator/servicebus/rule"
 )
 
-func TestSQLFilter_Match(t *testing.T) { // R1, R2, R3, R4
+// A missing property is unknown (rule/R1), and NOT, AND and OR use three-valued logic (rule/R2). Names ignore
+// case, but values do not (rule/R3). A null property satisfies both IS NULL and EXISTS (rule/R4).
+func TestSQLFilter_Match(t *testing.T) {
 	for expression, want := range map[string]bool{
 		"1=1": true, "1=0": false, "1 <> 2": true, "1 != 1": false, "TRUE = true": true, "true = FALSE": false,
 
@@ -66,7 +68,8 @@ func TestSQLFilter_Match(t *testing.T) { // R1, R2, R3, R4
 	}
 }
 
-func TestSQLFilter_EvaluationErrors(t *testing.T) { // R7
+// A rule that cannot be evaluated for a message yields an error, not a mismatch (rule/R7).
+func TestSQLFilter_EvaluationErrors(t *testing.T) {
 	for expression, want := range map[string]string{
 		"quantity / 0 = 1":            "division by zero",
 		"quantity % (1 - 1) = 1":      "division by zero",
@@ -100,7 +103,8 @@ func TestSQLFilter_EvaluationErrors(t *testing.T) { // R7
 	}
 }
 
-func TestParseFilter_ReportsErrorPosition(t *testing.T) { // R6
+// An invalid expression is rejected when the rule is created, with the position of the error (rule/R6).
+func TestParseFilter_ReportsErrorPosition(t *testing.T) {
 	for expression, want := range map[string]string{
 		"":                         "character 1: found the end, expected a value",
 		"color":                    "character 1: a filter must be a condition, such as a comparison, not a value",
@@ -170,7 +174,8 @@ func TestBooleanFilter_Match(t *testing.T) {
 	}
 }
 
-func TestCorrelationFilter_RequiresAllProperties(t *testing.T) { // R5
+// A correlation filter matches only if the message has all its properties, with equal values (rule/R5).
+func TestCorrelationFilter_RequiresAllProperties(t *testing.T) {
 	type system = map[string]string
 	type user = map[string]any
 	for name, c := range map[string]struct {
