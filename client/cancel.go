@@ -12,11 +12,11 @@ type Cancellation = wire.Cancellation
 // CancellationPage is the outcome for up to 200 executions.
 type CancellationPage = wire.CancellationPage
 
-// CancelResult is the outcome for one execution, as it was before the cancel.
+// CancelResult is the outcome of cancelling one execution. It shows the execution as it was before the cancel.
 type CancelResult = wire.CancelResult
 
-// CancelAll cancels one page of the selected executions. Call it again with the page's Next
-// until that is nil.
+// CancelAll cancels one page of the selected executions. To cancel the rest, call it again with the
+// returned page's Next, until Next is nil.
 func (c *Client) CancelAll(ctx context.Context, selection Cancellation) (CancellationPage, error) {
 	return call[CancellationPage](ctx, c, request{path: "/v1/cancellations", body: selection, retry: true})
 }

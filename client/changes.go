@@ -22,7 +22,8 @@ const (
 
 var reconnectBackoff = backoff.Policy{Min: time.Second, Max: 30 * time.Second}
 
-// Change is a hint to read executions again, or a change in the state of the stream.
+// Change reports that executions may have changed and should be read again, or that the stream has
+// connected or disconnected.
 type Change struct {
 	Connected    bool     // if false, changes are not reported until further notice: poll instead
 	All          bool     // any execution may have changed
@@ -32,9 +33,10 @@ type Change struct {
 // Affects reports whether the execution may have changed.
 func (c Change) Affects(id string) bool { return c.All || slices.Contains(c.ExecutionIDs, id) }
 
-// Changes streams changes to executions until ctx is cancelled. It yields nothing until
-// it has connected, and reconnects after the last event received. Errors are not
-// reported: poll while it is not connected, and that request returns the cause.
+// Changes streams changes to executions until ctx is cancelled. It yields nothing until it has connected.
+// If the connection breaks, it reconnects and resumes after the last event that it received.
+//
+// Changes reports no errors. Poll while the stream is not connected: a poll that fails returns the cause.
 func (c *Client) Changes(ctx context.Context) iter.Seq[Change] {
 	return func(yield func(Change) bool) {
 		var lastID string
@@ -51,8 +53,8 @@ func (c *Client) Changes(ctx context.Context) iter.Seq[Change] {
 	}
 }
 
-// stream yields the events of one connection, between a connected and a disconnected
-// Change. It yields nothing if it cannot connect.
+// stream yields the events of one connection. Its first Change reports that it has connected, and its
+// last that it has disconnected. It yields nothing if it cannot connect.
 func (c *Client) stream(ctx context.Context, lastID *string) iter.Seq[Change] {
 	return func(yield func(Change) bool) {
 		ctx, cancel := context.WithCancel(ctx)

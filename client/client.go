@@ -23,7 +23,7 @@ import (
 const (
 	maxTries       = 4
 	maxResponse    = 16 << 20
-	requestTimeout = 3 * time.Minute // a bulk action may take two
+	requestTimeout = 3 * time.Minute // a bulk action may take two minutes
 )
 
 var retryBackoff = backoff.Policy{Min: 500 * time.Millisecond, Max: 2 * time.Second}
@@ -154,8 +154,8 @@ func (c *Client) newRequest(ctx context.Context, r request) (req *http.Request, 
 	return req, checkHeader(req.Header)
 }
 
-// checkHeader rejects what net/http would, with an error that is not mistaken for an outage.
-// The error omits the value, which may be a token.
+// checkHeader rejects the headers that net/http would reject, because the error from net/http would be
+// mistaken for an outage. The error omits the header's value, which may be a token.
 func checkHeader(h http.Header) error {
 	for name, values := range h {
 		for _, c := range []byte(strings.Join(values, "")) {

@@ -17,7 +17,7 @@ import (
 	"oneeffect/oneeffecttest"
 )
 
-// transport serves requests in process and loses the next lose responses.
+// transport serves requests in process. Its field lose is the number of responses that it will drop next.
 type transport struct {
 	api          http.Handler
 	lose, status int
@@ -54,7 +54,7 @@ func TestClient_AgainstServices(t *testing.T) {
 		}
 		check(c, c != nil)
 		e, err := c.Submit(ctx, client.Submission{Type: "job", Payload: []byte(`{"n":1}`)})
-		check(tr.status, tr.status == http.StatusOK) // the retry created nothing
+		check(tr.status, tr.status == http.StatusOK) // 200 instead of 201: the retry found the existing execution
 		e, err = c.Wait(ctx, e.ExecutionID)
 		check(e, e.Effect == "applied" && string(e.Result.Value) == `{"n":1}`)
 

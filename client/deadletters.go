@@ -10,8 +10,9 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// Filter selects dead letters. A field that is empty matches any, so the zero value selects
-// all. For a value from a variable, use the With methods: a bulk action then fails if it is empty.
+// Filter selects dead letters. An empty field matches every dead letter, so the zero value selects all.
+// To set a field from a variable, use a method such as WithType. If the variable is empty, a bulk action
+// then fails instead of matching everything.
 type Filter = wire.Filter
 
 // BulkRequest acts on up to 1,000 dead letters. Reason is required unless DryRun is set.
@@ -34,8 +35,8 @@ func (c *Client) ListDeadLetters(ctx context.Context, from int64, limit int) (De
 	return call[DeadLetterPage](ctx, c, request{path: fmt.Sprintf("/v1/dead-letters?from=%d&limit=%d", from, limit), retry: true})
 }
 
-// AllDeadLetters returns every dead letter from a sequence number on, and reads one page at a
-// time. An error is its last value.
+// AllDeadLetters iterates over the dead letters, starting at a sequence number. It reads one page at a
+// time, and stops after it has yielded an error.
 func (c *Client) AllDeadLetters(ctx context.Context, from int64) iter.Seq2[DeadLetter, error] {
 	return c.deadLetters(ctx, fmt.Sprintf("from=%d&limit=100", from))
 }
@@ -45,7 +46,7 @@ func (c *Client) DeadLettersWithKey(ctx context.Context, key string, from int64)
 	return c.deadLetters(ctx, fmt.Sprintf("from=%d&key=%s&limit=100", from, url.QueryEscape(key)))
 }
 
-// deadLetters reads the page of the first query, and those that follow it.
+// deadLetters iterates over all pages of dead letters. first is the query for the first page.
 func (c *Client) deadLetters(ctx context.Context, first string) iter.Seq2[DeadLetter, error] {
 	return func(yield func(DeadLetter, error) bool) {
 		for query := first; query != ""; { // a filtered page may be empty although more follow
@@ -70,9 +71,10 @@ func (c *Client) ReplayDeadLetters(ctx context.Context, r BulkRequest) (BulkResp
 	return c.bulk(ctx, "replay", r)
 }
 
-// DiscardDeadLetters permanently removes the matching dead letters. It skips the verdicts
-// "outcome unknown", "handler changed" and "horizon expired" unless the filter sets IDs, Sequences,
-// Verdict or Reason. A "safe" one whose call may have succeeded needs IDs, Sequences or Reason.
+// DiscardDeadLetters permanently removes the matching dead letters. It skips those with the verdict
+// "outcome unknown", "handler changed" or "horizon expired", unless the filter sets IDs, Sequences,
+// Verdict or Reason. It also skips a dead letter whose verdict is "safe" but whose call may have
+// succeeded, unless the filter sets IDs, Sequences or Reason.
 func (c *Client) DiscardDeadLetters(ctx context.Context, r BulkRequest) (BulkResponse, error) {
 	return c.bulk(ctx, "discard", r)
 }

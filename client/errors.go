@@ -10,7 +10,7 @@ import (
 var (
 	ErrNotFound    = apierror.ErrNotFound
 	ErrKeyReused   = apierror.ErrKeyReused   // the key was used for a different request
-	ErrNotPossible = apierror.ErrNotPossible // in the current state
+	ErrNotPossible = apierror.ErrNotPossible // the current state does not allow the action
 	ErrUnavailable = apierror.ErrUnavailable
 
 	ErrInvalidHeader   = errors.New("invalid request header") // the request was not sent
@@ -18,5 +18,5 @@ var (
 )
 
 // Error is an error response, with its Status, its Detail, and its RFC 9457 problem Type, if any.
-// RetryAfter returns the wait that it requested.
+// Its method RetryAfter returns how long the response asked the client to wait.
 type Error = apierror.Error

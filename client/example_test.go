@@ -15,7 +15,7 @@ type Order struct{ Cents int }
 
 type Charge struct{ ID string }
 
-// orchestrator stands in for one whose only execution is in the given state.
+// orchestrator starts a fake orchestrator whose only execution is in the given state.
 func orchestrator(state string) *httptest.Server {
 	return httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, `{"executionId":"82f3","type":"order.charge",%s}`, state)

@@ -36,8 +36,8 @@ type Submission struct {
 	IdempotencyKey string          `json:"idempotencyKey,omitzero"`
 	RunAt          time.Time       `json:"runAt,omitzero"`
 
-	// PreviousKeys are up to 16 keys that this submission may have had before IdempotencyKey.
-	// If one has an execution, nothing is created. Only SubmitBatch accepts them.
+	// PreviousKeys lists up to 16 other idempotency keys under which this task may have been submitted.
+	// If any of them has an execution, nothing is created. Only SubmitBatch accepts this field.
 	PreviousKeys []string `json:"previousKeys,omitzero"`
 }
 
@@ -69,8 +69,8 @@ type Execution struct {
 	FailedStep     string   `json:"failedStep,omitzero"`     // the step that a resolve applies to
 	RemainingSteps []string `json:"remainingSteps,omitzero"` // the steps that run after a resolve
 
-	Sent     []StepSent `json:"sent,omitzero"`     // of each step that was or may have been called, if it is recorded
-	Expected *Expected  `json:"expected,omitzero"` // of FailedStep or the awaited signal, if it is recorded
+	Sent     []StepSent `json:"sent,omitzero"`     // the newest call of each step that may have been called, if recorded
+	Expected *Expected  `json:"expected,omitzero"` // the value that FailedStep or the awaited signal expects, if recorded
 
 	Response Response `json:"-"`
 }
@@ -115,7 +115,7 @@ type StepSent = wire.StepSent
 // Expected has an example of the value that a resolve or a signal should have.
 type Expected = wire.Expected
 
-// ExpectedSignal is Expected for a further signal of a WaitForAny.
+// ExpectedSignal is like Expected, for each additional signal that a WaitForAny waits for.
 type ExpectedSignal = wire.ExpectedSignal
 
 // ETag identifies a version of an execution.
@@ -190,7 +190,7 @@ func (c *Client) Wait(ctx context.Context, id string) (Execution, error) {
 		if err != nil || e.Status != Running {
 			return e, err
 		}
-		// A replica that is shutting down responds immediately.
+		// An orchestrator that is shutting down responds immediately, so pause to avoid a busy loop.
 		if err := sleep(ctx, 250*time.Millisecond); err != nil {
 			return e, err
 		}
@@ -201,10 +201,11 @@ func (c *Client) Wait(ctx context.Context, id string) (Execution, error) {
 type ListOptions struct {
 	Status Status
 	Type   string
-	Key    string // an idempotency key of any caller; finds executions of any age
+	Key    string // finds the executions with this idempotency key, whatever their caller or age
 }
 
-// List iterates over all pages. Older executions are unordered and may repeat.
+// List iterates over all pages of executions. Executions that are too old for the orchestrator's in-memory
+// index come in no particular order, and may repeat.
 func (c *Client) List(ctx context.Context, o ListOptions) iter.Seq2[Summary, error] {
 	first := PageOptions{Key: o.Key}
 	if o.Status != "" {
@@ -237,11 +238,11 @@ type PageOptions struct {
 	Statuses []Status
 	Types    []string
 	Limit    int    // up to 200; zero for the orchestrator's default
-	After    string // Next of the previous page, which also carries its filters
+	After    string // the previous page's Next, which also encodes that page's filters
 
 	Key     string   // as in ListOptions
-	Callers []string // who may have used Key with a release that did not store keys
-	Details bool     // add why each execution waits to Response, at one read per row
+	Callers []string // callers who may have submitted Key under an older release, which did not store keys
+	Details bool     // include in Page.Response why each execution is waiting; costs one read per row
 }
 
 // Page is one page of executions. It may be empty although more pages follow.

@@ -24,7 +24,8 @@ type ReplayOptions struct {
 	NewKey               bool   `json:"newKey,omitzero"`               // the downstream stored its rejection under the old key
 
 	// Payload, unless empty or null, is JSON that replaces the execution's payload. The claim must prove that
-	// nothing was applied: see Eligibility.RepairAllowed. It is a string so that the options stay comparable.
+	// nothing was applied: see Eligibility.RepairAllowed. Payload is a string so that ReplayOptions can be
+	// compared with ==.
 	Payload string `json:"-"`
 
 	// IfMatch makes the replay fail unless the execution still has this ETag.
@@ -37,10 +38,11 @@ type ResolveOptions = wire.ResolveOptions
 // TaskType is the state of a task type, with its last pause or resume.
 type TaskType = wire.TaskType
 
-// Breaker is a worker's report that it is holding back a task type.
+// Breaker is a worker's report that its circuit breaker for a task type is open, or that the type is throttled.
 type Breaker = wire.Breaker
 
-// Expiry is the earliest time at which a limit affects a task of a paused type.
+// Expiry is the earliest time at which a task of a paused type reaches a time limit: its key window,
+// its message's time to live, or its notAfter.
 type Expiry = wire.Expiry
 
 // Cancel is [Client.CancelWith] with only a reason.
@@ -58,8 +60,8 @@ func (c *Client) Replay(ctx context.Context, id string, o ReplayOptions) (Execut
 	return c.execution(ctx, o.request(executionPath(id)+"/replay"))
 }
 
-// CheckReplay returns the error that [Client.Replay] would return, and changes nothing. It needs
-// no Reason, and only the role read.
+// CheckReplay returns the error that [Client.Replay] would return, and changes nothing. Reason is
+// optional, and the caller needs only the role "read".
 func (c *Client) CheckReplay(ctx context.Context, id string, o ReplayOptions) error {
 	r := o.request(executionPath(id) + "/replay/dry-run")
 	r.retry = true
@@ -80,10 +82,10 @@ func (c *Client) Resolve(ctx context.Context, id, resultRef, reason string) (Exe
 	return c.ResolveWith(ctx, id, ResolveOptions{Reason: reason, ResultRef: resultRef})
 }
 
-// ResolveWith records that the failed step of an execution was applied, without calling it
-// again. After the last step the execution is COMPLETED. Otherwise it is RUNNING, and a new
-// run does its RemainingSteps. A workflow always continues in a new run, and requires Value
-// if it reads the step's result. Repeating a resolve changes nothing.
+// ResolveWith records that the failed step of an execution was applied, without calling it again. If that
+// was the last step, the execution becomes COMPLETED. Otherwise it becomes RUNNING, and a new run does its
+// RemainingSteps. A workflow always continues in a new run, and requires Value if it reads the step's result.
+// Repeating a resolve changes nothing.
 func (c *Client) ResolveWith(ctx context.Context, id string, o ResolveOptions) (Execution, error) {
 	return c.execution(ctx, request{path: executionPath(id) + "/resolve", body: o})
 }

@@ -16,8 +16,8 @@ type Signal struct {
 	Name  string // as passed to WaitForSignal
 	Value any    // encoded with encoding/json, in at most 16 KiB
 
-	// IdempotencyKey identifies the signal among those with its name, such as by the id of a
-	// webhook's event. Without it, every call of [Client.Signal] is another signal.
+	// IdempotencyKey distinguishes this signal from others with the same name. Use, for example, the id
+	// of a webhook's event. Without a key, every call of [Client.Signal] sends a new signal.
 	IdempotencyKey string
 }
 

@@ -9,13 +9,15 @@ import (
 	"oneeffect/internal/api"
 )
 
-// Execution and Page have types of their own, so the compiler does not tie them to the API's.
+// The client declares Execution and Page separately from the API's response types, so the compiler cannot
+// check that their fields match.
 func TestResponses_HaveOnlyFieldsOfTheAPI(t *testing.T) {
 	wantSubset(t, "Execution", reflect.TypeFor[client.Execution](), reflect.TypeFor[api.View]())
 	wantSubset(t, "Page", reflect.TypeFor[client.Page](), reflect.TypeFor[api.ListPage]())
 }
 
-// neverSet are fields of Summary and Cause that only their other uses set.
+// neverSet lists the fields that the API never sends in an Execution. They exist because Summary and Cause
+// are also used elsewhere.
 var neverSet = map[string]bool{"Execution.reason": true, "Execution.etag": true, "Execution.failure.until": true}
 
 func wantSubset(t *testing.T, path string, part, whole reflect.Type) {

@@ -71,7 +71,8 @@ func (t Typed[P, R]) SubmitAndWait(ctx context.Context, c *Client, idempotencyKe
 	return t.Wait(ctx, c, id)
 }
 
-// ErrNoResult means that the effect exists, so the work must not be submitted under another key.
+// ErrNoResult reports a completed task whose result is not available. The task has had its effect, so do
+// not submit it again under another key.
 var ErrNoResult = errors.New("the task completed, but its result is not available")
 
 // NotCompletedError reports a failed or cancelled execution. Check its Effect before you

@@ -9,13 +9,13 @@ import (
 // Workers lists the registered workers, and the work that none of them can run.
 type Workers = wire.Workers
 
-// Worker is a live worker or projector, or the last one that had its configuration.
+// Worker describes a worker or projector. It is either live, or was the last to run with its configuration.
 type Worker = wire.Worker
 
-// WorkerProjection is one of a worker's projections.
+// WorkerProjection describes a projection that a worker runs.
 type WorkerProjection = wire.WorkerProjection
 
-// Unserved is a task type or source that has work and no live worker.
+// Unserved is a task type, queue or subscription that has work and no live worker.
 type Unserved = wire.Unserved
 
 // Workers lists the workers that have registered in the last 30 days.

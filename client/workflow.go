@@ -2,10 +2,10 @@ package client
 
 import "oneeffect/internal/wire"
 
-// Workflow is what a workflow, or a YAML handler with when or compensate, has done.
+// Workflow is the recorded progress of a workflow, or of a YAML handler that uses "when" or "compensate".
 type Workflow = wire.Workflow
 
-// WorkflowEntry is a finished step, wait or patch.
+// WorkflowEntry records a finished step, a finished wait, or a call of Patched.
 type WorkflowEntry = wire.WorkflowEntry
 
 // Rejection is the error that a workflow got from a step.
