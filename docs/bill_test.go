@@ -102,7 +102,7 @@ type billedDeployment struct {
 	taskTelemetry     string   // its name in the rows of ingestion.json
 	containers        []string // the Cosmos DB containers that store a task
 	requests          float64
-	entities, sources float64 // how many of each the metric alerts watch
+	entities, sources float64 // how many Service Bus entities the alerts watch for dead letters, and for waiting work
 }
 
 func (in billInputs) deployments() (project, fullStack billedDeployment) {
@@ -127,7 +127,8 @@ func (in billInputs) deployments() (project, fullStack billedDeployment) {
 	return project, fullStack
 }
 
-// vCPUs and replicaSecond read the last size in a template: an earlier one is that of a stopped app.
+// vCPUs returns the number of CPUs of a template's container. Like replicaSecond, it reads the last
+// container in the template, because an earlier container is the placeholder that a stopped app runs.
 func (in billInputs) vCPUs(template string) float64 {
 	return in.number(template, `(?s).*cpu: json\('([\d.]+)'\)`)
 }
@@ -161,7 +162,8 @@ func (in billInputs) idleMonth(d billedDeployment) []billLine {
 	}
 	replicas, compute := in.minimumReplicas(d, "idle")
 	rules := float64(strings.Count(in.text("infra/modules/alerts.bicep"), "\n    query: "))
-	// A dynamic threshold is billed twice, "work waits" has two conditions, and two rules watch throttling.
+	// Count the billed metric series. Each entity counts twice, because its alert has a dynamic threshold. Each
+	// source counts twice, because the alert "work waits" has two conditions. Two more rules watch throttling.
 	series := 2*d.entities + 2*d.sources + 2
 	return []billLine{
 		{"Container Apps", fmt.Sprintf("%.0f replicas", replicas), compute},
@@ -173,7 +175,7 @@ func (in billInputs) idleMonth(d billedDeployment) []billLine {
 	}
 }
 
-// steadyMonth returns the cost above an idle month if the minimum replicas have work in every minute.
+// steadyMonth returns how much more than an idle month it costs if the minimum number of replicas is always active.
 func (in billInputs) steadyMonth(d billedDeployment) []billLine {
 	replicas, idle := in.minimumReplicas(d, "idle")
 	_, active := in.minimumReplicas(d, "active")
@@ -198,7 +200,8 @@ func (in billInputs) operationsPerTask(d billedDeployment) float64 {
 	return in.perTask(d, "Service Bus credits") + in.perTask(d, "settlements")
 }
 
-// millionTasks returns the cost of a million tasks. A quantity per task times a price per million gives it directly.
+// millionTasks returns the cost of a million tasks. Where a price is per million units, that cost is simply
+// the units per task times the price.
 func (in billInputs) millionTasks(d billedDeployment) []billLine {
 	units, operations := in.perTask(d, "request units")+in.perTask(d, "request units at expiry"), in.operationsPerTask(d)
 	var stored float64

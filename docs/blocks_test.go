@@ -19,7 +19,7 @@ import (
 )
 
 // heldBy lists the code blocks that a test in another package checks, by language and page. Each entry has
-// that test's file, and a string that the file contains for as long as it checks the block.
+// that test's file, and a string whose presence in the file shows that the test still checks the block.
 var heldBy = map[string]map[string][2]string{
 	"go":      {"docs/reference/emulator.md": {"emulator/docs_test.go", `document(t, "go")`}},
 	"console": {"docs/reference/taskctl.md": {"internal/cli/examples_test.go", "```console"}},
@@ -81,7 +81,7 @@ func (b block) check(name, code string) error {
 			return fmt.Errorf("not a sequence diagram, flowchart or state diagram")
 		}
 		return nil
-	case "": // a program's output
+	case "": // a block without a language shows a program's output
 		return nil
 	}
 	return fmt.Errorf("no test checks blocks of this language on this page: add one to heldBy")

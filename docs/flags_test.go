@@ -40,7 +40,8 @@ func TestFlags_InPagesExist(t *testing.T) {
 	}
 }
 
-// Validation errors and taskctl doctor tell the operator to change the settings that internal/constraints names.
+// Every flag that internal/constraints mentions must exist, because validation errors and taskctl doctor tell
+// the operator to change those flags.
 func TestFlags_InValidationMessagesExist(t *testing.T) {
 	defined := definedFlags(t)
 	for _, text := range literals(t, filepath.Join(root, "internal", "constraints")) {
@@ -118,7 +119,7 @@ func definedFlags(t *testing.T) map[string]bool {
 		return nil
 	}
 	eachGoFile(t, read)
-	if err := read("test/e2e/picture_test.go"); err != nil { // a separate module
+	if err := read("test/e2e/picture_test.go"); err != nil { // this file is in a separate module, which eachGoFile skips
 		t.Fatal(err)
 	}
 	return defined
@@ -132,7 +133,7 @@ func flagsDefinedBy(n ast.Node) []string {
 		if !flagDefiner.MatchString(function) || len(texts) == 0 {
 			return nil
 		}
-		if strings.HasSuffix(function, "P") && len(texts) > 1 { // with a shorthand
+		if strings.HasSuffix(function, "P") && len(texts) > 1 { // a function such as StringVarP also defines a shorthand
 			return texts[:2]
 		}
 		return texts[:1]

@@ -74,8 +74,8 @@ func TestGuide_IndexListsEveryPage(t *testing.T) {
 	}
 }
 
-// Readers save these blocks as files, so an excerpt is not enough. TestDocs_CurlExamplesRun in cmd/orchestrator
-// runs the README's program.
+// Readers save some code blocks as files, so each of those must equal a whole example file, not an excerpt.
+// TestDocs_CurlExamplesRun in cmd/orchestrator runs the README's program.
 func TestGuide_WholeFilesMatchTheExamples(t *testing.T) {
 	in := billInputs{t: t}
 	for name, file := range map[string]string{

@@ -141,7 +141,8 @@ func TestDeclaration_FindsSymbols(t *testing.T) {
 
 var mentionedPage = regexp.MustCompile(`\b(docs/[a-z/-]+\.md)(?:#([a-z0-9-]+))?`)
 
-// Errors, help texts, templates and comments name pages by their path from the root.
+// Errors, help texts, templates and comments refer to documentation pages by their path from the repository's
+// root. Each such page must exist.
 func TestLinks_PagesNamedInSourceExist(t *testing.T) {
 	anchorsOf := map[string][]string{}
 	for _, p := range pages(t) {
@@ -149,7 +150,7 @@ func TestLinks_PagesNamedInSourceExist(t *testing.T) {
 	}
 	found := 0
 	eachFile(t, func(name, text string) {
-		if strings.HasSuffix(name, ".md") || strings.HasPrefix(name, "test/compat/") { // compat names the releases' pages
+		if strings.HasSuffix(name, ".md") || strings.HasPrefix(name, "test/compat/") { // test/compat refers to pages of earlier releases
 			return
 		}
 		for _, mention := range mentionedPage.FindAllStringSubmatch(text, -1) {

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// The first column of the package tables names exactly the module's packages, apart from three directories.
+// The package tables in architecture.md must list exactly the module's packages, except those under
+// emulator, test and examples.
 func TestArchitecture_NamesEveryPackage(t *testing.T) {
 	const name = "docs/internals/architecture.md"
 	text, err := os.ReadFile(filepath.Join(root, name))

@@ -80,7 +80,7 @@ func (all *tree) read(name string) error {
 
 // of returns the tests that name an invariant, from its package and from the parent directory's package.
 func (all tree) of(p promise) []carrier {
-	if p.pkg == "internal/outgoing" { // it is tested through its public API
+	if p.pkg == "internal/outgoing" { // the tests of package outbox cover this package
 		return all.carriers["outbox "+p.number]
 	}
 	return slices.Concat(all.carriers[p.pkg+" "+p.number], all.carriers[path.Dir(p.pkg)+" "+p.number])

@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/devtool"
 )
 
-var installedFrom string // set by the linker in "make install"
+var installedFrom string // the checkout in which "make install" ran; set by the linker
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -97,7 +97,7 @@ type subprocess struct {
 	log     strings.Builder
 }
 
-// start runs an orchestrator and waits waitForLog it prints "ready".
+// start runs an orchestrator and waits until it prints "ready".
 func start(t *testing.T, env []string, args ...string) *subprocess {
 	t.Helper()
 	c := &subprocess{t: t, cmd: exec.Command(os.Args[0], append(args, "-id=o", "-store-timeout=200ms", "-settle-timeout=200ms")...)}
@@ -114,7 +114,7 @@ func start(t *testing.T, env []string, args ...string) *subprocess {
 	if err := c.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { // it has already exited, unless the test failed
+	t.Cleanup(func() { // the process has already exited, unless the test failed
 		_ = c.cmd.Process.Kill()
 		_ = c.cmd.Wait()
 	})

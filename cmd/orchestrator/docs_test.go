@@ -155,7 +155,7 @@ func newSystem(t *testing.T) *system {
 	if err := testbin.Build(t.Context(), bin, "oneeffect/emulator", "oneeffect/cmd/worker", "oneeffect/cmd/projector", "oneeffect/examples/hello"); err != nil {
 		t.Fatal(err)
 	}
-	// The limit starts after the build, which takes minutes with an empty cache.
+	// The timeout starts after the build, which takes minutes with an empty cache.
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 3*time.Minute, errors.New("the test timed out after three minutes"))
 	t.Cleanup(cancel)
 	s := &system{t: t, ctx: ctx, bin: bin, documented: map[string]string{}, variables: map[string]string{}}
@@ -205,7 +205,7 @@ func (s *system) environment() []string {
 	}
 }
 
-// hello starts the README's program, which prints no line for launch to wait for.
+// hello starts the README's example program. It cannot use launch, because that program does not print "ready".
 func (s *system) hello() {
 	t := s.t
 	t.Helper()

@@ -13,8 +13,9 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// Without the Date header no lease would ever be seen to expire.
-func TestWorker_RequiresCosmosDateHeader(t *testing.T) { // C6
+// A lease's age is measured with the Date header of Cosmos DB's responses (claim/C6). Without that header, no
+// worker would ever see a lease expire.
+func TestWorker_RequiresCosmosDateHeader(t *testing.T) {
 	f := fixture.New(t, fixture.Options{})
 	direct, err := url.Parse(f.ListenHTTP(f.Cosmos))
 	f.Must(err)

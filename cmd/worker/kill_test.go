@@ -23,8 +23,8 @@ var (
 	seed  = flag.Uint64("seed", 0, "seed for the times, workers and signals; 0: random")
 )
 
-// lettersKept is how many responses the ledger retains per key. All letters share the empty
-// key.
+// lettersKept is how many responses the demo downstream's ledger retains per idempotency key. Calls that
+// print a letter have no key, so this limit applies to all of them together.
 const lettersKept = 32
 
 // Workers are stopped at random times under load, half with SIGTERM and half with SIGKILL.
@@ -74,7 +74,7 @@ func TestWorker_TasksSurviveRandomStops(t *testing.T) {
 type load struct {
 	*site
 	keyed, keyless []string
-	traces         map[string]string // by keyless task
+	traces         map[string]string // trace id of each non-idempotent task
 	open           map[string]bool   // messages of tasks that are in the queue, by MessageID
 	final          map[string]string // claim status by task, once it is final
 	dead           map[string]string // dead-letter reason by task
@@ -207,8 +207,9 @@ func TestWorker_CleanStopHandsOverAtOnce(t *testing.T) {
 	}
 }
 
-// No code runs after the crash, so only the starts counted in the claim can fail the task.
-func TestWorker_DeadLettersTaskThatCrashesIt(t *testing.T) { // C8 D1
+// A crashed worker cannot record a failure. The task must fail anyway, because the claim counts how often it
+// was started (claim/C8). It is dead-lettered only after its claim is FAILED (worker/D1).
+func TestWorker_DeadLettersTaskThatCrashesIt(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}

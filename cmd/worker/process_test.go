@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// short scales the default durations down to seconds, within all constraints.
+// short has the flags that reduce the worker's durations to seconds. They still pass its configuration validation.
 var short = []string{
 	"-lock=6s", "-lease=4s", "-renewal=1200ms", "-owner-margin=400ms", "-challenger-margin=1s", "-store-timeout=600ms",
 	"-busy-wait=1s", "-publish-timeout=1500ms", "-settle-timeout=1s", "-max-delivery=10", "-grace=10s", "-slots=4",

@@ -8,7 +8,7 @@ import (
 	"oneeffect/oneeffecttest"
 )
 
-// placeOrder returns the scenario of an order. The shop has no anvils.
+// placeOrder returns a test scenario that orders the items. The fake shop rejects the item "anvil".
 func placeOrder(items ...string) oneeffecttest.Scenario {
 	shop := &oneeffecttest.FakeAPI{Rejects: func(_, body string) bool { return body == `"anvil"` }}
 	return oneeffecttest.Scenario{

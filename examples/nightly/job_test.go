@@ -14,7 +14,7 @@ import (
 func TestNightly_RunsEachNightOnce(t *testing.T) {
 	for name, test := range map[string]struct {
 		now      time.Time
-		days     []string // the first has passed, the second is rejected, and the last is stopped
+		days     []string // the first night is overdue, the second's report is rejected, and the job stops before the last
 		timesUTC []string
 	}{
 		"spring": {time.Date(2000, 3, 24, 12, 0, 0, 0, time.UTC), []string{"2000-03-24", "2000-03-25", "2000-03-26", "2000-03-27"}, []string{"24 12:00", "25 02:30", "26 01:30"}},

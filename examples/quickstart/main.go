@@ -18,8 +18,8 @@ func main() {
 	}
 	w := oneeffect.NewWorker(cfg)
 	w.ShareMetrics() // so that the alerts also cover package outbox
-	w.ShareTraces()  // and the traces show its sends
-	w.ShareLogs()    // and its errors are in the worker's log
+	w.ShareTraces()  // so that the traces show the outbox's sends
+	w.ShareLogs()    // so that the outbox's errors are in the worker's log
 	register(w)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

@@ -77,7 +77,7 @@ func run(ctx context.Context) error {
 	return stopped
 }
 
-// openDatabase also creates the container of the orders, as a deployment would.
+// openDatabase connects to Cosmos DB and creates the container for the orders, as a deployment would.
 func openDatabase(ctx context.Context, cfg oneeffect.Config) (*azcosmos.DatabaseClient, error) {
 	key, err := azcosmos.NewKeyCredential(cfg.CosmosKey)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"oneeffect"
 )
 
-// consumeOrders keys each task by its MessageId, which the outbox keeps when it sends again.
+// consumeOrders configures the worker to identify each task by its MessageId. The outbox uses the same
+// MessageId when it sends a message again.
 func consumeOrders(cfg oneeffect.Config) oneeffect.Config {
 	cfg.Queue, cfg.Format, cfg.Key = "orders", oneeffect.FormatJSON, ".messageId"
 	return cfg

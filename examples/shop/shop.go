@@ -38,7 +38,8 @@ func (s shop) place(ctx context.Context, o order) error {
 	batch.Send("orders", &azservicebus.Message{Subject: new("OrderPlaced"), Body: body})
 	err = batch.Commit(ctx)
 	if failed, ok := errors.AsType[*outbox.OperationError](err); ok && failed.StatusCode == http.StatusConflict {
-		return nil // an order with this id is stored and never deleted, so even a lost request changes nothing
+		// The order already exists. Orders are never deleted, so even a delayed Cosmos DB request cannot store it again.
+		return nil
 	}
 	return err
 }

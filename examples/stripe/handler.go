@@ -34,7 +34,7 @@ func register(w *oneeffect.Worker, secretKey string) {
 	// AtMostOnce handler, set MaxNetworkRetries to 0.
 	sdk := stripe.NewClient(secretKey, stripe.WithBackends(stripe.NewBackendsWithConfig(&stripe.BackendConfig{
 		HTTPClient:    w.HTTPClient(),
-		LeveledLogger: &stripe.LeveledLogger{Level: stripe.LevelNull}, // it would quote undecodable responses
+		LeveledLogger: &stripe.LeveledLogger{Level: stripe.LevelNull}, // the SDK's log would quote undecodable responses
 	})))
 
 	// Stripe retains a key for at least 24 hours.
@@ -53,13 +53,13 @@ func register(w *oneeffect.Worker, secretKey string) {
 	})
 }
 
-// classify tells the worker what an error of the SDK means for the charge. The worker logs and
-// stores an error's text, and the SDK's can contain a client_secret: that of a decline is
-// JSON with the whole PaymentIntent, and that of an undecodable response quotes the body.
+// classify tells the worker what an SDK error means for the charge. It drops the SDK's error text, which
+// the worker would log and store, and which can contain a client_secret. For a declined card, that text is
+// JSON with the whole PaymentIntent. For an undecodable response, it quotes the body.
 func classify(err error) error {
 	if e, ok := errors.AsType[*stripe.Error](err); ok {
 		summary := fmt.Errorf("stripe: %s %s (request %s)", e.Type, e.Code, e.RequestID)
-		// The header has Retry-After, and marks a response that Stripe has stored under the key.
+		// The worker needs the headers for Retry-After, and to recognise a response that Stripe stored under the key.
 		return oneeffect.FromStatus(e.HTTPStatusCode, e.LastResponse.Header, summary)
 	}
 	if noResponse, ok := errors.AsType[*url.Error](err); ok {

@@ -86,14 +86,14 @@ func TestWebhook_ApprovesAndCancels(t *testing.T) {
 				t.Fatalf("%s: status %d, want %d", event, status, want)
 			}
 		}
-		deliver("e1", "approve", http.StatusAccepted) // before the message
+		deliver("e1", "approve", http.StatusAccepted) // arrives before the message that starts the workflow
 		sys.Send(subscribed)
 		sys.Advance(75 * day)
 		deliver("e2", "cancel", http.StatusAccepted)
 		if r := sys.Wait("1042"); r.Ref != "cancelled" || r.Round != 3 || bank.Effects() != 3 {
 			t.Errorf("result = %+v after %d effects, want a cancellation after 3 charges", r, bank.Effects())
 		}
-		deliver("e1", "approve", http.StatusAccepted) // a repeat
+		deliver("e1", "approve", http.StatusAccepted) // the same event is delivered again
 		deliver("e3", "cancel", http.StatusUnprocessableEntity)
 		deliver("e4", "upgrade", http.StatusBadRequest)
 	})

@@ -43,7 +43,8 @@ func (s service) save(ctx context.Context, sub subscription) error {
 	return err
 }
 
-// webhook passes an event to the workflow, which need not have started. A real one first verifies the sender's signature.
+// webhook passes an event to the workflow, which need not have started yet. In production, verify the
+// sender's signature first.
 func (s service) webhook(w http.ResponseWriter, r *http.Request) {
 	var e struct{ ID, Type, Subscription string }
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 4<<10)).Decode(&e); err != nil || e.ID == "" || e.Type != "approve" && e.Type != "cancel" {

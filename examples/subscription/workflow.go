@@ -17,12 +17,13 @@ type (
 		ID       string `json:"id"` // unique among all customers
 		Customer string `json:"customer"`
 		Cents    int64  `json:"cents"`
-		Month    int    `json:"month"` // the one to charge, from 1
+		Month    int    `json:"month"` // the month to charge, counted from 1
 	}
 	payment struct{ ID string }
 )
 
-// consumeSubscriptions keys each task by the subscription's id, which the webhook knows too.
+// consumeSubscriptions configures the worker to identify each task by the subscription's id. The webhook
+// knows that id too, so it can signal the task.
 func consumeSubscriptions(cfg oneeffect.Config) oneeffect.Config {
 	cfg.Queue, cfg.Format, cfg.Key = "subscriptions", oneeffect.FormatJSON, ".body.id"
 	return cfg
