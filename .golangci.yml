@@ -1,20 +1,20 @@
-# What a reader would otherwise have to look for by hand. The imports are held
+# These linters find mistakes that are easy to miss in a review. Import rules are checked
 # by internal/imports_test.go, not here. contextcheck is left out on purpose:
-# what finishes work while a program stops runs on a context detached from it.
+# work that finishes during shutdown deliberately uses a detached context.
 version: "2"
 
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused
   enable:
-    - bodyclose  # an unread reply holds its connection
+    - bodyclose  # an unclosed response body holds its connection
     - errorlint  # errors are wrapped, so == and type assertions miss them
     - misspell
-    - nolintlint # an exception says which rule and why
+    - nolintlint # a nolint directive must name its linter and give a reason
     - sloglint   # constant messages and no global logger
     - usetesting # t.Context, t.TempDir, t.Setenv: undone when the test ends
   settings:
     errorlint:
-      errorf: false # %v ends an error's identity where that is meant
+      errorf: false # allow %v, for errors that are deliberately not wrapped
     nolintlint:
       require-explanation: true
       require-specific: true
@@ -22,10 +22,10 @@ linters:
       no-global: all
       static-msg: true
   exclusions:
-    presets: [std-error-handling] # Close and Fprint where nothing can be done about them
+    presets: [std-error-handling] # allow unchecked errors from calls such as Close and Fprint
     rules:
       - path: _test\.go
-        linters: [bodyclose] # it does not see that a test's helper reads and closes
+        linters: [bodyclose] # the linter does not see that a test helper closes the body
       - path: example_test\.go
         source: go box\.Run
         linters: [errcheck] # Run also logs its error

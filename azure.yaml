@@ -47,8 +47,9 @@ services:
       target: emulator
 
 hooks:
-  # If this environment has no deployment, azd down selects any whose name contains the environment's.
-  # It also deletes the resource group of a restored account, which may not be this one.
+  # If this environment has no deployment, azd down selects any deployment whose name contains the
+  # environment's name.
+  # azd down also deletes the resource group of a restored Cosmos DB account, which may be another group.
   predown:
     posix:
       shell: sh

@@ -12,7 +12,8 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// An incident provokes an alert, and returns what an operator does about it.
+// incident is a failure that must fire an alert. provoke causes the failure, and returns a function that
+// repairs it as an operator would.
 type incident struct {
 	alert, name string
 	provoke     func(*site) (repair func())
@@ -40,7 +41,7 @@ var incidents = []incident{
 		time.Sleep(10 * time.Minute)
 		s.startWorker("second")
 		return func() {
-			s.sent-- // the same key again
+			s.sent-- // makes the next message reuse the previous message's key
 			s.send(1, "remind")
 		}
 	}},
@@ -187,7 +188,7 @@ func TestLogAlerts_FireAndResolve(t *testing.T) {
 	}
 }
 
-// Retries come up to ten minutes apart.
+// A stalled process must keep reporting the stall between its retries, which are up to ten minutes apart.
 func TestStalled_HoldsBetweenRetries(t *testing.T) {
 	for _, i := range incidents {
 		if !strings.Contains(i.name, "can only read") {

@@ -51,5 +51,5 @@ module app 'modules/standalone-app.bicep' = {
   }
 }
 
-// azd may skip a template whose hash it has stored, even if its parameters changed.
+// Clear the hash that azd stores. Otherwise azd may skip this template, even if its parameters changed.
 output SERVICE_WORKER_TEMPLATE_HASH string = ''

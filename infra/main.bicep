@@ -231,12 +231,12 @@ module cosmosRoles 'modules/cosmos-roles.bicep' = {
       { principal: projector ? identities.outputs.projectorPrincipalId : '', role: 'register', scope: '/dbs/oneeffect/colls/claims', key: 'claims' }
       { principal: operatorPrincipalId, role: 'read', scope: '/dbs/oneeffect', key: 'oneeffect' }
       { principal: operatorPrincipalId, role: 'write', scope: '/dbs/oneeffect/colls/preflight', key: 'preflight' }
-      // For taskctl upgrade, which records the format version there.
+      // For taskctl upgrade, which records the format version in the claims container.
       { principal: operatorPrincipalId, role: 'write', scope: '/dbs/oneeffect/colls/claims', key: 'claims' }
       { principal: evidence ? operatorPrincipalId : '', role: 'write', scope: '/dbs/oneeffect-evidence', key: 'evidence' }
     ]
   }
-  // After every other change to the account, because an assignment needs an exclusive lock.
+  // Assign roles after every other change to the account, because an assignment needs an exclusive lock.
   dependsOn: [database, evidenceDatabase, endpoints]
 }
 

@@ -49,7 +49,7 @@ func logAlerts(t *testing.T) map[string]string {
 	return queries
 }
 
-// monitor stands for Azure Monitor: it stores the processes' metrics, and evaluates the log alerts.
+// monitor is a fake Azure Monitor: it stores the processes' metrics, and evaluates the log alerts.
 type monitor struct {
 	t       *testing.T
 	f       *fixture.Fixture
@@ -79,7 +79,8 @@ func (m *monitor) provider(service, instance string) (_ *sdkmetric.MeterProvider
 	})
 }
 
-// store adds counters and gauges in the form that the collector gives them, which make infra-check checks.
+// store adds counters and gauges as the rows that the collector would export. make infra-check verifies
+// that the real collector uses this form.
 func (m *monitor) store(service, instance string, collected metricdata.ResourceMetrics) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -127,7 +128,7 @@ func (m *monitor) next() (firing []string) {
 	return firing
 }
 
-// await fails the test unless an alert reaches the state in time.
+// await fails the test unless, within limit, the alert is firing (if fires is true) or resolved (if it is false).
 func (m *monitor) await(alert string, fires bool, limit time.Duration) {
 	m.t.Helper()
 	for start := time.Now(); slices.Contains(m.next(), alert) != fires; {
@@ -147,7 +148,8 @@ func (m *monitor) expectQuiet(period time.Duration) {
 	}
 }
 
-// expectStalled fails the test unless, in each minute of the period, a process is stalled or none is.
+// expectStalled checks every minute of the period. If want is true, some process must report a stall in each
+// minute. If want is false, no process may report one.
 func (m *monitor) expectStalled(want bool, period time.Duration) {
 	m.t.Helper()
 	for minute := range int(period / time.Minute) {

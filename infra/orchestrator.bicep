@@ -57,5 +57,5 @@ module app 'modules/app.bicep' = {
   }
 }
 
-// azd may skip a template whose hash it has stored, even if its parameters changed.
+// Clear the hash that azd stores. Otherwise azd may skip this template, even if its parameters changed.
 output SERVICE_ORCHESTRATOR_TEMPLATE_HASH string = ''

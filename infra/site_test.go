@@ -25,13 +25,13 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// slots is enough for one worker to raise the alert on fenced claims.
+// slots is how many tasks the worker runs at once. The alert "fenced claims" needs more than ten fenced writes.
 const slots = 11
 
 // reminderSleep is how long a workflow of the type remind sleeps.
 const reminderSleep = 40 * time.Minute
 
-// site is a worker on an existing queue, as in a project from oneeffect init, and its monitor.
+// site is the test fixture: a worker on an existing queue, as oneeffect init creates it, and a fake Azure Monitor.
 type site struct {
 	*fixture.Fixture
 	*monitor
@@ -118,7 +118,7 @@ func (s *site) leaveTaskInOutbox() {
 
 // commitToOutbox starts package outbox with the client "shop", and commits a message.
 func (s *site) commitToOutbox() {
-	container, err := s.CosmosSDK("shop").NewContainer("oneeffect", "inventory") // which has no other relay
+	container, err := s.CosmosSDK("shop").NewContainer("oneeffect", "inventory") // no other outbox relay reads this container
 	s.Must(err)
 	metrics, _ := s.provider("shop", "shop")
 	box := outbox.New(container, s.ServiceBusSDK("shop"), outbox.Options{MeterProvider: metrics, Logger: s.Log.Logger(0)})
@@ -169,7 +169,7 @@ func (s *site) resend(number int, subject string) {
 // everyMinute repeats an action until the test ends.
 func (s *site) everyMinute(action func()) {
 	s.Go(func(ctx context.Context) error {
-		for message.Pause(ctx, 59*time.Second) == nil { // not at the instant when the test ends
+		for message.Pause(ctx, 59*time.Second) == nil { // 59 s, so that no action coincides with the end of the test
 			action()
 		}
 		return nil

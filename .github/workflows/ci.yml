@@ -4,7 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
-  workflow_call: # by release
+  workflow_call: # called by release.yml
 
 permissions:
   contents: read

@@ -3,7 +3,7 @@ name: image
 on:
   push:
     branches: [main]
-  workflow_call: # by release, for a tag that has passed its check
+  workflow_call: # called by release.yml, for a tag that has passed its check
   pull_request:
     paths: [Dockerfile, .dockerignore, go.mod, .github/workflows/image.yml]
 

@@ -35,18 +35,18 @@ args: []
 
 # Contents of handlers.yaml (--set-file handlers=handlers.yaml). Leave it empty for a Go worker.
 handlers: ""
-# For the handlers and for further flags, such as ONEEFFECT_WORKER_SLOTS: "64".
+# Environment variables for the handlers and for further flags, such as ONEEFFECT_WORKER_SLOTS: "64".
 variables: {}
-# From existing Kubernetes secrets, such as PAY_KEY: {name: pay, key: api-key}.
+# Environment variables from existing Kubernetes secrets, such as PAY_KEY: {name: pay, key: api-key}.
 secretVariables: {}
 # Needs the AKS add-on azure-keyvault-secrets-provider.
 keyVault:
   name: ""
   tenantId: ""
-  # Such as PAY_KEY: pay-key. Each is a variable and the file /etc/secrets/PAY_KEY.
+  # Key Vault secrets, such as PAY_KEY: pay-key. Each becomes a variable and a file such as /etc/secrets/PAY_KEY.
   secrets: {}
 
-# workers stops the worker until you set none again: see docs/reference/runbook.md#stop-the-workers.
+# Set "workers" to stop the worker, and "none" to start it again: see docs/reference/runbook.md#stop-the-workers.
 stop: none
 
 scaling:
@@ -61,16 +61,16 @@ scaling:
 
 # Set one of these, or neither for no telemetry.
 telemetry:
-  # Of Application Insights. The chart then runs a collector.
+  # The connection string of Application Insights. If it is set, the chart runs a collector.
   connectionString: ""
   # The OTLP/HTTP URL of your own collector.
   endpoint: ""
-  # With a collector, fallback prints only the log lines that it does not accept, and all prints every line.
+  # With a collector, "fallback" prints only the log lines that the collector does not accept. "all" prints every line.
   console: fallback
   sampleRatio: 0.05
   collectorImage: ghcr.io/open-telemetry/opentelemetry-collector-releases/opentelemetry-collector-contrib:0.161.0
 
-# The worker's -grace. With 0 it derives one of at most 115 s, and the pod gets 120 s to stop.
+# The worker's -grace. With 0, the worker derives a grace period of at most 115 s, and the pod gets 120 s to stop.
 graceSeconds: 0
 # Replicas that a node drain may stop at once.
 maxUnavailable: 1

@@ -23,8 +23,8 @@ var compileRepository = sync.OnceValues(func() (*report, error) {
 	return r, errors.Join(err, r.bicep(context.Background(), io.Discard))
 })
 
-// TestMain lets make infra-check print the report after the tests, with the templates
-// that they have compiled.
+// TestMain prints the report of make infra-check after the tests, so that the report can reuse the
+// templates that the tests have compiled.
 func TestMain(m *testing.M) {
 	withReport := flag.Bool("report", false, "check the repository after the tests")
 	if code := m.Run(); code != 0 || !*withReport {

@@ -80,7 +80,7 @@ args: [-slots, 4, "a: b"]`
 	}
 	expect(t, strings.Join(strings.Fields(string(rendered)), " "), `args: - "-slots" - "4" - "a: b" env:`)
 
-	// With --reuse-values, the settings are missing.
+	// The chart must also render without these settings, which may be missing after helm upgrade --reuse-values.
 	rendered, err = r.renderChart(t.Context(), chartBase, "--set", "queue=orders,format=json,podLabels=null,podAnnotations=null,args=null,sendTo=null")
 	must(t, err)
 	expect(t, string(rendered), "!args:", "!SEND_TO")

@@ -73,7 +73,7 @@ func (c *cluster) launch(ctx context.Context, p program, args ...string) error {
 
 func (c *cluster) stop() {
 	for _, p := range c.processes {
-		_ = errors.Join(p.Process.Kill(), p.Wait()) // Wait reports the kill
+		_ = errors.Join(p.Process.Kill(), p.Wait()) // Wait always returns an error for a killed process
 	}
 	os.RemoveAll(c.dir)
 }

@@ -86,7 +86,7 @@ func convert[T any](t *testing.T, v any) (converted T) {
 	return converted
 }
 
-// newContainer mounts the volumes, whose files come from filesOf.
+// newContainer builds a container from its spec. filesOf has the files of each volume that it may mount.
 func newContainer(spec containerSpec, filesOf map[string]map[string]string) container {
 	c := container{image: spec.Image, args: spec.Args, variables: map[string]string{}, files: map[string]string{}}
 	for _, mount := range spec.VolumeMounts {
@@ -180,7 +180,7 @@ func pod(t *testing.T, o kubernetesObject, objects []kubernetesObject, data map[
 		for kind, ref := range map[string]keyRef{"ConfigMap/": e.ValueFrom.ConfigMapKeyRef, "Secret/": e.ValueFrom.SecretKeyRef} {
 			if value, found := data[kind+ref.Name][ref.Key]; found {
 				c.variables[e.Name] = value
-			} else if ref.Name != "" && (!ref.Optional || kind == "ConfigMap/") { // every setting exists, even if empty
+			} else if ref.Name != "" && (!ref.Optional || kind == "ConfigMap/") { // a ConfigMap must have even its optional keys
 				t.Fatalf("%s: %s%s has no key %s", spec.Name, kind, ref.Name, ref.Key)
 			}
 		}

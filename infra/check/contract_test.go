@@ -18,7 +18,7 @@ import (
 	"oneeffect/infra/check/arm"
 )
 
-// The two conditions of the alert on outboxes. No deployment has both metrics.
+// The alert "outbox age" matches either of these two metrics. No deployment exports both.
 const (
 	orchestratorOutbox = "Name == 'oneeffect.orchestrator.outbox_age'"
 	containerOutbox    = "Name == 'oneeffect.outbox.oldest_age'"
@@ -90,7 +90,7 @@ func initWorker(t *testing.T) ([]arm.Resource, string) {
 	templates := map[string]arm.Object{"main": compiled(t)["init-main"], "worker": compiled(t)["init-worker"]}
 	resources, err := agree.Up(tree, templates, newEnvironment(map[string]string{"CRM_URL": "https://crm.example"}))
 	must(t, err)
-	// The checkout is already compiled, and a copy of it would not be.
+	// Build against this checkout, which is already in the build cache. A copy would have to be compiled again.
 	checkout, err := filepath.Abs("../..")
 	must(t, err)
 	module := strings.Replace(tree["go.mod"], "git.example/r.git v1.0.0", `"`+checkout+`"`, 1)
@@ -210,9 +210,10 @@ func (s *site) playEveryIncident() {
 	alerts := s.alerts()
 	expect(s.t, alerts["no heartbeat"], `"oneeffect.worker"`, `"oneeffect.orchestrator"`, `"oneeffect.projector"`)
 	alerts["outbox age"] = strings.Replace(alerts["outbox age"], " or "+containerOutbox, "", 1)
-	delete(alerts, "overdue claims") // only a standalone worker exports its metric, after five minutes
+	delete(alerts, "overdue claims") // only a standalone worker exports this alert's metric, and only after five minutes
 	documented := s.documentedQueries()
-	documented[0] = strings.Replace(documented[0], ` step = tostring(customDimensions["step"]),`, "", 1) // only a task with several steps has it; traceWorkflow checks that
+	// Only a task with several steps has the dimension "step". traceWorkflow checks that dimension.
+	documented[0] = strings.Replace(documented[0], ` step = tostring(customDimensions["step"]),`, "", 1)
 	queries := slices.Concat(slices.Collect(maps.Values(alerts)), s.queriesIn("infra/workbook.json", `"query": "(.*)"`), documented)
 	s.awaitOneDeadLetter("OutcomeUnknown")
 	for _, query := range queries {

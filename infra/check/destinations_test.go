@@ -78,7 +78,7 @@ func TestSendTo_ReachesTheWorker(t *testing.T) {
 		}
 	}
 
-	// A worker of 0.3.0 rejects the variable.
+	// Without destinations, the templates must not set the variable, because a worker of release 0.3.0 rejects it.
 	alone, outputs := workerOnly(t, nil)
 	expect(t, encode(t, alone)+encode(t, outputs)+encode(t, fullStack(t, nil)), "!"+variable, "!sendTo")
 }

@@ -56,7 +56,7 @@ func checkDevConfig(t *testing.T, tree agree.Tree, resources []arm.Resource) {
 		}
 	}
 	for _, r := range agree.OfType(resources, "containers") {
-		if name := path.Base(r.Name); name != "claims" && name != "preflight" { // with an account key, oneeffect creates its own
+		if name := path.Base(r.Name); name != "claims" && name != "preflight" { // locally, oneeffect creates these two containers itself
 			deployed["containers "+name] = r.Body["properties"].(arm.Object)["resource"].(arm.Object)
 		}
 	}

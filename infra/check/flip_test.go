@@ -10,7 +10,8 @@ import (
 	"oneeffect/infra/check/arm"
 )
 
-// flip changes a shared value in one file: it replaces the first old after anchor by new.
+// flip is an edit that changes a shared value in only one file. After the text anchor, the first
+// occurrence of old is replaced by new.
 type flip struct{ file, anchor, old, new string }
 
 const (

@@ -31,7 +31,8 @@ type meter struct {
 	sampled  float64 // the template's trace sampling ratio
 }
 
-// newMeter samples every trace and scales the spans to the template's share, so that no result depends on chance.
+// newMeter returns a meter that samples every trace, so that no result depends on chance. The meter then
+// scales the spans' size by the template's sampling ratio.
 func newMeter(t *testing.T, d deployment, services ...string) meter {
 	sampled, err := strconv.ParseFloat(d.containers["worker"].variables["OTEL_TRACES_SAMPLER_ARG"], 64)
 	must(t, err)
@@ -45,7 +46,8 @@ func newMeter(t *testing.T, d deployment, services ...string) meter {
 	return m
 }
 
-// measureFullStack checks the rows of the orchestrator, the worker and the projector.
+// measureFullStack measures the billed telemetry of the orchestrator, the worker and the projector, and
+// compares it with the recorded baselines.
 func measureFullStack(t *testing.T, d deployment) {
 	m := newMeter(t, d, "orchestrator", "worker", "projector")
 	w := m.watchIdle()
@@ -62,7 +64,8 @@ func measureFullStack(t *testing.T, d deployment) {
 	}
 }
 
-// measureProject checks the rows of a project from "oneeffect init".
+// measureProject measures the billed telemetry of a project from "oneeffect init", and compares it with the
+// recorded baselines.
 func measureProject(t *testing.T, d deployment) {
 	m := newMeter(t, d, "worker")
 	w := m.watchIdle()
@@ -138,8 +141,8 @@ func (m meter) watchIdle() watch {
 
 func seriesOf(r otel.Record) string { return fmt.Sprint(r.Role, r.Name, r.Fields) }
 
-// busy returns the idle records, and those of the series that have since counted every task.
-// It leaves out what happens to a few tasks by chance, such as a write conflict.
+// busy returns the records of the idle period, plus the later records of each series that has at least as
+// many events as there were tasks. That excludes events that hit a few tasks by chance, such as a write conflict.
 func (w watch) busy() []otel.Record {
 	later, events := w.telemetry.Records()[w.next:], map[string]float64{}
 	for _, r := range later {
@@ -229,7 +232,7 @@ var recordedRows = sync.OnceValues(func() (rows []recordedRow, err error) {
 	return rows, err
 })
 
-// checkRow prints a result, and fails if it exceeds the recorded one.
+// checkRow prints a measurement, and fails if it exceeds the baseline that is recorded under the name row.
 func checkRow(t *testing.T, row string, measured float64) {
 	t.Helper()
 	rows, err := recordedRows()

@@ -96,7 +96,7 @@ func TestRegisterApp_IsRepeatable(t *testing.T) {
 		t.Errorf("after one run:\n%s\nafter two:\n%s", before, after)
 	}
 
-	// A registration made by hand has other role IDs.
+	// An app registration that the script did not create has different role IDs, which the script must use.
 	const caller = "00000000-0000-0000-0000-000000000007"
 	c.write("app", `{"id":"object","appId":"app","appRoles":[{"id":"old","value":"submit"}],"web":{"redirectUris":["https://old.example"]}}`)
 	c.run(true, "register-app.sh", caller, "submit")

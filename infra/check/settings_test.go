@@ -47,7 +47,8 @@ func TestUp_WithoutSettingsRequiresTokens(t *testing.T) {
 	expect(t, app(t, resources, "ca-orchestrator"), `ISSUER","value":"https://login.microsoftonline.com/<tenant().tenantId>/v2.0"`, `AUDIENCE","value":"unregistered"`, "!OIDC_CLIENT")
 	expect(t, encode(t, resources), "!ca-demo", "!docker.io")
 
-	// Another issuer might accept any audience, so it gets no default.
+	// With a custom issuer, the template must set no placeholder audience, because that issuer might issue
+	// tokens for any audience.
 	expect(t, app(t, fullStack(t, map[string]string{"ONEEFFECT_OIDC_ISSUER": "https://issuer.example"}), "ca-orchestrator"), "https://issuer.example", "!unregistered")
 }
 

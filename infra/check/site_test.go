@@ -29,9 +29,9 @@ import (
 	"oneeffect/infra/check/otel"
 )
 
-// replacements lists how the test's environment differs from a real deployment's. A variable whose name ends
-// in a key is replaced by the variables in that key's map. In addition, start replaces 0.0.0.0:PORT by a free
-// loopback address, and moves mounted files to a temporary directory.
+// replacements lists how the test's environment differs from a real deployment's. It maps the suffix of a
+// variable's name to the variables that replace that variable. In addition, start replaces 0.0.0.0:PORT by a
+// free loopback address, and moves mounted files to a temporary directory.
 func (s *site) replacements() map[string]map[string]string {
 	collector := s.containers["collector"]
 	return map[string]map[string]string{
@@ -50,7 +50,7 @@ func (s *site) replacements() map[string]map[string]string {
 }
 
 const (
-	same      = "" // as a key in replacements, the variable that is being replaced
+	same      = "" // in replacements, stands for the name of the variable that is being replaced
 	zeroID    = "00000000-0000-0000-0000-000000000000"
 	cosmosKey = "Y29udHJhY3Q="
 )

@@ -21,21 +21,22 @@ processors:
   batch:
     timeout: ${env:BATCH_TIMEOUT:-5s}
 
-  # Azure Monitor bills by the byte. docs/reference/tracing.md lists what these two remove.
+  # Azure Monitor bills by the byte. docs/reference/tracing.md lists what filter and transform remove.
   filter:
     log_conditions:
-      # The worker's line already reports that the task has completed.
+      # Drop the orchestrator's log line for a completed task, because the worker logs the completion too.
       - >-
         log.body == "handled" and log.severity_number == SEVERITY_NUMBER_INFO and
         log.attributes["event"] == "TaskCompleted" and log.attributes["decision"] == "transition"
     trace_conditions:
-      # Successful polls, and readiness checks, which read an item that does not exist. The metrics count them.
+      # Drop the Cosmos DB spans of successful polls, and of readiness checks, which expect a 404.
+      # The metrics still count these requests.
       - >-
         IsRootSpan() and span.attributes["db.system.name"] == "azure.cosmosdb" and
         (span.status.code != STATUS_CODE_ERROR or span.attributes["db.response.status_code"] == "404")
   transform:
     error_mode: ignore
-    # The exporter copies the resource and the scope into every record.
+    # The exporter copies the resource and scope attributes into every record, so remove the unneeded ones.
     log_statements:
       - &resource
         statements:
@@ -50,11 +51,12 @@ processors:
       - *resource
       - *scope
       - statements:
-          # The exporter takes a dependency's target from this attribute, and an outbox does not know its namespace.
+          # The exporter shows network.peer.address as a dependency's target. An outbox does not know its
+          # Service Bus namespace, so use the queue or topic name instead.
           - >-
             set(span.attributes["network.peer.address"], span.attributes["messaging.destination.name"])
             where span.kind == SPAN_KIND_PRODUCER and span.attributes["network.peer.address"] == nil
-          # These are constant, or repeat the span's name or target.
+          # These attributes are constant, or repeat the span's name or target.
           - >-
             delete_matching_keys(span.attributes,
             "^(azure.cosmosdb.connection.mode|azure.resource_provider.namespace|messaging.operation.(name|type)|messaging.destination.name)$")

@@ -63,7 +63,7 @@ func run(args []string, stdin io.Reader, stdout io.Writer) error {
 // relied lists the Service Bus entities and Cosmos DB containers that the code requires.
 type relied struct {
 	Queue         string
-	RetryQueue    string            // the projector's
+	RetryQueue    string            // the projector's retry queue
 	Sources       map[string]string // by service: the entity it consumes
 	Subscriptions map[string]string // by topic
 	Containers    []cosmos.Container

@@ -71,8 +71,8 @@ resource deadLetters 'Microsoft.Insights/metricAlerts@2018-03-01' = {
   }
 }
 
-// This needs no running service. Scheduled messages, such as those of sleeping workflows, are not
-// active. A rule with two conditions accepts only one value of a dimension, so each source has its own.
+// This alert needs no running service. Scheduled messages, such as those of sleeping workflows, are not
+// active. A rule with two conditions accepts only one value of a dimension, so each source has its own rule.
 resource stalls 'Microsoft.Insights/metricAlerts@2018-03-01' = [for source in sources: {
   name: 'work waits in ${replace(source, '/', ' ')}'
   location: 'global'

@@ -62,7 +62,7 @@ var defaults = {
   ONEEFFECT_WORKER_HANDLERS: empty(handlers) ? '' : '/etc/oneeffect/handlers.yaml'
   // A changed secret does not start a new revision. A changed variable does.
   HANDLERS_HASH: empty(handlers) ? '' : uniqueString(handlers)
-  // Not a hash, against which a reader of the app could test guesses of a secret.
+  // Secrets use a timestamp, because anyone who can read the app could test guesses against a hash.
   SECRETS_DEPLOYED_AT: empty(secrets) ? '' : deployedAt
 }
 
@@ -90,18 +90,20 @@ var scaleRules = concat(
   empty(retryQueue) ? [] : [{ name: 'retries', metadata: { queueName: retryQueue, messageCount: scaleOn.messageCount } }]
 )
 
-// An index that is missing fails the deployment, with the index in the error.
+// For invalid input, this looks up an error message as a key. The key does not exist, so the deployment
+// fails with an error that quotes the message.
 var replicas = { valid: { min: minReplicas, max: maxReplicas } }[minReplicas > maxReplicas
   ? 'minReplicas exceeds maxReplicas: raise the maximum'
   : minReplicas == 0 && !standalone ? 'minReplicas is 0, but only a standalone worker can scale to zero: set 1 or more' : 'valid']
 
-// Azure has no metrics for a subscription, so only a missing heartbeat shows that no worker starts.
+// Start a subscription's worker every hour, so that it sends a heartbeat. Azure has no metrics for a
+// subscription, so only a missing heartbeat can reveal that the worker fails to start.
 var hourlyStart = minReplicas == 0 && contains(scaleOn, 'topicName')
   ? [{ name: 'hourly', custom: { type: 'cron', metadata: { timezone: 'Etc/UTC', start: '0 * * * *', end: '2 * * * *', desiredReplicas: '1' } } }]
   : []
 
 // A template cannot stop an app, and a revision runs until a replica of the next one is ready.
-// So that replica must start, and must not be the service: see docs/internals/adr/infra-stop.md.
+// So a stopped app runs this placeholder instead of the service: see docs/internals/adr/infra-stop.md.
 var placeholder = {
   containers: [{ name: 'stopped', image: 'mcr.microsoft.com/k8se/quickstart:latest', resources: { cpu: json('0.25'), memory: '0.5Gi' } }]
   scale: { minReplicas: 1, maxReplicas: 1, rules: [] }

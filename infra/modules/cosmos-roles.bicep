@@ -22,7 +22,7 @@ resource discovery 'Microsoft.DocumentDB/databaseAccounts/sqlRoleDefinitions@202
   }
 }
 
-// For the item ~workers. No scope is smaller than a container, so this role at least omits
+// This role is for registering in the item ~workers. A role cannot be scoped to one item, so it at least omits
 // delete, queries and the change feed.
 resource registration 'Microsoft.DocumentDB/databaseAccounts/sqlRoleDefinitions@2024-05-15' = if (!empty(filter(grants, g => g.role == 'register'))) {
   parent: account

@@ -44,7 +44,8 @@ resource diagnostics 'Microsoft.Insights/diagnosticSettings@2021-05-01-preview' 
   properties: {
     workspaceId: workspaceId
     logAnalyticsDestinationType: 'Dedicated'
-    // The data plane's categories bill rows for every task. Metrics and their alerts need no export.
+    // Data-plane log categories are left out, because they add billed rows for every task.
+    // Metrics and their alerts need no export.
     logs: [
       { category: 'ControlPlaneRequests', enabled: true }
     ]

@@ -21,7 +21,8 @@ var sender = subscriptionResourceId('Microsoft.Authorization/roleDefinitions', '
 var paths = union(map(sendTo, d => toLower(contains(d, '/') ? d : 'queues/${d}')), [])
 var parsed = map(paths, p => { path: p, kind: split(p, '/')[0], name: split(p, '/')[1] })
 var invalid = filter(parsed, d => empty(d.name) || !contains(['queues/${d.name}', 'topics/${d.name}'], d.path))
-// An index that is missing fails the deployment, with the index in the error.
+// For invalid input, this looks up an error message as a key. The key does not exist, so the deployment
+// fails with an error that quotes the message.
 var destinations = { valid: parsed }[empty(invalid)
   ? 'valid'
   : 'sendTo has ${join(map(invalid, d => d.path), ', ')}: write QUEUE or topics/TOPIC, with ~ for a / within a name']

@@ -153,7 +153,8 @@ module alerts 'alerts.bicep' = {
     workspaceId: workspaceId
     namespaceId: serviceBusId
     accountId: cosmosId
-    // At zero replicas, "work waits" covers a queue. A subscription's worker starts every hour instead.
+    // A worker at zero replicas sends no heartbeat. For a queue, the alert "work waits" detects a failure
+    // instead. A subscription's worker starts every hour to send a heartbeat.
     services: stopped || (scalesToZero && !isSubscription) ? [] : ['worker']
     hourlyHeartbeat: scalesToZero && isSubscription
     entities: union(entities, map(entities, name => replace(name, '~', '/')))

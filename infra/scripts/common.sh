@@ -22,7 +22,7 @@ setting() {
 	jq -r --arg name "$1" '.[$name] // ""' <<< "$settings"
 }
 
-# require_settings FIX NAME...
+# require_settings FIX NAME... fails with the advice FIX if a named setting is empty.
 require_settings() {
 	local name
 	for name in "${@:2}"; do

@@ -26,7 +26,7 @@ if [[ -z $principal ]]; then
 	principal=$(az ad signed-in-user show --query id --output tsv) || fail "no user is signed in: pass an object ID"
 fi
 
-# graph METHOD PATH [BODY]
+# graph METHOD PATH [BODY] sends a request to Microsoft Graph.
 graph() {
 	az rest --method "$1" --url "https://graph.microsoft.com/v1.0/$2" --output json ${3:+--body "$3"}
 }

@@ -53,7 +53,8 @@ spec:
         {{- end }}
     {{- end }}
     {{- if and .Values.topic (eq (int .Values.scaling.minReplicas) 0) }}
-    # Azure has no metrics for a subscription, so only a missing heartbeat shows that no worker starts.
+    # Start a subscription's worker every hour, so that it sends a heartbeat. Azure has no metrics for a
+    # subscription, so only a missing heartbeat can reveal that the worker fails to start.
     - type: cron
       metadata: {timezone: Etc/UTC, start: "0 * * * *", end: "2 * * * *", desiredReplicas: "1"}
     {{- end }}

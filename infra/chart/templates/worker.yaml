@@ -35,7 +35,7 @@ spec:
     metadata:
       {{- $labels := include "worker.selector" . | fromYaml | merge (dict "azure.workload.identity/use" "true") }}
       labels: {{ include "worker.metadata" (dict "own" $labels "setting" "podLabels" "values" $.Values) }}
-      {{- /* A pod reads these only when it starts. */}}
+      {{- /* A pod reads these settings only when it starts. Their checksum restarts it when they change. */}}
       {{- $checksum := list .Values.handlers .Values.identity .Values.keyVault | toJson | sha256sum }}
       annotations: {{ include "worker.metadata" (dict "own" (dict "checksum/settings" $checksum) "setting" "podAnnotations" "values" $.Values) }}
     spec:

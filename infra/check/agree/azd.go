@@ -30,10 +30,11 @@ func inputs() map[string]string {
 	return env
 }
 
-// replacements are settings that inputs leaves unset, because they replace what Check compares.
+// replacements lists the azd settings that the function inputs leaves unset. Each would override a default
+// that Check has to compare.
 var replacements = []string{"ONEEFFECT_COLLECTOR_IMAGE", "ONEEFFECT_OWN_IMAGE", "ONEEFFECT_MOUNT_HANDLERS", "ONEEFFECT_COSMOS_ID", "ONEEFFECT_DESTINATIONS"}
 
-// Deploy returns the resources of both targets, with every option enabled.
+// Deploy returns the resources of a deployment to Container Apps and of one to AKS, with every option enabled.
 func Deploy(tree Tree, templates map[string]arm.Object) ([]arm.Resource, error) {
 	env := inputs()
 	for _, m := range substitution.FindAllStringSubmatch(tree["infra/worker.parameters.json"], -1) {
@@ -68,7 +69,7 @@ func Deploy(tree Tree, templates map[string]arm.Object) ([]arm.Resource, error) 
 	})...), nil
 }
 
-// Up follows azd up: it provisions, then deploys each enabled service of azure.yaml.
+// Up imitates azd up: it provisions, then deploys each enabled service of azure.yaml.
 func Up(tree Tree, templates map[string]arm.Object, env map[string]string) ([]arm.Resource, error) {
 	var project struct {
 		Services map[string]struct {

@@ -29,7 +29,7 @@ type Code struct {
 // Facts is the output of infra/facts: the entities and containers that the code requires.
 type Facts struct {
 	Queue         string
-	RetryQueue    string            // the projector's
+	RetryQueue    string            // the projector's retry queue
 	Sources       map[string]string // by service: the entity it consumes
 	Subscriptions map[string]string
 	Containers    []struct {

@@ -80,7 +80,8 @@ func (w *world) constraintSettings(t *target) (group, error) {
 			"MaxMessage": count(orchestrator, "max-message"), "ReconcileAge": duration(orchestrator, "reconcile-age"),
 			"ReconcilePeriod": duration(orchestrator, "reconcile-period"), "FirstRedispatch": duration(orchestrator, "reconcile-age"),
 			"UnknownReplayAge": duration(orchestrator, "replay-settle"),
-			// The reconciler replaces the events that a Cosmos DB outage dead-letters (constraints/H21).
+			// A long Cosmos DB outage dead-letters completion events. That is tolerable, because the reconciler
+			// then finishes their executions (constraints/H21).
 			"Outage": set{"the tolerated outage", 45 * time.Minute},
 		}),
 		"Projector": with(common(projector), group{

@@ -72,7 +72,7 @@ func (w *world) alike() error {
 				continue
 			}
 			if strings.HasPrefix(variable, "WEBHOOK_SECRET_") || name == "worker" && w.generated(variable) {
-				continue // deploy-aks.sh adds them
+				continue // on AKS, deploy-aks.sh adds these variables
 			}
 			one, here := a.environment[variable]
 			other, there := k.environment[variable]

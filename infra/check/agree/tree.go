@@ -55,8 +55,8 @@ func Read(root string) (Tree, error) {
 	return tree, nil
 }
 
-// With returns a copy of the tree in which the first old after anchor in a file is replaced by new. It fails
-// if either is missing.
+// With returns a copy of the tree with one edit in the named file: after the text anchor, the first
+// occurrence of old is replaced by new. It fails if anchor or old is missing.
 func (t Tree) With(name, anchor, old, new string) (Tree, error) {
 	before, after, found := strings.Cut(t[name], anchor)
 	if !found || !strings.Contains(after, old) {
@@ -111,7 +111,7 @@ func (w *world) problem(file, format string, args ...any) {
 	w.problems = append(w.problems, Problem{file, fmt.Sprintf(format, args...)})
 }
 
-// same records a problem if the value in file (is) differs from the one in elsewhere (must).
+// same records a problem if two values differ. The value "is" comes from file, and "must" from elsewhere.
 func (w *world) same(file, what, is, elsewhere, must string) {
 	if is != must {
 		w.problem(file, "%s is %q, but %q in %s", what, is, must, elsewhere)

@@ -80,7 +80,9 @@ func (s scope) evaluate(e expression) any {
 		return s.evaluate(e.args[2])
 	case "extensionResourceId":
 		if e.args[1].literal == moduleType {
-			e.args = e.args[1:] // skip the module's scope, which may depend on the parts that resource IDs omit here
+			// Skip the module's scope. It may depend on a subscription or resource group, which this package's
+			// resource IDs omit.
+			e.args = e.args[1:]
 		}
 	case "lambda":
 		return lambda(func(args ...any) any {

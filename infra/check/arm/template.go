@@ -118,7 +118,7 @@ func violated(d Object, value any) string {
 	return ""
 }
 
-// declarations returns the resources by symbolic name, or by position in a template without them.
+// declarations returns the template's resources by symbolic name, or by position if they have no such names.
 func (s scope) declarations() Object {
 	if symbolic, ok := s.template["resources"].(Object); ok {
 		return symbolic

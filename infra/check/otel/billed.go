@@ -17,11 +17,13 @@ const (
 	exampleGUID    = "00000000-0000-0000-0000-000000000000"
 	exampleVersion = "v1.0.0" // the real one depends on how the test was built
 
-	// TimeGenerated, IKey, ResourceGUID, SourceSystem, ClientType, ClientIP and ItemCount of the App tables.
+	// Example values for these columns of the Application Insights tables: TimeGenerated, IKey, ResourceGUID,
+	// SourceSystem, ClientType, ClientIP and ItemCount.
 	insightsColumns = exampleTime + exampleGUID + exampleGUID + "Azure" + "PC" + "0.0.0.0" + "1"
 
-	// TimeGenerated, ContainerAppName, ContainerName, RevisionName, ContainerGroupName, ContainerGroupId, ContainerId,
-	// ContainerImage, EnvironmentName, Location, OperationName, Stream and SourceSystem of ContainerAppConsoleLogs.
+	// Example values for these columns of ContainerAppConsoleLogs: TimeGenerated, ContainerAppName, ContainerName,
+	// RevisionName, ContainerGroupName, ContainerGroupId, ContainerId, ContainerImage, EnvironmentName, Location,
+	// OperationName, Stream and SourceSystem.
 	consoleColumns = exampleTime + "ca-worker" + "worker" + "ca-worker--0000001" + "ca-worker--0000001-0123456789-abcde" + exampleGUID +
 		"0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef" + "cr0123456789abc.azurecr.io/shop/worker:azd-deploy-1767225600" +
 		"cae-0123456789abc" + "westeurope" + "ContainerAppConsoleLogs" + "stderr" + "Azure"

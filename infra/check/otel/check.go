@@ -115,8 +115,8 @@ func examine(all []envelope) findings {
 	return f
 }
 
-// spans checks that the operation has the spans in story, and that each has the fields that Application
-// Insights needs for its application map and transaction view.
+// spans checks that the task's trace has every span that the variable story lists. Each span must have the
+// fields that Application Insights needs for its application map and transaction view.
 func (f *findings) spans(inside []envelope, root envelope) {
 	times, known := map[span]int{}, map[string]bool{}
 	for _, e := range inside {
@@ -227,8 +227,8 @@ var happened = []struct{ counter, dimension, value string }{
 	{"oneeffect.orchestrator.events", "oneeffect.decision", "no-op"},
 }
 
-// sums checks that each event in happened adds up to 1, as the alerts and the workbook compute it. The
-// exporter forwards values unchanged, so a cumulative counter would be counted again at every export.
+// sums checks that each counter in the list "happened" adds up to 1, as the alerts and the workbook compute it.
+// The exporter forwards values unchanged, so a cumulative counter would be counted again at every export.
 func (f *findings) sums(all []envelope) {
 	for _, h := range happened {
 		sum := 0.0

@@ -111,7 +111,7 @@ func (in *Ingestion) DeadLetters(reason string) (sum float64, final bool) {
 			case m.Name == "oneeffect.servicebus.dead_letters" && properties["oneeffect.reason"] == reason:
 				sum, role = sum+m.Value, e.role()
 			case sum > 0 && e.role() == role && properties["oneeffect.state"] == "configured":
-				exports++ // an export has at most two such rows: the source and the retry queue
+				exports++ // each export has at most two such rows: one for the source entity, one for the retry queue
 			}
 		}
 	}

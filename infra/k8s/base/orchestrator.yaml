@@ -10,7 +10,7 @@ kind: Deployment
 metadata:
   name: orchestrator
 spec:
-  # No replicas: every apply would undo the autoscaler's count.
+  # The replica count is omitted, because every apply would reset the count that the autoscaler chose.
   selector:
     matchLabels:
       app.kubernetes.io/name: orchestrator

@@ -66,7 +66,7 @@
   function upsertRow(e) {
     const body = list.tBodies[0], rows = [...body.rows];
     const old = rows.find((r) => r.dataset.id === e.executionId);
-    if (old) e.key ??= old.querySelector("a").textContent; // a search knows the key of an execution that does not store it
+    if (old) e.key ??= old.querySelector("a").textContent; // an update may lack the key that a search has shown
     if (!matchesFilter(e)) { old?.remove(); return; }
     const fresh = row(e);
     if (old) {

@@ -5,7 +5,7 @@ import { randomUUID, webcrypto } from "node:crypto";
 import { gzipSync } from "node:zlib";
 import { ServiceBusClient } from "@azure/service-bus";
 
-globalThis.crypto ??= webcrypto; // Node.js 18
+globalThis.crypto ??= webcrypto; // the SDK needs this global, which Node.js 18 lacks
 
 const type = "OrderPlaced";
 const formats = {
@@ -44,7 +44,7 @@ const [format, count] = process.argv.slice(2);
 const ids = [];
 const messages = Array.from({ length: Number(count) }, (_, n) => {
   if (n % 5 < 4) ids.push(randomUUID());
-  const order = n % 10 === 9 ? ids.length >> 1 : ids.length - 1; // resends are alternately near and far
+  const order = n % 10 === 9 ? ids.length >> 1 : ids.length - 1; // resend an old order and the latest order alternately
   const time = new Date(Date.now() + n).toISOString();
   return { messageId: randomUUID(), ...formats[format]({ orderId: `order-${order}` }, ids[order], time, n) };
 });
