@@ -15,13 +15,14 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A patch is charged for the whole document, so joining n children into one parent costs
-// n². Only the first execution.GroupSize children are therefore joined into the parent.
-// Each further group has a small document with one write-once slot per child. A later
-// state, after a replay, is written to the parent and takes precedence.
+// To join a child execution is to record its result for its parent. Cosmos DB charges a patch for the whole
+// document, so joining n children into one document costs n². Only the first execution.GroupSize children are
+// therefore joined into the parent's document. Each further group of children has a small document with one
+// write-once slot per child. If a replay changes a child's state later, that state is written to the parent and
+// takes precedence.
 //
-// The join that fills a group reads all groups with its own session token. The last such
-// join sees every result.
+// The join that fills a group's last slot then reads all groups, with the session token of its write. The last
+// join to fill a group therefore sees every result.
 
 const (
 	childGroupPrefix = "~parts:"
@@ -67,7 +68,8 @@ func (d *executionDocument) newChildGroups() ([][]byte, error) {
 // It returns the parent, or the zero value if it already knows of a running sibling.
 func (s *ExecutionStore) Join(ctx context.Context, id string, j execution.Joined, n execution.Note) (execution.Stored, error) {
 	name := "join " + j.Child.ExecutionID + " into"
-	if err := message.CheckExecutionID(j.Child.ExecutionID); err != nil { // it is quoted in a condition
+	// The child's ID is validated because it becomes part of the patch's SQL condition.
+	if err := message.CheckExecutionID(j.Child.ExecutionID); err != nil {
 		return execution.Stored{}, fmt.Errorf("%s %s: %w: %w", name, id, message.ErrRefused, err)
 	}
 	r := s.newRead(id)
@@ -160,11 +162,13 @@ func (d *executionDocument) merge(i int, result childResult) {
 	d.History = slices.Insert(d.History, at, result.Note)
 }
 
-// progressMark joins the parent's ETag and the number of results in its groups. API
-// clients thus get a new ETag for every result, although the parent did not change.
+// progressMark separates the two parts of a parent's ETag: the ETag of its document, and the number of results in
+// its child groups. API clients thus get a new ETag for every result, although the parent's document did not
+// change.
 const progressMark = "~"
 
-// ifUnchanged is the condition of a write to an execution's own document.
+// ifUnchanged returns the If-Match value for a write to an execution's own document. It removes the suffix that
+// starts with progressMark.
 func ifUnchanged(etag execution.ETag) (*azcore.ETag, error) {
 	if own, _, marked := strings.Cut(string(etag), progressMark); marked {
 		return ifMatch(own + `"`)

@@ -52,7 +52,8 @@ func sample(id string) claim.Claim {
 	}.Claim()
 }
 
-func TestClaimStore_RoundTripAndConditionalReplace(t *testing.T) { // C1, C4
+// A claim is read back as it was written, and a replace requires its current ETag (claim/C1, C4).
+func TestClaimStore_RoundTripAndConditionalReplace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		mine, theirs := w.db.Claims().Record("82f3"), w.db.Claims().Record("82f3")
@@ -116,7 +117,8 @@ func TestClaimStore_ReplaceOfMissingClaimIsNotFound(t *testing.T) {
 	})
 }
 
-func TestClaimStore_PreservesUnknownFields(t *testing.T) { // K6
+// Fields that a later version has added survive a read and a write (cosmos/K6).
+func TestClaimStore_PreservesUnknownFields(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		c := sample("82f3")
@@ -157,7 +159,8 @@ func TestClaimStore_PreservesUnknownFields(t *testing.T) { // K6
 	})
 }
 
-func TestClaimStore_AgeIsDateMinusTimestamp(t *testing.T) { // C6, K4
+// A claim's age comes only from the clock of Cosmos DB: the Date header minus _ts (claim/C6, cosmos/K4).
+func TestClaimStore_AgeIsDateMinusTimestamp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		record := w.db.Claims().Record("82f3")
@@ -189,7 +192,8 @@ func TestClaimStore_AgeIsDateMinusTimestamp(t *testing.T) { // C6, K4
 	})
 }
 
-func TestClaimStore_RejectsResponseWithoutDate(t *testing.T) { // C6, K4
+// Without a Date header a claim has no age, so the response is rejected (claim/C6, cosmos/K4).
+func TestClaimStore_RejectsResponseWithoutDate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		if _, err := w.db.Claims().Record("82f3").Create(t.Context(), sample("82f3")); err != nil {
@@ -201,7 +205,8 @@ func TestClaimStore_RejectsResponseWithoutDate(t *testing.T) { // C6, K4
 	})
 }
 
-func TestWrite_LostResponseIsUnknown(t *testing.T) { // C9, K1, K2
+// A write whose response is lost returns ErrUnknown and is not resent (claim/C9, cosmos/K1, K2).
+func TestWrite_LostResponseIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		rule := w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Entity: "claims"}, When: "after", Do: "hold"})
@@ -210,7 +215,7 @@ func TestWrite_LostResponseIsUnknown(t *testing.T) { // C9, K1, K2
 		_, err := record.Create(t.Context(), sample("82f3"))
 		wait()
 		wantError(t, err, message.ErrUnknown)
-		w.wire.wantOperations(t, 1) // never sent again by the SDK
+		w.wire.wantOperations(t, 1) // the SDK did not resend the write
 		stored, err := record.Read(t.Context())
 		if err != nil {
 			t.Fatalf("the write was not applied: %v", err)
@@ -228,7 +233,8 @@ func TestWrite_LostResponseIsUnknown(t *testing.T) { // C9, K1, K2
 	})
 }
 
-func TestWrite_LostRequestIsUnknown(t *testing.T) { // C9, K1
+// A write whose request is lost returns ErrUnknown, because it may have reached Cosmos DB (claim/C9, cosmos/K1).
+func TestWrite_LostRequestIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		rule := w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create"}, When: "before", Do: "hold"})
@@ -243,7 +249,8 @@ func TestWrite_LostRequestIsUnknown(t *testing.T) { // C9, K1
 	})
 }
 
-func TestOperation_TimesOut(t *testing.T) { // H5, K3
+// An operation that gets no response returns within Options.Timeout (constraints/H5, cosmos/K3).
+func TestOperation_TimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		rule := w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "claims"}, Do: "hold"})
@@ -265,7 +272,8 @@ func TestOperation_TimesOut(t *testing.T) { // H5, K3
 	})
 }
 
-func TestThrottling_IsRetriedUntilTimeout(t *testing.T) { // K1
+// A throttled request is retried for as long as the operation's timeout allows (cosmos/K1).
+func TestThrottling_IsRetriedUntilTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		throttled := control.Rule{
@@ -294,7 +302,7 @@ func TestThrottling_IsRetriedUntilTimeout(t *testing.T) { // K1
 	})
 }
 
-// The callback also sees the 429s that a successful retry hides.
+// Options.Throttled is called for every 429, even if a retry then succeeds.
 func TestThrottling_ReportsEveryAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -313,7 +321,8 @@ func TestThrottling_ReportsEveryAttempt(t *testing.T) {
 	})
 }
 
-func TestThrottling_LongDelayIsTransient(t *testing.T) { // K1
+// If a 429 requests a wait beyond the timeout, the write returns ErrTransient, not ErrUnknown (cosmos/K1).
+func TestThrottling_LongDelayIsTransient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.Arm(control.Rule{
@@ -321,11 +330,12 @@ func TestThrottling_LongDelayIsTransient(t *testing.T) { // K1
 			RetryAfter: control.Duration(20 * time.Second),
 		})
 		_, err := w.db.Claims().Record("82f3").Create(t.Context(), sample("82f3"))
-		wantError(t, err, message.ErrTransient) // every attempt was refused, so nothing is in doubt
+		wantError(t, err, message.ErrTransient) // every request got a 429, so the write was certainly not applied
 	})
 }
 
-func TestSession_UsesTokenOfErrorResponses(t *testing.T) { // K5
+// A request carries the session token of the last response, even if that response was an error (cosmos/K5).
+func TestSession_UsesTokenOfErrorResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		first := w.db.Claims().Record("82f3")

@@ -92,7 +92,8 @@ type Options struct {
 	Containers ContainerNames
 	ClaimsOnly bool // a worker-only deployment: Setup and Observe ignore the other containers
 
-	// Namespace is the Service Bus namespace of the process, for registry.Fleet.In. It may be empty.
+	// Namespace is the Service Bus namespace of the process, or empty. Database.Fleet uses it to select the registered
+	// workers of that namespace.
 	Namespace string
 
 	// Concurrency is the number of handlers or requests that use the database at once.
@@ -114,7 +115,7 @@ type Options struct {
 type Database struct {
 	options  Options
 	key      azcosmos.KeyCredential
-	sessions sessions // of executions
+	sessions sessions // session tokens, by execution ID
 	format   formatCache
 	callers  callerCache
 	forms    forms

@@ -50,7 +50,8 @@ func TestOpen_DoesNoIO(t *testing.T) {
 	})
 }
 
-func TestDiscovery_IsRetriedAfterFailure(t *testing.T) { // K7
+// A failed account discovery is not cached: the next operation retries it (cosmos/K7).
+func TestDiscovery_IsRetriedAfterFailure(t *testing.T) {
 	refused := &net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
 	for name, c := range map[string]struct {
 		down func(*http.Request) (*http.Response, error)
@@ -90,7 +91,8 @@ func TestDiscovery_IsRetriedAfterFailure(t *testing.T) { // K7
 	}
 }
 
-func TestDiscovery_IsSharedByConcurrentOperations(t *testing.T) { // K7
+// Operations that start together wait for the same account discovery (cosmos/K7).
+func TestDiscovery_IsSharedByConcurrentOperations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		var logged strings.Builder
@@ -115,7 +117,8 @@ func TestDiscovery_IsSharedByConcurrentOperations(t *testing.T) { // K7
 	})
 }
 
-func TestClose_CancelsBackgroundDiscovery(t *testing.T) { // K3
+// A background account discovery that gets no response does not block Close (cosmos/K3).
+func TestClose_CancelsBackgroundDiscovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		db := w.open(nil)
@@ -145,7 +148,8 @@ func TestClose_CancelsBackgroundDiscovery(t *testing.T) { // K3
 	})
 }
 
-func TestSession_CacheIsLimited(t *testing.T) { // K5
+// A process retains the session tokens of only the newest 1,024 executions (cosmos/K5).
+func TestSession_CacheIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.create("e1")
@@ -195,7 +199,9 @@ func TestWrite_FromIsolatedProcessIsUnknown(t *testing.T) {
 	})
 }
 
-func TestWrite_LostResponseOverTCPIsUnknown(t *testing.T) { // C9, K1, K2
+// Over real TCP too, a write whose response is lost returns ErrUnknown and is not resent (claim/C9, cosmos/K1,
+// K2).
+func TestWrite_LostResponseOverTCPIsUnknown(t *testing.T) {
 	f := fixture.New(t, fixture.Options{})
 	var creates atomic.Int32
 	endpoint := f.ListenHTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -246,7 +252,7 @@ func TestBufferBody_SendsRequestInOneWrite(t *testing.T) {
 	db := w.open(func(o *cosmos.Options) { o.Endpoint, o.Transport = endpoint, &http.Client{Transport: transport} })
 	record := db.Claims().Record("82f3")
 	c := sample("82f3")
-	etag, err := record.Create(t.Context(), c) // and the first discovery
+	etag, err := record.Create(t.Context(), c) // the first request also discovers the account
 	if err != nil {
 		t.Fatal(err)
 	}

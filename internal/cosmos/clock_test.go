@@ -20,7 +20,9 @@ func (d dateless) Do(r *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-func TestCheckClock_DetectsMissingDate(t *testing.T) { // C6 K4
+// CheckClock fails if responses have no Date header, without which no lease can be seen to expire (claim/C6,
+// cosmos/K4).
+func TestCheckClock_DetectsMissingDate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		if err := w.db.Claims().CheckClock(t.Context()); err != nil {

@@ -28,9 +28,9 @@ import (
 type connection struct {
 	client     *azcosmos.Client
 	items      map[string]*azcosmos.ContainerClient // by configured name
-	traced     bool                                 // its operations can become spans
+	traced     bool                                 // the client creates spans for its operations
 	discovered atomic.Bool
-	retired    atomic.Bool // it sends no more direct requests
+	retired    atomic.Bool // if set, the pipeline policy named direct rejects requests that bypass Database.do
 }
 
 // connections are a database's two clients, which share a transport. The SDK spends as
@@ -127,9 +127,9 @@ func (d *Database) discard(ctx context.Context, c *connection) {
 	}
 }
 
-// isDiscovery recognises GET /, the only request that belongs to no operation. The SDK
-// sends it during the first operation and later in the background. Either way its context
-// has an operation's values, which must not be used.
+// isDiscovery reports whether req is the account discovery (GET /), the only request that belongs to no operation.
+// The SDK sends it during the first operation and later in the background. In both cases the request's context has
+// the values of some operation, which must not be used.
 func isDiscovery(req *policy.Request) bool {
 	return strings.Trim(req.Raw().URL.Path, "/") == ""
 }
@@ -202,7 +202,7 @@ func (p attempts) Do(req *policy.Request) (*http.Response, error) {
 		if message.Pause(ctx, delay) != nil {
 			return nil, ctx.Err()
 		}
-		req = req.Clone(ctx) // the transport may still hold the previous one
+		req = req.Clone(ctx) // the transport may still be using the previous request
 		if err := req.RewindBody(); err != nil {
 			return nil, err
 		}
@@ -212,13 +212,13 @@ func (p attempts) Do(req *policy.Request) (*http.Response, error) {
 // send makes one attempt.
 func (p attempts) send(req *policy.Request, op *operation) (*http.Response, error) {
 	if err := req.Raw().Context().Err(); err != nil {
-		return nil, err // not sent, and so known not to be applied
+		return nil, err // the request was not sent, so it was certainly not applied
 	}
 	if op.measured {
 		op.verb = verbOf(req.Raw())
 	}
 	if err := bufferBody(req.Raw(), op.body); err != nil {
-		return nil, err // not sent either
+		return nil, err // the request was not sent
 	}
 	response, err := req.Next()
 	if p.c.traced {
@@ -251,16 +251,16 @@ func bufferBody(r *http.Request, body []byte) error {
 	return nil
 }
 
-// lastAttempt is the time that must remain for another attempt. A write that the
-// deadline cuts off has an unknown outcome; one that is not sent has none.
+// lastAttempt is the time that must remain before the deadline for another attempt. A write that the deadline cuts
+// off has an unknown outcome, whereas a write that is never sent is known not to be applied.
 const lastAttempt = 100 * time.Millisecond
 
 // throttleBackoff is the least wait after a 429. Its jitter spreads throttled callers out.
 var throttleBackoff = backoff.Policy{Min: time.Millisecond, Max: 512 * time.Millisecond, Late: 1}
 
-// throttleDelay returns the wait after the nth 429 of an operation. The SDK stops after
-// three retries, however short the waits; these continue for the operation's timeout. A
-// response without a delay is left to the SDK's own backoff, which takes about as long.
+// throttleDelay returns the wait after the nth 429 of an operation. The SDK would stop after three retries,
+// however short the waits are. This package retries until the operation's timeout instead. A 429 that requests no
+// delay is left to the SDK, whose own backoff lasts about as long as that timeout.
 func throttleDelay(ctx context.Context, response *http.Response, n int64) (delay time.Duration, retry bool) {
 	if response == nil || response.StatusCode != http.StatusTooManyRequests {
 		return 0, false

@@ -6,8 +6,8 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-// shortHash returns a warning for partition key version 1, which is the default. Such a
-// container works until two long values start alike.
+// shortHash returns a warning for partition key version 1, which is the default. Such a container works until two
+// partition key values share their first 100 bytes.
 func shortHash(found *azcosmos.ContainerProperties) error {
 	if found.PartitionKeyDefinition.Version >= 2 {
 		return nil

@@ -27,7 +27,7 @@ type Container struct {
 	TTL     int32    // seconds, or perItem
 	Indexed []string // the paths that queries use; indexing others would only make writes cost more
 
-	IndexBenefit string // what Indexed improves in addition to cost, as the end of a warning
+	IndexBenefit string // appended to the warning about the index policy: a benefit of Indexed other than cost
 }
 
 // Table lists the required containers. Setup creates them if it has an account key.
@@ -132,7 +132,7 @@ func (c Container) properties() azcosmos.ContainerProperties {
 		},
 		DefaultTimeToLive: &c.TTL,
 		IndexingPolicy: &azcosmos.IndexingPolicy{
-			// Not None: expiry needs the index of _ts.
+			// The indexing mode cannot be None, because TTL needs the index of _ts.
 			Automatic: true, IndexingMode: azcosmos.IndexingModeConsistent,
 			ExcludedPaths: []azcosmos.ExcludedPath{{Path: "/*"}},
 		},
@@ -163,8 +163,8 @@ func (d *Database) readContainer(ctx context.Context, name string) (*azcosmos.Co
 
 const changeIndex = "deploy the templates again, or edit the policy in Data Explorer or with az cosmosdb sql container update --idx; the container stays available"
 
-// compare lists how a stored container, nil if it is missing, differs from c. Indexed
-// paths never affect a guarantee, so another set of them is a warning.
+// compare lists how the existing container differs from c. found is nil if the container is missing. Indexed paths
+// never affect a guarantee, so a difference in them is only a warning.
 func (c Container) compare(found *azcosmos.ContainerProperties) (differences, warnings []error) {
 	if found == nil {
 		return []error{fmt.Errorf("container %s: is missing", c.ID)}, nil

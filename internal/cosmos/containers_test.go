@@ -67,7 +67,8 @@ func TestSetup_CreatesContainersAndIsIdempotent(t *testing.T) {
 	})
 }
 
-func TestClaimStore_ClaimExpiresByItsTTL(t *testing.T) { // C3: while the claim exists
+// A claim expires by its own TTL. That is why fences grow only while the claim exists (claim/C3).
+func TestClaimStore_ClaimExpiresByItsTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		record := w.db.Claims().Record("82f3")

@@ -20,8 +20,8 @@ func (noDiagnostics) Do(req *policy.Request) (*http.Response, error) {
 	return req.WithContext(withoutRecorder{req.Raw().Context()}).Next()
 }
 
-// withoutRecorder hides the two context values of the recorder, and no other. If a later SDK
-// renames their keys, it records diagnostics again, which costs only memory.
+// withoutRecorder hides the two context values in which the SDK records diagnostics, and no other values. If a
+// later SDK renames their keys, it records diagnostics again, which costs only memory.
 type withoutRecorder struct{ context.Context }
 
 var (

@@ -9,7 +9,8 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// The guard of test/bench finds it if the SDK records diagnostics again.
+// This test checks that noDiagnostics hides no other context values. That the SDK records no diagnostics is
+// checked in test/bench.
 func TestNoDiagnostics_TransportSeesTheCallersContextValues(t *testing.T) {
 	type traceContextKey struct{}
 	for name, key := range map[string]any{

@@ -10,8 +10,9 @@ import (
 	"oneeffect/internal/storeclock"
 )
 
-// With the indexes of Table, queryDue loads no execution that is idle or scheduled. Without them,
-// it returns the same executions, and loads every one that has been RUNNING since @newest.
+// queryDue selects the executions that the reconciler must check. With the indexes that Table lists, Cosmos DB
+// loads no idle or scheduled execution for it. Without them the result is the same, but Cosmos DB loads every
+// RUNNING execution whose last write was at or before @newest.
 const queryDue = "SELECT c.id, c._ts FROM c WHERE c.kind = @kind AND c.status = @status AND c._ts <= @newest" +
 	" AND (NOT IS_DEFINED(c.idleUntil) OR c.idleUntil <= @now)" +
 	" AND (NOT IS_DEFINED(c.runAt) OR c.runAt <= @latestRunAt)"

@@ -54,17 +54,17 @@ func (r batchError) Error() string { return fmt.Sprintf("%d %s", r.status, http.
 
 // Substatus codes.
 const (
-	writeForbidden     = "3"    // of 403: the write region is changing
-	accountNotFound    = "1008" // of 403: likewise
-	partitionFull      = "1014" // of 403: the logical partition has reached its size limit
-	metadataDenied     = "5301" // of 403: the identity has no role that allows this
-	dataDenied         = "5302" // of 403: likewise
-	sessionUnavailable = "1002" // of 404: no replica has reached the session token
-	ownerNotFound      = "1003" // of 404: no such container, or no such database
+	writeForbidden     = "3"    // with 403: the write region is changing
+	accountNotFound    = "1008" // with 403: also returned while the account's regions change
+	partitionFull      = "1014" // with 403: the logical partition has reached its size limit
+	metadataDenied     = "5301" // with 403: the identity has no role that allows the metadata request
+	dataDenied         = "5302" // with 403: the identity has no role that allows the data request
+	sessionUnavailable = "1002" // with 404: no replica has reached the session token
+	ownerNotFound      = "1003" // with 404: no such container, or no such database
 )
 
-// classify maps a status to an error. For an ambiguous status, such as 408 or 5xx, the
-// result applies only if the outcome is not in doubt: see translate.
+// classify maps a status to an error. After an ambiguous status, such as 408 or 5xx, the request may have been
+// applied. translate then replaces this error with message.ErrUnknown.
 func classify(status int, substatus string) error {
 	switch status {
 	case http.StatusConflict:
@@ -98,7 +98,8 @@ func classify(status int, substatus string) error {
 	return message.ErrRefused
 }
 
-// isResult reports whether err is a statement about an item, which only a working database makes.
+// isResult reports whether err means that an item is missing, exists or has changed. Such an error shows that the
+// database is working.
 func isResult(err error) bool {
 	return errors.Is(err, message.ErrNotFound) || errors.Is(err, message.ErrExists) || errors.Is(err, message.ErrConflict)
 }

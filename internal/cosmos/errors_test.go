@@ -54,7 +54,9 @@ func fail(err error) func(*http.Request) (*http.Response, error) {
 	}
 }
 
-func TestErrors_ByStatus(t *testing.T) { // K1
+// Each status maps to an error of package message. A write that may have been applied returns ErrUnknown
+// (cosmos/K1).
+func TestErrors_ByStatus(t *testing.T) {
 	for _, c := range []struct {
 		status             int
 		substatus          string
@@ -100,7 +102,8 @@ func TestErrors_ByStatus(t *testing.T) { // K1
 	}
 }
 
-func TestErrors_NameTheFix(t *testing.T) { // K1
+// The error of a rejected request tells the operator what to correct (cosmos/K1).
+func TestErrors_NameTheFix(t *testing.T) {
 	for _, test := range []struct {
 		status         int
 		substatus, fix string
@@ -120,8 +123,8 @@ func TestErrors_NameTheFix(t *testing.T) { // K1
 	}
 }
 
-// A wrong key fails the account discovery, before any item is read.
-func TestErrors_WrongKeyNamesTheFix(t *testing.T) { // K1
+// A wrong key fails the account discovery, before any item is read (cosmos/K1).
+func TestErrors_WrongKeyNamesTheFix(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		db := w.open(func(o *cosmos.Options) { o.Key = "d3Jvbmc=" })
@@ -133,7 +136,8 @@ func TestErrors_WrongKeyNamesTheFix(t *testing.T) { // K1
 	})
 }
 
-func TestWrite_DuringFailoverIsTransient(t *testing.T) { // K1, K3
+// A write that is rejected while the write region changes returns ErrTransient within the timeout (cosmos/K1, K3).
+func TestWrite_DuringFailoverIsTransient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.wire.intercept(respondWith(403, "3", "")) // the SDK would retry for two minutes
@@ -146,7 +150,8 @@ func TestWrite_DuringFailoverIsTransient(t *testing.T) { // K1, K3
 	})
 }
 
-func TestWrite_ConnectionErrors(t *testing.T) { // K1, K2
+// After a connection error, a write that may have been sent returns ErrUnknown and is not resent (cosmos/K1, K2).
+func TestWrite_ConnectionErrors(t *testing.T) {
 	reset := &net.OpError{Op: "read", Net: "tcp", Err: os.NewSyscallError("read", syscall.ECONNRESET)}
 	timedOut := &net.OpError{Op: "read", Net: "tcp", Err: os.NewSyscallError("read", syscall.ETIMEDOUT)}
 	unreachable := &net.OpError{Op: "write", Net: "tcp", Err: os.NewSyscallError("write", syscall.EHOSTUNREACH)}
@@ -177,7 +182,9 @@ func TestWrite_ConnectionErrors(t *testing.T) { // K1, K2
 	}
 }
 
-func TestWrite_LostRetryIsUnknown(t *testing.T) { // K1
+// A write returns ErrUnknown if the response to its retry is lost, although the earlier attempts were rejected
+// (cosmos/K1).
+func TestWrite_LostRetryIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		refusals := 0
@@ -266,7 +273,8 @@ var writes = map[string]func(t *testing.T, w *world) (write func() error){
 	},
 }
 
-func TestWrite_NeverResentAfterLostResponse(t *testing.T) { // K1, K2
+// No kind of write is resent after its response is lost. Each returns ErrUnknown (cosmos/K1, K2).
+func TestWrite_NeverResentAfterLostResponse(t *testing.T) {
 	for name, prepared := range writes {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -286,7 +294,9 @@ func TestWrite_NeverResentAfterLostResponse(t *testing.T) { // K1, K2
 	}
 }
 
-func TestRead_LastAttemptDecides(t *testing.T) { // K1
+// Unlike a write, a read returns the result of its last attempt, whatever happened to earlier attempts
+// (cosmos/K1).
+func TestRead_LastAttemptDecides(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read"}, Do: "answer", Status: 500, Times: 1})
@@ -296,7 +306,8 @@ func TestRead_LastAttemptDecides(t *testing.T) { // K1
 	})
 }
 
-func TestWrite_UnreadableSuccessIsUnknown(t *testing.T) { // K1
+// A write returns ErrUnknown if its response has a success status but cannot be read (cosmos/K1).
+func TestWrite_UnreadableSuccessIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		e, entry := sampleExecution("e1")
@@ -315,7 +326,8 @@ func TestWrite_UnreadableSuccessIsUnknown(t *testing.T) { // K1
 	})
 }
 
-func TestBatch_ErrorIsFirstIndependentFailure(t *testing.T) { // K1
+// A rolled-back batch returns the error of its first failure that is not 424 Failed Dependency (cosmos/K1).
+func TestBatch_ErrorIsFirstIndependentFailure(t *testing.T) {
 	for name, c := range map[string]struct {
 		results string
 		want    error

@@ -55,7 +55,8 @@ func (s *ExecutionStore) create(ctx context.Context, e executionDocument, entrie
 			batch.CreateItem(entry, nil)
 		}
 		for _, companion := range companions {
-			batch.UpsertItem(companion, nil) // one may have outlived an earlier execution with this ID
+			// An upsert, because an expired execution with the same ID may have left this document behind.
+			batch.UpsertItem(companion, nil)
 		}
 		return executeBatch(ctx, items, batch)
 	})
@@ -71,7 +72,7 @@ func encodeEntries(entries []execution.Entry) (documents [][]byte, err error) {
 	return documents, nil
 }
 
-// write is do for an operation that returns the execution's new ETag.
+// write runs an operation through s.do, and returns the execution's new ETag.
 func (s *ExecutionStore) write(ctx context.Context, o *operation, id string, send func(context.Context, *azcosmos.ContainerClient) (azcore.ETag, error)) (execution.ETag, error) {
 	var etag azcore.ETag
 	err := s.do(ctx, o, id, func(ctx context.Context, items *azcosmos.ContainerClient) (err error) {
@@ -127,7 +128,8 @@ func (s *ExecutionStore) Reopen(ctx context.Context, id string, change execution
 	p.batch = func(batch *azcosmos.TransactionalBatch) {
 		batch.CreateItem(outbox, nil)
 		if repaired != nil {
-			batch.UpsertItem(repaired, nil) // one may have outlived an earlier execution with this ID
+			// An upsert, because an expired execution with the same ID may have left this document behind.
+			batch.UpsertItem(repaired, nil)
 		}
 	}
 	return s.newRead(id).patch(ctx, operation{name: "reopen execution"}, p)
@@ -164,11 +166,13 @@ func (p *patchBuilder) join(j execution.Joined) {
 	p.set(child+"/reason", j.Child.Reason)
 }
 
-// plainETag matches the ETags that may be put into a condition. An event's can be any text.
+// plainETag matches the ETags that are safe to put into a SQL condition. An ETag that arrives in an event can be
+// any text.
 var plainETag = regexp.MustCompile(`^"[0-9a-f-]{1,64}"$`)
 
-// guardedPatch returns the patch for a change, with an If-Match. A marked execution's ETag may
-// be in either of two fields, so there the condition compares both instead.
+// guardedPatch returns the patch for a change, conditional on the ETag unchanged. That is normally an If-Match.
+// But clearing an execution's unsent mark changes its _etag, and saves the former value in markedETag. For an
+// execution that was created with that mark, a SQL condition therefore accepts a match with either field.
 func guardedPatch(change execution.Change, unchanged execution.ETag) conditionalPatch {
 	p := patchFor(change)
 	if change.Marked && plainETag.MatchString(string(unchanged)) {
@@ -218,7 +222,7 @@ func patchFor(change execution.Change) (p conditionalPatch) {
 			p.set("/deadline", r.Deadline)
 			p.set("/asserted", r.Asserted)
 			p.set("/newKey", r.NewKey)
-			p.set("/idleUntil", 0) // the wait of an earlier run must not hide this one
+			p.set("/idleUntil", 0) // an earlier run's idleUntil would make the reconciler skip the new run
 		}
 		if r.Repairs != nil {
 			p.set("/repairs", r.Repairs)
@@ -233,7 +237,8 @@ func patchFor(change execution.Change) (p conditionalPatch) {
 	return p
 }
 
-// Reserve rewrites an outbox entry, which makes it too young for the relays of all replicas.
+// Reserve rewrites an outbox entry, which resets its age. Relays list only entries of a minimum age, so every
+// orchestrator skips this entry for a while.
 func (s *ExecutionStore) Reserve(ctx context.Context, entry execution.Entry) error {
 	p := conditionalPatch{
 		item:  entry.ID,
@@ -245,7 +250,7 @@ func (s *ExecutionStore) Reserve(ctx context.Context, entry execution.Entry) err
 	return err
 }
 
-// MarkStopped records that every claim of a cancel is marked.
+// MarkStopped records in the outbox entry of a cancel that the cancel has been written to all affected claims.
 func (s *ExecutionStore) MarkStopped(ctx context.Context, entry execution.Entry) error {
 	var p azcosmos.PatchOperations
 	p.AppendSet("/stopped", true)
@@ -270,7 +275,8 @@ func (s *ExecutionStore) DeleteEntry(ctx context.Context, entry execution.Entry)
 	return err
 }
 
-// do is onItems with the session of one execution.
+// do runs an operation on the executions container with the session token of one execution, and saves the token of
+// the response.
 func (s *ExecutionStore) do(ctx context.Context, o *operation, id string, send func(context.Context, *azcosmos.ContainerClient) error) error {
 	sent := s.d.sessions.of(id)
 	o.session = sent

@@ -47,7 +47,8 @@ func (w *world) load(id string) execution.Stored {
 	return stored
 }
 
-func TestExecutionStore_CreateIsOneBatch(t *testing.T) { // E6
+// An execution and its outbox entry are created in one transactional batch (orchestrator/E6).
+func TestExecutionStore_CreateIsOneBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		etag := w.create("e1")
@@ -67,7 +68,8 @@ func TestExecutionStore_CreateIsOneBatch(t *testing.T) { // E6
 	})
 }
 
-func TestExecutionStore_FailedCreateWritesNothing(t *testing.T) { // E6
+// A create that fails stores neither the execution nor its outbox entry (orchestrator/E6).
+func TestExecutionStore_FailedCreateWritesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		etag := w.create("e1")
@@ -97,7 +99,9 @@ func TestExecutionStore_FailedCreateWritesNothing(t *testing.T) { // E6
 	})
 }
 
-func TestExecutionStore_LostCreateIsUnknownAndAtomic(t *testing.T) { // E6, K1
+// A create whose response is lost returns ErrUnknown, and stores the execution together with its outbox entry
+// (orchestrator/E6, cosmos/K1).
+func TestExecutionStore_LostCreateIsUnknownAndAtomic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		rule := w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "batch"}, When: "after", Do: "hold"})
@@ -114,7 +118,8 @@ func TestExecutionStore_LostCreateIsUnknownAndAtomic(t *testing.T) { // E6, K1
 	})
 }
 
-func TestExecutionStore_ChangeAppliesOnce(t *testing.T) { // E1
+// A change of status is one conditional write, which cannot be applied twice (execution/E1).
+func TestExecutionStore_ChangeAppliesOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		created := w.create("e1")
@@ -129,7 +134,7 @@ func TestExecutionStore_ChangeAppliesOnce(t *testing.T) { // E1
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.wire.wantOperations(t, 1) // no read
+		w.wire.wantOperations(t, 1) // the patch needed no read
 		want, _ := sampleExecution("e1")
 		want.Status, want.EndedAt, want.Result = change.Status, at, change.Result
 		want.History = append(want.History, change.Note)
@@ -150,8 +155,9 @@ func TestExecutionStore_ChangeAppliesOnce(t *testing.T) { // E1
 	})
 }
 
-// Callers use With instead of reading the execution after a write.
-func TestExecutionStore_ChangeMatchesWith(t *testing.T) { // E3 E7
+// Callers compute the changed execution with Execution.With instead of reading it after a write, so With must
+// return what Change stores (execution/E3, E7).
+func TestExecutionStore_ChangeMatchesWith(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		etag := w.create("e1")
@@ -183,9 +189,9 @@ func TestExecutionStore_ChangeMatchesWith(t *testing.T) { // E3 E7
 	})
 }
 
-// A child's first result is one patch without a read, regardless of other writes to the
-// parent. The response contains the parent.
-func TestExecutionStore_JoinAppliesOnceWithoutRead(t *testing.T) { // E1
+// A child's first result is one patch without a read, regardless of other writes to the parent. The response
+// contains the parent (execution/E1).
+func TestExecutionStore_JoinAppliesOnceWithoutRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		parent, entries, err := execution.NewParent("e1", make([]execution.Child, execution.GroupSize), "sha256:00", time.Now().UTC())
@@ -223,8 +229,8 @@ func TestExecutionStore_JoinAppliesOnceWithoutRead(t *testing.T) { // E1
 	})
 }
 
-// The ETag matches, but the execution is not in the state that the change expects.
-func TestExecutionStore_ChangeChecksStatusAndRun(t *testing.T) { // E1
+// The ETag matches, but the execution is not in the state that the change expects (execution/E1).
+func TestExecutionStore_ChangeChecksStatusAndRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		created := w.create("e1")
@@ -237,7 +243,7 @@ func TestExecutionStore_ChangeChecksStatusAndRun(t *testing.T) { // E1
 		wantError(t, err, message.ErrConflict)
 		other := execution.Change{From: execution.Completed, FromRun: 2, Status: execution.Completed}
 		_, err = w.db.Executions().Change(t.Context(), "e1", other, etag)
-		wantError(t, err, message.ErrConflict) // it is of another run
+		wantError(t, err, message.ErrConflict) // the change is for another run
 		change.From = execution.Failed
 		_, err = w.db.Executions().Reopen(t.Context(), "e1", change, execution.OutboxEntry("e1", "e1/run/2", 2), etag)
 		wantError(t, err, message.ErrConflict)
@@ -251,7 +257,9 @@ func TestExecutionStore_ChangeChecksStatusAndRun(t *testing.T) { // E1
 	})
 }
 
-func TestExecutionStore_ListsByStatusAndLastWrite(t *testing.T) { // E4 E5, K4
+// The reconciler can list executions by status and by the age of their last write (orchestrator/E4, E5,
+// cosmos/K4).
+func TestExecutionStore_ListsByStatusAndLastWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		const n = 230 // more than two pages
@@ -301,7 +309,8 @@ func TestExecutionStore_ListsByStatusAndLastWrite(t *testing.T) { // E4 E5, K4
 	})
 }
 
-func TestExecutionStore_RedispatchKeepsExecutionETag(t *testing.T) { // E5
+// Resends of a task are counted in a separate item, so the execution's ETag does not change (orchestrator/E5).
+func TestExecutionStore_RedispatchKeepsExecutionETag(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		created := w.create("e1")
@@ -326,11 +335,12 @@ func TestExecutionStore_RedispatchKeepsExecutionETag(t *testing.T) { // E5
 		if stored := w.load("e1"); stored.ETag != created {
 			t.Errorf("the ETag changed from %s to %s", created, stored.ETag)
 		}
-		w.wantUnsent(0, "e1") // of its creation, and no other
+		w.wantUnsent(0, "e1") // the only outbox entry is the one that was created with the execution
 	})
 }
 
-func TestExecutionStore_ChangeKeepsOtherFields(t *testing.T) { // E3
+// A change leaves the fields that it does not name as they are (execution/E3).
+func TestExecutionStore_ChangeKeepsOtherFields(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		etag := w.create("e1")
@@ -362,7 +372,8 @@ func TestExecutionStore_ChangeKeepsOtherFields(t *testing.T) { // E3
 	})
 }
 
-func TestSession_LoadSendsLatestToken(t *testing.T) { // K5
+// A load carries the session token of the last response about that execution (cosmos/K5).
+func TestSession_LoadSendsLatestToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		created := w.create("e1")
@@ -389,7 +400,8 @@ func TestSession_LoadSendsLatestToken(t *testing.T) { // K5
 	})
 }
 
-func TestWrite_CancelledContextSendsNothing(t *testing.T) { // K1
+// A write with a cancelled context is not sent, so its outcome is not unknown (cosmos/K1).
+func TestWrite_CancelledContextSendsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		ctx, cancel := context.WithCancel(t.Context())

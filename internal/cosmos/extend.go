@@ -12,7 +12,8 @@ import (
 	"oneeffect/internal/execution"
 )
 
-// Extend patches an execution and, if its notAfter changes, its companions, in one transactional batch.
+// Extend patches an execution. If its notAfter changes, the same transactional batch also extends the TTL of its
+// companion documents, such as a separately stored payload.
 func (s *ExecutionStore) Extend(ctx context.Context, id string, x execution.Extension, unchanged execution.ETag) error {
 	name := "extend execution " + id
 	var p, retention patchBuilder
@@ -47,7 +48,8 @@ func (s *ExecutionStore) Extend(ctx context.Context, id string, x execution.Exte
 	return err
 }
 
-// EndIdleTime patches only idleUntil. It needs no condition, because an extra check of the reconciler is harmless.
+// EndIdleTime resets idleUntil, so that the reconciler checks the execution again. The patch needs no condition,
+// because an extra check is harmless.
 func (s *ExecutionStore) EndIdleTime(ctx context.Context, id string) error {
 	var p azcosmos.PatchOperations
 	p.AppendSet("/idleUntil", 0)

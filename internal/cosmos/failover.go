@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The least times between a discovery and the next one.
+// The minimum intervals between two account discoveries.
 const (
 	recheckAfter = 10 * time.Second // after a failure
 	refreshAfter = 30 * time.Second // for a reader of the change feed, which a former region may still serve
@@ -25,7 +25,8 @@ type location struct {
 	Endpoint string `json:"databaseAccountEndpoint"`
 }
 
-// regions returns the first of each list, which the SDK uses if it has no preferred regions.
+// regions returns the account's first writable and first readable endpoint. The SDK uses those if it has no
+// preferred regions.
 func (a account) regions() (r regions) {
 	if len(a.Writable) > 0 {
 		r.write = a.Writable[0].Endpoint
@@ -67,9 +68,9 @@ func (d *Database) recheck(ctx context.Context, err error) {
 	d.rediscover(recheckAfter)
 }
 
-// rediscover starts a discovery in the background if the last one has reached an age. The SDK has
-// no method for that, so a temporary client makes it. The current clients continue to work, even
-// if the account's endpoint does not.
+// rediscover starts an account discovery in the background, if the last one started at least age ago. The SDK has
+// no method for that, so rediscover creates a temporary client, whose first request triggers a discovery. The
+// current clients continue to work, even if the account's endpoint is down.
 func (d *Database) rediscover(age time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -83,16 +84,18 @@ func (d *Database) rediscover(age time.Duration) {
 			return
 		}
 		defer c.client.Close()
-		c.retired.Store(true)                                         // it discovers the account, and then does not send the read
-		_, _ = c.items[d.options.Containers.Claims].Read(d.life, nil) // a later failure repeats a failed discovery
+		// A retired client still discovers the account, but does not send the read that triggers the discovery.
+		c.retired.Store(true)
+		// The error is ignored: if the discovery fails, a later failed request starts another.
+		_, _ = c.items[d.options.Containers.Claims].Read(d.life, nil)
 	})
 }
 
 var errRetired = errors.New("the Cosmos DB client was closed or replaced")
 
-// direct is the pipeline policy for requests that bypass Database.do: those of a projection's
-// outbox, and the SDK's refresh of partition key ranges. That refresh has no deadline and
-// repeats after every 429. All clients of an account wait for it, so it must not outlive its region.
+// direct is the pipeline policy for requests that bypass Database.do: the requests of a projection's outbox, and
+// the SDK's refresh of partition key ranges. The refresh has no deadline, and repeats after every 429. All clients
+// of an account wait for it, so it must stop once the account has moved to another region.
 type direct struct {
 	d *Database
 	c *connection

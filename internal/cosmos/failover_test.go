@@ -27,7 +27,7 @@ const west, east = "west.example", "east.example"
 // twoRegions puts an account endpoint and two regions in front of the emulator.
 type twoRegions struct {
 	*world
-	failed, moved atomic.Bool // west has failed; the account names east
+	failed, moved atomic.Bool // failed: the region west is down; moved: the account has failed over to east
 	outage        func(*http.Request) (*http.Response, error)
 }
 
@@ -41,7 +41,7 @@ func newTwoRegions(t *testing.T, outage func(*http.Request) (*http.Response, err
 func (a *twoRegions) route(r *http.Request) (*http.Response, error) {
 	if isAccountRead(r) {
 		r = r.Clone(r.Context())
-		if r.Host = west; a.moved.Load() { // the emulator names the host by which it was reached
+		if r.Host = west; a.moved.Load() { // the emulator reports the request's host as the account's region
 			r.Host = east
 		}
 		r.URL.Host = r.Host
@@ -77,7 +77,8 @@ func createClaim(ctx context.Context, db *cosmos.Database, id string) error {
 	return errorOf(db.Claims().Record(id).Create(ctx, sample(id)))
 }
 
-func TestFailover_ResumesWithinAMinute(t *testing.T) { // K10
+// Whichever way a region fails, operations succeed within a minute of the failover (cosmos/K10).
+func TestFailover_ResumesWithinAMinute(t *testing.T) {
 	outages := map[string]func(*http.Request) (*http.Response, error){
 		"silent": silent, "refused": failWith("dial", syscall.ECONNREFUSED), "reset": failWith("read", syscall.ECONNRESET),
 		"400": status(400, ""), "401": status(401, ""), "403": status(403, ""), "403.3": status(403, "3"), "403.1008": status(403, "1008"),
@@ -148,8 +149,9 @@ func TestFailover_ResumesWithinAMinute(t *testing.T) { // K10
 	}
 }
 
-// The former region still serves reads, and its session tokens show nothing.
-func TestFailover_RestartsTheChangeFeed(t *testing.T) { // K10
+// After a failover, the change feed must be read anew. Here the former region still serves reads, and its session
+// tokens do not reveal the failover (cosmos/K10).
+func TestFailover_RestartsTheChangeFeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTwoRegions(t, nil)
 		db, position := a.open(nil), ""
@@ -174,7 +176,8 @@ func TestFailover_RestartsTheChangeFeed(t *testing.T) { // K10
 	})
 }
 
-func TestFailover_LimitsDiscoveries(t *testing.T) { // K10
+// Failed requests start an account discovery at most every ten seconds (cosmos/K10).
+func TestFailover_LimitsDiscoveries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTwoRegions(t, status(503, ""))
 		db := a.open(nil)
@@ -207,7 +210,8 @@ func TestFailover_LimitsDiscoveries(t *testing.T) { // K10
 	})
 }
 
-func TestFailover_RetainsClientIfAccountIsSilent(t *testing.T) { // K3, K10
+// If a background account discovery gets no response, the current client stays in use (cosmos/K3, K10).
+func TestFailover_RetainsClientIfAccountIsSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		time.Sleep(time.Minute)
@@ -235,8 +239,8 @@ func TestFailover_RetainsClientIfAccountIsSilent(t *testing.T) { // K3, K10
 	})
 }
 
-// After a failover, only a new connection resolves the account's name to the new region.
-func TestDiscovery_ClosesItsConnection(t *testing.T) { // K10
+// After a failover, only a new connection resolves the account's name to the new region (cosmos/K10).
+func TestDiscovery_ClosesItsConnection(t *testing.T) {
 	w := newWorld(t)
 	var wrong atomic.Bool
 	endpoint := w.ListenHTTP(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {

@@ -11,11 +11,12 @@ import (
 )
 
 const (
-	plainAfter = 3                // consecutive 500 or 501 responses
-	plainFor   = 10 * time.Minute // then the form is tried again
+	plainAfter = 3                // consecutive 500 or 501 responses after which the fallback is used
+	plainFor   = 10 * time.Minute // how long the fallback is used before the usual request is tried again
 )
 
-// A form is a kind of request that an implementation of Cosmos DB may lack (K11).
+// A form is a kind of request that an implementation of Cosmos DB may not support. Each has a fallback, called its
+// plain form, which has the same effect with simpler requests (K11).
 type form string
 
 const (
@@ -25,7 +26,8 @@ const (
 	formChangeFeed     form = "change feed"
 )
 
-// unsupportedError is the cause of a response that may mean that its request's form is lacking.
+// unsupportedError wraps the error of a response that may mean that Cosmos DB does not support this kind of
+// request.
 type unsupportedError struct{ error }
 
 // forms records how the account has responded to each form. The zero value is empty.
@@ -54,8 +56,9 @@ func (f *forms) update(of form, change func(*formState)) formState {
 	return before
 }
 
-// withFallback calls usual, which sends a request of form f, or plain, which has the same
-// effect without it (K11). It calls both only if usual is known to have written nothing.
+// withFallback calls usual, which sends a request of kind f. If Cosmos DB does not support that kind, it calls
+// plain, which has the same effect with simpler requests (K11). It calls both only if usual is known to have
+// written nothing.
 func (d *Database) withFallback(ctx context.Context, f form, usual, plain func() error) error {
 	state := d.forms.update(f, func(*formState) {})
 	if time.Now().Before(state.plainUntil) {
@@ -70,9 +73,11 @@ func (d *Database) withFallback(ctx context.Context, f form, usual, plain func()
 		if d.formFailed(ctx, f, 1, err) && f == formChangeFeed {
 			return plain()
 		}
-	case unsupported, errors.Is(err, message.ErrConflict) && !state.works: // a condition may be false every time
+	// Until this kind of request has succeeded once, a 412 is suspect too: an implementation that does not support
+	// a condition may always evaluate it to false.
+	case unsupported, errors.Is(err, message.ErrConflict) && !state.works:
 		if err := plain(); err != nil {
-			return err // the form was not the cause
+			return err // the fallback failed too, so the kind of request was not the cause
 		}
 		d.formFailed(ctx, f, plainAfter, err)
 		return nil
@@ -80,7 +85,7 @@ func (d *Database) withFallback(ctx context.Context, f form, usual, plain func()
 	return err
 }
 
-// formFailed counts n failures, and reports whether they have selected the plain form.
+// formFailed counts n failures of a kind of request, and reports whether its fallback is now in use.
 func (d *Database) formFailed(ctx context.Context, f form, n int, cause error) (plain bool) {
 	before := d.forms.update(f, func(s *formState) {
 		if s.failures += n; s.failures >= plainAfter {

@@ -57,9 +57,10 @@ func (w *world) wantFallbacksLogged(want int) {
 	}
 }
 
-// Each part of each condition is false once. Status 0 rejects nothing, so it shows that Cosmos DB
-// and the plain form agree.
-func TestFallback_RetainsEveryCondition(t *testing.T) { // K11 E1
+// The test makes each part of each patch condition false once, and expects the fallback to reject the write. With
+// status 0 the fallback is not used, which shows that Cosmos DB's own conditions give the same results
+// (cosmos/K11, execution/E1).
+func TestFallback_RetainsEveryCondition(t *testing.T) {
 	for _, status := range []int{0, 400, 412, 500, 501} {
 		t.Run(strconv.Itoa(status), func(t *testing.T) {
 			inLoggedWorld(t, func(t *testing.T, w *world) {
@@ -70,7 +71,8 @@ func TestFallback_RetainsEveryCondition(t *testing.T) { // K11 E1
 				try := func(what string, want error, write func() error) {
 					t.Helper()
 					err := write()
-					for n := 0; n < 3 && errors.Is(err, message.ErrUnknown); n++ { // as callers do, after a read
+					// Real callers also repeat a write whose outcome is unknown, after reading the item.
+					for n := 0; n < 3 && errors.Is(err, message.ErrUnknown); n++ {
 						err = write()
 					}
 					if !errors.Is(err, want) {
@@ -132,13 +134,14 @@ func TestFallback_RetainsEveryCondition(t *testing.T) { // K11 E1
 						t.Errorf("%s has the history %v, want %d notes", id, history, want)
 					}
 				}
-				w.wantFallbacksLogged(min(status, 3)) // one for each form
+				w.wantFallbacksLogged(min(status, 3)) // one warning for each kind of rejected request
 			})
 		})
 	}
 }
 
-func TestFallback_IsRememberedAndExpires(t *testing.T) { // K11
+// After a rejection, the fallback is used for ten minutes. Then the conditional patch is tried again (cosmos/K11).
+func TestFallback_IsRememberedAndExpires(t *testing.T) {
 	inLoggedWorld(t, func(t *testing.T, w *world) {
 		wantRequests := func(id string, want int) {
 			t.Helper()
@@ -159,7 +162,8 @@ func TestFallback_IsRememberedAndExpires(t *testing.T) { // K11
 	})
 }
 
-func TestFallback_DoesNotRepeatAWriteThatMayBeApplied(t *testing.T) { // K11 K2
+// The fallback does not repeat a write whose outcome is unknown (cosmos/K11, K2).
+func TestFallback_DoesNotRepeatAWriteThatMayBeApplied(t *testing.T) {
 	inLoggedWorld(t, func(t *testing.T, w *world) {
 		w.Arm(control.Rule{Match: conditionalPatches, When: "after", Do: "answer", Status: 500})
 		for _, id := range []string{"e1", "e2", "e3"} {
@@ -172,7 +176,8 @@ func TestFallback_DoesNotRepeatAWriteThatMayBeApplied(t *testing.T) { // K11 K2
 	})
 }
 
-func TestFallback_IgnoresTransientFailuresAndInvalidPatches(t *testing.T) { // K11
+// Occasional 500s, 503s and invalid patches do not switch to the fallback (cosmos/K11).
+func TestFallback_IgnoresTransientFailuresAndInvalidPatches(t *testing.T) {
 	inLoggedWorld(t, func(t *testing.T, w *world) {
 		for _, c := range []struct{ status, times int }{{500, 2}, {500, 2}, {503, 5}} {
 			id := w.Arm(control.Rule{Match: conditionalPatches, Do: "answer", Status: c.status, Times: c.times})
@@ -183,14 +188,16 @@ func TestFallback_IgnoresTransientFailuresAndInvalidPatches(t *testing.T) { // K
 			w.Must(w.complete(id, false, etag))
 		}
 		reopen := execution.Change{From: execution.Running, Status: execution.Running, Reopened: &execution.Reopened{Run: 2}}
-		_, err := w.db.Executions().Change(t.Context(), "e1", reopen, w.create("e1")) // it has no failure to remove
+		// This patch is invalid: it removes the field failure, which the execution does not have.
+		_, err := w.db.Executions().Change(t.Context(), "e1", reopen, w.create("e1"))
 		wantError(t, err, message.ErrRefused)
 		w.wantFallbacksLogged(0)
 	})
 }
 
-// The execution changes between the read and the write of the plain form.
-func TestFallback_ChecksAgainAfterAnotherWrite(t *testing.T) { // K11 E10
+// The fallback reads the execution and then patches it. If another write comes between the two, the fallback must
+// evaluate the condition again (cosmos/K11, orchestrator/E10).
+func TestFallback_ChecksAgainAfterAnotherWrite(t *testing.T) {
 	for name, c := range map[string]struct {
 		between func(*world, execution.ETag) error
 		want    error
@@ -214,7 +221,8 @@ func TestFallback_ChecksAgainAfterAnotherWrite(t *testing.T) { // K11 E10
 	}
 }
 
-func TestFallback_DoesNotDecideFromALaggingReplica(t *testing.T) { // K11
+// The fallback evaluates a condition on the primary replica's document, never on a stale copy (cosmos/K11).
+func TestFallback_DoesNotDecideFromALaggingReplica(t *testing.T) {
 	inLoggedWorld(t, func(t *testing.T, w *world) {
 		w.RejectForms(http.StatusBadRequest)
 		w.Must(w.Hub.SetLag("", control.Lag{Commits: 100}))

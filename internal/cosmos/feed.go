@@ -25,7 +25,8 @@ const (
 	// page that is not full ends with an item this recent.
 	feedPresent = 2 * time.Second
 
-	// Each sweep by query repeats this much of the one before, because a replica may lag.
+	// If a query replaces the change feed, each pass overlaps the previous pass by queryOverlap, because a replica may
+	// lag.
 	queryOverlap = 10 * time.Second
 )
 
@@ -36,7 +37,7 @@ type feedPosition struct {
 	Range azcosmos.FeedRange
 	ETag  string // empty before the first response
 	Token string // the session token of the last response
-	Done  bool   // read to the present in the current sweep
+	Done  bool   // the current pass over all partitions has caught up with this partition
 }
 
 // errRewound means that a position may be ahead of the change feed. Cosmos DB does not reject such
@@ -68,14 +69,14 @@ func (s *feedStart) setHeaders(r *http.Request) {
 // feedCursor is a position in the change feed, or in the query that replaces it (K11).
 type feedCursor struct {
 	Positions []feedPosition // empty until the change feed has been read
-	Since     time.Time      // where a sweep without positions starts
-	Query     string         // the continuation of a query's sweep
-	NextSince time.Time      // where the sweep after that one starts
+	Since     time.Time      // the time from which changes are read while Positions is empty
+	Query     string         // the continuation token of the fallback query
+	NextSince time.Time      // becomes Since once the fallback query has returned its last page
 	Region    string         // the write region at the first read
 }
 
-// Changed reads the next page of a sweep over the executions written since a time. end
-// reports that the sweep is complete.
+// Changed reads the next page of the executions that were written since a time. end reports that a sweep is
+// complete: every partition has been read up to the present.
 func (s *ExecutionStore) Changed(ctx context.Context, since time.Time, after string, limit int) (page []execution.Summary, next string, end bool, err error) {
 	from := feedCursor{Since: since}
 	if after != "" {
@@ -105,9 +106,10 @@ func (s *ExecutionStore) Changed(ctx context.Context, since time.Time, after str
 	return page, string(text), end, err
 }
 
-// queryChanged is the plain form of the change feed. It queries by the time of the last write.
+// queryChanged is the fallback for an account that rejects the change feed. It queries by the time of the last
+// write.
 func (s *ExecutionStore) queryChanged(ctx context.Context, c feedCursor, limit int) (page []execution.Summary, next feedCursor, err error) {
-	if len(c.Positions) > 0 { // a position has no time
+	if len(c.Positions) > 0 { // a change feed position cannot be converted to a time for the query
 		return nil, c, fmt.Errorf("%w: Cosmos DB rejects the position in the change feed of executions: start again", message.ErrRefused)
 	}
 	o, start, next := &operation{name: "list changed executions"}, time.Now(), c
@@ -132,7 +134,7 @@ func (s *ExecutionStore) readFeed(ctx context.Context, positions []feedPosition,
 		}
 	}
 	page, progress, failed := s.readPartitions(ctx, positions, since, limit)
-	if failed != nil { // after a 410 the SDK has refreshed its ranges
+	if failed != nil { // the cause may be a split (410), after which the SDK has refreshed its partition key ranges
 		before := len(positions)
 		if positions, err = s.followSplits(ctx, positions); err != nil {
 			return nil, nil, false, err
@@ -149,8 +151,8 @@ func (s *ExecutionStore) readFeed(ctx context.Context, positions []feedPosition,
 	return page, positions, end, nil
 }
 
-// followSplits returns one position per current partition. Children continue from the
-// position of their parent.
+// followSplits returns one position per current physical partition. After a split, the new partitions continue
+// from the position of the partition that was split.
 func (s *ExecutionStore) followSplits(ctx context.Context, old []feedPosition) (positions []feedPosition, err error) {
 	err = s.d.onItems(ctx, &operation{name: "read the partitions of executions"}, containerExecutions, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		ranges, err := items.ReadFeedRanges(ctx, nil)
@@ -202,7 +204,9 @@ func (s *ExecutionStore) readPartition(ctx context.Context, p *feedPosition, sin
 		case p.Token == "" || o.session == "":
 		case sessionVersion(o.session) != sessionVersion(p.Token):
 			return errRewound
-		case SessionLSN(o.session) < SessionLSN(p.Token): // if this replica only lags, another one has reached the token
+		// This replica is behind the last response. If it only lags, a read with the saved session token succeeds on
+		// another replica. Otherwise writes may have been lost.
+		case SessionLSN(o.session) < SessionLSN(p.Token):
 			o.feed.token = p.Token
 			if response, err = items.ReadChangeFeed(ctx, &options); err != nil {
 				return errRewound

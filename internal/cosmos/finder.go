@@ -33,7 +33,8 @@ func (f Finder) Scopes(ctx context.Context) ([]registry.Scope, error) {
 	return list.entries, err
 }
 
-// AddScopes records scopes, and writes only if one is new. The oldest ones make room.
+// AddScopes adds scopes to the stored list. It writes only if a scope is new. If the list is full, the oldest
+// scopes are dropped.
 func (f Finder) AddScopes(ctx context.Context, scopes []registry.Scope) error {
 	stored, err := f.Scopes(ctx)
 	if err != nil || !slices.ContainsFunc(scopes, func(s registry.Scope) bool { return !slices.Contains(stored, s) }) {

@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// FormatRefresh is how long a process trusts a cached version that is lower than it wants.
+// FormatRefresh is how long a process caches a database format version that is lower than a caller needs.
 const FormatRefresh = 5 * time.Second
 
 // formatID names the format marker. It is stored with the claims, the one container
@@ -32,16 +32,17 @@ type formatCache struct {
 	checked time.Time
 }
 
-// get returns the cached version, and whether a caller that wants another must read it again.
-// Another caller's read counts only once it has finished: until then the version may be
-// hours old, and a task would be postponed for an upgrade that has long happened.
+// get returns the cached format version, and whether the caller must read it again because it is lower than
+// wanted. A read that another caller has merely started does not count as a refresh. Until that read finishes, the
+// cached version may be hours old, and a task would be postponed to wait for an upgrade that has already happened.
 func (c *formatCache) get(wanted int) (version int, refresh bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.version, c.version < wanted && (c.version == 0 || time.Since(c.checked) >= FormatRefresh)
 }
 
-// raise records the result of a read. A failed one passes 0.
+// raise caches the version that was just read, unless the cached one is higher. After a failed read, the caller
+// passes 0.
 func (c *formatCache) raise(version int) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -72,10 +73,11 @@ func (d *Database) KnownFormat() int {
 	return version
 }
 
-// EnsureFormat gives a database without a version one. A service calls it before its first
-// write, after which the database would no longer look empty.
+// EnsureFormat records a format version if the database has none. A service calls it before its first write,
+// because only an empty database gets the latest version.
 func (d *Database) EnsureFormat(ctx context.Context) error {
-	_, err := d.Format(ctx, message.Format2) // version 1 may only be assumed: see initFormat
+	// Requesting version 2 refreshes a cached version 1, which initFormat may have assumed without recording it.
+	_, err := d.Format(ctx, message.Format2)
 	return err
 }
 
@@ -117,7 +119,8 @@ func (d *Database) loadFormat(ctx context.Context) (int, error) {
 	if err == nil && version == 0 {
 		version, err = d.initFormat(ctx)
 	}
-	if errors.Is(err, message.ErrUnknown) { // the caller's own operation has not started
+	// ErrUnknown would suggest that the caller's own write may have been applied, but that write has not started.
+	if errors.Is(err, message.ErrUnknown) {
 		err = fmt.Errorf("%w: %s", message.ErrTransient, err.Error())
 	}
 	if err != nil {
@@ -126,9 +129,9 @@ func (d *Database) loadFormat(ctx context.Context) (int, error) {
 	return d.format.raise(version), nil
 }
 
-// initFormat records the first version. The create decides between processes that
-// start together. An identity that lacks the roles for this, such as a worker's next
-// to an executions container, assumes version 1 until another has recorded one.
+// initFormat records the database's first format version. If several processes start together, one create
+// succeeds, and the others read its version. An identity may lack the roles for this: a worker, for example, may
+// not read executions. Such a process assumes version 1 until another process has recorded a version.
 func (d *Database) initFormat(ctx context.Context) (int, error) {
 	version, err := d.detectFormat(ctx)
 	var session string
@@ -148,7 +151,7 @@ func (d *Database) detectFormat(ctx context.Context) (int, error) {
 	if used, err := d.hasItems(ctx, containerClaims); err != nil || used {
 		return message.Format1, err
 	}
-	// Metadata first: a worker may read that, but not the items.
+	// Check first whether the executions container exists: a worker's role may read its metadata, but not its items.
 	if found, err := d.readContainer(ctx, d.options.Containers.Executions); err != nil || found == nil {
 		return message.LatestFormat, err
 	}

@@ -14,13 +14,14 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The index policy does not cover an execution's key. Most IDs are derived from the caller
-// and the key, so a list of the callers is enough to find them with point reads, and a task
-// costs no more. Any other execution with a key gets a keyDocument.
+// These constants serve the search for executions by key, a field that the index policy does not cover. Most
+// execution IDs are derived from the caller and the key. With a stored list of the callers, a search can therefore
+// compute those IDs and use point reads, at no extra cost per task. Any other execution with a key gets a
+// keyDocument, which a query can find.
 
 const (
 	callersID      = "~callers"
-	maxCallers     = 50 // each adds point reads to every search
+	maxCallers     = 50 // each listed caller adds point reads to every search
 	callersTimeout = time.Second
 	callersRetry   = time.Minute
 
@@ -30,7 +31,8 @@ const (
 	kindKey = "key"
 )
 
-// keyDocument has the digest of a key in a path that is indexed.
+// keyDocument lets a query find an execution by its key. It stores the key's digest under /type, because that path
+// is indexed.
 type keyDocument struct {
 	companion
 	Digest string `json:"type"`
@@ -48,8 +50,8 @@ type callerCache struct {
 
 func (d *Database) callerList() *listItem[string] { return &listItem[string]{d: d, id: callersID} }
 
-// listCaller adds a caller to the stored list, and reports whether it is there. It does not
-// wait for another update: a false result only costs a keyDocument.
+// listCaller adds a caller to the stored list, and reports whether the list has it. If another goroutine is
+// updating the list, listCaller returns false instead of waiting. That only costs the write of a keyDocument.
 func (d *Database) listCaller(ctx context.Context, caller string) bool {
 	c := &d.callers
 	if listed := c.listed.Load(); listed != nil && (slices.Contains(*listed, caller) || len(*listed) >= maxCallers) {
@@ -84,12 +86,15 @@ func (s *ExecutionStore) needsKeyDocument(ctx context.Context, e execution.Execu
 	if e.Key == "" || e.ParentID != "" {
 		return false
 	}
-	listed := s.d.listCaller(ctx, e.Caller()) // in any case, for the caller's executions of earlier releases
+	// The caller is listed even if this execution needs a keyDocument, so that a search also finds the executions
+	// that the caller submitted under earlier releases.
+	listed := s.d.listCaller(ctx, e.Caller())
 	return !listed || e.ID != execution.IDForKey(e.Caller(), e.Key)
 }
 
-// createKeyDocument is for the largest fan-outs, whose batch has no room for it. If the batch
-// then fails, a search finds no execution with the key under this ID.
+// createKeyDocument writes a keyDocument separately, for a fan-out so large that its batch has no room for the
+// document. If the batch then fails, the document is harmless: a search finds no execution with that key under
+// this ID.
 func (s *ExecutionStore) createKeyDocument(ctx context.Context, id string, document []byte) error {
 	err := s.do(ctx, &operation{name: "index the key of " + id, write: true, create: true}, id, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		_, err := items.CreateItem(ctx, azcosmos.NewPartitionKeyString(id), document, nil)

@@ -22,7 +22,8 @@ func latestToken(ctx context.Context) *string {
 	return optional(token)
 }
 
-// probesPerPartition finds a partition of a quarter of the average size in all but one case in a million.
+// probesPerPartition limits the arbitrary partition keys that probePartitions tries, per physical partition. With
+// 56, the chance of missing a partition that has a quarter of the average size is under one in a million.
 const probesPerPartition = 56
 
 // maxSplits limits how often Latest starts again because the partitions have changed.
@@ -55,9 +56,9 @@ func (s *ExecutionStore) Latest(ctx context.Context) (context.Context, error) {
 	return ctx, fmt.Errorf("read the latest executions: %w: Cosmos DB is splitting or merging partitions", message.ErrTransient)
 }
 
-// probePartitions returns the session tokens of up to n partitions, and the item that reached each.
-// Only a primary replica has a current token, and a request reaches one only by a partition key. So it
-// requests missing items under arbitrary keys.
+// probePartitions returns the session tokens of up to n physical partitions, and for each the item whose request
+// reached it. Only a primary replica has a current token, and a request is routed to a primary only by a partition
+// key. probePartitions therefore requests nonexistent items under arbitrary keys.
 func (s *ExecutionStore) probePartitions(ctx context.Context, n int) (byPartition map[string]string, probes []azcosmos.ItemIdentity, err error) {
 	byPartition = map[string]string{}
 	for i := 0; len(byPartition) < n && i < probesPerPartition*n; i++ {
@@ -73,11 +74,13 @@ func (s *ExecutionStore) probePartitions(ctx context.Context, n int) (byPartitio
 	return byPartition, probes, nil
 }
 
-// countPartitions returns the number of physical partitions. The SDK caches them until a request names
-// one that is gone. ReadManyItems names those of its items, so a split of any of these is counted.
+// countPartitions returns the number of physical partitions. The SDK caches their list until a request addresses a
+// partition that no longer exists. ReadManyItems addresses the partition of each probe, so it makes the SDK notice
+// if one of them has split.
 func (s *ExecutionStore) countPartitions(ctx context.Context, probes []azcosmos.ItemIdentity) (n int, err error) {
 	err = s.d.onItems(ctx, &operation{name: "read the partitions of executions"}, containerExecutions, func(ctx context.Context, items *azcosmos.ContainerClient) error {
-		if _, err := items.ReadManyItems(ctx, probes, &azcosmos.ReadManyItemsOptions{MaxConcurrency: new(int32(1))}); err != nil { // an operation is not safe for concurrent use
+		// MaxConcurrency is 1 because every request updates the same operation struct, which has no lock.
+		if _, err := items.ReadManyItems(ctx, probes, &azcosmos.ReadManyItemsOptions{MaxConcurrency: new(int32(1))}); err != nil {
 			return err
 		}
 		ranges, err := items.ReadFeedRanges(ctx, nil)

@@ -14,7 +14,7 @@ import (
 )
 
 func TestLatest_CoversASplitThatTheSDKHasNotSeen(t *testing.T) {
-	for _, splitAt := range []int{0, 1, 2} { // before this probe
+	for _, splitAt := range []int{0, 1, 2} { // the split happens before the probe request with this number
 		t.Run(fmt.Sprint(splitAt), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)

@@ -66,7 +66,8 @@ func (l layout) decodeItem(text []byte) (receipt.Item, error) {
 		return receipt.Item{}, fmt.Errorf("decode item: %w: %w", message.ErrRefused, err)
 	}
 	item := receipt.Item{State: stored.Fields[l.StateField], Version: stored.Version}
-	if stored.Exact != "" && equalWhenRounded(jsontext.Value(stored.Exact), item.State.Clone()) { // otherwise another writer changed the state
+	// If the two copies differ by more than rounding, another writer has changed the state, and Exact is outdated.
+	if stored.Exact != "" && equalWhenRounded(jsontext.Value(stored.Exact), item.State.Clone()) {
 		item.State = jsontext.Value(stored.Exact)
 	}
 	delete(stored.Fields, l.StateField)

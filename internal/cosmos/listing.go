@@ -24,20 +24,21 @@ const (
 	maxPages = 256 // per listing: Cosmos DB may return empty pages with a continuation
 )
 
-// laneFilters mirror execution.Entry.Lane. Their paths are not indexed, so Cosmos DB
-// applies them to the outbox entries that the index has found.
+// laneFilters select the outbox entries of each lane (tasks, cancels or notifications), and must agree with
+// execution.Entry.Lane. Their paths are not indexed, so Cosmos DB applies them to the outbox entries that the
+// index has found.
 var laneFilters = [execution.Lanes]string{
 	execution.LaneTasks:         " AND NOT IS_DEFINED(c.notice)",
 	execution.LaneCancels:       " AND c.notice.status = 'CANCELLED' AND NOT IS_DEFINED(c.stopped)",
 	execution.LaneNotifications: " AND (c.notice.status != 'CANCELLED' OR IS_DEFINED(c.stopped))",
 }
 
-// Unsent lists outbox entries older than age by the store's clock.
+// Unsent lists the outbox entries that are older than age, by the clock of Cosmos DB.
 func (s *ExecutionStore) Unsent(ctx context.Context, age time.Duration, after execution.Cursor) ([]execution.Entry, execution.Cursor, error) {
 	return s.unsent(ctx, queryUnsent, age, after)
 }
 
-// UnsentIn is Unsent for one lane.
+// UnsentIn is like Unsent, but lists only one lane of the outbox: tasks, cancels or notifications.
 func (s *ExecutionStore) UnsentIn(ctx context.Context, lane execution.Lane, age time.Duration, after execution.Cursor) ([]execution.Entry, execution.Cursor, error) {
 	return s.unsent(ctx, queryUnsent+laneFilters[lane], age, after)
 }
@@ -48,7 +49,7 @@ func (s *ExecutionStore) unsent(ctx context.Context, query string, age time.Dura
 	})
 }
 
-// Unchanged lists executions in a state by the time of their last write.
+// Unchanged lists the executions with a status whose last write was between least and most ago.
 func (s *ExecutionStore) Unchanged(ctx context.Context, in execution.Status, least, most time.Duration, after execution.Cursor) ([]string, execution.Cursor, error) {
 	return s.listIDs(ctx, "list "+string(in)+" executions", queryUnchanged, after, least, unchangedParameters(in, least, most))
 }
@@ -71,8 +72,9 @@ func unchangedParameters(in execution.Status, least, most time.Duration) []azcos
 	}
 }
 
-// listOlderThan fills a page from as many partitions as needed. It checks each age again,
-// by the response's Date like all other ages, because that clock is an estimate.
+// listOlderThan returns a page of the query's rows that have a minimum age, from as many partitions as needed.
+// The query's times come from an estimate of Cosmos DB's clock, so each row's age is checked again against the
+// response's Date header.
 func listOlderThan[Row any](ctx context.Context, d *Database, name, query string, after execution.Cursor, least time.Duration, parameters []azcosmos.QueryParameter) (rows []Row, next execution.Cursor, err error) {
 	next = after
 	for range maxPages {

@@ -28,7 +28,7 @@ type listItem[T any] struct {
 type listDocument[T any] struct {
 	ID      string             `json:"id"`
 	Entries []T                `json:"entries"`
-	Outages []typestate.Outage `json:"outages,omitempty"` // only with the pauses
+	Outages []typestate.Outage `json:"outages,omitempty"` // set only in the document that lists the pauses
 	TTL     int32              `json:"ttl"`               // -1: never expires
 }
 

@@ -50,7 +50,7 @@ type executionRead struct {
 	etag execution.ETag
 	at   time.Time
 
-	written time.Time // only of a document with idleUntil
+	written time.Time // the document's _ts; set only if the document has idleUntil
 }
 
 func (s *ExecutionStore) newRead(id string) *executionRead {
@@ -92,7 +92,7 @@ func (r *executionRead) readMain(ctx context.Context) error {
 
 func (r *executionRead) decodeMain(response azcosmos.ItemResponse) error {
 	r.etag = execution.ETag(response.ETag)
-	r.at, _ = http.ParseTime(response.RawResponse.Header.Get("Date")) // zero without one
+	r.at, _ = http.ParseTime(response.RawResponse.Header.Get("Date")) // zero without a Date header
 	if err := decode(response.Value, &r.doc, &r.doc.Unknown); err != nil {
 		return err
 	}

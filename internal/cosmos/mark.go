@@ -10,22 +10,26 @@ import (
 	"oneeffect/internal/execution"
 )
 
-// The index serves the first condition on the mark. Without /unsentRun/? in the index policy, Cosmos DB
-// reads every RUNNING execution in the time range.
+// queryMarks selects the executions that are still marked as unsent. It includes c.unsentRun > 0 because the index
+// can serve that condition. Without /unsentRun/? in the index policy, Cosmos DB reads every RUNNING execution in
+// the time range.
 const queryMarks = "SELECT c.id, c.run, c._etag, c._ts FROM c WHERE " + unchangedIn + " AND c.unsentRun > 0 AND c.unsentRun = c.run"
 
-// CreateMarked writes an execution with a mark for its first run.
+// CreateMarked creates an execution whose first run is marked as unsent. The mark replaces an outbox entry.
 func (s *ExecutionStore) CreateMarked(ctx context.Context, e execution.Execution) (execution.ETag, error) {
 	return s.create(ctx, executionDocument{Execution: e, UnsentRun: e.Run}, nil)
 }
 
-// Marks lists marks by the time of their execution's last write.
+// Marks lists the executions that are marked as unsent, and whose last write was between least and most ago.
 func (s *ExecutionStore) Marks(ctx context.Context, least, most time.Duration, after execution.Cursor) ([]execution.Mark, execution.Cursor, error) {
-	s.d.rediscover(refreshAfter) // the change feed may be suspended, and must know the write region when it resumes (K10)
+	// Keep the account's write region up to date even while the change feed is not being read. When its reader
+	// resumes, it must be able to detect a failover (K10).
+	s.d.rediscover(refreshAfter)
 	return listOlderThan[execution.Mark](ctx, s.d, "list unsent executions", queryMarks, after, least, unchangedParameters(execution.Running, least, most))
 }
 
-// ClearMark removes a mark and creates the entries that replace it, in one write.
+// ClearMark removes an execution's unsent mark, and creates the outbox entries that replace the mark, in one
+// write.
 func (s *ExecutionStore) ClearMark(ctx context.Context, m execution.Mark, entries ...execution.Entry) error {
 	outbox, err := encodeEntries(entries)
 	p := conditionalPatch{

@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// maxStoredMessage fits into an item of 2 MB as base64.
+// maxStoredMessage limits a stored message, in bytes, so that its base64 form fits into an item of 2 MB.
 const maxStoredMessage = 1 << 20
 
 // messageDocument is the message of a workflow that waits for a signal on an existing queue. It is an

@@ -138,8 +138,8 @@ func verbOf(r *http.Request) string {
 	return "create_item"
 }
 
-// keyTask is the ID of the claim that an operation uses. It lets a trace show the claim's
-// last writer, whose delivery span is exported only when it finishes.
+// keyTask is the span attribute for the ID of the claim that an operation uses. With it, a trace shows which
+// worker wrote a claim last, even before that worker's delivery span has finished and been exported.
 const keyTask = attribute.Key("oneeffect.task")
 
 // annotate adds the attributes that the SDK omits to the operation's span.

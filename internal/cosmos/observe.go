@@ -15,7 +15,7 @@ import (
 
 // Observed is the actual configuration of an account and its database.
 type Observed struct {
-	Differences []error                  // from Table
+	Differences []error                  // how the containers differ from what Table requires
 	Missing     []string                 // the default names of the containers that do not exist
 	Warnings    []error                  // settings that work, but cost more or limit key lengths
 	Expires     map[string]time.Duration // default TTL by default container name; negative: per item; absent: TTL is off
@@ -50,8 +50,8 @@ func (d *Database) Observe(ctx context.Context) (Observed, error) {
 	return o, nil
 }
 
-// ObserveProjection reads the configuration of a projection's container. Only its worker knows
-// which partition key it needs.
+// ObserveProjection reads the configuration of a projection's container. It does not check the partition key's
+// path, because only the projection's worker knows the right path.
 func (d *Database) ObserveProjection(ctx context.Context, container string) (o Observed, err error) {
 	found, err := d.readContainer(ctx, container)
 	if err != nil || found == nil {
@@ -77,7 +77,8 @@ type account struct {
 	Readable   []location `json:"readableLocations"`
 }
 
-// saveAccount stores the result of a discovery. The SDK reports an unreadable one.
+// saveAccount stores the account document from a discovery's response. It ignores an unreadable response, which
+// the SDK reports itself.
 func (d *Database) saveAccount(ctx context.Context, response *http.Response) {
 	if response.StatusCode != http.StatusOK {
 		return

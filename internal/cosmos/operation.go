@@ -24,10 +24,10 @@ const (
 // operation is one call to Cosmos DB, including the SDK's retries.
 type operation struct {
 	name   string // verb and object, for errors
-	id     string // of the object, unless name includes it
+	id     string // the object's ID, unless name includes it
 	write  bool
-	create bool       // a create, for which a 404 is about the container
-	body   []byte     // of the request, if the caller has it: see bufferBody
+	create bool       // the operation is a create, so a 404 means that the container is missing
+	body   []byte     // the request's body, if the caller has it: see bufferBody
 	feed   *feedStart // set on a read of the change feed
 
 	session string // token of the last response, including error responses (K5)
@@ -36,7 +36,7 @@ type operation struct {
 	date    string // the Date header of the last response
 
 	measured        bool
-	claim           bool    // id is a claim's
+	claim           bool    // the operation is on the claims container, so id identifies a claim
 	container, verb string  // as telemetry reports them
 	status          int     // of the last response, or 0 if there was none
 	substatus       string  // of the last response
@@ -46,8 +46,9 @@ type operation struct {
 
 type operationKey struct{}
 
-// attempted records one attempt. Only the last attempt of a read matters. Once a write is
-// in doubt it stays so, and its error is one that the SDK does not retry (K2).
+// attempted records the result of one attempt. For a read, only the last attempt matters. Once an attempt of a
+// write may have been applied without confirmation, the write's outcome stays unknown. Its error is then wrapped
+// so that the SDK does not retry it (K2).
 func (o *operation) attempted(response *http.Response, err error) error {
 	o.reached = true
 	doubt := err != nil && !neverSent(err)
@@ -82,9 +83,9 @@ func (o *operation) rolledBack(r batchError) (throttled bool) {
 	return throttled
 }
 
-// definite reports whether a status proves that a request was not applied. 207 is a batch
-// that was rolled back. Other success statuses do not: an operation that fails after one
-// could not read the response.
+// definite reports whether a status proves that a request was not applied. A 207 proves it, because it means that
+// a batch was rolled back. If an operation fails after any other 2xx status, the request was applied, and only its
+// response could not be read.
 func definite(status int) bool {
 	switch status {
 	case http.StatusMultiStatus:
@@ -154,7 +155,7 @@ func (d *Database) onItems(ctx context.Context, o *operation, container string, 
 	return d.onContainer(ctx, o, d.options.Containers.resolve(container), send)
 }
 
-// onContainer is do for an operation on any container of the database.
+// onContainer runs an operation through d.do, and passes send the SDK's client of the named container.
 func (d *Database) onContainer(ctx context.Context, o *operation, name string, send func(context.Context, *azcosmos.ContainerClient) error) error {
 	o.container, o.claim = name, name == d.options.Containers.Claims
 	err := d.do(ctx, o, func(ctx context.Context, c *connection) (err error) {

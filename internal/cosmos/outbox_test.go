@@ -42,10 +42,11 @@ func (w *world) unsent(age time.Duration) []execution.Entry {
 	}
 }
 
-func TestOutbox_ReadsEveryPage(t *testing.T) { // E6
+// Listing the outbox returns every entry, however many pages that takes (orchestrator/E6).
+func TestOutbox_ReadsEveryPage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		const n = 99 // with the execution, a full batch
+		const n = 99 // 99 entries and their execution fill a transactional batch
 		entries := make([]execution.Entry, n)
 		for i := range entries {
 			entries[i] = execution.OutboxEntry("e1", fmt.Sprint("e1/run/", i+1), i+1)
@@ -72,7 +73,8 @@ func TestOutbox_ReadsEveryPage(t *testing.T) { // E6
 	})
 }
 
-func TestOutbox_DeletingMissingEntrySucceeds(t *testing.T) { // E6
+// Deleting an outbox entry that is already gone is no error (orchestrator/E6).
+func TestOutbox_DeletingMissingEntrySucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.create("e1")
@@ -90,7 +92,8 @@ func TestOutbox_DeletingMissingEntrySucceeds(t *testing.T) { // E6
 	})
 }
 
-func TestOutbox_AgeUsesCosmosClock(t *testing.T) { // E6, K4
+// The age of an outbox entry is measured by the clock of Cosmos DB (orchestrator/E6, cosmos/K4).
+func TestOutbox_AgeUsesCosmosClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.create("e1")
@@ -104,9 +107,9 @@ func TestOutbox_AgeUsesCosmosClock(t *testing.T) { // E6, K4
 	})
 }
 
-// The query excludes young entries. An entry that is young by the response's Date is
-// skipped too, and the listing continues on the next page.
-func TestOutbox_SkipsPagesOfYoungEntries(t *testing.T) { // E6, K4
+// The query excludes young entries. An entry that is young by the response's Date is skipped too, and the listing
+// continues on the next page (orchestrator/E6, cosmos/K4).
+func TestOutbox_SkipsPagesOfYoungEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		for i := range pageSize + 20 {
@@ -125,7 +128,7 @@ func TestOutbox_SkipsPagesOfYoungEntries(t *testing.T) { // E6, K4
 		w.wire.intercept(func(r *http.Request) (*http.Response, error) {
 			response, err := w.wire.next.Do(r)
 			if err == nil && r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/docs") {
-				if pages++; pages == 1 { // by this clock it is a second ago
+				if pages++; pages == 1 { // an earlier Date makes the first page's entries too young
 					response.Header.Set("Date", time.Now().Add(-time.Second).UTC().Format(http.TimeFormat))
 				}
 			}

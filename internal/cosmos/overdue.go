@@ -13,10 +13,12 @@ import (
 )
 
 const (
-	// With the indexes of Table, the query loads no claim of another status and no sleeping workflow.
-	// Without them it loads every claim of the period, through the index of _ts.
+	// queryLate selects the claims that may be overdue. With the indexes that Table lists, Cosmos DB loads no claim of
+	// another status and no sleeping workflow for it. Without them, it uses the index of _ts and loads every claim of
+	// the period.
 	queryLate = queryPeriod + " AND (c.notBefore <= @due OR NOT IS_DEFINED(c.notBefore)) AND c.origin.consumer = @consumer"
-	// The same indexes limit this one to the claims that are not due, or lack notBefore, which a stored signal removes.
+	// queryWaiting selects the claims that wait for a signal. With the indexes that Table lists, Cosmos DB loads only
+	// the claims that are not due or have no notBefore. Storing the awaited signal removes notBefore.
 	queryWaiting = queryPeriod + " AND (c.notBefore > @due OR NOT IS_DEFINED(c.notBefore)) AND c.origin.consumer = @consumer AND c.waiting.reason = '" + claim.WaitSignal + "'"
 	queryPeriod  = queryWritten + " AND c.status = @status"
 	queryAny     = queryWritten + " AND c.origin.consumer = @consumer"
@@ -24,7 +26,7 @@ const (
 
 	searchesID = "~overdue" // the item that lists each consumer's last search
 
-	// A search requests no further page after either limit.
+	// A search requests no further page once it has spent this many request units, or found this many claims.
 	maxSearchUnits = 1000
 	maxLateClaims  = 1000
 )
@@ -56,12 +58,13 @@ func (f Finder) HasClaims(ctx context.Context, consumer string) (bool, error) {
 	return len(found.Claims) > 0, err
 }
 
-// claimSearch is a query that runs once for each period between two ages. Its @due is the first age ago.
+// claimSearch is a query that runs once for each period between two consecutive ages. The parameter @due is the
+// current time minus ages[0].
 type claimSearch struct {
 	name, query, consumer string
 	status                claim.Status
 	ages                  []time.Duration
-	limit                 int // of claims
+	limit                 int // the number of claims after which no further page is requested
 }
 
 func (f Finder) search(ctx context.Context, s claimSearch) (found claim.Candidates, err error) {
@@ -126,14 +129,15 @@ type overdueSearch struct {
 	At       time.Time `json:"at"`
 }
 
-// ReserveSearch reports whether the caller is to search the consumer's claims now. Of all its
-// workers, one gets true in each interval. The others spend one point read.
+// ReserveSearch reports whether the calling worker should search the consumer's claims now. In each interval, only
+// one of the consumer's workers gets true. For the other workers, the call costs one point read.
 func (f Finder) ReserveSearch(ctx context.Context, consumer string, interval time.Duration) (reserved bool, err error) {
 	searches := &listItem[overdueSearch]{d: f.d, id: searchesID}
 	own := func(s overdueSearch) bool { return s.Consumer == consumer }
 	due := func(all []overdueSearch, now time.Time) bool {
 		i := slices.IndexFunc(all, own)
-		return i < 0 || now.Sub(all[i].At).Abs() >= interval // the first entry has a worker's time, which may be ahead
+		// Abs is needed because the first entry ever written is dated by a worker's clock, which may be ahead.
+		return i < 0 || now.Sub(all[i].At).Abs() >= interval
 	}
 	if stored, err := searches.read(ctx); err != nil || !due(stored.entries, stored.at) {
 		return false, err

@@ -13,24 +13,24 @@ import (
 	"oneeffect/internal/message"
 )
 
-// maxPlainAttempts limits how often a patch in its plain form loses to other writers.
+// maxPlainAttempts limits how often checkAndPatch starts again after a conflict with another writer.
 const maxPlainAttempts = 32
 
-// conditionalPatch changes one document of an execution's partition. where and holds state
-// the same condition, for Cosmos DB and for the plain form.
+// conditionalPatch changes one document of an execution's partition. where is its condition as SQL. holds is the
+// same condition in Go, for the fallback that is used if Cosmos DB rejects patch conditions.
 type conditionalPatch struct {
 	patchBuilder
 	where   string
 	holds   func(guarded) bool
 	ifMatch *azcore.ETag // a further condition, or nil
 
-	item  string                             // the execution if empty
-	form  form                               // formCondition if empty, unless batch is set
+	item  string                             // the ID of the document to patch; empty for the execution itself
+	form  form                               // the kind of request; patch sets it if it is empty or batch is set
 	batch func(*azcosmos.TransactionalBatch) // adds writes to the same transaction, or nil
-	read  func(azcosmos.ItemResponse) error  // receives the patched document, or nil; not with batch
+	read  func(azcosmos.ItemResponse) error  // if set, receives the patched document; cannot be combined with batch
 }
 
-// guarded has the fields that conditions use, of every kind of document.
+// guarded has every field that a patch condition reads, from executions, child groups and outbox entries.
 type guarded struct {
 	ETag         execution.ETag    `json:"_etag"`
 	MarkedETag   execution.ETag    `json:"markedETag"`
@@ -63,8 +63,8 @@ func (r *executionRead) patch(ctx context.Context, o operation, p conditionalPat
 	return etag, err
 }
 
-// checkAndPatch is the plain form: it evaluates the condition itself, and patches the version
-// that it has read. If another write comes between, it starts again.
+// checkAndPatch is the fallback for a conditional patch. It reads the document, evaluates the condition itself,
+// and patches with an If-Match. If another write comes between the read and the patch, it starts again.
 func (r *executionRead) checkAndPatch(ctx context.Context, o operation, p conditionalPatch) (execution.ETag, error) {
 	required := p.ifMatch
 	for range maxPlainAttempts {
@@ -85,7 +85,8 @@ func (r *executionRead) checkAndPatch(ctx context.Context, o operation, p condit
 	return "", fmt.Errorf("%s %s: gave up after %d write conflicts: %w", o.name, r.id, maxPlainAttempts, message.ErrTransient)
 }
 
-// readAtPrimary reads in a transactional batch. A lagging replica could show a condition as false that is true.
+// readAtPrimary reads a document in a transactional batch, which runs on the primary replica. On a lagging
+// replica's copy, a true condition could appear false.
 func (r *executionRead) readAtPrimary(ctx context.Context, name, item string) (current guarded, err error) {
 	err = r.do(ctx, operation{name: name}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		batch := items.NewTransactionalBatch(r.key())
@@ -99,7 +100,7 @@ func (r *executionRead) readAtPrimary(ctx context.Context, name, item string) (c
 		}
 		return unmarshal(response.OperationResults[0].ResourceBody, &current)
 	})
-	if errors.Is(err, message.ErrUnknown) { // nothing was written (K1)
+	if errors.Is(err, message.ErrUnknown) { // this was only a read, so no write has an unknown outcome (K1)
 		err = fmt.Errorf("%w: %s", message.ErrTransient, err.Error())
 	}
 	return current, err
@@ -121,7 +122,7 @@ func (r *executionRead) sendPatch(ctx context.Context, o operation, p conditiona
 			return err
 		}
 		if len(response.Value) == 0 {
-			return errors.New("the response has no document") // to be read back like a lost one
+			return errors.New("the response has no document") // the caller must read it back, as after a lost response
 		}
 		return p.read(response)
 	})

@@ -27,10 +27,11 @@ const (
 // executionDocument is an execution as it is stored.
 type executionDocument struct {
 	execution.Execution
-	Numbers []string `json:"payloadNumbers,omitzero"` // the spellings of each inline payload
-	TTL     int64    `json:"ttl,omitzero"`            // of a scheduled or extended execution, whose retention starts later
+	Numbers []string `json:"payloadNumbers,omitzero"` // the original text of each inline payload's numbers
+	TTL     int64    `json:"ttl,omitzero"`            // set if a schedule or a wait delays the start of the retention
 
-	// These are as in execution.Stored. The time is in Unix seconds, for a query.
+	// execution.Stored explains Extended and IdleUntil. Here IdleUntil is in Unix seconds, so that a query can compare
+	// it.
 	Extended  bool  `json:"extended,omitzero"`
 	IdleUntil int64 `json:"idleUntil,omitzero"`
 
@@ -40,12 +41,12 @@ type executionDocument struct {
 	SeparatePayload bool `json:"separatePayload,omitzero"`
 	ChildGroups     int  `json:"partGroups,omitzero"` // the number of childGroup documents
 
-	// These are as in execution.Stored, and require format version 3.
+	// UnsentRun and MarkedETag store the unsent mark: see execution.Stored. They require format version 3.
 	UnsentRun  int            `json:"unsentRun,omitzero"`
 	MarkedETag execution.ETag `json:"markedETag,omitzero"`
 }
 
-// companion heads a document that is created with an execution, in its partition.
+// companion has the common fields of the extra documents in an execution's partition, such as a large payload.
 type companion struct {
 	ID          string `json:"id"`
 	ExecutionID string `json:"executionId"`
@@ -53,7 +54,8 @@ type companion struct {
 	TTL         int64  `json:"ttl"`
 }
 
-// companionOf retains the document as long as an execution that changes at its notAfter.
+// companionOf returns the common fields of an extra document of e. Its TTL makes the document last as long as the
+// execution would if that were last written at its notAfter.
 func companionOf(e execution.Execution, id, kind string) companion {
 	life := executionRetention + max(e.NotAfter.Sub(e.CreatedAt), 0)
 	return companion{ID: id, ExecutionID: e.ExecutionID, Kind: kind, TTL: int64(life / time.Second)}
@@ -164,8 +166,8 @@ func (r *executionRead) readPayloads(ctx context.Context) error {
 	return nil
 }
 
-// missing is the error for an absent companion. There is none after notAfter, when the
-// companion may have expired and no task can run.
+// missing returns the error for a companion document that does not exist. After the execution's notAfter it
+// returns nil: the document may then have expired, and no task can run that needs it.
 func (r *executionRead) missing(id string) error {
 	if r.at.After(r.doc.NotAfter) {
 		return nil

@@ -30,7 +30,7 @@ func FuzzPayload_SurvivesTheStore(f *testing.F) {
 		}
 		var value any
 		if json.Unmarshal([]byte(payload), &value) != nil || strings.Count(payload, "[")+strings.Count(payload, "{") > 100 {
-			return // the API rejects it
+			return // the API would reject this payload
 		}
 		w := newWorld(t)
 		e := execution.New("e1", "t", jsontext.Value(payload), "sha256:00", time.Now().UTC())

@@ -18,7 +18,7 @@ type RateStore struct {
 	items map[string]*listItem[fleetrate.Schedule] // by task type
 }
 
-// Rates returns a new RateStore. Keep it: it reads its own writes.
+// Rates returns a new RateStore. Reuse it: it caches session tokens, so that its reads see its own writes.
 func (d *Database) Rates() *RateStore {
 	return &RateStore{d: d, items: map[string]*listItem[fleetrate.Schedule]{}}
 }

@@ -24,7 +24,7 @@ type ReceiptStore struct {
 
 	d        *Database
 	layout   layout
-	sessions sessions // of entities
+	sessions sessions // session tokens, by entity
 }
 
 var _ receipt.Store = (*ReceiptStore)(nil)
@@ -122,7 +122,7 @@ func (s *ReceiptStore) Item(ctx context.Context, entity string) (receipt.Stored,
 		unreadable = err != nil
 		return versioned(response.ETag, err)
 	})
-	if unreadable { // another program wrote it
+	if unreadable { // an item that does not decode was written by another application
 		return receipt.Stored{}, &receipt.Rejection{Reason: receipt.WriteRefused, Err: err}
 	}
 	if err != nil {
@@ -214,7 +214,8 @@ func (s *ReceiptStore) write(ctx context.Context, entity string, r receipt.Recei
 			duplicate = replaces && len(response.OperationResults) > 1 && response.OperationResults[1].StatusCode == http.StatusConflict
 			return receiptRollbackCause(response.OperationResults)
 		}
-		if n := min(len(response.OperationResults), 2); n > 0 { // entries come only after an item
+		// The second result, if there is one, is the item's: a batch has outbox entries only after an item.
+		if n := min(len(response.OperationResults), 2); n > 0 {
 			etag = response.OperationResults[n-1].ETag
 		}
 		return versioned(etag, nil)
@@ -224,7 +225,7 @@ func (s *ReceiptStore) write(ctx context.Context, entity string, r receipt.Recei
 	case err == nil:
 		return receipt.ETag(etag), nil
 	case o.lost:
-	case duplicate: // a replace cannot conflict over its id
+	case duplicate: // a replace cannot get a 409 for its id, so it has violated a unique key
 		return "", receipt.ErrUniqueKey
 	case o.status == http.StatusBadRequest, o.status == http.StatusRequestEntityTooLarge, o.status == http.StatusForbidden && o.substatus == partitionFull:
 		return "", &receipt.Rejection{Reason: receipt.WriteRefused, Err: err}
@@ -232,9 +233,9 @@ func (s *ReceiptStore) write(ctx context.Context, entity string, r receipt.Recei
 	return "", err
 }
 
-// receiptRollbackCause is rollbackCause for a receipt and its item. An item that exists
-// on create, or is missing on replace, has changed concurrently, and so has such an outbox
-// counter. That must not be mistaken for a duplicate receipt.
+// receiptRollbackCause returns why a receipt's batch was rolled back. A 409 or 404 for a later operation than the
+// receipt means that another writer has created or deleted the item or the outbox counter. That is reported as a
+// 412, so that it is not mistaken for a duplicate receipt.
 func receiptRollbackCause(results []azcosmos.TransactionalBatchResult) batchError {
 	for _, result := range results[min(1, len(results)):] {
 		switch result.StatusCode {
@@ -245,7 +246,8 @@ func receiptRollbackCause(results []azcosmos.TransactionalBatchResult) batchErro
 	return rollbackCause(results)
 }
 
-// do is onContainer with the session of one entity.
+// do runs an operation on the projection's container with the session token of one entity, and saves the token of
+// the response.
 func (s *ReceiptStore) do(ctx context.Context, o *operation, entity string, send func(context.Context, *azcosmos.ContainerClient) error) error {
 	sent := s.sessions.of(entity)
 	o.session = sent

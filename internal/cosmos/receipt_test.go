@@ -37,7 +37,8 @@ func insert(t *testing.T, s *cosmos.ReceiptStore, entity string, i receipt.Item)
 	return etag
 }
 
-func TestReceiptStore_RoundTripInOneBatch(t *testing.T) { // R2
+// An item and its receipt are written in one transactional batch (receipt/R2).
+func TestReceiptStore_RoundTripInOneBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		for entity, store := range map[string]*cosmos.ReceiptStore{"sku-42": w.db.Receipts(inventory.Layout), "billing:invoice/7": w.db.Webhooks()} {
@@ -97,7 +98,9 @@ func TestReceiptStore_StoredJSON(t *testing.T) {
 	})
 }
 
-func TestReceiptStore_FailedBatchWritesNothing(t *testing.T) { // R1 R2 R5
+// A batch that fails, for a duplicate receipt or a changed item, writes neither the receipt nor the item
+// (receipt/R1, R2, R5).
+func TestReceiptStore_FailedBatchWritesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		store := w.db.Receipts(inventory.Layout)
@@ -128,7 +131,8 @@ func TestReceiptStore_FailedBatchWritesNothing(t *testing.T) { // R1 R2 R5
 	})
 }
 
-func TestReceiptStore_LostWriteIsUnknownAndSentOnce(t *testing.T) { // R6, K1, K2
+// A batch that gets no response returns ErrUnknown and is not resent (receipt/R6, cosmos/K1, K2).
+func TestReceiptStore_LostWriteIsUnknownAndSentOnce(t *testing.T) {
 	for _, when := range []string{"before", "after"} {
 		t.Run(when, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -150,7 +154,8 @@ func TestReceiptStore_LostWriteIsUnknownAndSentOnce(t *testing.T) { // R6, K1, K
 	}
 }
 
-func TestReceiptStore_ErrorsByStatus(t *testing.T) { // K1
+// A receipt's write returns ErrUnknown only for a status after which it may have been applied (cosmos/K1).
+func TestReceiptStore_ErrorsByStatus(t *testing.T) {
 	for status, want := range map[int]error{
 		http.StatusTooManyRequests: message.ErrTransient, 449: message.ErrTransient, http.StatusServiceUnavailable: message.ErrUnknown,
 		http.StatusRequestTimeout: message.ErrUnknown, http.StatusRequestEntityTooLarge: message.ErrRefused, http.StatusForbidden: message.ErrRefused,
@@ -182,7 +187,8 @@ func TestReceiptStore_ReceiptExpiresButItemDoesNot(t *testing.T) {
 	})
 }
 
-func TestReceiptStore_ApplyRequiresETag(t *testing.T) { // R2
+// Apply rejects an empty ETag, which would make the item's write unconditional (receipt/R2).
+func TestReceiptStore_ApplyRequiresETag(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		_, err := w.db.Receipts(inventory.Layout).Apply(t.Context(), "sku-42", sold(receipt.OutcomeApplied), receipt.Item{}, "")

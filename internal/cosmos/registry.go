@@ -30,10 +30,11 @@ type workersItem struct {
 type storedWorkers struct {
 	registry.Record
 	etag azcore.ETag
-	at   time.Time // of the response
+	at   time.Time // the time of the response
 }
 
-// Fleet returns the registered workers as seen from Options.Namespace, in two point reads.
+// Fleet returns the registered workers, filtered for the Service Bus namespace in Options.Namespace. It costs two
+// point reads.
 func (d *Database) Fleet(ctx context.Context) (registry.Fleet, error) {
 	stored, err := d.readWorkers(ctx)
 	if err != nil {
@@ -42,8 +43,8 @@ func (d *Database) Fleet(ctx context.Context) (registry.Fleet, error) {
 	return d.fleetOf(ctx, stored)
 }
 
-// Active returns the Fleet, and those workers of a source that may have a call or a write in flight.
-// An empty source selects all, in every namespace.
+// Active returns the Fleet, and the workers of a source (a queue or subscription) that may have a call or a write
+// in flight. An empty source selects the workers of all sources, in every namespace.
 func (d *Database) Active(ctx context.Context, source string) (registry.Fleet, []registry.Activity, error) {
 	stored, err := d.readWorkers(ctx)
 	if err != nil {
@@ -93,7 +94,7 @@ func (o *operation) serverTime() time.Time {
 type Registrar struct {
 	d      *Database
 	last   registry.Entry
-	joined bool          // the item has had this worker's entry
+	joined bool          // this worker's entry has been written at least once
 	skew   time.Duration // the clock of Cosmos DB minus the local one
 
 	namespaces []string
@@ -120,13 +121,16 @@ func (r *Registrar) Renew(ctx context.Context) error {
 	return err
 }
 
-// SetStalled sets the cause that later writes report. It is empty if the worker is not stalled.
+// SetStalled sets why the worker is stalled, for later writes of the registration. cause is empty if it is not
+// stalled.
 func (r *Registrar) SetStalled(cause string) { r.last.Worker.Stalled = cause }
 
-// SetSendCheck sets the result that later writes report.
+// SetSendCheck sets the result of the worker's check that it can send messages, for later writes of the
+// registration.
 func (r *Registrar) SetSendCheck(c *registry.SendCheck) { r.last.Worker.SendCheck = c }
 
-// Namespaces returns those from which the worker's consumer was registered at the last write.
+// Namespaces returns the Service Bus namespaces in which workers with this worker's consumer name were registered
+// at the last write.
 func (r *Registrar) Namespaces() []string { return r.namespaces }
 
 func (r *Registrar) noteNamespaces(record registry.Record) {
@@ -147,8 +151,8 @@ func (r *Registrar) Exit(ctx context.Context) error {
 	return r.Stop(ctx)
 }
 
-// join adds the worker and removes obsolete entries. Only a join makes the item grow, so that
-// is enough to limit its size.
+// join adds the worker to the item that holds all registrations, and removes obsolete entries. Only a join makes
+// the item grow, so removing entries here is enough to limit its size.
 func (r *Registrar) join(ctx context.Context) error {
 	stored, err := r.d.readWorkers(ctx)
 	if err == nil && stored.etag == "" {
@@ -172,19 +176,22 @@ func (r *Registrar) join(ctx context.Context) error {
 		return items.ReplaceItem(ctx, key, workersID, document, &azcosmos.ItemOptions{IfMatchEtag: &stored.etag})
 	})
 	if errors.Is(err, message.ErrConflict) || errors.Is(err, message.ErrExists) {
-		return r.patch(ctx) // of workers that start together, one removes the obsolete entries
+		// Another worker wrote first, so add only this worker's entry. When workers start together, the one whose
+		// write succeeds removes the obsolete entries.
+		return r.patch(ctx)
 	}
 	return err
 }
 
-// requireFormatMarker fails until the database has a format version. Without one, any item
-// in the claims container makes every release take an empty database for one of version 1.
+// requireFormatMarker fails until the database has a recorded format version. Call it before writing a bookkeeping
+// item to the claims container. Every release treats a database with items but no version as version 1, so that
+// item would give a new database the oldest format.
 func (d *Database) requireFormatMarker(ctx context.Context) error {
 	err := d.EnsureFormat(ctx)
 	if cached, _ := d.format.get(message.Format2); err != nil || cached >= message.Format2 {
 		return err
 	}
-	version, err := d.StoredFormat(ctx) // version 1 may only be assumed: see initFormat
+	version, err := d.StoredFormat(ctx) // initFormat may have assumed the cached version 1 without recording it
 	if err == nil && version == 0 {
 		return errors.New("the database has no format version yet: start the orchestrator, or run taskctl setup")
 	}
@@ -201,7 +208,7 @@ func (r *Registrar) patch(ctx context.Context) error {
 		return p.err
 	}
 	return r.write(ctx, false, func(ctx context.Context, items *azcosmos.ContainerClient, key azcosmos.PartitionKey) (azcosmos.ItemResponse, error) {
-		// The response shows who has joined since, without the charge for a read.
+		// The patched item in the response shows which workers have registered in the meantime. That saves a read.
 		response, err := items.PatchItem(ctx, key, workersID, p.PatchOperations, &azcosmos.ItemOptions{EnableContentResponseOnWrite: e.Setup.Namespace != ""})
 		var record registry.Record
 		if err == nil && json.Unmarshal(response.Value, &record) == nil {
@@ -223,7 +230,8 @@ func (r *Registrar) write(ctx context.Context, create bool, send func(context.Co
 	return err
 }
 
-// setClock ignores a difference that the Date header, which has whole seconds, may have caused.
+// setClock updates the offset between the clock of Cosmos DB and the local one. It ignores a change of up to two
+// seconds, because the Date header has only whole seconds.
 func (r *Registrar) setClock(server time.Time) {
 	if skew := time.Until(server); (skew - r.skew).Abs() > 2*time.Second {
 		r.skew = skew

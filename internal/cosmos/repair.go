@@ -13,8 +13,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// repairDocument has the payload of one repair. The submitted payload stays where it is.
-// It requires format version 3, and never changes.
+// repairDocument has the payload of one repair, by which an operator has replaced a failed task's payload. The
+// submitted payload stays stored too. The document requires format version 3, and never changes.
 type repairDocument struct {
 	companion
 	Text string `json:"text"` // JSON as text, because Cosmos DB would rewrite its numbers
@@ -22,7 +22,7 @@ type repairDocument struct {
 
 func repairID(r execution.Repair) string { return payloadID + ":" + strconv.Itoa(r.Run) }
 
-// newRepairDocument encodes the newest repair of a change that has one.
+// newRepairDocument encodes the document for the newest repair in r, which must have at least one repair.
 func newRepairDocument(id string, r *execution.Reopened) ([]byte, error) {
 	repair := r.Repairs[len(r.Repairs)-1]
 	life := executionRetention + max(r.NotAfter.Sub(repair.At), 0)
@@ -32,7 +32,7 @@ func newRepairDocument(id string, r *execution.Reopened) ([]byte, error) {
 	})
 }
 
-// readRepairs fills in the payloads of the repairs, and makes the newest the execution's.
+// readRepairs loads the payload of each repair. The newest repair's payload becomes the execution's payload.
 func (r *executionRead) readRepairs(ctx context.Context) error {
 	for i := range r.doc.Repairs {
 		repair := &r.doc.Repairs[i]
@@ -56,7 +56,7 @@ func (r *executionRead) readRepairs(ctx context.Context) error {
 	return nil
 }
 
-// omitRepaired removes a submitted payload that no longer applies.
+// omitRepaired leaves out the submitted payload if a repair has replaced it.
 func (r *executionRead) omitRepaired(context.Context) error {
 	if len(r.doc.Repairs) > 0 {
 		r.doc.Payload = nil

@@ -6,14 +6,16 @@ import (
 	"time"
 )
 
-// reservedRepair is the body that one dead letter without a claim is repaired with.
+// reservedRepair records, as a digest, the new body that an operator has chosen for a dead letter that has no
+// claim.
 type reservedRepair struct {
 	DeadLetter string `json:"deadLetter"`
 	Digest     string `json:"digest"`
 }
 
-// ReserveRepair stores the digest of a dead letter's new body, unless it has one, and returns the
-// stored one. The oldest reservations make room: each matters only until its dead letter is removed.
+// ReserveRepair stores the digest of a dead letter's new body, unless a digest is already stored for that dead
+// letter. It returns the stored digest. If the list is full, the oldest reservations are dropped: a reservation
+// matters only until its dead letter is removed.
 func (f Finder) ReserveRepair(ctx context.Context, deadLetter, digest string) (stored string, err error) {
 	if claims, err := f.d.readContainer(ctx, containerClaims); err != nil || claims == nil {
 		return digest, err // a worker with only projections needs no claims container

@@ -23,7 +23,7 @@ const sessionsKept = 1024
 type sessions struct {
 	mu     sync.Mutex
 	tokens map[string]string
-	oldest [sessionsKept]string // a ring of the keys of tokens
+	oldest [sessionsKept]string // the keys of the map tokens, in a ring buffer, so that the oldest can be evicted
 	next   int
 }
 
@@ -33,7 +33,7 @@ func (s *sessions) of(id string) string {
 	return s.tokens[id]
 }
 
-// SessionLSN reads a token of the form range:version#lsn, and is 0 for any other.
+// SessionLSN returns the LSN in a session token of the form range:version#lsn, or 0 if the token has another form.
 func SessionLSN(token string) uint64 {
 	_, rest, _ := strings.Cut(token, "#")
 	rest, _, _ = strings.Cut(rest, "#")
@@ -67,7 +67,8 @@ func (s *sessions) advance(id, sent, token string) {
 	s.tokens[id] = token
 }
 
-// suspectMark precedes a token with which a read has failed. It is never sent.
+// suspectMark is put in front of a cached session token with which a read has failed. It is removed before the
+// token is sent.
 const suspectMark = "?"
 
 // readItem is a point read in the session of ctx's operation.

@@ -110,7 +110,8 @@ func (w *world) rejectTokens(change func(*http.Response) (*http.Response, error)
 	})
 }
 
-func TestSession_ReplacesRejectedToken(t *testing.T) { // K9
+// After Cosmos DB rejects a session token, the session gets a new token from the primary replica (cosmos/K9).
+func TestSession_ReplacesRejectedToken(t *testing.T) {
 	for name, c := range map[string]struct {
 		rejection func(*http.Response) (*http.Response, error)
 		failures  int
@@ -122,7 +123,7 @@ func TestSession_ReplacesRejectedToken(t *testing.T) { // K9
 	} {
 		t.Run(name, func(t *testing.T) {
 			forEachSession(t, func(t *testing.T, w *world, open func(*cosmos.Database, string) session) {
-				for i := range 8 { // puts the token ahead of the new container
+				for i := range 8 { // these writes raise the token's LSN above any that the recreated container will have
 					w.Must(open(w.db, fmt.Sprint("earlier-", i)).write())
 				}
 				mine := open(w.db, "key")
@@ -149,7 +150,9 @@ func TestSession_ReplacesRejectedToken(t *testing.T) { // K9
 	}
 }
 
-func TestSession_RetainsTokenUntilPrimaryResponds(t *testing.T) { // K5, K9
+// A session retains its token until the primary replica supplies another, so no lagging replica serves a read
+// (cosmos/K5, K9).
+func TestSession_RetainsTokenUntilPrimaryResponds(t *testing.T) {
 	for name, primary := range map[string]func(*http.Request) (*http.Response, error){
 		"503":         withOldToken(respondWith(503, "", "")),
 		"403":         withOldToken(respondWith(403, "5302", "")),
@@ -194,7 +197,8 @@ func withOldToken(respond func(*http.Request) (*http.Response, error)) func(*htt
 	}
 }
 
-func TestSession_MissingItemCostsOneRequest(t *testing.T) { // K9
+// An ordinary 404 is not a failed read, so it causes no request for a new session token (cosmos/K9).
+func TestSession_MissingItemCostsOneRequest(t *testing.T) {
 	forEachSession(t, func(t *testing.T, w *world, open func(*cosmos.Database, string) session) {
 		mine := open(w.db, "key")
 		for range 3 {

@@ -62,9 +62,9 @@ func summaries(documents [][]byte) ([]execution.Summary, error) {
 	return list, nil
 }
 
-// Older lists executions created before a whole second. Stored times have a varying
-// number of fractional digits, so they are compared as text with the second alone, which
-// sorts before every time within it.
+// Older lists the executions that were created before below, rounded down to a second. Stored times are compared
+// as text, and have a varying number of fractional digits. The limit is therefore formatted without a fraction or
+// time zone, so that it sorts before every time within its second.
 func (s *ExecutionStore) Older(ctx context.Context, below time.Time, f execution.Filter, after string, limit int) (page []execution.Summary, next string, err error) {
 	const second = "2006-01-02T15:04:05"
 	parameters := []azcosmos.QueryParameter{

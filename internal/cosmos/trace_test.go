@@ -27,8 +27,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// The span has the attributes of the current semantic conventions, and no older ones.
-func TestTelemetry_OperationHasSpanAndMetrics(t *testing.T) { // K8
+// The span has the attributes of the current semantic conventions, and no older ones (cosmos/K8).
+func TestTelemetry_OperationHasSpanAndMetrics(t *testing.T) {
 	w := newWorld(t)
 	spans := tracetest.NewSpanRecorder()
 	traces := telemetry.Providers{Traces: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
@@ -92,9 +92,8 @@ func TestTelemetry_OperationHasSpanAndMetrics(t *testing.T) { // K8
 	wantMeasured(t, reader, map[string]int{"create_item 201": 1, "create_item 409": 1})
 }
 
-// An unsampled operation spends no allocations on a span. A root span is left to the
-// sampler.
-func TestTelemetry_UnsampledOperationHasOnlyMetrics(t *testing.T) { // K8
+// An unsampled operation spends no allocations on a span. A root span is left to the sampler (cosmos/K8).
+func TestTelemetry_UnsampledOperationHasOnlyMetrics(t *testing.T) {
 	w := newWorld(t)
 	spans, reader := tracetest.NewSpanRecorder(), sdkmetric.NewManualReader()
 	traces := telemetry.Providers{Traces: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans), sdktrace.WithSampler(sdktrace.ParentBased(sdktrace.AlwaysSample())))}
@@ -111,7 +110,7 @@ func TestTelemetry_UnsampledOperationHasOnlyMetrics(t *testing.T) { // K8
 			}
 		}
 	}
-	const reads = 100 // and one to warm up
+	const reads = 100 // AllocsPerRun makes one more read, to warm up
 	without := testing.AllocsPerRun(reads, read(unsampled, silent))
 	with := testing.AllocsPerRun(reads, read(unsampled, db))
 	if spent := with - without; spent > 10 {
@@ -127,8 +126,8 @@ func TestTelemetry_UnsampledOperationHasOnlyMetrics(t *testing.T) { // K8
 	wantMeasured(t, reader, map[string]int{"read_item 404": reads + 2})
 }
 
-// A throttled attempt is counted even if its retry succeeds.
-func TestTelemetry_CountsThrottledAttemptsAndFailedBatches(t *testing.T) { // K8
+// A throttled attempt is counted even if its retry succeeds (cosmos/K8).
+func TestTelemetry_CountsThrottledAttemptsAndFailedBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		reader := sdkmetric.NewManualReader()
@@ -153,8 +152,8 @@ func TestTelemetry_CountsThrottledAttemptsAndFailedBatches(t *testing.T) { // K8
 	})
 }
 
-// The response is a 207 with the cause in its body. A 429 there counts as throttling.
-func TestTelemetry_RolledBackBatchUsesOperationStatus(t *testing.T) { // K8
+// The response is a 207 with the cause in its body. A 429 there counts as throttling (cosmos/K8).
+func TestTelemetry_RolledBackBatchUsesOperationStatus(t *testing.T) {
 	for _, test := range []struct {
 		results          string
 		want             map[string]int

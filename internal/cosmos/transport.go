@@ -28,9 +28,9 @@ func newPool(concurrency int) pool {
 	}}
 }
 
-// Do sends a request. HTTP/1.1 has no ping, and whatever silenced one connection has
-// usually silenced the idle ones too. They are dropped after a timeout, or each of
-// them would cost another request its whole timeout.
+// Do sends a request, and closes the idle connections after a timeout. Whatever made one connection stop
+// responding has usually affected the idle ones too, and HTTP/1.1 has no ping to detect that. Each of them would
+// otherwise make another request time out.
 func (p pool) Do(r *http.Request) (*http.Response, error) {
 	response, err := p.RoundTrip(r)
 	if err != nil && (isTimeout(err) || isTimeout(r.Context().Err())) {

@@ -14,7 +14,7 @@ import (
 // pipeNetwork is an in-memory listener whose existing connections can go silent.
 type pipeNetwork struct {
 	accepted        chan net.Conn
-	dials, silenced atomic.Int64 // connections up to number silenced drop what is written
+	dials, silenced atomic.Int64 // silenced is how many of the first connections drop what is written to them
 }
 
 type pipeConn struct {

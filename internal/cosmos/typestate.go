@@ -13,7 +13,8 @@ import (
 const (
 	// maxListEntries keeps a list document below the item size limit.
 	maxListEntries = 500
-	// maxOutages limits what every worker reads at every poll. The oldest are dropped.
+	// maxOutages limits the list of downstream outages, which every worker reads at every poll. The oldest outages are
+	// dropped.
 	maxOutages = 200
 )
 
@@ -24,7 +25,7 @@ type TypeStore struct {
 	reports listItem[typestate.Report]
 }
 
-// Types returns a new TypeStore. Keep it: it reads its own writes.
+// Types returns a new TypeStore. Reuse it: it caches session tokens, so that its reads see its own writes.
 func (d *Database) Types() *TypeStore {
 	return &TypeStore{
 		pauses:  listItem[typestate.Pause]{d: d, id: "~paused"},
@@ -38,9 +39,11 @@ func (s *TypeStore) Pauses(ctx context.Context) ([]typestate.Pause, error) {
 	return pauses.entries, err
 }
 
-// Share returns the pauses and the outages, in one point read. If change returns other outages, it
-// stores them, and calls change again after a conflict. Both are in one item, so that polling for
-// the outages costs no request. A process of 0.3.0 drops them when it writes a pause.
+// Share returns the pauses of task types and the outages that workers have reported, in one point read. If change
+// returns a different list of outages, Share stores that list, and calls change again after a conflict.
+//
+// Pauses and outages are in one item, so polling for the outages costs no extra request. A process of release
+// 0.3.0 drops the outages when it writes a pause.
 func (s *TypeStore) Share(ctx context.Context, change func(typestate.Shared) []typestate.Outage) (typestate.Shared, error) {
 	list, err := s.pauses.modify(ctx, func(list *storedList[typestate.Pause]) (changed bool) {
 		before := list.outages
@@ -51,9 +54,9 @@ func (s *TypeStore) Share(ctx context.Context, change func(typestate.Shared) []t
 	return typestate.Shared{Pauses: list.entries, Outages: list.outages, Now: list.at}, err
 }
 
-// States returns the pauses and the workers' unexpired reports, in two point reads, or three while a
-// breaker is reported. Of a worker that is no longer live, or is in another namespace,
-// it reports only that tasks may still be deferred.
+// States returns the pauses of task types and the workers' unexpired reports. That costs two point reads, or three
+// while a worker reports a circuit breaker. If a worker is no longer live, or is in another namespace, its report
+// is reduced to the fact that tasks may still be deferred.
 func (s *TypeStore) States(ctx context.Context) (typestate.States, error) {
 	pauses, err := s.Pauses(ctx)
 	if err != nil {
@@ -63,8 +66,9 @@ func (s *TypeStore) States(ctx context.Context) (typestate.States, error) {
 	return typestate.States{Pauses: pauses, Reports: s.withoutLostBreakers(ctx, slices.DeleteFunc(reports.entries, reportExpired))}, err
 }
 
-// withoutLostBreakers leaves the reports as they are if the registrations cannot be read. It also
-// leaves those of earlier releases, whose workers may not register.
+// withoutLostBreakers removes the circuit breaker state from the reports of workers that are not live in this
+// namespace. It changes nothing if the registrations cannot be read. It also leaves the reports of earlier
+// releases unchanged, because their workers may not register.
 func (s *TypeStore) withoutLostBreakers(ctx context.Context, reports []typestate.Report) []typestate.Report {
 	needsWorker := func(r typestate.Report) bool {
 		return !r.At.IsZero() && (r.State != typestate.Deferring || r.Cause != "")

@@ -57,8 +57,8 @@ func (w *world) sdk(container string) *azcosmos.ContainerClient {
 	return items
 }
 
-// whileHeld releases an operation as soon as a rule holds it. It returns a function that
-// waits for that.
+// whileHeld waits in the background until a fault rule holds a request, and then releases the request. The
+// returned function waits for the release.
 func (w *world) whileHeld(rule string, how control.Release) func() {
 	var done sync.WaitGroup
 	done.Go(func() {
