@@ -12,7 +12,7 @@ import (
 type Policy struct {
 	Lease            time.Duration // whole seconds
 	OwnerMargin      time.Duration // the holder stops this long before its lease expires
-	ChallengerMargin time.Duration // another worker waits this long after it
+	ChallengerMargin time.Duration // another worker waits this long after the lease has expired before it takes over
 	MaxStarts        int           // limit of Claim.Starts
 	Retention        time.Duration // retention of a claim after its last write
 }
@@ -22,16 +22,18 @@ func (p Policy) ttl() int          { return int(p.Retention / time.Second) }
 
 // State is a claim as one delivery finds or leaves it.
 type State struct {
-	Kind   Kind
-	Wait   time.Duration // Busy: when to request the claim again
-	Reason string        // Rejected: why. Busy: WaitNoHandler or WaitHandlerChanged, if this worker cannot run the task
+	Kind Kind
+	Wait time.Duration // if Kind is Busy: how long to wait before requesting the claim again
+	// Reason is the cause if Kind is Rejected. If Kind is Busy because this worker cannot run the task, it is
+	// WaitNoHandler or WaitHandlerChanged.
+	Reason string
 	Claim  Claim
 }
 
 // Kind tells a delivery what to do about its task.
 type Kind int
 
-// The zero value is no kind.
+// The kinds of State. The zero value is invalid.
 const (
 	_         Kind = iota
 	Acquired       // the caller holds the claim: run the task
@@ -48,9 +50,9 @@ func (k Kind) String() string {
 	return [...]string{"undecided", "granted", "done", "withdrawn", "busy", "over", "refused", "replaced"}[k]
 }
 
-// clockResolution is that of Cosmos DB: Date and _ts are whole seconds, so an age is wrong
-// by less than one. The challenger's margin covers that in one direction, and the wait of
-// a Busy state in the other.
+// clockResolution is the resolution of Cosmos DB's clock. Date and _ts are whole seconds, so a claim's age is
+// wrong by less than a second. Policy.ChallengerMargin allows for an age that is too high. The wait of a Busy
+// state adds this constant to allow for an age that is too low.
 const clockResolution = time.Second
 
 // Acquire decides whether the caller may acquire the claim. current is the stored claim,
@@ -85,7 +87,7 @@ func (a *acquisition) decide(old Claim) (Claim, State, bool) {
 		return old, State{Kind: Replaced, Claim: old}, false
 	case !req.hasPayload(old.Fingerprint, old.Digits):
 		return a.otherPayload(old)
-	case req.bringsRepair(&old): // with the same fingerprint
+	case req.bringsRepair(&old): // a repair whose new payload has the same fingerprint as the old one
 		return a.otherPayload(old)
 	case a.outranked(&old):
 		return old, State{Kind: Replaced, Claim: old}, false
@@ -112,7 +114,8 @@ func (a *acquisition) decide(old Claim) (Claim, State, bool) {
 	return a.resume(old)
 }
 
-// acquisition holds the inputs of one Acquire. Its decisions return what Acquire returns.
+// acquisition holds the inputs of one call of Acquire. Its methods that return (Claim, State, bool) return
+// Acquire's results.
 type acquisition struct {
 	req    Request
 	owner  string
@@ -120,18 +123,20 @@ type acquisition struct {
 	age    time.Duration
 	policy Policy
 
-	overtakes bool // see journal.Workflow.Overtook
+	overtakes bool // another message was due to continue the workflow: see journal.Workflow.Overtook
 }
 
 func (a *acquisition) tooOld() bool { return a.now.After(a.req.NotAfter) }
 
-// outranked reports whether the message is of an earlier run than c, and is not needed (C24). Without a
-// reconciler it may be the task's last, so it joins the claim's run for as long as it can run at all.
+// outranked reports whether the message belongs to an earlier run than c, and can be dropped (C24). Without a
+// reconciler to resend the task, this may be its only message. Such a message continues the claim's current run
+// instead, unless it is past its notAfter.
 func (a *acquisition) outranked(c *Claim) bool {
 	return a.req.Run < c.Run && (a.req.Source.HasReconciler || a.tooOld() && c.Status == StatusInProgress)
 }
 
-// create starts the claim. early is nil, or has the signals that have preceded the message (C29).
+// create returns the first version of a task's claim. early is nil, or the placeholder claim that stores the
+// signals that arrived before the message (C29).
 func (a *acquisition) create(early *Claim) (Claim, State, bool) {
 	c := Claim{
 		ID: a.req.ID, Status: StatusInProgress, Run: a.req.Run, TaskType: a.req.TaskType,
@@ -144,7 +149,7 @@ func (a *acquisition) create(early *Claim) (Claim, State, bool) {
 		a.recordRepair(&c, "", "")
 	}
 	if why := a.obstacle(&c); why != nil {
-		c.Released, c.Waiting = true, why // fence 0: no worker has held it
+		c.Released, c.Waiting = true, why // the fence stays 0, because no worker has held the claim
 		return c, State{Kind: Busy, Reason: why.Reason, Claim: c}, true
 	}
 	return a.start(a.adopt(c))
@@ -161,10 +166,10 @@ func (a *acquisition) replay(old Claim) (Claim, State, bool) {
 	}
 	next := reopen(old, &a.req)
 	if !next.InDoubt() && next.Pending.Accepted == nil && next.Pending.FirstCallAt.After(a.now) {
-		next.Pending.FirstCallAt = a.now // a resolve has set it by the operator's clock
+		next.Pending.FirstCallAt = a.now // a resolve set FirstCallAt by the operator's clock, which was ahead
 	}
 	if why := a.obstacle(&next); why != nil && why.Reason == WaitHandlerChanged {
-		return a.fail(next, next.handlerChanged(why)) // the operator is waiting for the result
+		return a.fail(next, next.handlerChanged(why)) // fail at once, because an operator is waiting for the replay's result
 	}
 	return a.resume(next)
 }
@@ -199,12 +204,13 @@ func unknown(description string) journal.Failure {
 	return journal.Failure{Reason: message.OutcomeUnknown, Description: description, Outcome: journal.EffectUnknown}
 }
 
-// Any message of a task may be the one that reaches its previous handler, so none is dropped, and
-// resends would accumulate. A message therefore parks the claim again, to show the reconciler that
-// it exists (C11). Its retries are at most five minutes apart.
+// After a handler has changed, its task may have to wait for a worker with the previous handler. None of the
+// task's messages is dropped meanwhile, because any of them may reach such a worker. The reconciler's resends
+// would therefore accumulate. To show the reconciler that a message still exists, a delivery rewrites the claim
+// once its last write is parkedRefresh old (C11). The message's retries are at most five minutes apart.
 const (
 	parkedRefresh = 5 * time.Minute
-	parkedSilence = 3 * parkedRefresh // after which the task is resent
+	parkedSilence = 3 * parkedRefresh // the reconciler resends the task after this long without a write
 )
 
 // park leaves the claim to a worker with another handler, and records why.
@@ -247,8 +253,9 @@ func (a *acquisition) start(old Claim) (Claim, State, bool) {
 	return next, State{Kind: Acquired, Claim: next}, true
 }
 
-// windowHalfSpent reports whether a key window that protects no effect should restart.
-// It does not restart on every attempt, because requests may contain FirstCallAt.
+// windowHalfSpent reports whether the key window has not started, or half of it has passed. The caller then
+// restarts the window, provided that no call can have been applied. The window is not restarted on every attempt,
+// because requests to the downstream may contain FirstCallAt.
 func (a *acquisition) windowHalfSpent(start time.Time) bool {
 	return start.IsZero() || a.req.Key.Length > 0 && a.now.Sub(start) >= a.req.Key.Usable()/2
 }
@@ -260,8 +267,8 @@ func (a *acquisition) fail(old Claim, f journal.Failure) (Claim, State, bool) {
 	return next, State{Kind: Failed, Claim: next}, true
 }
 
-// seize fences every earlier holder, and preserves what is known about their calls.
-// end describes the newest attempt, if that has not recorded its own end.
+// seize gives the claim a new owner and raises its fence, so that writes of earlier holders fail. It preserves
+// what is known about their calls. end is recorded as the end of the newest attempt, unless that attempt has one.
 func seize(old Claim, owner, end string, p Policy) Claim {
 	next := old
 	next.endAttempt(end)
@@ -297,8 +304,8 @@ func (a *acquisition) obstacle(c *Claim) *Waiting {
 	return &Waiting{Reason: WaitHandlerChanged, Description: "the handler " + change + " after " + after + ": run a worker with the previous handler, and stop the others, which may receive the message instead"}
 }
 
-// HandlerWait limits how long a message of an existing queue waits for its previous
-// handler. Such a wait appears in no list, so it lasts only as long as a deployment may.
+// HandlerWait limits how long a task of an existing queue waits for a worker with its previous handler. No list
+// shows operators such a task, so it waits only as long as a deployment may take.
 const HandlerWait = time.Hour
 
 // handlerChanged is the failure of a task that stops waiting for its previous handler.
@@ -306,7 +313,7 @@ func (c *Claim) handlerChanged(why *Waiting) journal.Failure {
 	return journal.Failure{Reason: message.HandlerChanged, Description: why.Description, Outcome: c.Effect()}
 }
 
-// adopt returns the claim under the requesting worker's handler.
+// adopt returns the claim with the steps, key window and timeout that the requesting worker's handler declares.
 func (a *acquisition) adopt(c Claim) Claim {
 	c.Adopt(a.req.Plan)
 	if a.req.Plan.Workflow && c.Workflow == nil {

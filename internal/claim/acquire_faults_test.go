@@ -18,7 +18,7 @@ import (
 var acquisitions = []struct {
 	says      string
 	operation string
-	ok        string // the request that is applied
+	ok        string // the operation and status of a successful write
 	fence     int64
 	old       bool // an expired claim exists
 }{
@@ -38,7 +38,8 @@ func (w *env) prepared(old bool) claim.Request {
 	return task(again)
 }
 
-func TestAcquire_RecognisesOwnWriteAfterLostResponse(t *testing.T) { // C9
+// If the response to its write is lost, Acquire reads the claim back and recognises the write (claim/C9).
+func TestAcquire_RecognisesOwnWriteAfterLostResponse(t *testing.T) {
 	for _, g := range acquisitions {
 		for _, lost := range []control.Rule{
 			{When: "after", Do: "drop"},
@@ -66,7 +67,8 @@ func TestAcquire_RecognisesOwnWriteAfterLostResponse(t *testing.T) { // C9
 						t.Errorf("sent %q, want it read back", sent)
 					}
 					if left, want := lease.Remaining(), validity-time.Since(asked); left != want {
-						t.Errorf("valid for %v, want %v: counted from before the first write", left, want) // C5
+						// The lease counts from before the write was sent (claim/C5).
+						t.Errorf("valid for %v, want %v: counted from before the first write", left, want)
 					}
 				})
 			})
@@ -74,7 +76,8 @@ func TestAcquire_RecognisesOwnWriteAfterLostResponse(t *testing.T) { // C9
 	}
 }
 
-func TestAcquire_RetriesUnappliedWrite(t *testing.T) { // C9
+// Acquire writes again if reading the claim back shows that its write was not applied (claim/C9).
+func TestAcquire_RetriesUnappliedWrite(t *testing.T) {
 	for _, g := range acquisitions {
 		t.Run(g.says, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, w *env) {
@@ -92,9 +95,9 @@ func TestAcquire_RetriesUnappliedWrite(t *testing.T) { // C9
 	}
 }
 
-// An abandoned write may still be applied, before or after its retry. Either way there is one
-// acquisition, and its owner recognises it.
-func TestAcquire_RecognisesLateWrite(t *testing.T) { // C9, C3
+// An abandoned write may still be applied, before or after its retry. Either way there is one acquisition, and its
+// owner recognises it (claim/C9, C3).
+func TestAcquire_RecognisesLateWrite(t *testing.T) {
 	for _, g := range acquisitions {
 		for _, landing := range []string{"before the second", "after the second"} {
 			t.Run(g.says+"/"+landing, func(t *testing.T) {
@@ -104,7 +107,7 @@ func TestAcquire_RecognisesLateWrite(t *testing.T) { // C9, C3
 					second := w.arm(control.Rule{Match: control.Match{Operation: g.operation, Client: "worker-1"}, Do: "hold", Times: 1})
 					asked := time.Now()
 					taking := w.acquiring(t.Context(), w.manager("worker-1"), req)
-					w.reached(second) // the first was abandoned, and the read-back did not find it
+					w.reached(second) // the first write timed out, and reading the claim back did not find it
 					w.resetRequests()
 					if landing == "before the second" {
 						w.release(late, "go")
@@ -123,7 +126,8 @@ func TestAcquire_RecognisesLateWrite(t *testing.T) { // C9, C3
 						t.Errorf("the lease holds %+v\nbut stored is %+v", c, current)
 					}
 					if left, want := got.lease.Remaining(), validity-time.Since(asked); left != want {
-						t.Errorf("valid for %v, want %v: which of the two was applied is not known to the millisecond", left, want) // C5
+						// The lease counts from before the first write was sent (claim/C5).
+						t.Errorf("valid for %v, want %v: which of the two was applied is not known to the millisecond", left, want)
 					}
 				})
 			})
@@ -131,8 +135,8 @@ func TestAcquire_RecognisesLateWrite(t *testing.T) { // C9, C3
 	}
 }
 
-// A caller that gives up holds nothing and blocks nothing.
-func TestAcquire_HoldsNothingAfterGivingUp(t *testing.T) { // C1, C9
+// A caller that gives up holds nothing and blocks nothing (claim/C1, C9).
+func TestAcquire_HoldsNothingAfterGivingUp(t *testing.T) {
 	for _, g := range acquisitions {
 		t.Run(g.says, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, w *env) {
@@ -160,7 +164,9 @@ func TestAcquire_HoldsNothingAfterGivingUp(t *testing.T) { // C1, C9
 	}
 }
 
-func TestAcquire_OrphanedLeaseExpires(t *testing.T) { // C9
+// A write that is applied after its caller has given up creates a lease without a holder, which expires
+// (claim/C9).
+func TestAcquire_OrphanedLeaseExpires(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		late := w.arm(control.Rule{Match: control.Match{Operation: "create"}, Do: "hold", Late: true, Times: 1})
 		ctx, cancel := context.WithCancel(t.Context())
@@ -169,7 +175,7 @@ func TestAcquire_OrphanedLeaseExpires(t *testing.T) { // C9
 		w.reached(late)
 		cancel()
 		taking()
-		w.release(late, "go") // applied: a lease without a holder
+		w.release(late, "go") // the create is applied now, which leaves a lease without a holder
 		v := w.notAcquired(d, task(again))
 		if v.Kind != claim.Busy {
 			t.Fatalf("%s, want busy, since the process cannot know that this acquisition was its own", v.Kind)
@@ -181,7 +187,8 @@ func TestAcquire_OrphanedLeaseExpires(t *testing.T) { // C9
 	})
 }
 
-func TestAcquire_WritesFailureOnce(t *testing.T) { // C9, C10
+// Acquire marks a claim FAILED only once, even if the response to that write is lost (claim/C9, C10).
+func TestAcquire_WritesFailureOnce(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		first := w.acquire(w.manager("worker-1"), task())
 		first.Close()
@@ -195,7 +202,8 @@ func TestAcquire_WritesFailureOnce(t *testing.T) { // C9, C10
 	})
 }
 
-func TestAcquire_RetriesTransientErrors(t *testing.T) { // C9
+// Acquire succeeds despite a transient error response to its read or write (claim/C9).
+func TestAcquire_RetriesTransientErrors(t *testing.T) {
 	for _, g := range acquisitions {
 		for _, status := range []int{http.StatusTooManyRequests, http.StatusServiceUnavailable, http.StatusInternalServerError, http.StatusRequestTimeout, http.StatusGone, 449} {
 			for _, operation := range []string{g.operation, "read"} {
@@ -219,7 +227,8 @@ func TestAcquire_RetriesTransientErrors(t *testing.T) { // C9
 	}
 }
 
-func TestAcquire_GivesUpDuringOutage(t *testing.T) { // C9
+// While Cosmos DB is unavailable, Acquire returns an error within a limited time (claim/C9).
+func TestAcquire_GivesUpDuringOutage(t *testing.T) {
 	for _, fault := range []control.Rule{{Do: "answer", Status: 429}, {Do: "answer", Status: 503}, {Do: "drop"}, {Do: "silence"}, {Do: "silence", When: "after"}} {
 		for _, g := range acquisitions {
 			t.Run(fmt.Sprintf("%s/%s %d %s", g.says, fault.Do, fault.Status, fault.When), func(t *testing.T) {

@@ -21,7 +21,7 @@ func (s situation) windowPassed() bool {
 	return s.window == past || s.window == present
 }
 
-// doubtful: the stored claim does not rule out an unrecorded effect.
+// doubtful reports whether, by the stored claim, a call may have had an effect that was not recorded.
 func (s situation) doubtful() bool {
 	if s.status == claim.StatusFailed {
 		return s.unknown
@@ -29,7 +29,7 @@ func (s situation) doubtful() bool {
 	return s.recordedKey || s.callStarted || s.step != noSteps
 }
 
-// clean: the claim, an assertion or the handler's plan rules it out.
+// clean reports whether the claim, an operator's assertion or the handler's steps rule out an unrecorded effect.
 func (s situation) clean() bool {
 	return !s.doubtful() || s.status == claim.StatusFailed && s.asserted || !s.declaredKey && s.step == sameStepLater
 }
@@ -229,7 +229,7 @@ func (s situation) differs(want expectation, next claim.Claim, v claim.State, wr
 		next.Failure = nil
 	}
 	if want.writes == "fail again" {
-		next.Failure = s.claim().Failure // it is compared above
+		next.Failure = s.claim().Failure // the failure was already compared above
 	}
 	if record := s.written(want); !reflect.DeepEqual(next, record) {
 		return fmt.Sprintf("\ngot  %+v\nwant %+v", next, record)
@@ -270,7 +270,7 @@ func (s situation) wrongWait(wait time.Duration) string {
 func TestAcquire_DoesNotModifyItsInput(t *testing.T) {
 	race.Skip(t, "one goroutine does the work")
 	for s := range everySituation {
-		if s.status == "" || s.starts == 7 { // half of them are enough
+		if s.status == "" || s.starts == 7 { // skipping starts == 7 halves the situations, and the rest are enough
 			continue
 		}
 		stood := s.claim()

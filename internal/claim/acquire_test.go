@@ -42,7 +42,7 @@ func firstCall(at time.Time) func(*claim.Claim) {
 	return func(c *claim.Claim) { c.Pending.FirstCallAt = at }
 }
 
-// request is one of run 1 with an idempotent handler, long before notAfter.
+// request returns a request for run 1 with an idempotent handler, long before notAfter.
 func request(change ...func(*claim.Request)) claim.Request {
 	a := situation{run: 1, declaredKey: true, notAfter: future}.request()
 	for _, f := range change {
@@ -71,32 +71,41 @@ func TestAcquire_Cases(t *testing.T) {
 		fence   int64  // of the claim after the decision
 		writes  bool
 	}{
-		{"the first delivery is acquired with fence 1", nil, 0, request(), "granted", 1, true}, // C3
+		// The first delivery creates the claim, and fences start at 1 (claim/C3).
+		{"the first delivery is acquired with fence 1", nil, 0, request(), "granted", 1, true},
 		{"the first delivery has acquired at the last moment", nil, 0, request(atLastMoment), "granted", 1, true},
 		{"nothing is created for a message past notAfter", nil, 0, request(tooLate), "refused TooOld", 0, false},
 		{"a non-idempotent first delivery is acquired", nil, 0, request(withoutKey), "granted", 1, true},
-		{"another payload under the same key is rejected while the work runs", held(otherTask), 0, request(), "refused IdempotencyKeyReused", 1, false},             // C7
-		{"another payload is rejected after the lease has ended", held(otherTask), ended, request(), "refused IdempotencyKeyReused", 1, false},                      // C7
-		{"another payload is rejected after completion", held(completed, otherTask), 0, request(), "refused IdempotencyKeyReused", 1, false},                        // C7
-		{"another payload is rejected after failure, also by a later run", held(failed, otherTask), 0, request(ofRun(2)), "refused IdempotencyKeyReused", 1, false}, // C7
-		{"another payload is rejected after cancel", held(cancelled, otherTask), 0, request(), "refused IdempotencyKeyReused", 1, false},                            // C7
-		{"another payload of a message past notAfter is still another payload", held(otherTask), 0, request(tooLate), "refused IdempotencyKeyReused", 1, false},     // C7
-		{"a completed claim is returned again", held(completed), 0, request(), "done", 1, false},                                                                    // C2
-		{"a completed claim is returned again however old", held(completed), 700 * time.Hour, request(tooLate), "done", 1, false},                                   // C2
-		{"a completed claim is returned again to a later run", held(completed), ended, request(ofRun(2), withAssertion), "done", 1, false},                          // C2
-		{"a completed claim is returned again to a non-idempotent handler", held(completed), ended, request(withoutKey), "done", 1, false},                          // C2
+		// The same key with another payload is rejected in every state of the claim (claim/C7).
+		{"another payload under the same key is rejected while the work runs", held(otherTask), 0, request(), "refused IdempotencyKeyReused", 1, false},
+		{"another payload is rejected after the lease has ended", held(otherTask), ended, request(), "refused IdempotencyKeyReused", 1, false},
+		{"another payload is rejected after completion", held(completed, otherTask), 0, request(), "refused IdempotencyKeyReused", 1, false},
+		{"another payload is rejected after failure, also by a later run", held(failed, otherTask), 0, request(ofRun(2)), "refused IdempotencyKeyReused", 1, false},
+		{"another payload is rejected after cancel", held(cancelled, otherTask), 0, request(), "refused IdempotencyKeyReused", 1, false},
+		{"another payload of a message past notAfter is still another payload", held(otherTask), 0, request(tooLate), "refused IdempotencyKeyReused", 1, false},
+		// A completed claim is never acquired again (claim/C2).
+		{"a completed claim is returned again", held(completed), 0, request(), "done", 1, false},
+		{"a completed claim is returned again however old", held(completed), 700 * time.Hour, request(tooLate), "done", 1, false},
+		{"a completed claim is returned again to a later run", held(completed), ended, request(ofRun(2), withAssertion), "done", 1, false},
+		{"a completed claim is returned again to a non-idempotent handler", held(completed), ended, request(withoutKey), "done", 1, false},
 		{"a cancelled claim is not acquired", held(cancelled), ended, request(ofRun(2)), "withdrawn", 1, false},
-		{"a failed claim is returned again to its own run", held(failed), ended, request(), over(message.DownstreamRejected, journal.EffectNone), 1, false}, // C10
+		// A run's failure is final, so returning it needs no write (claim/C10).
+		{"a failed claim is returned again to its own run", held(failed), ended, request(), over(message.DownstreamRejected, journal.EffectNone), 1, false},
 		{"a failed claim is returned again to its own run past notAfter", held(failed), ended, request(tooLate), over(message.DownstreamRejected, journal.EffectNone), 1, false},
-		{"a failed claim is re-opened by a later run", held(failed), 0, request(ofRun(2)), "granted", 2, true}, // C3
+		// A replay gets a larger fence (claim/C3).
+		{"a failed claim is re-opened by a later run", held(failed), 0, request(ofRun(2)), "granted", 2, true},
 		{"a failed claim is not re-opened past notAfter", held(failed), 0, request(ofRun(2), tooLate), "refused TooOld", 1, false},
-		{"a standing lease is busy", held(), 0, request(), "busy", 1, false},                                                                          // C1
-		{"a lease is valid until its margin has passed too", held(), current, request(), "busy", 1, false},                                            // C1, C6
-		{"a record from the future is busy", held(), -time.Minute, request(), "busy", 1, false},                                                       // C6: a lagging Date
-		{"a standing lease is busy past notAfter", held(), 0, request(tooLate), "busy", 1, false},                                                     // C1
-		{"a standing lease is busy for a later run", held(), 0, request(ofRun(2)), "busy", 1, false},                                                  // C1
-		{"a valid lease is busy after a non-idempotent call has started", held(nonIdempotent, callStarted), 0, request(withoutKey), "busy", 1, false}, // C1
-		{"a stale claim passes on with a larger fence", held(), ended, request(), "granted", 2, true},                                                 // C3
+		// A claim with a valid lease gets no second holder (claim/C1). Only its age decides whether the lease is valid
+		// (C6).
+		{"a standing lease is busy", held(), 0, request(), "busy", 1, false},
+		{"a lease is valid until its margin has passed too", held(), current, request(), "busy", 1, false},
+		// A Date header that lags behind _ts gives a negative age (claim/C6).
+		{"a record from the future is busy", held(), -time.Minute, request(), "busy", 1, false},
+		{"a standing lease is busy past notAfter", held(), 0, request(tooLate), "busy", 1, false},
+		{"a standing lease is busy for a later run", held(), 0, request(ofRun(2)), "busy", 1, false},
+		{"a valid lease is busy after a non-idempotent call has started", held(nonIdempotent, callStarted), 0, request(withoutKey), "busy", 1, false},
+		// A takeover gets a larger fence (claim/C3).
+		{"a stale claim passes on with a larger fence", held(), ended, request(), "granted", 2, true},
 		{"a stale non-idempotent claim passes on if no call has started", held(nonIdempotent), ended, request(withoutKey), "granted", 2, true},
 		{"a released claim passes on at once", held(released), 0, request(), "granted", 2, true},
 		{"a released claim waits for notBefore", held(released, until(requested.Add(time.Second))), 0, request(), "busy", 1, false},
@@ -114,9 +123,10 @@ func TestAcquire_Cases(t *testing.T) {
 		{"the key window does not apply to a non-idempotent claim", held(nonIdempotent, firstCall(requested.Add(-100*time.Hour))), ended, request(withoutKey), "granted", 2, true},
 		{"past notAfter an idempotent claim fails, its effect unknown", held(), ended, request(tooLate), over(message.TooOld, "unknown"), 2, true},
 		{"past notAfter a non-idempotent claim fails without effect", held(nonIdempotent), ended, request(withoutKey, tooLate), over(message.TooOld, "none"), 2, true},
-		{"the eighth start is the last", held(started(7)), ended, request(), "granted", 2, true},                                                                                                         // C8
-		{"a task that has killed eight workers ends", held(started(8)), ended, request(), over(message.AttemptsExhausted, "unknown"), 2, true},                                                           // C8
-		{"a non-idempotent task that has killed eight workers before any call ends without effect", held(nonIdempotent, started(8)), ended, request(), over(message.AttemptsExhausted, "none"), 2, true}, // C8
+		// A task that keeps killing its worker fails after MaxStarts starts (claim/C8).
+		{"the eighth start is the last", held(started(7)), ended, request(), "granted", 2, true},
+		{"a task that has killed eight workers ends", held(started(8)), ended, request(), over(message.AttemptsExhausted, "unknown"), 2, true},
+		{"a non-idempotent task that has killed eight workers before any call ends without effect", held(nonIdempotent, started(8)), ended, request(), over(message.AttemptsExhausted, "none"), 2, true},
 		{"a later run takes over what runs under an earlier one", held(), ended, request(ofRun(3)), "granted", 2, true},
 	} {
 		t.Run(test.says, func(t *testing.T) {
@@ -138,7 +148,8 @@ func TestAcquire_Cases(t *testing.T) {
 	}
 }
 
-func TestAcquire_LaterRunResetsCounters(t *testing.T) { // C8
+// The starts and failures of an earlier run do not count against a replay (claim/C8).
+func TestAcquire_LaterRunResetsCounters(t *testing.T) {
 	ended := held(failed, started(8), callStarted, firstCall(begun))
 	ended.Pending.Failures = 5
 	next, _, _ := claim.Acquire(ended, 0, request(ofRun(2)), ours, policy)
@@ -154,7 +165,9 @@ func TestAcquire_LaterRunResetsCounters(t *testing.T) { // C8
 	}
 }
 
-func TestAcquire_EarlierMessageJoinsALaterRunOnlyIfItMayBeTheLast(t *testing.T) { // C24
+// The task queue drops a message of an earlier run. On an existing queue, where it may be the task's only message,
+// it continues the claim's run (claim/C24).
+func TestAcquire_EarlierMessageJoinsALaterRunOnlyIfItMayBeTheLast(t *testing.T) {
 	for _, test := range []struct {
 		source claim.Source
 		left   time.Duration // until the message's notAfter
@@ -179,8 +192,8 @@ func TestAcquire_TakeoverKeepsFirstCallAt(t *testing.T) {
 	}
 }
 
-// The claim stores the length of its lease, so the policy may change between deployments.
-func TestAcquire_UsesStoredLeaseLength(t *testing.T) { // C1
+// The claim stores the length of its lease, so the policy may change between deployments (claim/C1).
+func TestAcquire_UsesStoredLeaseLength(t *testing.T) {
 	long := held(func(c *claim.Claim) { c.LeaseSeconds = 600 })
 	if _, v, _ := claim.Acquire(long, 605*time.Second, request(), ours, policy); v.Kind != claim.Busy {
 		t.Errorf("after its 600 s and our margin of 5 s: %s, want busy", v.Kind)

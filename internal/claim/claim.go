@@ -31,37 +31,38 @@ type Claim struct {
 	ID          string   // of the execution, or derived from Origin
 	TaskType    string   // selects the handler
 	Fingerprint string   // a hash of the type and payload
-	Digits      string   // message.Digits of the payload: what Fingerprint rounds away
+	Digits      string   // distinguishes long numbers that Fingerprint rounds: see message.Digits
 	Origin      *Origin  // for a message of an existing queue
 	Status      Status   // IN_PROGRESS until the run ends
 	Run         int      // from 1; a replay starts the next
 	Repairs     []Repair // oldest first; Fingerprint and Digits are those of the newest payload
 
-	// Who may run it, and when. The times are by the clock of Service Bus.
+	// Which worker may run the task, and when. The times are by the clock of Service Bus.
 
 	Owner           string      // pod / process nonce / attempt nonce
 	Fence           int64       // the fencing token; it grows with each new Owner
-	Nonce           string      // of the last write (C9)
+	Nonce           string      // a random ID of the owner's last write, to recognise it after a lost response (C9)
 	HolderWrite     HolderWrite // set if the last write was not the holder's
 	LeaseSeconds    int         // counted from the holder's last write
 	Starts          int         // attempts of this run that were not released (C8)
 	Released        bool        // no worker holds the claim
 	NotBefore       time.Time   // when a released claim is due
-	Waiting         *Waiting    // read it through WaitingFor
-	Deadline        time.Time   // replaces an earlier deadline; read it through Schedule
-	NotAfter        time.Time   // replaces an earlier notAfter; read it through LastsUntil
-	Carrier         Carrier     // on an existing queue, once a wake-up has replaced the producer's message
+	Waiting         *Waiting    // why the task waits; may be outdated, so read it through WaitingFor
+	Deadline        time.Time   // overrides the message's deadline if later; read it through Schedule
+	NotAfter        time.Time   // overrides the message's notAfter if later; read it through LastsUntil
+	Carrier         Carrier     // the message that continues a workflow on an existing queue after a signal
 	CancelRequested bool        // no further call is authorised
 
-	// What it has done.
+	// What the task has done.
 
 	journal.Journal         // the finished steps and the pending one
 	Result          *Result // set once the task is completed
-	// ProvenRun equals Run while no replay has discarded a doubt by an assertion. An earlier
-	// release raises Run alone, so its replays count as asserted. It is 0 in the first run.
+	// ProvenRun equals Run as long as the journal accounts for the calls of every run. That ends when an operator
+	// asserts that a call with an unknown outcome was not applied. Earlier releases raise Run but not ProvenRun, so
+	// their replays count as asserted too. ProvenRun is 0 in the first run.
 	ProvenRun int
 
-	// For operators.
+	// Information for operators.
 
 	Attempts    []Attempt // the first and the newest, up to MaxAttempts
 	Warning     string    // the newest warning about a result
@@ -90,8 +91,8 @@ func (c *Claim) Effect() string {
 	return c.Journal.Effect()
 }
 
-// EffectAfterCancel is Effect for a task whose execution or parent is cancelled. Until the claim has the
-// cancel, a worker may still make a call, so it does not prove that there is none.
+// EffectAfterCancel is Effect for a task whose execution or parent is cancelled. Until the cancel is written to
+// the claim, a worker may still make a call, so the effect is reported as unknown instead of none.
 func (c *Claim) EffectAfterCancel() string {
 	if c.Status == StatusInProgress && !c.CancelRequested && c.Effect() == journal.EffectNone {
 		return journal.EffectUnknown
@@ -108,7 +109,7 @@ func (c *Claim) Unstarted() bool {
 type Waiting struct {
 	Reason      string `json:"reason"`               // one of the Wait constants
 	Description string `json:"description,omitzero"` // for operators
-	Fence       int64  `json:"fence"`                // the explanation is obsolete under any other fence
+	Fence       int64  `json:"fence"`                // the claim's fence when this was written; a newer fence makes it obsolete
 }
 
 // The reasons for waiting.
@@ -118,7 +119,7 @@ const (
 	WaitLookup         = "lookup"
 	WaitSleeping       = "sleeping"
 	WaitSignal         = "signal"
-	WaitMessage        = "message" // see AwaitsMessage
+	WaitMessage        = "message" // a signal has arrived before the task's message: see AwaitsMessage
 	WaitNoHandler      = "no-handler"
 	WaitHandlerChanged = "handler-changed"
 )
@@ -153,7 +154,7 @@ func (c *Claim) takeoverAge(p Policy) time.Duration { return c.lease() + p.Chall
 // held reports whether a worker has acquired the claim, and has neither released nor finished it.
 func (c *Claim) held() bool { return c.Status == StatusInProgress && !c.Released }
 
-// leased reports whether the holder's lease may still be valid, age after its last write.
+// leased reports whether the holder's lease may still be valid. age is the time since the holder's last write.
 func (c *Claim) leased(age time.Duration, p Policy) bool { return c.held() && age <= c.takeoverAge(p) }
 
 // Fingerprint identifies a task by its type and canonical payload (RFC 8785).

@@ -57,7 +57,8 @@ func TestDocument_AcceptsNulls(t *testing.T) {
 	}
 }
 
-func TestFingerprint_CoversTypeAndCanonicalPayload(t *testing.T) { // C7
+// The fingerprint is a hash of the task type and the payload, however the JSON is formatted (claim/C7).
+func TestFingerprint_CoversTypeAndCanonicalPayload(t *testing.T) {
 	want := digest("customer.create\x00" + `{"a":1,"b":[2,"x"]}`)
 	for _, payload := range []string{`{"a":1,"b":[2,"x"]}`, ` { "b" : [ 2.0, "\u0078" ], "a" : 1e0 } `} {
 		got, err := claim.Fingerprint("customer.create", jsontext.Value(payload))
@@ -67,7 +68,8 @@ func TestFingerprint_CoversTypeAndCanonicalPayload(t *testing.T) { // C7
 	}
 }
 
-func TestFingerprint_DiffersBetweenTasks(t *testing.T) { // C7
+// The fingerprint distinguishes task types and payloads, so that a reused key is detected (claim/C7).
+func TestFingerprint_DiffersBetweenTasks(t *testing.T) {
 	seen := map[string]string{}
 	for _, taskType := range []string{"a", "ab", "A"} {
 		for _, payload := range []string{`null`, `{}`, `[]`, `""`, `0`, `false`, `{"a":1}`, `{"a":"1"}`, `{"A":1}`, `{"a":null}`, `[1,2]`, `[2,1]`, `9007199254740992`, `9007199254740993`, `9007199254740991`, `"9007199254740993"`} {
@@ -83,7 +85,8 @@ func TestFingerprint_DiffersBetweenTasks(t *testing.T) { // C7
 	}
 }
 
-func TestFingerprint_RejectsInvalidPayload(t *testing.T) { // C7
+// A payload without a canonical JSON form has no fingerprint (claim/C7).
+func TestFingerprint_RejectsInvalidPayload(t *testing.T) {
 	for _, payload := range []string{``, `{"a":1,"a":1}`, `1e400`, `{} {}`, "\"\xff\""} {
 		if f, err := claim.Fingerprint("a", jsontext.Value(payload)); !errors.Is(err, message.ErrPoison) || f != "" || !strings.Contains(err.Error(), "payload: ") {
 			t.Errorf("%q: %q, %v, want poison", payload, f, err)
@@ -95,7 +98,8 @@ func digest(canonical string) string {
 	return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(canonical)))
 }
 
-func TestResult_DigestCoversCanonicalForm(t *testing.T) { // C2
+// A result's digest is a hash of its canonical JSON, so equal results have equal digests (claim/C2).
+func TestResult_DigestCoversCanonicalForm(t *testing.T) {
 	for _, test := range []struct{ name, ref, value, want string }{
 		{"a reference alone", "/customers/7", "", digest(`{"ref":"/customers/7"}`)},
 		{"nothing at all", "", "", digest(`{"ref":""}`)},
@@ -117,9 +121,9 @@ func TestResult_DigestCoversCanonicalForm(t *testing.T) { // C2
 	}
 }
 
-// An oversized value is replaced by its digest, whether the claim or the handler drops it. That
-// digest is part of the result's.
-func TestResult_ReplacesOversizedValueByDigest(t *testing.T) { // C2
+// An oversized value is replaced by its digest, whether NewResult or the handler drops the value. The result's
+// digest covers the value's digest (claim/C2).
+func TestResult_ReplacesOversizedValueByDigest(t *testing.T) {
 	text := func(size int) string { return `"` + strings.Repeat("x", size-2) + `"` }
 	most, more := text(claim.MaxValue), text(claim.MaxValue+1)
 	for _, test := range []struct{ name, value, omitted, wantValue, wantOmitted, want string }{
@@ -154,7 +158,8 @@ func TestResult_RejectsInvalidValue(t *testing.T) {
 	}
 }
 
-func TestNonce_IsUnique(t *testing.T) { // C9
+// Nonces must not repeat, because a nonce proves which write was applied (claim/C9).
+func TestNonce_IsUnique(t *testing.T) {
 	shape := regexp.MustCompile(`^[0-9a-f]{16}$`)
 	seen := map[string]bool{}
 	for range 10_000 {

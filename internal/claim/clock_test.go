@@ -27,9 +27,9 @@ func (c *clock) read() claim.Reading {
 	return claim.Reading{Monotonic: now, Wall: now.Round(0).Add(time.Duration(c.wrong.Load()))}
 }
 
-// The workers' clocks are twenty minutes apart, and that of Cosmos DB is wrong too. Leases must
-// expire at the same moments as with correct clocks.
-func TestClock_SkewDoesNotMoveExpiry(t *testing.T) { // C6
+// The workers' clocks are twenty minutes apart, and that of Cosmos DB is wrong too. Leases must expire at the same
+// moments as with correct clocks (claim/C6).
+func TestClock_SkewDoesNotMoveExpiry(t *testing.T) {
 	for _, skew := range []struct{ one, other, store time.Duration }{
 		{10 * time.Minute, -10 * time.Minute, 0},
 		{-10 * time.Minute, 10 * time.Minute, 0},
@@ -61,9 +61,9 @@ func TestClock_SkewDoesNotMoveExpiry(t *testing.T) { // C6
 	}
 }
 
-// A forward jump of the wall clock may mean that the machine slept, so the holder must give up its
-// lease within half a margin. A backward jump must not extend the lease.
-func TestClock_WallJumpNeverExtendsLease(t *testing.T) { // C5 C6
+// A forward jump of the wall clock may mean that the machine slept, so the holder must give up its lease within
+// half a margin. A backward jump must not extend the lease (claim/C5, C6).
+func TestClock_WallJumpNeverExtendsLease(t *testing.T) {
 	for jump, left := range map[time.Duration]time.Duration{
 		-10 * time.Minute: validity - time.Second, time.Minute: validity - time.Minute - time.Second, 10 * time.Minute: 0,
 	} {
@@ -86,9 +86,9 @@ func TestClock_WallJumpNeverExtendsLease(t *testing.T) { // C5 C6
 	}
 }
 
-// If the clock of Cosmos DB jumps forward, another worker takes over a lease that its holder
-// considers valid. The holder's next write is fenced, so safety does not depend on time.
-func TestClock_ServerJumpFencesHolder(t *testing.T) { // C4 C6
+// If the clock of Cosmos DB jumps forward, another worker takes over a lease that its holder considers valid. The
+// holder's next write is fenced, so safety does not depend on time (claim/C4, C6).
+func TestClock_ServerJumpFencesHolder(t *testing.T) {
 	for _, jump := range []time.Duration{10 * time.Minute, -10 * time.Minute} {
 		t.Run(jump.String(), func(t *testing.T) {
 			withEnv(t, func(t *testing.T, w *env) {
@@ -119,9 +119,9 @@ func TestClock_ServerJumpFencesHolder(t *testing.T) { // C4 C6
 	}
 }
 
-// After the clock of Cosmos DB is set back, a claim has a negative age. That must not lengthen the
-// wait (constraints/H25).
-func TestClock_NegativeAgeDoesNotLengthenWait(t *testing.T) { // C6
+// After the clock of Cosmos DB is set back, a claim has a negative age. That must not lengthen the wait
+// (constraints/H25) (claim/C6).
+func TestClock_NegativeAgeDoesNotLengthenWait(t *testing.T) {
 	_, v, write := claim.Acquire(held(), -24*time.Hour, request(), "other", policy)
 	if v.Kind != claim.Busy || write || v.Wait > 306*time.Second {
 		t.Errorf("%s for %v, want busy for a lease and its margins", v.Kind, v.Wait)

@@ -24,8 +24,9 @@ func (s Schedule) DeadlineOf(c *Claim, now time.Time) time.Time {
 	return s.DeadlineFor(WaitRetrying, c, now)
 }
 
-// DeadlineFor returns when a task stops waiting for the given reason. A handler's short deadline is
-// meant for the downstream, and must not fail tasks during a deployment.
+// DeadlineFor returns when a task stops waiting for the given reason. A handler's own deadline is meant for
+// outages of the downstream. A task that waits for a missing or changed handler gets longer, so that a short
+// deadline does not fail it during a deployment.
 func (s Schedule) DeadlineFor(reason string, c *Claim, now time.Time) time.Time {
 	deadline, length := s.Deadline, cmp.Or(s.Length, message.DefaultDeadline)
 	if s.Length > 0 {
@@ -44,8 +45,9 @@ func (s Schedule) DeadlineFor(reason string, c *Claim, now time.Time) time.Time 
 	return deadline
 }
 
-// start returns when the run started. The orchestrator does not know the handler's length, and states
-// the start plus the default. A deadline that has reached notAfter, as on an existing queue, hides it.
+// start returns when the run started. The orchestrator does not know a handler's own deadline, and sets Deadline
+// to the start plus message.DefaultDeadline, so subtracting that gives the start. This does not work if Deadline
+// has reached NotAfter, as on an existing queue. QueuedAt is used then.
 func (s Schedule) start() time.Time {
 	if s.Deadline.Before(s.NotAfter) {
 		return s.Deadline.Add(-message.DefaultDeadline)

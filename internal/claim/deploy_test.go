@@ -9,7 +9,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestAcquire_WaitsForTheRecordedPlan(t *testing.T) { // C11
+// Only a worker whose handler declares the step that may have been applied acquires the claim (claim/C11).
+func TestAcquire_WaitsForTheRecordedPlan(t *testing.T) {
 	c := held(released, func(c *claim.Claim) { c.Plan.Steps = []journal.PlannedStep{{Name: "charge"}} })
 	for step, want := range map[string]claim.Kind{"charge": claim.Acquired, "payment": claim.Busy} {
 		req := request(func(a *claim.Request) { a.Plan.Steps = []journal.PlannedStep{{Name: step}} }, dueInADay)
@@ -23,7 +24,8 @@ func dueInADay(r *claim.Request) {
 	r.Schedule = claim.Schedule{Deadline: requested.Add(day), NotAfter: requested.Add(message.TaskLifetime)}
 }
 
-func TestAcquire_WaitsForTheRecordedPlanUntilTheDeadlineThatIsShown(t *testing.T) { // C11
+// A task waits for a worker with its previous handler until the deadline that the API shows (claim/C11).
+func TestAcquire_WaitsForTheRecordedPlanUntilTheDeadlineThatIsShown(t *testing.T) {
 	for _, length := range []time.Duration{0, time.Hour} {
 		c := held(released, func(c *claim.Claim) {
 			c.Plan.Steps, c.Deadline = []journal.PlannedStep{{Name: "charge"}}, requested.Add(36*time.Hour)
@@ -43,7 +45,8 @@ func TestAcquire_WaitsForTheRecordedPlanUntilTheDeadlineThatIsShown(t *testing.T
 	}
 }
 
-func TestAcquire_LateSafeReplayGetsANewKeyWindow(t *testing.T) { // C14
+// A safe replay runs even after the key window has passed. It starts a new window under the same key (claim/C14).
+func TestAcquire_LateSafeReplayGetsANewKeyWindow(t *testing.T) {
 	c := held(failed, firstCall(requested.Add(-48*time.Hour)))
 	next, v, _ := claim.Acquire(c, 0, request(ofRun(2)), ours, policy)
 	if c.Replay(requested) != claim.ReplaySafe || v.Kind != claim.Acquired || !next.Pending.FirstCallAt.Equal(requested) || next.Key(next.ID, "") != c.ID {
@@ -51,14 +54,17 @@ func TestAcquire_LateSafeReplayGetsANewKeyWindow(t *testing.T) { // C14
 	}
 }
 
-func TestAcquire_ReplayRestartsAKeyWindowThatStartsInTheFuture(t *testing.T) { // C14
+// A replay resets a FirstCallAt that lies in the future to the current time (claim/C14).
+func TestAcquire_ReplayRestartsAKeyWindowThatStartsInTheFuture(t *testing.T) {
 	c := held(failed, firstCall(requested.Add(time.Hour)))
 	if next, v, _ := claim.Acquire(c, 0, request(ofRun(2)), ours, policy); v.Kind != claim.Acquired || !next.Pending.FirstCallAt.Equal(requested) {
 		t.Errorf("%s, firstCallAt %v", v.Kind, next.Pending.FirstCallAt)
 	}
 }
 
-func TestExamine_ResendsATaskThatWaitsForItsPreviousHandlerOnlyIfItsMessageIsLost(t *testing.T) { // C11
+// The reconciler does not resend a task that waits for its previous handler while its message keeps returning
+// (claim/C11).
+func TestExamine_ResendsATaskThatWaitsForItsPreviousHandlerOnlyIfItsMessageIsLost(t *testing.T) {
 	req := request(dueInADay, func(r *claim.Request) {
 		r.Plan.Steps, r.Source = []journal.PlannedStep{{Name: "payment"}}, claim.TaskQueue
 	})

@@ -74,7 +74,7 @@ type Document struct {
 	// version.
 	Version int `json:"v"`
 
-	// Release 0.1.0 preserves the remaining fields, but does not update them.
+	// Release 0.1.0 does not know the fields below. It preserves them, but does not update them.
 
 	// Digits tells apart payloads whose Fingerprint is equal because it rounds long numbers. See
 	// message.Digits.
@@ -85,9 +85,9 @@ type Document struct {
 	// Plan lists the steps of the handler that ran the task last, so that a changed handler is detected
 	// (C11). In a workflow, it has only the pending step.
 	Plan []journal.PlannedStep `json:"plan,omitzero"`
-	// CleanFence is the newest fence up to which no attempt has an unrecorded call. It is stored in place
-	// of journal.Pending.Unrecorded because a 0.1.0 worker raises Fence alone, which then counts its
-	// attempt as unrecorded.
+	// CleanFence is the highest fence up to which no attempt can have made a call whose outcome is unrecorded.
+	// journal.Pending.Unrecorded is Fence minus CleanFence. That count is not stored itself, because a 0.1.0 worker
+	// would not update it. Such a worker does raise Fence, so its attempt counts as unrecorded.
 	CleanFence int64 `json:"cleanFence,omitzero"`
 	// CancelRequested forbids further calls. The holder may still record the call that it has started
 	// (C12).
@@ -107,8 +107,8 @@ type Document struct {
 	KeyRun int `json:"keyRun,omitzero"`
 	// KeySeconds is how long after FirstCallAt a call may be repeated under its key.
 	KeySeconds int `json:"keySeconds,omitzero"`
-	// CallSeconds is the longest call timeout that any holder has had. A long one delays an asserted
-	// replay.
+	// CallSeconds is the longest call timeout that any holder has had. A replay that asserts that nothing was applied
+	// must wait until the last call can no longer be running, so a long timeout delays it.
 	CallSeconds int `json:"callSeconds,omitzero"`
 	// Origin is set for a message of an existing queue.
 	Origin *Origin `json:"origin,omitzero"`
@@ -124,8 +124,9 @@ type Document struct {
 	ProvenRun int `json:"provenRun,omitzero"`
 	// Repairs lists the replacements of the payload, oldest first.
 	Repairs []Repair `json:"repairs,omitzero"`
-	// HolderWrite is set if the last write was not the holder's, so that it does not extend the lease
-	// (C23). A release that ignores this field takes over later.
+	// HolderWrite records when the holder last wrote, if a signal or cancel request was written since. The lease
+	// counts from that time, so other writers do not extend it (C23). A worker of a release that ignores this field
+	// only takes over later.
 	HolderWrite HolderWrite `json:"holderWrite,omitzero"`
 
 	// The next four fields require database format 3.
@@ -140,8 +141,8 @@ type Document struct {
 	// message's limit.
 	NotAfter time.Time `json:"notAfter,omitzero"`
 
-	// Carrier identifies the message that continues a workflow on an existing queue, once a wake-up has
-	// replaced the producer's (C27). It requires database format 4.
+	// Carrier identifies the message that continues a workflow on an existing queue. It is set once the wake-up
+	// message of a signal has replaced the producer's message (C27). It requires database format 4.
 	Carrier Carrier `json:"carrier,omitzero"`
 	// Rounds is what remains of the rounds that a workflow has ended with Continue (C28). It requires
 	// database format 4.

@@ -27,7 +27,8 @@ var golden = map[string]struct {
 	"c56e1dc/call-started":    {journal.EffectUnknown, journal.Pending{Unrecorded: 1, CallStarted: true}},
 	"c56e1dc/outcome-unknown": {journal.EffectUnknown, journal.Pending{Unrecorded: 2, CallStarted: true}},
 	"c56e1dc/rejected":        {journal.EffectNone, journal.Pending{Unrecorded: 1}},
-	"c56e1dc/second-step":     {journal.EffectUnknown, journal.Pending{Unrecorded: 1}}, // no plan identifies the pending step
+	// This release stored no list of steps, so the pending step is not known.
+	"c56e1dc/second-step":     {journal.EffectUnknown, journal.Pending{Unrecorded: 1}},
 	"c3542ac/running":         {journal.EffectUnknown, journal.Pending{Unrecorded: 1}},
 	"c3542ac/taken-over":      {journal.EffectUnknown, journal.Pending{Unrecorded: 2}},
 	"c3542ac/retrying":        {journal.EffectUnknown, journal.Pending{Unrecorded: 1, Failures: 1}},
@@ -58,7 +59,8 @@ func readGolden(t *testing.T, name string) (c claim.Claim, fields map[string]any
 	return c, fields
 }
 
-func TestDocument_ReleasedClaimsMapToTheJournalAndBack(t *testing.T) { // C13
+// Claims that earlier releases wrote are read with the right effect, and written back without loss (claim/C13).
+func TestDocument_ReleasedClaimsMapToTheJournalAndBack(t *testing.T) {
 	if files, _ := filepath.Glob("testdata/*/*.json"); len(files) != len(golden) {
 		t.Errorf("testdata has %d documents, but the table has %d", len(files), len(golden))
 	}
@@ -85,7 +87,8 @@ func TestDocument_ReleasedClaimsMapToTheJournalAndBack(t *testing.T) { // C13
 	}
 }
 
-func TestDocument_ReleasedClaimsKeepTheirProgress(t *testing.T) { // C11 C14
+// Claims that earlier releases wrote keep their step results and their pending step (claim/C11, C14).
+func TestDocument_ReleasedClaimsKeepTheirProgress(t *testing.T) {
 	c, _ := readGolden(t, "c3542ac/second-step")
 	if step, _ := c.PendingStep(); step.Name != "ship" || !c.AtMostOnce() || string(c.Steps["charge"].Value) != `{"amount":10.50}` {
 		t.Errorf("second-step: pending %q, at most once %t, results %v", step.Name, c.AtMostOnce(), c.Steps)

@@ -22,7 +22,7 @@ type env struct {
 	*fixture.Fixture
 	t    *testing.T
 	hub  *control.Hub
-	mark uint64 // events before it do not count
+	mark uint64 // the method requests lists only the hub's events after this number
 }
 
 // withEnv runs a test in virtual time, which also detects leaked goroutines.
@@ -172,7 +172,7 @@ func (w *env) wantVersion(before claim.Stored) {
 	}
 }
 
-// done is a result.
+// done returns a sample result with which to complete a claim.
 func done(t *testing.T) claim.Result {
 	t.Helper()
 	r, err := claim.NewResult("/customers/7", nil, "")
@@ -185,7 +185,7 @@ func done(t *testing.T) claim.Result {
 // laggingStore can return old versions, as a replica may.
 type laggingStore struct {
 	claim.Store
-	lag func(n int, s claim.Stored, err error) (claim.Stored, error) // of the nth read, from 1
+	lag func(n int, s claim.Stored, err error) (claim.Stored, error) // replaces the result of the nth read; n starts at 1
 }
 
 func (l laggingStore) Record(id string) claim.Record {

@@ -12,21 +12,21 @@ import (
 // Execution is what the orchestrator knows about a task when it examines or cancels its claim.
 type Execution struct {
 	ID          string
-	TaskType    string // of the execution, never of a dead letter
+	TaskType    string // taken from the execution, never from a dead letter
 	Fingerprint string
 	Origin      *Origin // for a signal on an existing queue, in place of Fingerprint
-	Repaired    bool    // its claim may still have an earlier payload
+	Repaired    bool    // an operator has replaced the payload, so the claim may still have the old fingerprint
 	Run         int
 	NotAfter    time.Time
 	DeadLetter  string    // the reason of the task's dead letter; empty if the execution is merely overdue
-	Suspended   bool      // its claim was seen to hold a waiting workflow
+	Suspended   bool      // the orchestrator has seen earlier that the task is a waiting workflow
 	Now         time.Time // by the clock of Cosmos DB
 }
 
 // Finding is the result of examining a claim.
 type Finding int
 
-// The zero value is no finding.
+// The findings. The zero value is invalid.
 const (
 	_              Finding = iota
 	FoundCompleted         // complete the execution from the claim
@@ -75,7 +75,9 @@ func Examine(current *Claim, age time.Duration, e Execution, owner string, p Pol
 	next.Status, next.Failure = StatusFailed, &failure
 	next.enterRun(max(e.Run, old.Run))
 	if next.Workflow != nil {
-		next.Edit().Carrier = "" // no message has reported this failure, so none may be dropped (C18)
+		// Without a carrier, no message of the workflow is dropped as superseded. None may be dropped, because none
+		// has reported this failure yet (C18).
+		next.Edit().Carrier = ""
 	}
 	return next, FoundFailed, true
 }

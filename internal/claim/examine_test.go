@@ -24,9 +24,9 @@ func executionOf(change ...func(*claim.Execution)) claim.Execution {
 func deadLetter(l *claim.Execution) { l.DeadLetter = "MaxDeliveryCountExceeded" }
 func late(l *claim.Execution)       { l.NotAfter = requested.Add(-time.Second) }
 
-// The cases of execution/E4 (a dead letter was seen) and E5 (the execution is overdue). The first
-// matching row applies. A written failure's reason is in brackets.
-func TestExamine_Table(t *testing.T) { // E4 E5
+// Each claim is examined for an execution that is overdue, one whose task was dead-lettered, and one that is past
+// notAfter. Each expectation has the finding and, if Examine writes a failure, its reason (orchestrator/E4, E5).
+func TestExamine_Table(t *testing.T) {
 	keyed := situation{status: claim.StatusInProgress, samePayload: true, age: pastMargin, recordedKey: true, starts: 2, notBefore: present, window: future}
 	with := func(change func(*situation)) *claim.Claim {
 		s := keyed
@@ -43,9 +43,9 @@ func TestExamine_Table(t *testing.T) { // E4 E5
 		says       string
 		current    *claim.Claim
 		age        age
-		reconciler state // E5
-		letter     state // E4
-		tooLate    state // E5, past notAfter
+		reconciler state // expected if the execution is overdue (orchestrator/E5)
+		letter     state // expected if its task was dead-lettered (orchestrator/E4)
+		tooLate    state // expected if the execution is past notAfter (orchestrator/E5)
 	}{
 		{"COMPLETED", with(func(s *situation) { s.status = claim.StatusCompleted }), pastMargin, state{claim.FoundCompleted, ""}, state{claim.FoundCompleted, ""}, state{claim.FoundCompleted, ""}},
 		{"CANCELLED", with(func(s *situation) { s.status = claim.StatusCancelled }), pastMargin, state{claim.FoundCancelled, ""}, state{claim.FoundCancelled, ""}, state{claim.FoundCancelled, ""}},
@@ -83,9 +83,9 @@ func TestExamine_Table(t *testing.T) { // E4 E5
 	}
 }
 
-// A run that no worker started has no effect of its own, but the doubt about an earlier run must
-// carry over to the next.
-func TestExamine_PreservesEarlierUnknownEffect(t *testing.T) { // E4 W1
+// A run that no worker started has no effect of its own. But if an earlier run's effect is unknown, this run's
+// failure must report an unknown effect too (orchestrator/E4, worker/W1).
+func TestExamine_PreservesEarlierUnknownEffect(t *testing.T) {
 	s := situation{status: claim.StatusFailed, samePayload: true, recordedKey: true, starts: 2, notBefore: present, window: future, unknown: true}
 	earlier := s.claim()
 	earlier.Run = 1
@@ -97,8 +97,8 @@ func TestExamine_PreservesEarlierUnknownEffect(t *testing.T) { // E4 W1
 	}
 }
 
-// The results of finished steps are a partial effect, even without a pending call.
-func TestExamine_FinishedStepsAreAnEffect(t *testing.T) { // E4
+// The results of finished steps are a partial effect, even without a pending call (orchestrator/E4).
+func TestExamine_FinishedStepsAreAnEffect(t *testing.T) {
 	s := situation{status: claim.StatusInProgress, samePayload: true, age: pastMargin, starts: 2, notBefore: present, window: future}
 	c := s.claim()
 	c.Steps = journal.Steps{"customer": {Ref: "/customers/7"}}
@@ -107,7 +107,9 @@ func TestExamine_FinishedStepsAreAnEffect(t *testing.T) { // E4
 	}
 }
 
-func TestCancel_StopsEveryUnfinishedClaim(t *testing.T) { // C12 C13 E8
+// After a cancel, no claim authorises another call, and its effect is none only if no call can be applied
+// (claim/C12, C13, orchestrator/E8).
+func TestCancel_StopsEveryUnfinishedClaim(t *testing.T) {
 	const live, expired = 305 * time.Second, 306 * time.Second
 	clean := func(c *claim.Claim) { c.Pending.Unrecorded = 0 }
 	for name, test := range map[string]struct {
@@ -142,8 +144,8 @@ func TestCancel_StopsEveryUnfinishedClaim(t *testing.T) { // C12 C13 E8
 	}
 }
 
-// The orchestrator's write fences a running worker, as a takeover would.
-func TestExamine_FencesHolder(t *testing.T) { // C4 E4
+// The orchestrator's write fences a running worker, as a takeover would (claim/C4, orchestrator/E4).
+func TestExamine_FencesHolder(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task())
 		w.hub.Isolate("worker-1")
@@ -162,8 +164,8 @@ func TestExamine_FencesHolder(t *testing.T) { // C4 E4
 	})
 }
 
-// A lost response must not cause a second write.
-func TestExamine_WritesOnceDespiteLostResponse(t *testing.T) { // C9 C10 E4
+// A lost response must not cause a second write (claim/C9, C10, orchestrator/E4).
+func TestExamine_WritesOnceDespiteLostResponse(t *testing.T) {
 	for _, fault := range []control.Rule{
 		{When: "after", Do: "drop", Times: 1}, {Do: "drop", Times: 1}, {When: "after", Do: "answer", Status: http.StatusServiceUnavailable, Times: 1}, {Do: "answer", Status: http.StatusConflict, Times: 1},
 	} {
@@ -179,7 +181,8 @@ func TestExamine_WritesOnceDespiteLostResponse(t *testing.T) { // C9 C10 E4
 	}
 }
 
-func TestResolve_CompletesFailedClaimOnce(t *testing.T) { // E7
+// An operator's resolve completes a failed claim only once (orchestrator/E7).
+func TestResolve_CompletesFailedClaimOnce(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task())
 		if _, err := lease.Fail(t.Context(), journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown}); err != nil {

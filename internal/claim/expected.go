@@ -5,8 +5,9 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// Expected describes the value of the signal that the workflow waits for, or else of the step that
-// a resolve applies to. It is nil if the claim records no example. c may be nil.
+// Expected returns an example of the JSON value that an operator can supply: the value of the signal that the
+// workflow waits for, or else the result of the step to resolve. It returns nil if the claim records no example. c
+// may be nil.
 func (c *Claim) Expected() *wire.Expected {
 	if c == nil || c.Status != StatusInProgress && c.Status != StatusFailed {
 		return nil

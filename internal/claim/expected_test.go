@@ -7,7 +7,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestResolve_RejectsAGuessedValue(t *testing.T) { // C26
+// Unless it is forced, a resolve rejects a value that sets no field of the step's recorded example (claim/C26).
+func TestResolve_RejectsAGuessedValue(t *testing.T) {
 	failed := Claim{ID: "t", Status: StatusFailed, Run: 1, Journal: journal.Journal{
 		Plan:    journal.Plan{Idempotent: true, Steps: []journal.PlannedStep{{Name: "pay", Expects: journal.Example{JSON: `{"id":""}`}}, {Name: "ship"}}},
 		Failure: &journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown},
@@ -22,7 +23,7 @@ func TestResolve_RejectsAGuessedValue(t *testing.T) { // C26
 		{value: `{"id": ""}`},
 		{value: `{"id":""}`, force: true, write: true},
 		{value: `{"paymentId":"1"}`, force: true, write: true},
-		{value: `{"paymentId":"1"}`, all: true, write: true}, // no step reads it
+		{value: `{"paymentId":"1"}`, all: true, write: true}, // with all, no later step runs that could read the value
 	} {
 		r := ResolveRequest{Run: 1, Ref: "p1", Value: []byte(test.value), Force: test.force, All: test.all}
 		if _, write, err := Resolve(failed, r, "", Policy{}); write != test.write || (err == nil) != test.write {

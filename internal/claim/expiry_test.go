@@ -11,7 +11,8 @@ import (
 	"oneeffect/internal/claim"
 )
 
-func TestLease_ExpiresBeforeTakeover(t *testing.T) { // C5
+// A holder that cannot renew stops trusting its lease before another worker may take over (claim/C5).
+func TestLease_ExpiresBeforeTakeover(t *testing.T) {
 	for says, fault := range map[string]control.Rule{
 		"Cosmos DB does not respond":   {Do: "silence"},
 		"the connection breaks":        {Do: "drop"},
@@ -49,7 +50,8 @@ func TestLease_ExpiresBeforeTakeover(t *testing.T) { // C5
 	}
 }
 
-func TestLease_CountsFromBeforeSend(t *testing.T) { // C5
+// A lease counts from before its write was sent, however slow the request or the response is (claim/C5).
+func TestLease_CountsFromBeforeSend(t *testing.T) {
 	const slow = 8 * time.Second
 	for _, when := range []string{"before", "after"} {
 		for _, write := range []string{"create", "replace"} {
@@ -59,7 +61,7 @@ func TestLease_CountsFromBeforeSend(t *testing.T) { // C5
 					sent := time.Now()
 					lease := w.acquire(w.manager("worker-1"), task())
 					if write == "replace" {
-						time.Sleep(100*time.Second + slow + time.Second) // one renewal
+						time.Sleep(100*time.Second + slow + time.Second) // wait for one renewal
 						sent = sent.Add(100 * time.Second)
 					}
 					if left, want := lease.Remaining(), validity-time.Since(sent); left != want {
@@ -76,7 +78,8 @@ func TestLease_CountsFromBeforeSend(t *testing.T) { // C5
 	}
 }
 
-func TestLease_RetriesFailedRenewal(t *testing.T) { // C5
+// A failed renewal is retried while the lease is still valid (claim/C5).
+func TestLease_RetriesFailedRenewal(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task())
 		rule := w.arm(control.Rule{Match: control.Match{Client: "worker-1"}, Do: "silence"})
@@ -111,9 +114,9 @@ func TestLease_WaitsAfterRejectedRenewal(t *testing.T) {
 	})
 }
 
-// An expired lease is not revived even if no worker has taken over, because the handler's context
-// was cancelled.
-func TestLease_IsNotRevived(t *testing.T) { // C5
+// An expired lease is not revived even if no worker has taken over, because the handler's context was cancelled
+// (claim/C5).
+func TestLease_IsNotRevived(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task())
 		rule := w.arm(control.Rule{Match: control.Match{Client: "worker-1"}, Do: "drop"})
@@ -133,8 +136,8 @@ func TestLease_IsNotRevived(t *testing.T) { // C5
 	})
 }
 
-// A result is worth storing as long as no other worker has taken over.
-func TestLease_StoresResultAfterExpiry(t *testing.T) { // C4, C5
+// A result is worth storing as long as no other worker has taken over (claim/C4, C5).
+func TestLease_StoresResultAfterExpiry(t *testing.T) {
 	for _, write := range writes[2:] {
 		t.Run(write.says, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, w *env) {
@@ -153,7 +156,8 @@ func TestLease_StoresResultAfterExpiry(t *testing.T) { // C4, C5
 	}
 }
 
-func TestLease_Ensure(t *testing.T) { // C5
+// Ensure renews the lease only if less than the needed time remains (claim/C5).
+func TestLease_Ensure(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task())
 		time.Sleep(50 * time.Second)
@@ -172,8 +176,8 @@ func TestLease_Ensure(t *testing.T) { // C5
 	})
 }
 
-// A write that needs a valid lease is cancelled when the lease expires.
-func TestStartCall_StopsWhenLeaseExpires(t *testing.T) { // C5
+// A write that needs a valid lease is cancelled when the lease expires (claim/C5).
+func TestStartCall_StopsWhenLeaseExpires(t *testing.T) {
 	for _, write := range writes[:2] {
 		t.Run(write.says, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, w *env) {

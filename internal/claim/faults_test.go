@@ -57,9 +57,9 @@ func (r *observer) completes() {
 	r.completed++
 }
 
-// Workers compete for one claim while responses are lost, and requests are dropped, delayed or
-// applied late. A seed fixes the faults, but not the order in which the workers run.
-func TestFaults_NeverGiveTwoHolders(t *testing.T) { // C1, C2, C3, C5, C9
+// Workers compete for one claim while responses are lost, and requests are dropped, delayed or applied late. A
+// seed fixes the faults, but not the order in which the workers run (claim/C1, C2, C3, C5, C9).
+func TestFaults_NeverGiveTwoHolders(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			withEnv(t, func(t *testing.T, w *env) {
@@ -98,7 +98,8 @@ func (r *observer) worker(ctx context.Context, d *claim.Manager, name string, ra
 		case v.Kind == claim.Completed:
 			return
 		case v.Kind == claim.Busy:
-			time.Sleep(min(v.Wait, time.Duration(random.Int64N(int64(20*time.Second))))) // too early, which must not succeed
+			// Retry before the lease has expired, to check that an early request does not acquire the claim.
+			time.Sleep(min(v.Wait, time.Duration(random.Int64N(int64(20*time.Second)))))
 		case v.Kind == claim.Acquired:
 			r.work(ctx, lease, name, random)
 		default:
@@ -114,7 +115,7 @@ func (r *observer) work(ctx context.Context, lease *claim.Lease, name string, ra
 	defer lease.Close()
 	r.startWork(name, lease.Claim().Fence)
 	end := random.IntN(4)
-	if end == 0 { // it writes nothing more, but works while its lease is valid
+	if end == 0 { // the worker is cut off from Cosmos DB, and keeps working until its lease expires
 		time.Sleep(time.Duration(random.Int64N(int64(2 * time.Minute))))
 		r.hub.Isolate(name)
 		<-lease.Context().Done()

@@ -12,7 +12,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestFence_RejectsEveryWriteAfterTakeover(t *testing.T) { // C4
+// After a takeover, every write of the former holder fails with ErrFenced (claim/C4).
+func TestFence_RejectsEveryWriteAfterTakeover(t *testing.T) {
 	for _, write := range writes {
 		t.Run(write.says, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, w *env) {
@@ -44,8 +45,9 @@ func TestFence_RejectsEveryWriteAfterTakeover(t *testing.T) { // C4
 	}
 }
 
-// The claim may have been taken over, finished or deleted.
-func TestFence_AppliesInEveryLaterState(t *testing.T) { // C4, C9
+// A former holder's write is rejected whether the claim has since been taken over, finished or deleted (claim/C4,
+// C9).
+func TestFence_AppliesInEveryLaterState(t *testing.T) {
 	for says, meanwhile := range map[string]func(t *testing.T, w *env, owner *claim.Lease){
 		"a takeover": func(*testing.T, *env, *claim.Lease) {},
 		"a completion": func(t *testing.T, _ *env, owner *claim.Lease) {
@@ -92,13 +94,14 @@ func TestFence_AppliesInEveryLaterState(t *testing.T) { // C4, C9
 	}
 }
 
-func TestFence_StopsRenewals(t *testing.T) { // C4
+// A renewal that finds a newer holder cancels the lease's context with ErrFenced (claim/C4).
+func TestFence_StopsRenewals(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		stalled := w.acquire(w.manager("worker-1"), task())
 		w.hub.Jump(10 * time.Minute)
 		w.acquire(w.manager("worker-2"), task(again))
 		w.resetRequests()
-		time.Sleep(100*time.Second + 500*time.Millisecond) // its next renewal
+		time.Sleep(100*time.Second + 500*time.Millisecond) // wait for worker-1's next renewal
 		w.wantRequests("worker-1", "replace 412", "read 200")
 		if cause := context.Cause(stalled.Context()); !errors.Is(cause, claim.ErrFenced) {
 			t.Errorf("its context ended with %v, want ErrFenced", cause)

@@ -13,9 +13,9 @@ type Attempt = wire.Attempt
 const (
 	EndCompleted = "completed"
 	EndReleased  = "released"
-	EndExpired   = "lease expired" // and the claim was taken over
+	EndExpired   = "lease expired" // recorded by the process that took over the claim
 	EndCancelled = "cancelled"
-	EndResolved  = "resolved" // by an operator; no worker ran this attempt
+	EndResolved  = "resolved" // an operator resolved the task; no worker ran this attempt
 	EndFailed    = "failed: " // followed by the reason
 )
 
@@ -41,7 +41,8 @@ func (c *Claim) AttemptNumber() int {
 	return int(c.Fence)
 }
 
-// MaxWorkflowCalls limits the requests that one attempt of a workflow lists to the newest.
+// MaxWorkflowCalls is how many downstream requests the history lists for one attempt of a workflow. Older requests
+// are dropped.
 const MaxWorkflowCalls = 8
 
 // addAttempt and endAttempt copy the history, because other copies of the claim share it.

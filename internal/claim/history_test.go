@@ -20,7 +20,7 @@ type history struct {
 	current *claim.Claim
 	at      time.Time // of the last write
 
-	asserted bool // by the last request
+	asserted bool // the last request asserted that nothing was applied
 }
 
 // Every write of a random history is checked against the invariants that need no clock.

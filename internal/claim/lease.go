@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The causes of a lease's context, and the errors of its writes.
+// A lease's writes return these errors, and its context is cancelled with one of them as the cause.
 var (
 	// ErrLost means that the lease may have expired, so its holder must make no more calls.
 	ErrLost = errors.New("lease lost")
@@ -36,19 +36,19 @@ type Lease struct {
 	writer  chan struct{} // holds a token between writes; a writer takes it, and Close keeps it
 	closing chan struct{} // closed by Close
 	closer  atomic.Bool   // set by the first call of Close
-	closed  chan struct{} // closed when that call returns
+	closed  chan struct{} // closed when the first call of Close returns
 
 	mu        sync.Mutex
 	claim     Claim       // as last written or read; changed only with the writer token
-	etag      ETag        // of that version; used only with the writer token
-	renewedAt Reading     // before the last successful write was sent
+	etag      ETag        // the ETag of claim; used only with the writer token
+	renewedAt Reading     // the time just before the last successful write was sent
 	expiry    *time.Timer // checks whether the lease is still valid
 	renewal   *time.Timer // reset only with the writer token
 
 	calling  bool         // StartCall authorised a non-idempotent call, and it was not withdrawn
-	calls    []CallRecord // of this attempt; saved with every write
+	calls    []CallRecord // this attempt's downstream requests; saved with every write
 	staged   []stagedChange
-	view     *Claim // claim with the staged changes applied so far; nil after claim has changed
+	view     *Claim // caches claim with the staged changes applied; reset to nil when claim changes
 	warning  string
 	deadline time.Time
 	onCancel func()
@@ -78,7 +78,7 @@ func (l *Lease) period() time.Duration { return cmp.Or(l.manager.Renewal, l.mana
 // Context is cancelled with ErrLost when the lease expires or is closed.
 func (l *Lease) Context() context.Context { return l.ctx }
 
-// Claim returns the claim as this holder last wrote or read it, with what Stage and Extend have noted.
+// Claim returns the claim as this holder last wrote or read it, plus the unsaved changes from Stage and Extend.
 func (l *Lease) Claim() Claim {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -121,7 +121,7 @@ func (l *Lease) checkExpiry() {
 // was not completed, failed or released expires.
 func (l *Lease) Close() {
 	if l.closer.Swap(true) {
-		<-l.closed // waiting in a sync.Once would stop virtual time
+		<-l.closed // a channel, because blocking in a sync.Once would stop the clock of testing/synctest
 		return
 	}
 	defer close(l.closed)
@@ -133,7 +133,7 @@ func (l *Lease) Close() {
 	l.manager.leave(l.claim.ID)
 }
 
-// Renew writes the claim, and so learns of a cancel request.
+// Renew extends the lease by writing the claim. The write also reveals a cancel request, if one was stored.
 func (l *Lease) Renew(ctx context.Context) error { return l.writeWhileValid(ctx, func(*Claim) {}) }
 
 // Ensure renews the lease if less than need remains.
@@ -195,7 +195,7 @@ func (l *Lease) OnCancel(f func()) {
 	l.notifyCancel()
 }
 
-// notifyCancel requires l.mu.
+// notifyCancel calls the function from OnCancel, once, if the claim has a cancel request. The caller holds l.mu.
 func (l *Lease) notifyCancel() {
 	if l.claim.CancelRequested && l.onCancel != nil {
 		l.onCancel()
@@ -208,7 +208,9 @@ func (l *Lease) Record(call CallRecord, warning string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.calls, l.warning = append(l.calls, call), cmp.Or(warning, l.warning)
-	if l.claim.Workflow != nil { // its journal lists the steps, and every write pays for this list
+	// A workflow retains only its newest calls. Its journal already lists the steps, and a longer claim makes
+	// every write cost more.
+	if l.claim.Workflow != nil {
 		l.calls = l.calls[max(len(l.calls)-MaxWorkflowCalls, 0):]
 	}
 }
@@ -250,10 +252,14 @@ func (l *Lease) Fail(ctx context.Context, f journal.Failure) (State, error) {
 	return l.state(Failed), nil
 }
 
-// Release gives up the claim after the handler has returned. After an authorised
-// non-idempotent call, it does so only for a poll or a lookup. The stored CallStarted
-// cannot decide that, because an unconfirmed write may have set it. The state is Acquired if
-// the write found the signal that the workflow was about to wait for.
+// Release gives up the claim after the handler has returned.
+//
+// Once StartCall has authorised a non-idempotent call, Release fails unless the task will wait for a poll or a
+// lookup. It checks l.calling for that, not the stored CallStarted: an unconfirmed write may have set CallStarted
+// although no call followed.
+//
+// If the write finds the signal that the workflow was about to wait for, the caller keeps the claim, and the
+// returned state is Acquired.
 func (l *Lease) Release(ctx context.Context, p journal.Pause) (State, error) {
 	l.mu.Lock()
 	calling := l.calling

@@ -19,13 +19,13 @@ import (
 // validity is how long a holder relies on its lease after sending a write.
 const validity = 290 * time.Second
 
-// aMinute passes before most writes here, so that Ensure has to renew.
+// aMinute is how long most of these tests wait before a write, so that Lease.Ensure has to renew the lease.
 const aMinute = time.Minute
 
 // writes are all the writes of a holder, each with a check of the stored claim.
 var writes = []struct {
 	says    string
-	body    map[string]any // distinguishes its request from others
+	body    map[string]any // fields of the request body by which a fault rule recognises this write
 	write   func(t *testing.T, ctx context.Context, l *claim.Lease) error
 	current func(c claim.Claim) bool
 }{
@@ -113,7 +113,8 @@ func TestLease_EachWriteIsOneRequest(t *testing.T) {
 	}
 }
 
-func TestLease_RenewsWhileHeld(t *testing.T) { // C1, C5
+// A lease renews itself in the background, so no other worker can take over (claim/C1, C5).
+func TestLease_RenewsWhileHeld(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task())
 		first := lease.Claim()
@@ -137,8 +138,9 @@ func TestLease_RenewsWhileHeld(t *testing.T) { // C1, C5
 	})
 }
 
-// Slow responses must not stretch the period, because the lease does not grow.
-func TestLease_RenewalPeriodCountsFromSend(t *testing.T) { // C5
+// The renewal period counts from when a write was sent, as the lease does. A slow response must not delay the next
+// renewal (claim/C5).
+func TestLease_RenewalPeriodCountsFromSend(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		w.acquire(w.manager("worker-1"), task())
 		w.arm(control.Rule{Match: match(nil), When: "after", Do: "delay", Delay: control.Duration(9 * time.Second)})
@@ -180,7 +182,8 @@ func TestLease_AnyWriteRenews(t *testing.T) {
 	})
 }
 
-func TestLease_FinishedClaimIsNotRenewed(t *testing.T) { // C2
+// Renewals stop once the holder has written the end of its attempt (claim/C2).
+func TestLease_FinishedClaimIsNotRenewed(t *testing.T) {
 	for _, write := range writes[3:] {
 		t.Run(write.says, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, w *env) {
@@ -198,7 +201,8 @@ func TestLease_FinishedClaimIsNotRenewed(t *testing.T) { // C2
 	}
 }
 
-func TestStartCall_RequiresConfirmedWrite(t *testing.T) { // C9
+// StartCall authorises no call while its write is unconfirmed, even if the write was applied (claim/C9).
+func TestStartCall_RequiresConfirmedWrite(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task(withoutKey))
 		held := w.arm(control.Rule{Match: match(map[string]any{"/callStarted": true}), When: "after", Do: "hold", Times: 1})
@@ -248,9 +252,9 @@ func TestRelease_RejectedAfterAuthorisedCall(t *testing.T) {
 	})
 }
 
-// The response to StartCall was lost, so no call was made. Release clears callStarted whether or
-// not it was stored, and also if the response to WithdrawCall was lost.
-func TestRelease_ClearsUnconfirmedCallStarted(t *testing.T) { // C9
+// The response to StartCall was lost, so no call was made. Release clears callStarted whether or not it was
+// stored, and also if the response to WithdrawCall was lost (claim/C9).
+func TestRelease_ClearsUnconfirmedCallStarted(t *testing.T) {
 	starting := func(t *testing.T, w *env, l *claim.Lease) {
 		held := w.arm(control.Rule{Match: match(map[string]any{"/callStarted": true}), When: "after", Do: "hold", Times: 1})
 		ctx, cancel := context.WithCancel(t.Context())
@@ -300,7 +304,8 @@ func TestRelease_ClearsUnconfirmedCallStarted(t *testing.T) { // C9
 	}
 }
 
-func TestRelease_ClaimIsDueAtNotBefore(t *testing.T) { // C3, C8
+// A released claim can be acquired again at notBefore, with a larger fence (claim/C3, C8).
+func TestRelease_ClaimIsDueAtNotBefore(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		first := w.acquire(w.manager("worker-1"), task())
 		notBefore := time.Now().Add(2 * time.Minute)
@@ -321,7 +326,8 @@ func TestRelease_ClaimIsDueAtNotBefore(t *testing.T) { // C3, C8
 	})
 }
 
-func TestRelease_RefundsStart(t *testing.T) { // C8
+// An attempt that releases the claim does not count towards MaxStarts (claim/C8).
+func TestRelease_RefundsStart(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		d := w.manager("worker-1")
 		for round := range 3 * policy.MaxStarts {
@@ -337,7 +343,8 @@ func TestRelease_RefundsStart(t *testing.T) { // C8
 	})
 }
 
-func TestAcquire_FailsAfterMaxAttempts(t *testing.T) { // C8
+// A task whose workers keep crashing fails after MaxStarts starts (claim/C8).
+func TestAcquire_FailsAfterMaxAttempts(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		for n := range policy.MaxStarts {
 			w.acquire(w.manager(fmt.Sprintf("worker-%d", n)), task(again)).Close() // as after a crash
@@ -375,7 +382,7 @@ func TestClose_CancelsRenewal(t *testing.T) {
 				}
 				w.wantVersion(before)
 				if late {
-					w.release(renewal, "go") // applied after all: the lease lasts longer, then expires
+					w.release(renewal, "go") // the renewal is applied after Close, which only delays the lease's expiry
 				}
 				w.hub.Jump(10 * time.Minute)
 				if c := w.acquire(d, task(again)).Claim(); c.Fence != 2 {

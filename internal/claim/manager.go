@@ -31,7 +31,7 @@ type Manager struct {
 	running map[string]chan struct{} // ids in use in this process; closed when one becomes free
 }
 
-// maxRounds limits the lost races and lost responses of one decision.
+// maxRounds limits how often a Manager tries one decision, after write conflicts or failed requests.
 const maxRounds = 8
 
 // Acquire requests a claim. Only the state Acquired comes with a Lease, which the caller
@@ -114,7 +114,7 @@ type acquirer struct {
 	owner   string // new for each Acquire (C9)
 	record  Record
 
-	sent Reading // before the first write: the lease is counted from here (C5)
+	sent Reading // the time just before the first write, from which the lease is counted (C5)
 	etag ETag    // of the acquired claim
 }
 
@@ -122,7 +122,8 @@ func (a *acquirer) run(ctx context.Context) (State, error) {
 	var current *Stored
 	var conflicted ETag
 	var last error
-	// A first delivery skips the read, unless its create could outlive notAfter.
+	// A first delivery tries to create the claim without reading it. A message past its notAfter may not create a
+	// claim, so it must read whether one exists.
 	readFirst := a.req.ReadFirst || a.req.Resumes || a.req.Now().After(a.req.NotAfter)
 	for round := range maxRounds {
 		if last != nil {
@@ -133,7 +134,8 @@ func (a *acquirer) run(ctx context.Context) (State, error) {
 		if readFirst || round > 0 {
 			existed := errors.Is(last, message.ErrExists)
 			if current, last = a.manager.readFor(ctx, a.record, &a.req); last == nil && current == nil && existed {
-				last = fmt.Errorf("%w: %w", message.ErrExists, message.ErrNotFound) // a lagging replica
+				// The create found a claim, but the read did not, so the replica lags.
+				last = fmt.Errorf("%w: %w", message.ErrExists, message.ErrNotFound)
 			}
 			if errors.Is(last, message.ErrRefused) {
 				return State{}, fmt.Errorf("read claim %s: %w", a.req.ID, last)
@@ -149,7 +151,7 @@ func (a *acquirer) run(ctx context.Context) (State, error) {
 		old, age := current.claim()
 		next, state, write := Acquire(old, age, a.req, a.owner, a.manager.Policy)
 		if err := a.manager.permitsRepair(ctx, old, &next); errors.Is(err, message.ErrUpgradeRequired) {
-			a.req.Repair = nil // the payload is then a conflict
+			a.req.Repair = nil // without the repair, the new payload is rejected as a reused key
 			next, state, write = Acquire(old, age, a.req, a.owner, a.manager.Policy)
 		} else if err != nil {
 			return State{}, fmt.Errorf("acquire claim %s: %w", a.req.ID, err)
@@ -158,8 +160,8 @@ func (a *acquirer) run(ctx context.Context) (State, error) {
 			return state, nil
 		}
 		if current != nil && current.ETag == conflicted {
-			// A lagging replica returned the version that a write has found outdated. It hides
-			// another worker's write, so the claim is busy, and another read would only spin.
+			// A write has already conflicted with this ETag, so a lagging replica has returned an outdated claim. Another
+			// worker has written since, so report Busy instead of reading in a loop.
 			return State{Kind: Busy, Wait: clockResolution, Claim: current.Claim}, nil
 		}
 		if a.sent.Wall.IsZero() {
@@ -193,8 +195,9 @@ func (m *Manager) Read(ctx context.Context, id string) (*Claim, error) {
 	return current, nil
 }
 
-// update carries out a decision of the orchestrator or an operator. It needs no read-back:
-// after a lost response it decides again, and each such decision leaves its own result alone.
+// update reads a claim, calls decide, and writes the result, for the orchestrator or an operator. After a lost
+// response it simply reads and decides again. That is safe because no decide function changes a claim that already
+// has its change.
 func (m *Manager) update(ctx context.Context, id string, decide func(current *Claim, age time.Duration, owner string) (Claim, bool, error)) (Claim, error) {
 	record, owner := m.Store.Record(id), m.Process+"/"+Nonce()
 	var last error

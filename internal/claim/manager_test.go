@@ -16,7 +16,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestManager_FirstDeliveryCreatesWithoutRead(t *testing.T) { // C1, C3
+// A first delivery acquires the claim with one create, at fence 1 (claim/C1, C3).
+func TestManager_FirstDeliveryCreatesWithoutRead(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		d := w.manager("worker-1")
 		lease := w.acquire(d, task())
@@ -53,7 +54,8 @@ func TestManager_CreatesNothingPastNotAfter(t *testing.T) {
 	})
 }
 
-func TestManager_LeasedClaimIsBusy(t *testing.T) { // C1
+// No other worker acquires a claim while its lease is valid (claim/C1).
+func TestManager_LeasedClaimIsBusy(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		w.acquire(w.manager("worker-1"), task())
 		before := w.stored()
@@ -66,7 +68,8 @@ func TestManager_LeasedClaimIsBusy(t *testing.T) { // C1
 	})
 }
 
-func TestManager_TakesOverExpiredLease(t *testing.T) { // C1, C3, C6
+// Another worker takes over an expired lease, with a larger fence (claim/C1, C3, C6).
+func TestManager_TakesOverExpiredLease(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		first := w.acquire(w.manager("worker-1"), task())
 		w.hub.Isolate("worker-1")
@@ -74,7 +77,8 @@ func TestManager_TakesOverExpiredLease(t *testing.T) { // C1, C3, C6
 		v := w.notAcquired(second, task(again))
 		time.Sleep(v.Wait)
 		if context.Cause(first.Context()) == nil {
-			t.Error("the claim can be acquired while its owner still relies on its lease") // C5
+			// A holder must stop trusting its lease before another worker may take over (claim/C5).
+			t.Error("the claim can be acquired while its owner still relies on its lease")
 		}
 		lease := w.acquire(second, task(again))
 		if c := lease.Claim(); c.Fence != 2 || c.Starts != 2 || len(c.Attempts) != 2 || c.Attempts[0].End != "lease expired" {
@@ -84,8 +88,8 @@ func TestManager_TakesOverExpiredLease(t *testing.T) { // C1, C3, C6
 	})
 }
 
-// Only the clock of Cosmos DB jumps here.
-func TestManager_MeasuresAgeByServerClock(t *testing.T) { // C6
+// Only the clock of Cosmos DB jumps in this test, and that alone decides when the lease has expired (claim/C6).
+func TestManager_MeasuresAgeByServerClock(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		first := w.acquire(w.manager("worker-1"), task())
 		second := w.manager("worker-2")
@@ -104,7 +108,8 @@ func TestManager_MeasuresAgeByServerClock(t *testing.T) { // C6
 	})
 }
 
-func TestManager_NegativeAgeIsNotExpired(t *testing.T) { // C6
+// A lease does not count as expired after the clock of Cosmos DB is set back (claim/C6).
+func TestManager_NegativeAgeIsNotExpired(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		first := w.acquire(w.manager("worker-1"), task())
 		first.Close()
@@ -116,7 +121,8 @@ func TestManager_NegativeAgeIsNotExpired(t *testing.T) { // C6
 	})
 }
 
-func TestManager_RejectsOtherPayloadWithoutWrite(t *testing.T) { // C7
+// The same key with another payload is rejected, and the claim is not written (claim/C7).
+func TestManager_RejectsOtherPayloadWithoutWrite(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task())
 		other := task(func(a *claim.Request) { a.Fingerprint = "sha256:other" })
@@ -138,7 +144,8 @@ func TestManager_RejectsOtherPayloadWithoutWrite(t *testing.T) { // C7
 	})
 }
 
-func TestManager_CompletedClaimNeverChanges(t *testing.T) { // C2, C10
+// A completed claim is never acquired or written again (claim/C2, C10).
+func TestManager_CompletedClaimNeverChanges(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task())
 		if _, err := lease.Complete(t.Context(), done(t)); err != nil {
@@ -157,7 +164,9 @@ func TestManager_CompletedClaimNeverChanges(t *testing.T) { // C2, C10
 	})
 }
 
-func TestManager_FailsStartedCallOnce(t *testing.T) { // C10
+// After a non-idempotent call has started, a takeover marks the claim FAILED. Later deliveries only read it
+// (claim/C10).
+func TestManager_FailsStartedCallOnce(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		first := w.acquire(w.manager("worker-1"), task(withoutKey))
 		if err := first.StartCall(t.Context()); err != nil {
@@ -178,7 +187,8 @@ func TestManager_FailsStartedCallOnce(t *testing.T) { // C10
 	})
 }
 
-func TestManager_OneOfManyAcquires(t *testing.T) { // C1, C3
+// Of several workers that request a claim at once, exactly one acquires it (claim/C1, C3).
+func TestManager_OneOfManyAcquires(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		req := func(says string, fence int64, change func(*claim.Request)) {
 			var mu sync.Mutex
@@ -204,7 +214,7 @@ func TestManager_OneOfManyAcquires(t *testing.T) { // C1, C3
 			if len(acquired) != 1 {
 				t.Fatalf("%s: acquired %d times", says, len(acquired))
 			}
-			acquired[0].Close() // it writes nothing more
+			acquired[0].Close() // stop the winner's renewals
 			if c := w.stored().Claim; c.Fence != fence || c.Owner != acquired[0].Claim().Owner {
 				t.Errorf("%s: %+v is stored", says, c)
 			}
@@ -216,7 +226,8 @@ func TestManager_OneOfManyAcquires(t *testing.T) { // C1, C3
 	})
 }
 
-func TestManager_DuplicateInProcessIsBusy(t *testing.T) { // C1
+// A second delivery in the holder's own process does not acquire the claim (claim/C1).
+func TestManager_DuplicateInProcessIsBusy(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		d := w.manager("worker-1")
 		lease := w.acquire(d, task())
@@ -307,9 +318,9 @@ func TestManager_DoesNotMissAnAcquisitionAtLaggingReplica(t *testing.T) {
 	}
 }
 
-// A replica keeps returning an expired claim that another worker has taken over. Retrying the
-// takeover would spin.
-func TestManager_ReplicaBehindTakeoverIsBusy(t *testing.T) { // C6
+// A replica keeps returning an expired claim that another worker has taken over. Retrying the takeover would spin
+// (claim/C6).
+func TestManager_ReplicaBehindTakeoverIsBusy(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		w.acquire(w.manager("worker-0"), task()).Close()
 		w.hub.Jump(10 * time.Minute)
@@ -326,7 +337,8 @@ func TestManager_ReplicaBehindTakeoverIsBusy(t *testing.T) { // C6
 	})
 }
 
-func TestManager_DecidesAgainAfterConflict(t *testing.T) { // C1
+// A worker whose takeover conflicts with another write reads the claim and decides again (claim/C1).
+func TestManager_DecidesAgainAfterConflict(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		req := w.prepared(true)
 		hold := w.arm(control.Rule{Match: control.Match{Operation: "replace", Client: "worker-1"}, Do: "hold", Times: 1})

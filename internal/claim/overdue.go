@@ -14,11 +14,12 @@ import (
 // recreates its dead letter.
 
 const (
-	// OverdueAfter is how late a message must be to count as lost. It is three times the longest
-	// delay that a worker does not record in the claim.
+	// OverdueAfter is how late a message must be to count as lost. A worker may postpone a message without recording
+	// that in the claim, and OverdueAfter is three times the longest such delay.
 	OverdueAfter = 15 * time.Minute
-	// maxBacklog limits how long a backlog or a held-back type explains a late message. A message that
-	// blocks its session, or a rate limit that is always reached, must not hide a lost one for ever.
+	// maxBacklog limits how long a message counts as merely late because its queue has a backlog, or because workers
+	// defer its task type. Otherwise a blocked session, or a rate limit that is always reached, would hide a lost
+	// message for ever.
 	maxBacklog = 24 * time.Hour
 
 	// WaitDiscarded is the reason for waiting after an operator has discarded the task's message.
@@ -31,11 +32,11 @@ type Circumstances struct {
 	Types        typestate.States
 	Backlog      time.Time // since when the oldest message of the source has waited; zero if none does
 	DeadLettered bool      // the task's message is in a dead-letter queue
-	AllRead      bool      // DeadLettered accounts for every dead letter; otherwise no FAILED claim is overdue
+	AllRead      bool      // the whole dead-letter queue was read; if not, no FAILED claim counts as overdue
 }
 
-// Overdue reports whether the message of a task of an existing queue should long have come
-// back, or have become a dead letter, and when it was due.
+// Overdue reports whether a task of an existing queue seems to have lost its message: the message should have been
+// redelivered or dead-lettered more than OverdueAfter ago. It also returns when the message was due.
 func (s *Stored) Overdue(c Circumstances) (due time.Time, overdue bool) {
 	task := &s.Claim
 	expected := task.Status == StatusInProgress || task.Status == StatusFailed && c.AllRead
@@ -45,7 +46,7 @@ func (s *Stored) Overdue(c Circumstances) (due time.Time, overdue bool) {
 	due = c.Now.Add(-s.Age)
 	if waiting := task.WaitingFor(); waiting == nil && task.Status == StatusInProgress {
 		due = due.Add(task.lease())
-	} else if waiting != nil && waiting.Reason == WaitHandlerChanged { // its deliveries write nothing until then
+	} else if waiting != nil && waiting.Reason == WaitHandlerChanged { // deliveries write nothing during HandlerWait
 		due = due.Add(HandlerWait)
 	}
 	due = message.Latest(due, task.NotBefore)
@@ -60,9 +61,10 @@ func (s *Stored) Overdue(c Circumstances) (due time.Time, overdue bool) {
 
 // Candidates are the claims of a consumer that a search has found, such as those that may be overdue.
 type Candidates struct {
-	Circumstances // Now and Types
+	Circumstances // the search sets only Now and Types
 	Claims        []Stored
-	// Unsearched is set if the search reached its limit. Claims that were last written before it may be missing.
+	// Unsearched is set if the search reached its limit. Claims whose last write precedes this time may be missing
+	// from Claims.
 	Unsearched time.Time
 }
 
@@ -71,9 +73,10 @@ func (c *Claim) Discarded() bool {
 	return c.Waiting != nil && c.Waiting.Reason == WaitDiscarded && c.Waiting.Fence == c.Fence
 }
 
-// Discard notes that an operator has discarded the message of an unfinished or failed task, unless a
-// worker has acquired the claim after the given fence. The note ends with the next acquisition or resolve.
-// No release reads Waiting of a FAILED claim, and the claim keeps its time to live.
+// Discard records in Waiting that an operator has discarded the message of an unfinished or failed task. It
+// records nothing if a worker has acquired the claim after the given fence. The next acquisition or resolve ends
+// the discard. The record is safe on a FAILED claim too, because no release treats such a claim as waiting. The
+// claim's TTL is unchanged.
 func Discard(current *Claim, age time.Duration, fence int64, p Policy) (next Claim, write bool) {
 	if current == nil || current.Status != StatusInProgress && current.Status != StatusFailed || current.Fence > fence || current.leased(age, p) || current.Discarded() {
 		return Claim{}, false

@@ -7,8 +7,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// ReadPrimary is Read for a caller that will not write the claim if none exists. No conflict
-// would then reveal a lagging replica, so the primary replica decides whether one exists.
+// ReadPrimary is like Read, but the primary replica decides whether the claim exists. Use it if no write follows
+// when the claim is missing, because no write conflict would then reveal that a lagging replica served the read.
 func (m *Manager) ReadPrimary(ctx context.Context, id string) (*Claim, error) {
 	stored, err := m.readPrimary(ctx, m.Store.Record(id))
 	if err != nil {
@@ -18,8 +18,8 @@ func (m *Manager) ReadPrimary(ctx context.Context, id string) (*Claim, error) {
 	return current, nil
 }
 
-// readFor reads the claim of a request. No write follows ClaimMissing that would reveal a lagging
-// replica, so the primary replica confirms it.
+// readFor reads the claim of a request. If the request would be rejected as ClaimMissing, readFor confirms that on
+// the primary replica. The rejection writes nothing, so no conflict would reveal a stale read.
 func (m *Manager) readFor(ctx context.Context, record Record, req *Request) (*Stored, error) {
 	stored, err := m.read(ctx, record)
 	if current, _ := stored.claim(); err == nil && req.missesClaim(current) {
@@ -37,7 +37,7 @@ func (m *Manager) readPrimary(ctx context.Context, record Record) (*Stored, erro
 	}
 	stored, err := m.read(ctx, record)
 	if err == nil && stored == nil {
-		err = message.ErrTransient // it has just expired, or the replica lags
+		err = message.ErrTransient // the claim has just expired, or the replica lags
 	}
 	return stored, err
 }

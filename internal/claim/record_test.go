@@ -8,8 +8,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A status of a later version, or a badly edited claim, must be neither acquired nor published.
-func TestManager_RejectsUnknownClaimState(t *testing.T) { // C2, C10
+// A status of a later version, or a badly edited claim, must be neither acquired nor published (claim/C2, C10).
+func TestManager_RejectsUnknownClaimState(t *testing.T) {
 	for what, spoil := range map[string]func(*claim.Claim){
 		"completed without a result": func(c *claim.Claim) { c.Status = claim.StatusCompleted },
 		"failed without a reason":    func(c *claim.Claim) { c.Status = claim.StatusFailed },

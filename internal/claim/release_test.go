@@ -10,9 +10,9 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// The response to StartCall was lost, so no call was made. A renewal finds that the write was
-// applied, and the claim is still released.
-func TestRelease_AfterRenewalFoundUnconfirmedCallStarted(t *testing.T) { // C9
+// The response to StartCall was lost, so no call was made. A renewal then finds that callStarted was stored.
+// Release must succeed nevertheless (claim/C9).
+func TestRelease_AfterRenewalFoundUnconfirmedCallStarted(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task(withoutKey))
 		unread := w.arm(control.Rule{Match: control.Match{Operation: "read", Client: "worker-1"}, Do: "drop"})
@@ -24,7 +24,7 @@ func TestRelease_AfterRenewalFoundUnconfirmedCallStarted(t *testing.T) { // C9
 		}
 		w.disarm(unread)
 		w.disarm(lost)
-		time.Sleep(2 * time.Minute) // a renewal
+		time.Sleep(2 * time.Minute) // wait for a renewal
 		if !lease.Claim().Pending.CallStarted {
 			t.Fatal("the renewal has not found the write: this test shows nothing")
 		}

@@ -66,7 +66,7 @@ const unproven = -1
 // proven reports whether the journal accounts for the calls of every run.
 func (c *Claim) proven() bool { return c.Run == cmp.Or(c.ProvenRun, 1) }
 
-// enterRun moves the claim to a run that keeps its journal.
+// enterRun moves the claim to another run. If the journal accounts for all calls so far, ProvenRun advances too.
 func (c *Claim) enterRun(run int) {
 	if run != c.Run && c.proven() {
 		c.ProvenRun = run
@@ -94,7 +94,8 @@ func (r *Request) hasReplacedPayload(c *Claim) bool {
 func (a *acquisition) otherPayload(old Claim) (Claim, State, bool) {
 	req := &a.req
 	later := req.Run > old.Run
-	// Only an execution keeps a replaced payload, so on an existing queue this may be its last copy.
+	// An existing queue has no execution that stores a replaced payload, so this message may be the payload's last
+	// copy. If the repaired task has failed without an effect, the message must not be dropped.
 	stillWanted := !req.Source.HasExecution && old.Status == StatusFailed && old.Effect() == journal.EffectNone
 	switch {
 	case req.hasReplacedPayload(&old) && !later && !stillWanted:
@@ -102,7 +103,8 @@ func (a *acquisition) otherPayload(old Claim) (Claim, State, bool) {
 	case req.Repair == nil:
 	case later && a.tooOld():
 		return old, State{Kind: Rejected, Reason: message.TooOld, Claim: old}, false
-	case later && old.Status == StatusInProgress: // a repair follows a failure, so this replica lags
+	// Only a failed claim is repaired, so an IN_PROGRESS claim must come from a lagging replica.
+	case later && old.Status == StatusInProgress:
 		return old, State{Kind: Busy, Wait: clockResolution, Claim: old}, false
 	case later && old.Repairable() == nil:
 		return a.resume(a.repair(old))
@@ -133,8 +135,9 @@ func (a *acquisition) recordRepair(c *Claim, fingerprint, digits string) {
 	c.Repairs = append(slices.Clip(c.Repairs), r)
 }
 
-// endRepairedRun decides on a repaired execution whose claim was resolved, cancelled or failed
-// before a worker could store the repair. The execution waits for the result of that run.
+// endRepairedRun decides on the message of a repaired execution whose claim was resolved, cancelled or failed
+// before a worker could store the repair. The execution is waiting for the repaired run, so the message must
+// report an outcome for it.
 func (a *acquisition) endRepairedRun(old Claim) (Claim, State, bool) {
 	switch {
 	case old.Status == StatusCompleted:
@@ -153,13 +156,15 @@ func (a *acquisition) endRepairedRun(old Claim) (Claim, State, bool) {
 	return a.fail(old, failure)
 }
 
-// bringsRepair reports whether an execution's message has a repair that c can store and has not. The
-// fingerprint does not show one that only respells a number, such as 2.0 to 2, but its run does.
+// bringsRepair reports whether an execution's message has a repair that c allows and has not stored yet. It
+// compares runs, not fingerprints: a repair that only changes how a number is written, such as 2.0 to 2, has the
+// same fingerprint.
 func (r *Request) bringsRepair(c *Claim) bool {
 	return r.Source.HasExecution && r.Repair != nil && r.Repair.Run > c.RepairedIn() && r.Run > c.Run && c.Repairable() == nil
 }
 
-// permitsRepair checks the format version if next adds a repair to old, whichever way that has arrived. old may be nil.
+// permitsRepair returns an error if next has one more repair than old, and the database format is too low for
+// repairs. old may be nil.
 func (m *Manager) permitsRepair(ctx context.Context, old, next *Claim) error {
 	if m.RequireFormat == nil || len(next.Repairs) == 0 || old != nil && len(old.Repairs) == len(next.Repairs) {
 		return nil

@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// withPayload makes the request that of an existing queue's message with another payload.
+// withPayload changes a request so that it comes from an existing queue and has another payload.
 func withPayload(name string) func(*claim.Request) {
 	return func(r *claim.Request) { r.Fingerprint, r.Source = "sha256:"+name, claim.ExistingQueue }
 }
@@ -36,7 +36,9 @@ func rejectedRun(t *testing.T, c *claim.Claim, change ...func(*claim.Request)) *
 	return &next
 }
 
-func TestRepair_NeedsProofOfNoEffect(t *testing.T) { // C20
+// A payload can be replaced only if the failed claim proves that no call was applied. An assertion is no proof
+// (claim/C20).
+func TestRepair_NeedsProofOfNoEffect(t *testing.T) {
 	inDoubt := held(failedWith(message.AttemptsExhausted, journal.EffectUnknown), firstCall(requested))
 	asserted := rejectedRun(t, inDoubt, ofRun(2), withAssertion)
 	atLimit := held(failed)
@@ -74,7 +76,8 @@ func TestRepair_NeedsProofOfNoEffect(t *testing.T) { // C20
 	}
 }
 
-func TestRepair_StartsAnEmptyJournalUnderNewKeys(t *testing.T) { // C20
+// A repaired task starts with an empty journal and new idempotency keys (claim/C20).
+func TestRepair_StartsAnEmptyJournalUnderNewKeys(t *testing.T) {
 	old := held(failed, func(c *claim.Claim) {
 		c.Workflow = &journal.Workflow{Entries: []journal.Entry{{Name: "quote", Kind: journal.KindRead}, {Name: "vote", Kind: journal.KindSignal}}}
 		c.Signals = []journal.Signal{vote("consumed"), vote("waiting")}
@@ -91,8 +94,9 @@ func TestRepair_StartsAnEmptyJournalUnderNewKeys(t *testing.T) { // C20
 	}
 }
 
-// The execution was repaired in run 2, which failed before a worker saw it.
-func TestRepair_WithholdsOnlySignalsOfEarlierRuns(t *testing.T) { // C20
+// After a repair, waits ignore only the signals of runs before the repair. Here the execution was repaired in run
+// 2, which failed before a worker saw it (claim/C20).
+func TestRepair_WithholdsOnlySignalsOfEarlierRuns(t *testing.T) {
 	for run, want := range map[int]bool{1: false, 2: true, 3: true} {
 		signal := journal.Signal{ID: "1", Name: "vote", Run: run}
 		store := func(c *claim.Claim) *claim.Claim {
@@ -111,7 +115,8 @@ func TestRepair_WithholdsOnlySignalsOfEarlierRuns(t *testing.T) { // C20
 	}
 }
 
-func TestRepair_DecidesOtherMessages(t *testing.T) { // C7 C20 C21
+// After a repair, a message with the replaced payload or an unrelated payload makes no call (claim/C7, C20, C21).
+func TestRepair_DecidesOtherMessages(t *testing.T) {
 	repaired := rejectedRun(t, held(failed), ofRun(2), withPayload("new"), asRepair)
 	onQueue := func(r *claim.Request) { r.Source = claim.ExistingQueue }
 	running, partial := *repaired, *repaired
@@ -141,7 +146,9 @@ func TestRepair_DecidesOtherMessages(t *testing.T) { // C7 C20 C21
 	}
 }
 
-func TestRepair_OfAnExecutionEndsItsRunAfterAResolve(t *testing.T) { // C20
+// If a step was resolved before a worker could store the repair, the repaired run fails without a call
+// (claim/C20).
+func TestRepair_OfAnExecutionEndsItsRunAfterAResolve(t *testing.T) {
 	resolved := held(failedWith(message.StepResolved, journal.EffectPartial))
 	req := request(ofRun(2), asRepair, func(r *claim.Request) { r.Fingerprint = "sha256:new" })
 	next, s, write := claim.Acquire(resolved, 0, req, "owner", policy)
@@ -155,7 +162,9 @@ func TestRepair_OfAnExecutionEndsItsRunAfterAResolve(t *testing.T) { // C20
 	}
 }
 
-func TestResubmit_ReopensOnceAndOnlyWithoutAnAssertion(t *testing.T) { // C22
+// A dead letter that another tool resubmits reopens its task once, and only if a replay needs no assertion
+// (claim/C22).
+func TestResubmit_ReopensOnceAndOnlyWithoutAnAssertion(t *testing.T) {
 	reopened := rejectedRun(t, held(failed), ofRun(2), asResubmit)
 	for name, c := range map[string]*claim.Claim{"again": reopened, "in doubt": held(nonIdempotent, failedWith(message.OutcomeUnknown, journal.EffectUnknown))} {
 		if _, s, write := claim.Acquire(c, 0, request(ofRun(2), asResubmit), "owner", policy); s.Kind != claim.Failed || write {
@@ -164,7 +173,8 @@ func TestResubmit_ReopensOnceAndOnlyWithoutAnAssertion(t *testing.T) { // C22
 	}
 }
 
-func TestRepair_IsAConflictBelowFormat3(t *testing.T) { // C20
+// Below database format 3, a repaired payload is rejected as a reused key (claim/C20).
+func TestRepair_IsAConflictBelowFormat3(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		m, upgraded := w.manager("worker-1"), false
 		m.RequireFormat = func(_ context.Context, required int, feature string) error {
@@ -186,7 +196,7 @@ func TestRepair_IsAConflictBelowFormat3(t *testing.T) { // C20
 			})
 		}
 		fail(task())
-		fail(resubmitted(2, task().Fingerprint)) // unedited
+		fail(resubmitted(2, task().Fingerprint)) // a resubmit with the same payload needs no upgrade
 		if state := w.notAcquired(m, resubmitted(3, "sha256:edited")); state.Reason != message.IdempotencyKeyReused {
 			t.Errorf("the edit is %s %s, want a conflict", state.Kind, state.Reason)
 		}

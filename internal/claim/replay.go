@@ -15,7 +15,7 @@ type Eligibility int
 const (
 	ReplayNotFailed      Eligibility = iota
 	ReplaySafe                       // a plain replay runs and cannot cause a second effect
-	ReplayNeedsNewKey                // a plain replay would only fetch the stored rejection
+	ReplayNeedsNewKey                // under the same key, the downstream would only repeat its rejection
 	ReplayNeedsAssertion             // an operator must assert that nothing was applied
 	ReplayNeedsHandler               // a plain replay is harmless, but runs only on the previous handler
 )
@@ -59,8 +59,9 @@ func (c *Claim) StoredError() bool {
 	return c.Status == StatusFailed && c.Failure.StoredRejection && c.InDoubt()
 }
 
-// PermitsNewKey reports whether an operator may request a new key. An assertion suffices
-// only if the old key is useless, because that key also protects against a wrong assertion.
+// PermitsNewKey reports whether an operator may request a new idempotency key. If a call may have been applied,
+// the operator's assertion that it was not is enough only if the downstream repeats an error under the old key.
+// Otherwise the old key stays, because it prevents a second effect if the assertion is wrong.
 func (c *Claim) PermitsNewKey(asserted bool) bool {
 	return c.NewKeyAllowed() || asserted && c.StoredError()
 }
@@ -92,7 +93,7 @@ func reopen(old Claim, req *Request) Claim {
 	switch {
 	case req.NewKey && (old.NewKeyAllowed() || req.Asserted):
 		next.KeyRun = req.Run
-	case !req.Asserted: // the earlier calls still count
+	case !req.Asserted: // without an assertion, the new run inherits what is known about earlier calls
 		next.Pending.Accepted, next.Pending.FirstCallAt = old.Pending.Accepted, old.Pending.FirstCallAt
 		if old.InDoubt() {
 			next.Pending.Unrecorded = int(old.Fence) // any attempt so far may have applied the step

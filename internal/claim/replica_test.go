@@ -17,7 +17,8 @@ func (w *env) lagging(behind time.Duration) {
 	}
 }
 
-func TestReplica_MissingClaimIsNotAcquiredTwice(t *testing.T) { // C1 C9
+// A second worker does not acquire a claim merely because its replica does not have the claim yet (claim/C1, C9).
+func TestReplica_MissingClaimIsNotAcquiredTwice(t *testing.T) {
 	for _, first := range []bool{true, false} { // a create that conflicts, or a read that finds nothing
 		withEnv(t, func(t *testing.T, w *env) {
 			w.lagging(time.Hour)
@@ -35,9 +36,9 @@ func TestReplica_MissingClaimIsNotAcquiredTwice(t *testing.T) { // C1 C9
 	}
 }
 
-// The replica returns the lease as it was many renewals ago. The takeover fails, and its session
-// token then yields the current version.
-func TestReplica_OldLeaseIsNotTakenOver(t *testing.T) { // C6 C10
+// The replica returns the lease as it was many renewals ago. The takeover fails, and its session token then yields
+// the current version (claim/C6, C10).
+func TestReplica_OldLeaseIsNotTakenOver(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		w.lagging(20 * time.Minute)
 		lease := w.acquire(w.manager("worker-1"), task())
@@ -53,9 +54,9 @@ func TestReplica_OldLeaseIsNotTakenOver(t *testing.T) { // C6 C10
 	})
 }
 
-// The replica does not have the completion yet. The claim must not be acquired again, and the
-// result must be found.
-func TestReplica_ResultIsFound(t *testing.T) { // C2
+// The replica does not have the completion yet. The claim must not be acquired again, and the result must be found
+// (claim/C2).
+func TestReplica_ResultIsFound(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		w.lagging(20 * time.Minute)
 		lease := w.acquire(w.manager("worker-1"), task())
@@ -75,8 +76,8 @@ func TestReplica_ResultIsFound(t *testing.T) { // C2
 	})
 }
 
-// After a lost response, the session token guarantees that the read-back sees the write.
-func TestReplica_HolderReadsOwnWrites(t *testing.T) { // C9
+// After a lost response, the session token guarantees that the read-back sees the write (claim/C9).
+func TestReplica_HolderReadsOwnWrites(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		w.lagging(time.Hour)
 		lease := w.acquire(w.manager("worker-1"), task())

@@ -6,22 +6,22 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// Request is one delivery's request for a claim. Its times are broker time.
+// Request is one delivery's request for a claim. Its times are by the clock of Service Bus.
 type Request struct {
 	Identity
 	Replay
 	Handler
 	Source Source
 
-	Schedule Schedule  // ends the wait for a worker with the claim's plan
-	NotAfter time.Time // the schedule's, or a later one that a workflow's wait has put in the message
+	Schedule Schedule  // limits how long the task waits for a worker with its previous handler
+	NotAfter time.Time // Schedule.NotAfter, or a later time that a workflow's wait has put in the message
 	Resumes  bool      // the message continues a workflow or a failed run, so it never creates the claim
 	Carrier  string    // the original id of the message
-	Signals  int       // in a wake-up: the claim's SignalCount when it was sent
-	WakeUp   string    // the id of a wake-up on an existing queue
+	Signals  int       // if a signal caused this message (a wake-up): the claim's SignalCount when it was sent
+	WakeUp   string    // if a signal on an existing queue caused this message: the id of that wake-up
 
 	Now           func() time.Time
-	ReadFirst     bool          // a redelivery: a create would conflict anyway
+	ReadFirst     bool          // read before writing; set for a redelivery, whose create would conflict
 	DuplicateWait time.Duration // how long to wait for another delivery of the task in this process
 
 	Waited time.Duration // since the claim was first found busy, for display
@@ -42,22 +42,22 @@ type Replay struct {
 	Run         int
 	Asserted    bool    // an operator asserts that nothing was applied
 	NewKey      bool    // an operator requests a new idempotency key
-	Resubmitted bool    // another tool sent a dead letter again, so no operator has seen its verdict
-	Repair      *Repair // set if the payload may replace the claim's; it has the text for the history
+	Resubmitted bool    // another tool resent a dead letter, so no operator has seen whether a replay is safe
+	Repair      *Repair // set if the payload may replace the claim's payload; it is recorded in Claim.Repairs
 }
 
 // Handler is what the requesting worker's handler declares.
 type Handler struct {
-	NoHandler bool // there is none: the claim is never acquired, but records the reason
+	NoHandler bool // the worker has no handler for the type; the claim records that, and is not acquired
 	Plan      journal.Plan
 	Key       journal.KeyWindow
 	Timeout   time.Duration // of the longest call
 }
 
-// Source states what the source of a task's messages can do. The decoder sets it.
+// Source describes the queue that a task's messages come from. It is set when a message is decoded.
 type Source struct {
-	// HasReconciler means that a lost message is sent again, and that a waiting task is listed.
-	// Without one, any message may be its task's last, and HandlerWait limits a wait for a handler.
+	// HasReconciler means that the reconciler resends a lost message, and that operators can list a waiting task.
+	// Without a reconciler, any message may be its task's only message, and HandlerWait limits a wait for a handler.
 	HasReconciler bool
 	// HasExecution means that an execution starts every run, and retains every payload.
 	// Without one, the dead letter must record its claim and run.
@@ -65,14 +65,14 @@ type Source struct {
 	Expires      bool // a message's time to live ends a task that has not started
 }
 
-// The sources.
+// The two sources: the orchestrator's task queue, and an existing queue or subscription.
 var (
 	TaskQueue     = Source{HasReconciler: true, HasExecution: true}
 	ExistingQueue = Source{Expires: true}
 )
 
-// missesClaim reports whether the message continues a claim that is lost. current may be nil. One that
-// no worker has acquired was created anew, for example by a signal.
+// missesClaim reports whether the message continues a task whose claim is lost. current may be nil. A claim that
+// no worker has acquired counts as lost too: it was recreated, for example by a signal.
 func (r *Request) missesClaim(current *Claim) bool {
 	return r.Resumes && (current == nil || current.Fence == 0)
 }

@@ -44,8 +44,8 @@ func (r ResolveRequest) Validate() error {
 	return message.CheckText("the step", r.Step, message.MaxName)
 }
 
-// WithoutNull returns the request with a null value omitted. Only a workflow's step tells
-// null from no value, because its function may have returned nil.
+// WithoutNull returns the request with a JSON null value removed. Only for a workflow's step does null differ from
+// no value, because the step's function may have returned nil.
 func (r ResolveRequest) WithoutNull() ResolveRequest {
 	if r.Value.Kind() == 'n' {
 		r.Value = nil
@@ -67,7 +67,7 @@ func cannotResolve(format string, args ...any) error {
 // effect, so that a worker of any version runs the remaining steps in the next run.
 // A repeated request returns the claim unchanged.
 func Resolve(current Claim, r ResolveRequest, owner string, p Policy) (next Claim, write bool, err error) {
-	result, err := NewResult(r.Ref, r.WithoutNull().Value, "") // if it completes the task
+	result, err := NewResult(r.Ref, r.WithoutNull().Value, "") // used only if the resolve completes the task
 	if err != nil {
 		return current, false, err
 	}
@@ -133,8 +133,8 @@ func (c *Claim) resolvable(r ResolveRequest) (string, error) {
 	return step.Name, c.checkValue(step.Name, r)
 }
 
-// Repeats returns the earlier resolve that a request is about, or nil: that of the step
-// it names or, if it names none, the one with its result reference.
+// Repeats returns the earlier resolve that r repeats or corrects, or nil. That is the resolve of the step that r
+// names or, if r names no step, the resolve with the same result reference.
 func (c *Claim) Repeats(r ResolveRequest) *journal.Resolution {
 	for _, earlier := range slices.Backward(c.Resolutions) {
 		if !r.All && (earlier.Step == journal.StoredName(r.Step) || r.Step == "" && c.ResultOf(earlier.Step).Ref == r.Ref) {
@@ -144,8 +144,8 @@ func (c *Claim) Repeats(r ResolveRequest) *journal.Resolution {
 	return nil
 }
 
-// resolveAgain decides on a step that an operator has resolved before. Its reference
-// never changes. Its value can be corrected while no call that may be applied is pending.
+// resolveAgain decides on a step that an operator has resolved before. The step's result reference never changes.
+// Its value can be corrected, unless a call of a later step may have been applied.
 func resolveAgain(current Claim, step string, r ResolveRequest, p Policy) (Claim, bool, error) {
 	stored := current.ResultOf(step)
 	was, err := NewResult(stored.Ref, stored.Value, "")
@@ -174,13 +174,14 @@ func storeResolved(current Claim, step string, r ResolveRequest, p Policy) Claim
 	// No call of the next step was applied, so its key window starts now.
 	next.Pending.Unrecorded, next.Pending.FirstCallAt = 0, r.Now
 	next.retain(p)
-	next.Waiting = nil // ends a discard
+	next.Waiting = nil // removes the record that an operator discarded the message, if any
 	next.Failure = &journal.Failure{Reason: message.StepResolved, Outcome: journal.EffectPartial, Description: fmt.Sprintf("an operator resolved step %q; the steps after it have not run", step)}
 	next.Resolutions = append(slices.Clip(next.Resolutions), journal.Resolution{Run: r.Run, Step: step, By: r.By, Reason: r.Reason, At: r.Now})
 	return next
 }
 
-// supply is Journal.Supply, and retains the call of a pending step.
+// supply stores an operator's result for a step. If that is the pending step, it also retains the record of the
+// step's last call.
 func (c *Claim) supply(step string, r message.StepResult, now time.Time) {
 	sent := c.PendingSent()
 	if c.Supply(step, r, now); sent.Step == step {
@@ -191,17 +192,17 @@ func (c *Claim) supply(step string, r message.StepResult, now time.Time) {
 func completeByOperator(current Claim, r Result, now time.Time, owner string, p Policy) Claim {
 	next := current
 	if step, pending := next.PendingStep(); pending && next.Workflow != nil {
-		next.supply(step.Name, message.StepResult{}, now) // the result is the task's
+		next.supply(step.Name, message.StepResult{}, now) // r is stored as the task's result, not as the step's
 	}
 	next.Status, next.Result, next.Failure, next.Pending.Accepted = StatusCompleted, &r, nil, nil
 	next.Fence, next.Owner = current.Fence+1, owner
 	next.retain(p)
-	next.Pending.Unrecorded++ // leaves the stored cleanFence as it was
+	next.Pending.Unrecorded++ // grows with Fence, so that their difference, the stored cleanFence, is unchanged
 	next.Attempts = append(slices.Clip(next.Attempts), Attempt{Fence: next.Fence, Owner: owner, End: EndResolved})
 	return next
 }
 
-// AwaitsRun returns the resolve after which no worker has started the next run, or nil.
+// AwaitsRun returns the newest resolve if no worker has started the next run since. Otherwise it returns nil.
 func (c *Claim) AwaitsRun() *journal.Resolution {
 	if n := len(c.Resolutions); n > 0 && c.Status == StatusFailed && c.Resolutions[n-1].Run == c.Run {
 		return &c.Resolutions[n-1]
@@ -209,7 +210,8 @@ func (c *Claim) AwaitsRun() *journal.Resolution {
 	return nil
 }
 
-// failedStep is Journal.FailedStep, except that a claim without a plan identifies a non-idempotent call.
+// failedStep returns the step at which the run failed, like Journal.FailedStep. It also handles a claim that does
+// not list its handler's steps, if the claim shows that the run failed at a non-idempotent call.
 func (c *Claim) failedStep() (step journal.PlannedStep, known bool) {
 	switch step, known = c.FailedStep(); {
 	case known:

@@ -8,8 +8,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A claim without a plan cannot check the step that an operator names, so the worker does.
-func TestResolve_NamedStepOfAClaimWithoutAPlan(t *testing.T) { // C15 C11
+// If a claim does not list its handler's steps, Resolve cannot check the step that an operator names. The worker
+// checks it in the next run (claim/C15, C11).
+func TestResolve_NamedStepOfAClaimWithoutAPlan(t *testing.T) {
 	req := request(ofRun(2), func(a *claim.Request) { a.Plan.Steps = []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}} })
 	failed := claim.Document{
 		Status: claim.StatusFailed, Run: 1, Fence: 1, Starts: 1, Keyed: true, Fingerprint: req.Fingerprint,
@@ -26,8 +27,9 @@ func TestResolve_NamedStepOfAClaimWithoutAPlan(t *testing.T) { // C15 C11
 	}
 }
 
-// An operator who corrects a value may leave the failed step's name in a form or command.
-func TestResolve_EarlierReferenceDoesNotResolveAStepWithoutAnEffect(t *testing.T) { // C15
+// An operator who wants to correct the value of the resolved step "charge" may name the failed step "ship" by
+// mistake. That must not resolve "ship" if it had no effect (claim/C15).
+func TestResolve_EarlierReferenceDoesNotResolveAStepWithoutAnEffect(t *testing.T) {
 	failed := claim.Document{
 		Status: claim.StatusFailed, Run: 2, Fence: 2, Starts: 1, Plan: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}},
 		Steps:       journal.Steps{"charge": {Ref: "ch_1"}},

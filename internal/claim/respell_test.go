@@ -6,7 +6,9 @@ import (
 	"oneeffect/internal/claim"
 )
 
-func TestRepair_OfASpellingIsToldApartByItsRun(t *testing.T) { // C20 C21
+// A repair that changes only how a number is written has the same fingerprint, so it is recognised by its run
+// (claim/C20, C21).
+func TestRepair_OfASpellingIsToldApartByItsRun(t *testing.T) {
 	respelled := func(r *claim.Request) { r.Repair = &claim.Repair{Run: 2} }
 	old := held(failed)
 	running, s, _ := claim.Acquire(old, 0, request(ofRun(2), respelled), "owner", policy)

@@ -21,7 +21,8 @@ func heldWorkflow() *claim.Claim {
 	return c
 }
 
-func TestContinue_EarlierEffectIsNeverNoneOrCompensated(t *testing.T) { // C28
+// After a round with an effect, the task's effect is never reported as none or compensated (claim/C28).
+func TestContinue_EarlierEffectIsNeverNoneOrCompensated(t *testing.T) {
 	c := heldWorkflow()
 	if c.Continue("1", requested); c.Effect() != journal.EffectNone {
 		t.Errorf("the effect of a round without a step is %s", c.Effect())
@@ -38,7 +39,9 @@ func TestContinue_EarlierEffectIsNeverNoneOrCompensated(t *testing.T) { // C28
 	}
 }
 
-func TestContinue_RemembersTheLastSignalsInALimitedSize(t *testing.T) { // C28
+// A claim remembers a limited number of the signals that earlier rounds consumed, to recognise repeats
+// (claim/C28).
+func TestContinue_RemembersTheLastSignalsInALimitedSize(t *testing.T) {
 	c := heldWorkflow()
 	signal := func(name string, n int) journal.Signal {
 		return journal.Signal{ID: fmt.Sprint(name, n), Name: name, Value: `{"a":1,"b":2}`, At: requested}
@@ -74,7 +77,8 @@ func TestContinue_RemembersTheLastSignalsInALimitedSize(t *testing.T) { // C28
 	}
 }
 
-func TestResolve_RepeatDoesNotResolveALaterRound(t *testing.T) { // C15
+// Repeating an earlier round's resolve does not resolve the same step in a later round (claim/C15).
+func TestResolve_RepeatDoesNotResolveALaterRound(t *testing.T) {
 	c := heldWorkflow()
 	resolve := func(ref string) error {
 		c.Begin(journal.NextStep(handler.Step{Name: "charge"}, 0), requested)
@@ -98,7 +102,8 @@ func TestResolve_RepeatDoesNotResolveALaterRound(t *testing.T) { // C15
 	}
 }
 
-func TestResolve_RepeatDoesNotResolveAnotherStepOfALaterRound(t *testing.T) { // C15
+// Repeating an earlier round's resolve does not resolve another step in a later round (claim/C15).
+func TestResolve_RepeatDoesNotResolveAnotherStepOfALaterRound(t *testing.T) {
 	c := heldWorkflow()
 	c.Record(journal.Entry{Name: "charge", Ref: "ch_1"})
 	c.Resolutions = []journal.Resolution{{Step: "charge"}}
@@ -112,7 +117,9 @@ func TestResolve_RepeatDoesNotResolveAnotherStepOfALaterRound(t *testing.T) { //
 	}
 }
 
-func TestCopySignals_KeepsTheOrderOfArrival(t *testing.T) { // C29
+// Signals that are copied from a task's former id go before its newer signals, unless the task has started
+// (claim/C29).
+func TestCopySignals_KeepsTheOrderOfArrival(t *testing.T) {
 	task := claim.Execution{Origin: &claim.Origin{Key: "7"}, Run: 1}
 	former, _ := claim.Signal(nil, task, journal.Signal{ID: "older"}, policy)
 	present, _ := claim.Signal(nil, task, journal.Signal{ID: "newer"}, policy)
@@ -134,7 +141,8 @@ func TestCopySignals_KeepsTheOrderOfArrival(t *testing.T) { // C29
 	}
 }
 
-func TestAcquire_TakesTheSignalsThatPrecedeItsMessage(t *testing.T) { // C29
+// A message that arrives after its signal acquires the claim, and the signal is retained (claim/C29).
+func TestAcquire_TakesTheSignalsThatPrecedeItsMessage(t *testing.T) {
 	req := request()
 	req.Source, req.Origin = claim.ExistingQueue, &claim.Origin{Consumer: "orders", Key: "7", MessageID: "m1"}
 	early, _ := claim.Signal(nil, claim.Execution{ID: req.ID, Origin: &claim.Origin{Consumer: "orders", Key: "7"}, Run: 1}, journal.Signal{ID: "s", Name: "go", At: requested}, claim.Policy{})

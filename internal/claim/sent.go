@@ -8,8 +8,8 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// Sent lists the newest call of each step that was or may have been called under its present
-// key. It omits what the claim does not record (C25), as after a write by release 0.3.0.
+// Sent lists the newest call of each step that was or may have been called under its current idempotency key. It
+// omits calls that the claim does not record, such as those of a 0.3.0 worker (C25).
 func (c *Claim) Sent() (all []wire.StepSent) {
 	if c.Workflow != nil {
 		for _, e := range c.Workflow.Entries {
@@ -31,7 +31,8 @@ func (c *Claim) PendingSent() wire.StepSent {
 		return wire.StepSent{}
 	}
 	recorded, declared := c.newestCall(step.Name, c.KeyRun), step.Route.With(c.Key(c.ID, step.Name))
-	// After an assertion, the handler may have changed since the recorded call.
+	// The recorded call may be outdated: after an operator has asserted that it was not applied, a changed handler may
+	// have sent another key.
 	outdated := recorded == (wire.Sent{}) || declared.KeyIn != "" && declared.Key != recorded.Key
 	if outdated && (c.InDoubt() || c.Pending.Accepted != nil) {
 		return wire.StepSent{Step: step.Name, Sent: declared, Unconfirmed: c.Pending.Accepted == nil}
@@ -47,7 +48,7 @@ func (c *Claim) sentByFinished(step journal.PlannedStep) wire.Sent {
 	}
 	recorded := c.newestCall(step.Name, keyRun)
 	if unrecorded := step.Lookup || len(c.Attempts) == MaxAttempts; recorded == (wire.Sent{}) && unrecorded && keyRun == c.KeyRun && !c.Resolved(step.Name) {
-		return step.Route.With(c.Key(c.ID, step.Name)) // the step cannot have changed since (C11)
+		return step.Route.With(c.Key(c.ID, step.Name)) // a handler cannot change a step that was applied (C11)
 	}
 	return recorded
 }

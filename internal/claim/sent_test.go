@@ -9,7 +9,8 @@ import (
 	"oneeffect/internal/wire"
 )
 
-func TestSent_WithoutARecordedCall(t *testing.T) { // C25
+// If no call was recorded, a step's key is shown only if the key's format was stored before the call (claim/C25).
+func TestSent_WithoutARecordedCall(t *testing.T) {
 	route := handler.Route{Sent: wire.Sent{KeyIn: "Key", Downstream: "api"}, Form: handler.Bare}
 	sent := func(step, key string, unconfirmed bool) wire.StepSent {
 		return wire.StepSent{Step: step, Sent: wire.Sent{Key: key, KeyIn: "Key", Downstream: "api"}, Unconfirmed: unconfirmed}

@@ -28,7 +28,8 @@ func signalled(t *testing.T, c *claim.Claim, id string) claim.Claim {
 	return next
 }
 
-func TestSignal_IsStoredOnceDespiteLostResponses(t *testing.T) { // C17
+// A signal is stored once, even if the response to its write is lost (claim/C17).
+func TestSignal_IsStoredOnceDespiteLostResponses(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		relay := w.manager("orchestrator")
 		for _, operation := range []string{"create", "replace"} {
@@ -46,14 +47,15 @@ func TestSignal_IsStoredOnceDespiteLostResponses(t *testing.T) { // C17
 	})
 }
 
-func TestSignal_EndsOnlyItsOwnWait(t *testing.T) { // C17
+// A signal ends only a wait for its own name (claim/C17).
+func TestSignal_EndsOnlyItsOwnWait(t *testing.T) {
 	c := charged(t)
 	waitFor(&c, day)
 	other, _ := claim.Signal(&c, executionFor(request()), journal.Signal{ID: "1", Name: "other"}, policy)
 	if other.NeedsWakeUp() || !other.NotBefore.Equal(c.NotBefore) {
 		t.Errorf("after another signal it is due at %v", other.NotBefore)
 	}
-	for range 2 { // a relay that has crashed still owes the wake-up
+	for range 2 { // a repeat must need a wake-up too, because the relay may have crashed before sending it
 		if c = signalled(t, &c, "2"); !c.NeedsWakeUp() {
 			t.Error("it needs no wake-up")
 		}
@@ -63,7 +65,9 @@ func TestSignal_EndsOnlyItsOwnWait(t *testing.T) { // C17
 	}
 }
 
-func TestSignal_DuringTheReleasingWriteKeepsTheLease(t *testing.T) { // C17
+// If the signal arrives while the holder releases the claim to wait for it, the holder keeps the claim
+// (claim/C17).
+func TestSignal_DuringTheReleasingWriteKeepsTheLease(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease, now := w.acquire(w.manager("worker-1"), task(carriedBy("task"))), time.Now()
 		lease.Stage(func(c *claim.Claim) {
@@ -95,7 +99,8 @@ func TestSignal_IsKeptForAReplayButNotAfterTheEnd(t *testing.T) {
 	}
 }
 
-func TestSignal_OutlastsTheScheduleOfItsTask(t *testing.T) { // C17
+// A signal for a scheduled task is retained until that task can run (claim/C17).
+func TestSignal_OutlastsTheScheduleOfItsTask(t *testing.T) {
 	e := executionFor(request())
 	e.NotAfter = e.Now.Add(90*day + message.TaskLifetime)
 	if c, _ := claim.Signal(nil, e, vote("1"), policy); time.Duration(c.TTL)*time.Second != 90*day+policy.Retention {
@@ -115,7 +120,8 @@ func TestSignal_NeverMakesAClaimTooLarge(t *testing.T) {
 	}
 }
 
-func TestLease_IsNotExtendedByOtherWriters(t *testing.T) { // C23
+// Only the holder's writes extend a lease. A signal or a cancel request does not (claim/C23).
+func TestLease_IsNotExtendedByOtherWriters(t *testing.T) {
 	for _, alive := range []bool{false, true} {
 		withEnv(t, func(t *testing.T, w *env) {
 			holder, orchestrator := w.acquire(w.manager("worker-1"), task()), w.manager("orchestrator")

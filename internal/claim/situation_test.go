@@ -22,7 +22,7 @@ const (
 	theirs    = "worker-1/5f3a/91"
 )
 
-// requested is the time of a request, and begun that of the first acquisition, in broker time.
+// requested is the time of a request, and begun is the time of the first acquisition, by the clock of Service Bus.
 var (
 	requested = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	begun     = requested.Add(-time.Hour)
@@ -40,12 +40,12 @@ type situation struct {
 	declaredKey bool
 	recordedKey bool
 	callStarted bool
-	window      moment // its end, minus the margin
+	window      moment // the end of the key window, minus its margin
 	notAfter    moment
 	starts      int
 	asserted    bool
 	step        stepRelation
-	unknown     bool // the effect that a failure records
+	unknown     bool // the stored failure records an unknown effect
 }
 
 // stepRelation compares the non-idempotent step of the claim with that of the handler.
@@ -53,9 +53,9 @@ type stepRelation int
 
 const (
 	noSteps       stepRelation = iota // the task is one call
-	sameStep                          // both name the same one
-	anotherStep                       // they differ
-	sameStepLater                     // the same one, after a finished step
+	sameStep                          // the claim and the handler name the same step
+	anotherStep                       // the claim and the handler name different steps
+	sameStepLater                     // like sameStep, and an earlier step has finished
 )
 
 func (k stepRelation) recorded() string { return [...]string{"", "letter", "letter", "letter"}[k] }
@@ -160,8 +160,8 @@ func (s situation) acquire() (claim.Claim, claim.State, bool) {
 	return claim.Acquire(s.claim(), s.age.duration(), s.request(), ours, policy)
 }
 
-// everySituation is the product of all facts, without those that describe a claim that does not
-// exist.
+// everySituation yields every combination of a situation's fields. If no claim exists, the fields that describe
+// the claim are not varied.
 func everySituation(yield func(situation) bool) {
 	statuses := []claim.Status{"", claim.StatusInProgress, claim.StatusCompleted, claim.StatusFailed, claim.StatusCancelled}
 	both := []bool{false, true}

@@ -20,7 +20,7 @@ func (l *Lease) Stage(change func(*Claim)) {
 	// Stored changes stay in the list, because a lagging replica may return a claim without them.
 	l.staged = append(l.staged, stagedChange{l.current().Workflow.Changes + 1, change})
 	if !l.current().Pending.CallStarted {
-		l.calling = false // no write can now release the claim without the call's result
+		l.calling = false // Release is safe again, because every write now includes the call's result
 	}
 }
 

@@ -33,7 +33,8 @@ func save(t *testing.T, lease *claim.Lease) {
 	}
 }
 
-func TestStage_IsSavedOnceAfterAnUnconfirmedWrite(t *testing.T) { // C16 C9
+// A staged journal entry is stored exactly once, whether or not an unconfirmed write was applied (claim/C16, C9).
+func TestStage_IsSavedOnceAfterAnUnconfirmedWrite(t *testing.T) {
 	for name, lost := range map[string]control.Rule{"applied": {When: "after", Do: "drop"}, "not applied": {Do: "drop"}} {
 		t.Run(name, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, w *env) {
@@ -57,7 +58,8 @@ func TestStage_IsSavedOnceAfterAnUnconfirmedWrite(t *testing.T) { // C16 C9
 	}
 }
 
-func TestStage_SurvivesARenewalInFlight(t *testing.T) { // C16
+// A journal entry that is staged during a renewal is not lost (claim/C16).
+func TestStage_SurvivesARenewalInFlight(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task(carriedBy("task")))
 		stageEntry(lease, "a")
@@ -73,7 +75,8 @@ func TestStage_SurvivesARenewalInFlight(t *testing.T) { // C16
 	})
 }
 
-func TestStage_SurvivesAReadBackFromALaggingReplica(t *testing.T) { // C16
+// No staged journal entry is lost if a lagging replica returns an older claim (claim/C16).
+func TestStage_SurvivesAReadBackFromALaggingReplica(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		var acquired claim.Stored
 		var lease *claim.Lease
@@ -82,7 +85,7 @@ func TestStage_SurvivesAReadBackFromALaggingReplica(t *testing.T) { // C16
 			if n == 1 {
 				return acquired, nil
 			}
-			if n == 2 { // the holder now knows a claim without a and b
+			if n == 2 { // after the first, stale read, the holder's copy lacks the entries a and b
 				stageEntry(lease, "d")
 			}
 			return s, err
@@ -103,7 +106,8 @@ func TestStage_SurvivesAReadBackFromALaggingReplica(t *testing.T) { // C16
 	})
 }
 
-func TestStage_ResultAllowsTheReleaseAfterANonIdempotentCall(t *testing.T) { // C16
+// Once the result of a non-idempotent call is staged, the holder may release the claim (claim/C16).
+func TestStage_ResultAllowsTheReleaseAfterANonIdempotentCall(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task(carriedBy("task")))
 		if err := lease.StartCall(t.Context()); err != nil {

@@ -19,7 +19,7 @@ type Stored struct {
 	Age       time.Duration // the response's Date minus WrittenAt (C6)
 }
 
-// NewStored returns a claim whose document has the timestamp written, in a response with the date now.
+// NewStored returns c with its age. written is the document's _ts, and now is the response's Date.
 func NewStored(c Claim, etag ETag, written, now time.Time) Stored {
 	if c.HolderWrite.Nonce != c.Nonce {
 		c.HolderWrite = HolderWrite{}
@@ -29,15 +29,16 @@ func NewStored(c Claim, etag ETag, written, now time.Time) Stored {
 	return Stored{Claim: c, ETag: etag, WrittenAt: written, Age: now.Sub(written)}
 }
 
-// HolderWrite is the last write of a claim's holder, as noted by another writer whose own write
-// resets the document's timestamp. The holder's next write has another nonce, which voids the note.
+// HolderWrite records when a claim's holder last wrote. A signal or cancel request stores it, because its own
+// write resets _ts and would otherwise extend the lease. The holder's next write changes the claim's nonce, which
+// makes this record obsolete.
 type HolderWrite struct {
 	Nonce string    `json:"w"`  // the claim's nonce when the note was made
 	At    time.Time `json:"at"` // when the holder last wrote, by the clock of Cosmos DB
 }
 
-// KeepLease returns next, which replaces s and leaves its holder in place, so that storing it does
-// not extend the lease (C23). s may be nil.
+// KeepLease prepares next, the version that will replace s, for a writer other than the holder. It records the
+// time of the holder's last write, so that storing next does not extend the lease (C23). s may be nil.
 func (s *Stored) KeepLease(next Claim) Claim {
 	if s != nil && next.held() {
 		next.HolderWrite = HolderWrite{Nonce: next.Nonce, At: s.WrittenAt}
@@ -45,7 +46,7 @@ func (s *Stored) KeepLease(next Claim) Claim {
 	return next
 }
 
-// claim returns the first two arguments of a decision. s may be nil.
+// claim returns the stored claim and its age, or nil and 0 if s is nil.
 func (s *Stored) claim() (*Claim, time.Duration) {
 	if s == nil {
 		return nil, 0

@@ -32,8 +32,8 @@ func (c *Claim) Fail(f journal.Failure) {
 	c.endAttempt(EndFailed + f.Reason)
 }
 
-// Release gives up the claim before its lease expires, and refunds the start (C8).
-// It changes nothing if the signal that the holder would wait for has arrived (C17).
+// Release gives up the claim before its lease expires. The attempt then does not count towards MaxStarts (C8).
+// Release changes nothing if the signal that the holder would wait for has arrived (C17).
 func (c *Claim) Release(p journal.Pause) {
 	if p.Suspended && c.Signalled() && !c.CancelRequested {
 		return
@@ -71,16 +71,16 @@ func (c *Claim) stopIfCancelled() {
 // Proof is what reading the claim back proves about a holder's write (C9).
 type Proof int
 
-// The zero value is no proof.
+// The proofs. The zero value is invalid.
 const (
 	_       Proof = iota
 	Applied       // the write is stored
-	NotYet        // it is not, but may still arrive: send it again with the ETag just read
-	Fenced        // it never will be: the claim has another holder, or is finished
+	NotYet        // the write is not stored, but may still arrive: send it again with the ETag just read
+	Fenced        // the write can never be stored: the claim has another holder, or is finished
 )
 
-// ReadBack decides what became of a write by the holder with the given owner and fence.
-// Only a nonce of that write proves it, because the holder has also written earlier.
+// ReadBack decides what became of a write by the holder with the given owner and fence. Only the write's nonce
+// proves that it was applied, because the holder's earlier writes have the same owner and fence.
 func ReadBack(current *Claim, owner string, fence int64, mine func(nonce string) bool) Proof {
 	switch {
 	case current != nil && mine(current.Nonce):

@@ -8,7 +8,9 @@ import (
 	"oneeffect/internal/journal"
 )
 
-func TestAcquire_DropsOnlyMessagesThatAWakeUpHasReplaced(t *testing.T) { // C27
+// On an existing queue, a workflow's message is dropped only if a signal's wake-up message has replaced it
+// (claim/C27).
+func TestAcquire_DropsOnlyMessagesThatAWakeUpHasReplaced(t *testing.T) {
 	since := requested.Add(-time.Hour)
 	timer := func(r *claim.Request) { r.Schedule.QueuedAt = since.Add(-time.Minute) }
 	wakeUp := func(id string, signals, run int) func(*claim.Request) {

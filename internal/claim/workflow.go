@@ -7,8 +7,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A workflow's holder stages these changes (Lease.Stage), and its next write stores them.
-// The result of one step and the start of the next therefore share a write (C16).
+// The worker that runs a workflow passes the changes below to Lease.Stage, and its next write of the claim stores
+// them. The result of one step and the start of the next therefore share a write (C16).
 
 // BeginStep makes a step of a workflow the pending one.
 func (c *Claim) BeginStep(step journal.Plan, key journal.KeyWindow, timeout time.Duration, now time.Time) {
@@ -51,7 +51,8 @@ func (c *Claim) LastsUntil(notAfter time.Time) time.Time {
 	return message.Latest(notAfter, c.NotAfter)
 }
 
-// retain restarts the claim's retention. It never shortens one that a wait or signal has extended.
+// retain sets the claim's TTL to the policy's retention. It never shortens a TTL that a wait or signal has
+// extended.
 func (c *Claim) retain(p Policy) {
 	if !c.HasWaited() && c.Signals == nil {
 		c.TTL = 0
@@ -59,18 +60,21 @@ func (c *Claim) retain(p Policy) {
 	c.TTL = max(c.TTL, p.ttl())
 }
 
-// continueWorkflow adjusts an acquisition to the claim of a workflow. Only running the function
-// shows whether it matches the journal, so the worker is taken to declare the recorded step.
+// continueWorkflow adjusts an acquisition to the claim of a workflow. A workflow does not declare its steps in
+// advance: only running its function shows whether it matches the journal. So the request is treated as if its
+// handler declared the step that the claim records.
 func (a *acquisition) continueWorkflow(c *Claim) {
 	due := c.Workflow.Carrier == a.req.Carrier || a.req.Run > c.Run || c.NeedsWakeUp() && a.req.Signals == c.SignalCount()
 	a.overtakes = !due
 	a.req.NotAfter = c.LastsUntil(a.req.NotAfter)
-	if a.req.Plan.Workflow && a.req.hasPayload(c.Fingerprint, c.Digits) && !a.req.bringsRepair(c) { // a repair empties the journal
+	// This does not apply to a repair, which starts with an empty journal.
+	if a.req.Plan.Workflow && a.req.hasPayload(c.Fingerprint, c.Digits) && !a.req.bringsRepair(c) {
 		a.req.Handler = Handler{Plan: c.Plan, Key: journal.KeyWindow{Length: time.Duration(c.KeySeconds) * time.Second}}
 	}
 }
 
-// carry makes the requesting message the one that carries a workflow, so that others may be dropped.
+// carry records that the requesting message now continues the workflow, so that the workflow's other messages may
+// be dropped.
 func (a *acquisition) carry(c *Claim) {
 	if c.Workflow != nil && a.req.Source.HasReconciler {
 		w := c.Edit()
@@ -78,12 +82,13 @@ func (a *acquisition) carry(c *Claim) {
 	}
 }
 
-// Superseded reports whether a message can be dropped because another carries the
-// workflow (C18). The timer of a wait that a signal has ended is such a message. None is dropped
-// while the claim is held or due, because its holder may have lost its own message with its lock.
+// Superseded reports whether a message can be dropped because another message continues the workflow (C18). An
+// example is the timeout message of a wait that a signal has ended. No message is dropped while the claim is held
+// or due, because the holder may have lost the lock on its own message.
 func (c *Claim) Superseded(originalID string, signals int, now time.Time) bool {
 	w := c.Workflow
-	if w == nil || w.Carrier == "" || w.Carrier == originalID || c.SignalCount() < signals { // in the last case, a replica lags
+	// A claim with fewer signals than the message states was read from a lagging replica.
+	if w == nil || w.Carrier == "" || w.Carrier == originalID || c.SignalCount() < signals {
 		return false
 	}
 	return c.Status == StatusFailed && !w.Overtook || c.Released && now.Before(c.NotBefore)

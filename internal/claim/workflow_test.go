@@ -16,7 +16,7 @@ import (
 
 const day = 24 * time.Hour
 
-// carriedBy makes a request that of a workflow's message.
+// carriedBy changes a request so that it comes from a workflow's message with the given id.
 func carriedBy(id string) func(*claim.Request) {
 	return func(r *claim.Request) { r.Plan, r.Carrier = journal.NoStep(), id }
 }
@@ -50,7 +50,8 @@ func waitFor(c *claim.Claim, d time.Duration) {
 	c.Release(journal.Pause{Until: requested.Add(d), Suspended: true, NothingApplied: true})
 }
 
-func TestWorkflow_TakeoverIsBoundToTheRecordedStep(t *testing.T) { // C16
+// After a takeover, a workflow's pending step is still the step that the claim records (claim/C16).
+func TestWorkflow_TakeoverIsBoundToTheRecordedStep(t *testing.T) {
 	c := acquiredAt(t, nil, requested)
 	begin(&c, handler.Step{Name: "charge"}, 0)
 	c = acquiredAt(t, &c, requested, func(r *claim.Request) { r.Plan = journal.NextStep(handler.Step{Name: "other"}, 0) })
@@ -63,7 +64,8 @@ func TestWorkflow_TakeoverIsBoundToTheRecordedStep(t *testing.T) { // C16
 	}
 }
 
-func TestWorkflow_ClaimOutlastsItsLastTimer(t *testing.T) { // C18
+// A workflow's claim is retained beyond the delivery of its last scheduled message (claim/C18).
+func TestWorkflow_ClaimOutlastsItsLastTimer(t *testing.T) {
 	c, end := charged(t), requested.Add(100*day)
 	waitFor(&c, 100*day)
 	want := int((100*day + policy.Retention) / time.Second)
@@ -73,7 +75,7 @@ func TestWorkflow_ClaimOutlastsItsLastTimer(t *testing.T) { // C18
 	if _, found, _ := claim.Examine(&c, 0, claim.Execution{Run: 1, NotAfter: requested, Now: end}, theirs, policy); found != claim.FoundAbandoned {
 		t.Errorf("after the execution's own notAfter, the reconciler finds %s", found)
 	}
-	acquiredAt(t, &c, end) // likewise
+	acquiredAt(t, &c, end) // a worker can also acquire the claim after the original notAfter
 
 	early := signalled(t, &c, "1")
 	if early = acquiredAt(t, &early, requested); early.TTL < want {
@@ -81,8 +83,11 @@ func TestWorkflow_ClaimOutlastsItsLastTimer(t *testing.T) { // C18
 	}
 }
 
-func TestWorkflow_TimerNeverStartsTheTaskAgain(t *testing.T) { // C18
-	timer := request(carriedBy("task"), func(r *claim.Request) { r.Resumes, r.Asserted = true, true }) // the assertion preceded its steps
+// If a workflow's claim is lost, its scheduled message is rejected instead of starting the workflow again
+// (claim/C18).
+func TestWorkflow_TimerNeverStartsTheTaskAgain(t *testing.T) {
+	// Asserted changes nothing here: the operator made that assertion before the workflow ran its steps.
+	timer := request(carriedBy("task"), func(r *claim.Request) { r.Resumes, r.Asserted = true, true })
 	for name, current := range map[string]*claim.Claim{"no claim": nil, "a signal has recreated the claim": new(signalled(t, nil, "1"))} {
 		if _, state, write := claim.Acquire(current, 0, timer, ours, policy); state.Reason != message.ClaimMissing || write {
 			t.Errorf("%s: %s %s, written %t", name, state.Kind, state.Reason, write)
@@ -94,7 +99,8 @@ func TestWorkflow_TimerNeverStartsTheTaskAgain(t *testing.T) { // C18
 	}
 }
 
-func TestSuperseded_KeepsEveryMessageThatMayBeTheLast(t *testing.T) { // C18
+// A workflow's message is not dropped if it may be the only message left to continue the workflow (claim/C18).
+func TestSuperseded_KeepsEveryMessageThatMayBeTheLast(t *testing.T) {
 	woken := charged(t)
 	waitFor(&woken, day)
 	woken = signalled(t, &woken, "0")
@@ -136,7 +142,8 @@ func failedAt(t *testing.T, step handler.Step, undoes int) claim.Claim {
 	return c
 }
 
-func TestResolve_CompensationNeverCompletesAWorkflow(t *testing.T) { // C19 C15
+// Once its compensations have started, no resolve can complete a workflow (claim/C19, C15).
+func TestResolve_CompensationNeverCompletesAWorkflow(t *testing.T) {
 	c := failedAt(t, handler.Step{Name: "refund"}, 1)
 	if _, write, err := claim.Resolve(c, claim.ResolveRequest{Run: 1, All: true}, theirs, policy); write || err == nil {
 		t.Errorf("a resolve of all: written %t, %v", write, err)
@@ -150,7 +157,9 @@ func TestResolve_CompensationNeverCompletesAWorkflow(t *testing.T) { // C19 C15
 	}
 }
 
-func TestResolve_WorkflowStep(t *testing.T) { // C15
+// A resolve stores the result of a workflow's failed step once, and a repeat never resolves another step
+// (claim/C15).
+func TestResolve_WorkflowStep(t *testing.T) {
 	c := failedAt(t, handler.Step{Name: "ship", NeedsValue: true}, 0)
 	resolve := func(r claim.ResolveRequest, wantWrite bool, wantErr string) {
 		t.Helper()
@@ -175,7 +184,7 @@ func TestResolve_WorkflowStep(t *testing.T) { // C15
 	begin(&c, handler.Step{Name: "mail"}, 0)
 	c.Fail(journal.Failure{Reason: message.DeadlinePassed, Outcome: journal.EffectPartial})
 	resolve(claim.ResolveRequest{Value: two}, false, "")              // a late repetition does not resolve the next step
-	resolve(claim.ResolveRequest{Step: "ship", Value: one}, true, "") // as in a list, because mail was not applied
+	resolve(claim.ResolveRequest{Step: "ship", Value: one}, true, "") // ship's value can be corrected, because mail was not applied
 	if step, _ := c.PendingStep(); step.Name != "" || len(c.Workflow.Entries) != 2 || string(c.ResultOf("ship").Value) != "1" {
 		t.Fatalf("%q is pending after %+v", step.Name, c.Workflow.Entries)
 	}
@@ -186,7 +195,8 @@ func TestResolve_WorkflowStep(t *testing.T) { // C15
 	resolve(claim.ResolveRequest{Step: "ship", Value: two}, false, "has continued")
 }
 
-func TestResolve_SuppliesTheValueThatCouldNotBeStored(t *testing.T) { // C15
+// A resolve can supply the value of a finished step whose result could not be stored (claim/C15).
+func TestResolve_SuppliesTheValueThatCouldNotBeStored(t *testing.T) {
 	c, request := charged(t), claim.ResolveRequest{Run: 1, Ref: "ch_1", Value: []byte("7")}
 	c.Fail(journal.Failure{Reason: message.WorkflowStopped, Outcome: journal.EffectPartial})
 	if _, write, err := claim.Resolve(c, request, theirs, policy); write || err == nil {
@@ -199,8 +209,9 @@ func TestResolve_SuppliesTheValueThatCouldNotBeStored(t *testing.T) { // C15
 	}
 }
 
-// The document has the fields of format 3. Stored workflows depend on them, so it is never regenerated.
-func TestDocument_Format3MapsToTheJournalAndBack(t *testing.T) { // C16 C17 C19
+// The document has the fields of format 3. Stored workflows depend on them, so it is never regenerated (claim/C16,
+// C17, C19).
+func TestDocument_Format3MapsToTheJournalAndBack(t *testing.T) {
 	c, fields := readGolden(t, "format3")
 	step, _ := c.PendingStep()
 	unread, _ := c.SignalAt(len(c.Workflow.Entries), "vote")
@@ -221,7 +232,9 @@ func TestDocument_Format3MapsToTheJournalAndBack(t *testing.T) { // C16 C17 C19
 	}
 }
 
-func TestWorkflow_ChangeOfKindNamesAStepWithAnEffect(t *testing.T) { // C11
+// If a handler changes from a list of steps to a workflow or back, the reason for waiting names a step with an
+// effect (claim/C11).
+func TestWorkflow_ChangeOfKindNamesAStepWithAnEffect(t *testing.T) {
 	list := journal.PlanOf([]handler.Step{{Name: "z", Idempotent: true}, {Name: "a", Idempotent: true}, {Name: "b", Idempotent: true}})
 	asList := func(r *claim.Request) { r.Plan = list }
 	listed, workflow, asleep := acquiredAt(t, nil, requested, asList), charged(t), acquiredAt(t, nil, requested)

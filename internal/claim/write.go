@@ -87,7 +87,9 @@ func (l *Lease) apply(ctx context.Context, change func(*Claim)) error {
 	var mine []sentWrite
 	var last error
 	for round := 0; ; round++ {
-		if round == 1 { // the first round has a shorter timeout, and is usually the only one
+		// Only retries need this deadline. The first try has a shorter timeout of its own, and is usually the only
+		// try.
+		if round == 1 {
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithDeadline(ctx, deadline)
 			defer cancel()
@@ -100,7 +102,7 @@ func (l *Lease) apply(ctx context.Context, change func(*Claim)) error {
 		if errors.Is(last, message.ErrUnknown) || errors.Is(last, message.ErrConflict) || errors.Is(last, message.ErrNotFound) {
 			switch proof, err := l.readBack(ctx, mine); {
 			case err != nil:
-				continue // without a proof, nothing may be written
+				continue // do not write again until a read has shown what became of the last write
 			case proof == Applied:
 				return nil
 			case proof == Fenced:
@@ -152,8 +154,8 @@ func (l *Lease) readBack(ctx context.Context, mine []sentWrite) (Proof, error) {
 	return proof, nil
 }
 
-// adopt remembers the stored claim. sent is when the holder's successful write was sent, and
-// renews the lease from then. The zero value renews nothing.
+// adopt remembers the stored claim and its ETag. sent is when the holder's successful write was sent, and the
+// lease then counts from that time. A zero sent does not renew the lease.
 func (l *Lease) adopt(c Claim, etag ETag, sent Reading) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

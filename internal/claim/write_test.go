@@ -14,7 +14,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestWrite_RecognisedByNonceAfterLostResponse(t *testing.T) { // C9
+// After a lost response, the holder reads the claim back and recognises its write by the nonce (claim/C9).
+func TestWrite_RecognisedByNonceAfterLostResponse(t *testing.T) {
 	for _, write := range writes {
 		for _, lost := range []control.Rule{
 			{When: "after", Do: "drop"},
@@ -40,7 +41,8 @@ func TestWrite_RecognisedByNonceAfterLostResponse(t *testing.T) { // C9
 						t.Errorf("it left %+v", c)
 					}
 					if left, want := lease.Remaining(), validity-time.Since(sent); left != want {
-						t.Errorf("valid for %v, want %v: since it was sent", left, want) // C5
+						// The lease counts from before the write was sent (claim/C5).
+						t.Errorf("valid for %v, want %v: since it was sent", left, want)
 					}
 				})
 			})
@@ -48,13 +50,14 @@ func TestWrite_RecognisedByNonceAfterLostResponse(t *testing.T) { // C9
 	}
 }
 
-func TestWrite_RetriedIfNotApplied(t *testing.T) { // C9
+// The holder repeats a write that was not applied (claim/C9).
+func TestWrite_RetriedIfNotApplied(t *testing.T) {
 	for _, write := range writes {
 		for _, cut := range []control.Rule{
 			{Do: "drop", Times: 2},
 			{Do: "silence", Times: 2},
-			{Do: "answer", Status: http.StatusTooManyRequests, Times: 2}, // the SDK's own retries outlast it
-			{Do: "answer", Status: http.StatusTooManyRequests, Times: 9}, // they do not
+			{Do: "answer", Status: http.StatusTooManyRequests, Times: 2}, // few enough for the SDK's own retries
+			{Do: "answer", Status: http.StatusTooManyRequests, Times: 9}, // more than the SDK retries
 			{Do: "answer", Status: http.StatusServiceUnavailable, Times: 2},
 			{Do: "answer", Status: http.StatusGone, Times: 2},
 			{Do: "answer", Status: 449, Times: 2},
@@ -77,8 +80,8 @@ func TestWrite_RetriedIfNotApplied(t *testing.T) { // C9
 	}
 }
 
-// An abandoned write may still be applied, before or after its retry. Either way it counts once.
-func TestWrite_AppliedLateCountsOnce(t *testing.T) { // C9
+// An abandoned write may still be applied, before or after its retry. Either way it counts once (claim/C9).
+func TestWrite_AppliedLateCountsOnce(t *testing.T) {
 	for _, write := range writes {
 		for _, landing := range []string{"before the second", "after the second"} {
 			t.Run(write.says+"/"+landing, func(t *testing.T) {
@@ -89,7 +92,7 @@ func TestWrite_AppliedLateCountsOnce(t *testing.T) { // C9
 					second := w.arm(control.Rule{Match: match(write.body), Do: "hold", Times: 1})
 					sent := time.Now()
 					wait := background(func() error { return write.write(t, t.Context(), lease) })
-					w.reached(second) // the first was abandoned, and the read-back did not find it
+					w.reached(second) // the first write timed out, and reading the claim back did not find it
 					again := time.Now()
 					w.resetRequests()
 					if landing == "before the second" {
@@ -107,7 +110,8 @@ func TestWrite_AppliedLateCountsOnce(t *testing.T) { // C9
 						t.Errorf("it left %+v\nthe lease holds %+v", c, lease.Claim())
 					}
 					if left, want := lease.Remaining(), validity-time.Since(sent); left != want {
-						t.Errorf("valid for %v, want %v: since the one that was applied was sent", left, want) // C5
+						// The lease counts from before the applied write was sent (claim/C5).
+						t.Errorf("valid for %v, want %v: since the one that was applied was sent", left, want)
 					}
 					requests := w.requests("worker-1")
 					if strings.Count(strings.Join(requests, " "), "replace 200") != 1 {
@@ -119,9 +123,10 @@ func TestWrite_AppliedLateCountsOnce(t *testing.T) { // C9
 	}
 }
 
-// An abandoned write is applied while the next one is in flight.
-func TestWrite_AppliedDuringNextIsNotConfused(t *testing.T) { // C9
-	for _, first := range writes[:2] { // the others end their lease
+// An abandoned write is applied while the holder's next write is in flight. The holder must not mistake one for
+// the other (claim/C9).
+func TestWrite_AppliedDuringNextIsNotConfused(t *testing.T) {
+	for _, first := range writes[:2] { // only the renewal and StartCall
 		for _, next := range writes {
 			t.Run(first.says+"/"+next.says, func(t *testing.T) {
 				withEnv(t, func(t *testing.T, w *env) {
@@ -145,7 +150,7 @@ func TestWrite_AppliedDuringNextIsNotConfused(t *testing.T) { // C9
 					}
 					current := next.current(w.stored().Claim)
 					if first.says == "record that the call starts" && next.says == "renew" {
-						current = w.stored().Claim.Pending.CallStarted // a renewal does not clear it
+						current = w.stored().Claim.Pending.CallStarted // a renewal does not clear callStarted
 					}
 					if c := w.stored().Claim; !current || c.Nonce != lease.Claim().Nonce || c.Fence != 1 {
 						t.Errorf("it left %+v\nthe lease holds %+v", c, lease.Claim())
@@ -156,7 +161,8 @@ func TestWrite_AppliedDuringNextIsNotConfused(t *testing.T) { // C9
 	}
 }
 
-func TestWrite_WaitsForRenewal(t *testing.T) { // C9
+// A holder's write waits for a renewal in flight (claim/C9).
+func TestWrite_WaitsForRenewal(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task())
 		renewal := w.arm(control.Rule{Match: match(map[string]any{"/status": "IN_PROGRESS"}), Do: "hold", Times: 1})
@@ -179,7 +185,8 @@ func TestWrite_WaitsForRenewal(t *testing.T) { // C9
 	})
 }
 
-func TestWrite_IsSerialised(t *testing.T) { // C4, C9
+// A holder's concurrent writes are sent one at a time, even if responses are lost (claim/C4, C9).
+func TestWrite_IsSerialised(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task(withoutKey))
 		w.arm(control.Rule{Match: match(nil), When: "after", Do: "drop", Probability: 0.3, Seed: 7})
@@ -221,7 +228,8 @@ func TestWrite_DoesNotRetryRejection(t *testing.T) {
 	}
 }
 
-func TestWrite_StopsWithContext(t *testing.T) { // C9
+// A holder stops retrying a write when the caller's context is cancelled (claim/C9).
+func TestWrite_StopsWithContext(t *testing.T) {
 	for _, write := range writes {
 		t.Run(write.says, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, w *env) {
@@ -243,7 +251,8 @@ func TestWrite_StopsWithContext(t *testing.T) { // C9
 	}
 }
 
-func TestWrite_GivesUpAfterOneLease(t *testing.T) { // C9
+// A holder retries a write for at most the length of a lease (claim/C9).
+func TestWrite_GivesUpAfterOneLease(t *testing.T) {
 	for _, write := range writes {
 		t.Run(write.says, func(t *testing.T) {
 			withEnv(t, func(t *testing.T, w *env) {
