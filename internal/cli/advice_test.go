@@ -31,7 +31,8 @@ func TestFilters_RejectEmptyValue(t *testing.T) {
 	}
 }
 
-// The replay of "a" may have run and failed again, so the advice must not assert for it twice.
+// The response to the replay of "a" is lost, so "a" may have run and failed again. The command that taskctl
+// suggests for resuming must not repeat --assert-not-applied for it.
 func TestReplay_ResumeOmitsALostAssertion(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {

@@ -86,7 +86,7 @@ var errNoOrchestrator = errors.New("no response from the orchestrator")
 
 // apiError adds an exit code and advice to an error of the client.
 func (a *app) apiError(err error) error {
-	if e, ok := errors.AsType[*command.Error](err); ok { // from token
+	if e, ok := errors.AsType[*command.Error](err); ok { // an error from a.token already has both
 		return e
 	}
 	if e, ok := errors.AsType[*client.Error](err); ok {
@@ -145,8 +145,8 @@ var adviceByKind = map[api.Problem]string{
 	api.Unavailable:      "wait, and run it again: check the current state first if it was a replay",
 }
 
-// unknownToOrchestrator reports whether the request has a route, parameter or field that the
-// orchestrator does not know. Earlier releases say so only in the detail.
+// unknownToOrchestrator reports whether the request has a route, parameter or field that the orchestrator does not
+// know. Earlier releases report that only in the text of the response's detail field.
 func (r rejection) unknownToOrchestrator() bool {
 	switch detail := r.response.Detail; r.kind() {
 	case api.NoSuchResource:

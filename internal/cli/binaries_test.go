@@ -39,7 +39,7 @@ func startBinaries(t *testing.T) *binaries {
 	if err := testbin.Build(t.Context(), bin, "oneeffect/emulator", "oneeffect/cmd/worker", "oneeffect/cmd/orchestrator", "oneeffect/cmd/taskctl"); err != nil {
 		t.Fatal(err)
 	}
-	// The limit starts after the build, which takes minutes with an empty cache.
+	// The timeout starts after the build, which takes minutes with an empty cache.
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 4*time.Minute, errors.New("the test exceeded four minutes"))
 	t.Cleanup(cancel)
 	p := &binaries{t: t, ctx: ctx, bin: bin}
@@ -183,9 +183,9 @@ var testedElsewhere = map[string]string{
 	"taskctl standalone show":    "standalone_test.go",
 	"taskctl console":            "../../test/e2e",
 	"taskctl smoke":              "smoke_test.go",
-	"taskctl preflight":          "../../test/harness/evidence_test.go", // as part of evidence run
+	"taskctl preflight":          "../../test/harness/evidence_test.go", // run by taskctl evidence run
 	"taskctl evidence run":       "../../test/harness/evidence_test.go",
-	"taskctl evidence attempt":   "../../test/harness/evidence_test.go", // which evidence run starts
+	"taskctl evidence attempt":   "../../test/harness/evidence_test.go", // started by taskctl evidence run
 }
 
 func TestBinaries_EndToEnd(t *testing.T) {
@@ -218,7 +218,7 @@ func (p *binaries) runManual(t *testing.T) {
 	eachCommand(root, func(c *cobra.Command) {
 		name := c.CommandPath()
 		if strings.HasPrefix(name, "taskctl drill ") {
-			return // a drill is its own test
+			return // a drill command is itself a test, so it needs no example
 		}
 		if _, elsewhere := missing[name]; elsewhere {
 			delete(missing, name)
@@ -248,8 +248,8 @@ func eachCommand(c *cobra.Command, f func(*cobra.Command)) {
 	}
 }
 
-// An assertion allows a replay after an unknown outcome, once the last call can no longer take
-// effect.
+// assertNothingApplied checks that --assert-not-applied allows a replay after an unknown outcome, once the last
+// call can no longer take effect.
 func (p *binaries) assertNothingApplied(t *testing.T) {
 	downstreamStates["the downstream fails"](p, t)
 	failed := taskctl(t, p.env, "submit", "letter.print", `{"to":"Ada"}`, "--execution-id=letter-20", "--watch")

@@ -72,7 +72,8 @@ type cancellations struct {
 	Results []client.CancelResult `json:"results"`
 }
 
-// cancelAll reports the completed pages even if a later one fails.
+// cancelAll cancels the selected executions page by page. If a page fails, it still prints the results of the
+// earlier pages.
 func (a *app) cancelAll(ctx context.Context, selection client.Cancellation) (err error) {
 	done, line := pastTense("cancelled", selection.DryRun), a.progress()
 	total := cancellations{DryRun: selection.DryRun}

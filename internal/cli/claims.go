@@ -59,8 +59,9 @@ func addMessageType(c *cobra.Command, messageType *string) {
 
 var errNoClaim = errors.New("no claim exists")
 
-// withClaim passes the claim of an existing queue that has a key or an id to use. If the key has
-// several records, or a receipt, it prints them if list is set, and otherwise fails.
+// withClaim finds the claim of an existing queue's task by its key or claim id, and calls use with it. The key may
+// instead match several records, or a receipt. withClaim then prints the matches if list is set, and otherwise
+// fails.
 func (t *target) withClaim(ctx context.Context, key, messageType string, list bool, use func(claim.Stored) error) error {
 	a := t.app
 	db, op, err := t.openStore(ctx)
@@ -81,7 +82,7 @@ func (t *target) withClaim(ctx context.Context, key, messageType string, list bo
 			"check the key and --consumer; if only an earlier release has seen the message's type, pass that as --message-type; otherwise the message has not run, or its claim has expired")
 	case len(found) == 1 && found[0].Claim != nil:
 		return use(*found[0].Claim)
-	case untyped >= 0: // no value of --message-type selects it
+	case untyped >= 0: // prefer the claim without a type, because no value of --message-type could select it
 		fmt.Fprintln(a.Stderr, "warning: messages with a type have this key too: taskctl find lists them")
 		return use(*found[untyped].Claim)
 	case !list:
@@ -104,7 +105,9 @@ func (a *app) recordsOfKey(ctx context.Context, db *cosmos.Database, op *standal
 		return standalone.Find(ctx, db.Finder(), setupsOf(op.Fleet, op.ConsumerName()), key)
 	}
 	stored, err := op.Claim(ctx, messageType, key)
-	if errors.Is(err, message.ErrNotFound) { // the TYPE column of a list shows the handler, also for a message without a type
+	// For a message without a type, the TYPE column of a list shows the handler's name. The operator may have
+	// copied that name into --message-type, so also try the key without a type.
+	if errors.Is(err, message.ErrNotFound) {
 		if stored, err = op.Claim(ctx, "", key); errors.Is(err, message.ErrNotFound) || err == nil && stored.Claim.TaskType != messageType {
 			return nil, nil
 		} else if err == nil {
@@ -114,7 +117,8 @@ func (a *app) recordsOfKey(ctx context.Context, db *cosmos.Database, op *standal
 	return []standalone.Found{{Claim: &stored}}, err
 }
 
-// setupsOf returns the setups of a consumer, and one for a worker of an earlier release, which does not register.
+// setupsOf returns the configurations that the consumer's workers have registered. It adds a default configuration
+// for workers of earlier releases, which do not register.
 func setupsOf(fleet registry.Fleet, consumer string) []registry.Setup {
 	return append(slices.DeleteFunc(fleet.Everywhere().Setups(), func(s registry.Setup) bool { return s.Consumer != consumer }), registry.Setup{Consumer: consumer})
 }
@@ -132,7 +136,7 @@ func leaseState(s claim.Stored) string {
 	return fmt.Sprintf("%v, %v left", lease, (lease - s.Age).Round(time.Second))
 }
 
-// showClaim prints a claim. facts are further rows.
+// showClaim prints a claim as a table. facts are additional rows for that table.
 func (a *app) showClaim(s claim.Stored, effect string, facts ...[]string) error {
 	c, paint := s.Claim, command.Painter(a.Stdout, a.Env)
 	colour := command.Yellow

@@ -51,7 +51,7 @@ func TestRun_ErrorsHaveExitCodeAndAdvice(t *testing.T) {
 		want string
 	}{
 		{args: []string{"nonsense"}, code: command.ExitUsage, want: `unknown command "nonsense"`},
-		{args: []string{"vershon"}, code: command.ExitUsage, want: "version"}, // a suggestion
+		{args: []string{"vershon"}, code: command.ExitUsage, want: "version"}, // the error suggests the intended command
 		{args: []string{"version", "more"}, code: command.ExitUsage, want: `unknown command "more"`},
 		{args: []string{"timeline"}, code: command.ExitUsage, want: "next: use taskctl timeline ID|KEY [flags]; see taskctl timeline --help for details"},
 		{args: []string{"get", "82f3", "82f4"}, code: command.ExitUsage, want: "next: use taskctl get ID|KEY [flags]; see taskctl get --help for details"},

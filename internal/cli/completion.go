@@ -45,7 +45,8 @@ func (a *app) completeTypes() cobra.CompletionFunc {
 }
 
 func (a *app) completeFromList(ctx context.Context, statuses []string, pick func(listing) []string) ([]string, cobra.ShellCompDirective) {
-	if a.connect(http.Header{}) != nil { // cobra parses the flags of a completion after prepare
+	// Connect again: during a shell completion, cobra parses the flags only after a.prepare has run.
+	if a.connect(http.Header{}) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	ctx, cancel := context.WithTimeout(ctx, completionTimeout)

@@ -58,7 +58,8 @@ func (a *app) serveConsole(ctx context.Context, q *consolesvc.Queues, address st
 	if q.Connections, err = a.Open(process.Deps{Log: a.Log()}, nil); err != nil {
 		return command.Usage(err, "correct the connection flags or variables")
 	}
-	defer func() { _ = q.Close(ctx, servicebus.DefaultSettleTimeout) }() // every operation has already been acknowledged
+	// An error from Close is harmless, because every operation has already been acknowledged.
+	defer func() { _ = q.Close(ctx, servicebus.DefaultSettleTimeout) }()
 	q.Log = slog.New(slog.NewTextHandler(a.Stderr, nil))
 	if _, err := q.Sources(ctx); err != nil {
 		return command.EndpointError(a.Endpoint, err)

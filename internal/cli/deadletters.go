@@ -82,7 +82,8 @@ func (l *letters) addAction(c *cobra.Command) {
 	c.PreRunE = checkAction
 }
 
-// run makes c run on the source that its flags name, once its selection is valid.
+// run sets up c to validate its selection of dead letters, and then to call onTasks for the orchestrator's task
+// queue, or onQueue for an existing queue.
 func (l *letters) run(c *cobra.Command, onTasks, onQueue runFunc) *cobra.Command {
 	l.target.run(c, func(c *cobra.Command, args []string) error {
 		for _, id := range []deadletter.ID{l.from.ID, l.through.ID} {
@@ -119,7 +120,8 @@ func (l *letters) filtered() bool {
 	return cmp.Or(f.Key, f.Type, f.Reason, f.Cause, f.Verdict) != "" || !f.Since.IsZero() || !f.Until.IsZero() || f.Unreadable
 }
 
-// oneNamed accepts one key or id, or else one --sequence.
+// oneNamed checks that the command line names exactly one dead letter: by a key or id as its argument, or by one
+// --sequence.
 func (l *letters) oneNamed(c *cobra.Command, args []string) error {
 	if len(args) == 0 && len(l.sequences) == 1 {
 		return nil

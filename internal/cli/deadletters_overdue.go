@@ -21,8 +21,8 @@ import (
 // resendAdvice is the fix for an overdue claim.
 const resendAdvice = "send the message again with the same type and payload"
 
-// whyNoDeadLetter returns the advice for a key or claim id that selects no dead letter. An earlier
-// command may have removed it, so the advice depends on the recorded status.
+// whyNoDeadLetter returns the advice for a key or claim id that selects no dead letter. An earlier command may
+// have removed the dead letter, so the advice depends on the claim's status.
 func (l *letters) whyNoDeadLetter(ctx context.Context, op *standalone.Operator, name string) string {
 	get := commandLine("get", []string{name}, l.flags()) + " shows it"
 	db, err := l.app.OpenStore()
@@ -30,7 +30,8 @@ func (l *letters) whyNoDeadLetter(ctx context.Context, op *standalone.Operator, 
 		return get
 	}
 	defer db.Close()
-	// The claim is read second, so that it shows a replay that has left the queue.
+	// Peek at the queue before reading the claim. If a replayed message has left the queue by then, the claim shows
+	// that.
 	backlog, backlogErr := op.Bus.Oldest(ctx, op.Source.Entity(), op.Source.RetryQueue)
 	found, err := l.app.recordsOfKey(ctx, db, op, name, "", true)
 	switch _, notID := deadletter.ParseID(strings.TrimPrefix(name, standalone.RetryPrefix)); {
@@ -55,7 +56,7 @@ func (l *letters) whyNoDeadLetter(ctx context.Context, op *standalone.Operator, 
 		return held
 	case failed && mayBeQueued:
 		return status + " until a worker starts its replay, which may be queued: wait for the workers; " + l.listCommand() + " shows it as overdue if its dead letter is lost"
-	case failed: // a peek does not show a replay that a worker has deferred
+	case failed: // a replay may still be pending: the peek misses a message that a worker has postponed
 		return status + ": if you have replayed or resolved it, taskctl types shows any pause or outage that holds it back; otherwise, to recreate its dead letter, " + resend
 	case !r.Overdue.IsZero() && (backlog.IsZero() || backlog.After(r.Overdue)):
 		return status + ", and its message is overdue: " + resend
@@ -63,7 +64,8 @@ func (l *letters) whyNoDeadLetter(ctx context.Context, op *standalone.Operator, 
 	return status + ", and needs no replay or resolve: " + get
 }
 
-// adviceIfHeld is api.AdviceIfHeld for the stored states of the types.
+// adviceIfHeld returns the advice for a failed task whose type is held back by a pause or an outage, or "" if the
+// type is not held back.
 func adviceIfHeld(ctx context.Context, db *cosmos.Database, source standalone.Source, c *claim.Claim) string {
 	states, _ := db.Types().States(ctx) // after an error, the caller's usual advice applies
 	return api.AdviceIfHeld(states, source.Entity(), c.TaskType)
@@ -75,7 +77,8 @@ const peekTimeout = 10 * time.Second
 // lacksDeadLetter reports whether a search of the source has shown that a claim has no dead letter.
 func (a *app) lacksDeadLetter(ctx context.Context, db *cosmos.Database, op *standalone.Operator, c *claim.Claim) bool {
 	_, localStore := process.OnLoopback(a.Endpoint)
-	if _, localBus := process.OnLoopback(a.BrokerHost()); localBus && !localStore { // the default is another system's
+	// A local Service Bus (the default) and a remote Cosmos DB belong to different deployments.
+	if _, localBus := process.OnLoopback(a.BrokerHost()); localBus && !localStore {
 		return false
 	}
 	bus, err := a.OpenBus(telemetry.Providers{})
@@ -84,7 +87,7 @@ func (a *app) lacksDeadLetter(ctx context.Context, db *cosmos.Database, op *stan
 	}
 	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
 	defer cancel()
-	defer func() { _ = bus.Close(ctx) }() // it has only peeked
+	defer func() { _ = bus.Close(ctx) }() // an error is harmless, because the client has only peeked
 	op.Consumer, op.Bus, op.Claims, op.Records, op.Timeout = cmp.Or(c.Origin, &claim.Origin{}).Consumer, bus, db.Claims(), db.Finder(), a.StoreLimit
 	_, err = op.IDsOf(ctx, []string{c.ID}, standalone.Pick{All: true})
 	missing, ok := errors.AsType[standalone.SelectionError](err)
@@ -108,7 +111,8 @@ type overdueView struct {
 // overdue returns the overdue claims that match the filter. A failure is only a warning, so that
 // the dead letters are still listed.
 func (l *letters) overdue(ctx context.Context, op *standalone.Operator) (views []overdueView) {
-	if f := l.filter; f.Verdict != "" || f.Reason != "" || f.Cause != "" || f.Unreadable || !f.Since.IsZero() || !f.Until.IsZero() || l.from.Sequence != 0 { // these select dead letters
+	// These filters apply only to dead letters, so no overdue claim matches them.
+	if f := l.filter; f.Verdict != "" || f.Reason != "" || f.Cause != "" || f.Unreadable || !f.Since.IsZero() || !f.Until.IsZero() || l.from.Sequence != 0 {
 		return nil
 	}
 	found, err := op.Overdue(ctx)
@@ -124,7 +128,8 @@ func (l *letters) overdue(ctx context.Context, op *standalone.Operator) (views [
 	})
 }
 
-// discardOverdue gives up the overdue claims that match the filter.
+// discardOverdue records a discard in each overdue claim that matches the filter. A claim is overdue if its
+// message seems to be lost.
 func (l *letters) discardOverdue(ctx context.Context, op *standalone.Operator) error {
 	views := l.overdue(ctx, op)
 	if l.matchedOverdue = len(views) > 0; !l.matchedOverdue && !l.alias {
@@ -141,7 +146,7 @@ func (l *letters) discardOverdue(ctx context.Context, op *standalone.Operator) e
 	return nil
 }
 
-// printOverdue prints the table that follows that of the dead letters.
+// printOverdue prints the overdue claims as a second table, after the table of dead letters.
 func (a *app) printOverdue(views []overdueView) error {
 	rows := make([][]string, len(views))
 	for i, v := range views {

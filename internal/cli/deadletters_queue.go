@@ -20,7 +20,8 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// withOperator checks the selection and connects. use adds rows to the output.
+// withOperator validates the selection of dead letters, connects to the existing queue, and calls use. That
+// function adds its rows to the output stream.
 func (l *letters) withOperator(ctx context.Context, outcomeHeader string, use func(*standalone.Operator, standalone.Selection, *messageStream) error) error {
 	if l.limit < 0 {
 		return command.Usage(fmt.Errorf("--limit %d: must not be negative", l.limit), "omit it to read every dead letter")
@@ -65,7 +66,7 @@ func (l *letters) listMessages(ctx context.Context, causes bool) error {
 			return out.addMessage(standalone.Result{Message: m}, "")
 		})
 		if out.line.clear(); err == nil && causes {
-			out.header = nil // the stream prints nothing
+			out.header = nil // print only the table of causes, not an empty table of dead letters
 			return l.printCauses(groups.Summary())
 		}
 		if err == nil {
@@ -75,8 +76,8 @@ func (l *letters) listMessages(ctx context.Context, causes bool) error {
 	})
 }
 
-// messageIDs returns the IDs of the dead letters that --sequence or the arguments name. pick chooses
-// among those of one key.
+// messageIDs returns the IDs of the dead letters that --sequence or the arguments name. If a key has several dead
+// letters, pick chooses among them.
 func (l *letters) messageIDs(ctx context.Context, op *standalone.Operator, args []string, pick standalone.Pick) ([]string, error) {
 	for _, id := range l.sequences {
 		if _, err := deadletter.ParseID(strings.TrimPrefix(id, standalone.RetryPrefix)); err != nil {
@@ -109,7 +110,7 @@ func (b *replayBatch) replayMessages(c *cobra.Command, args []string) error {
 		if err != nil {
 			return err
 		}
-		o.Body = append([]byte{}, body...) // not nil, even if it is empty
+		o.Body = append([]byte{}, body...) // never nil, so that an empty body still replaces the old one
 	}
 	if b.alias && b.run > 0 {
 		return command.Usage(errors.New("--run requires a key"), "omit it: the ID of a dead letter names its run")
@@ -152,14 +153,15 @@ func (l *letters) act(ctx context.Context, args []string, pick standalone.Pick, 
 				result, r.Why = "rejected", flagNames.Replace(r.Err.Error())
 				rejected++
 			case !l.dryRun:
-				if done == replayed && r.Verdict == deadletter.Inert && !l.alias && len(selection.IDs) > 0 && !pick.One { // One is a repair
+				// Warn that the message will probably fail again, unless it was repaired: only a repair sets pick.One.
+				if done == replayed && r.Verdict == deadletter.Inert && !l.alias && len(selection.IDs) > 0 && !pick.One {
 					op.Warn("dead letter " + r.ID + " is inert, and may return: " + plain(r.Why))
 				}
 				if done != "discarded" || !r.Compensation.NeedsCheck() {
 					r.Why = l.reason
 				}
 			}
-			_ = out.addMessage(r, result) // the end of the stream returns the error
+			_ = out.addMessage(r, result) // the stream retains a write error, and returns it when it ends
 		}})
 		out.line.clear()
 		for _, e := range slices.SortedFunc(maps.Keys(excluded), func(a, b exclusion) int { return cmp.Compare(a.entity+a.why, b.entity+b.why) }) {
@@ -206,8 +208,8 @@ func viewOf(m deadletter.Message) messageView {
 
 type messageStream struct {
 	stream[messageView]
-	released    bool // for an alias, which keeps its released output
-	partitioned bool // the warning has been printed
+	released    bool // the command is a "taskctl standalone" alias, whose output stays as it was released
+	partitioned bool // the warning about a partitioned entity has been printed
 	rest        struct {
 		Overdue []overdueView `json:"overdue,omitempty"`
 	}
@@ -235,7 +237,9 @@ func (s *messageStream) addMessage(r standalone.Result, result string) error {
 	if r.Claim != nil && r.Claim.Status == claim.StatusFailed {
 		v.FailedStep = r.Claim.StepToResolve()
 	}
-	if v.Result == "" && r.OfAnotherRun() && !r.NeverRan() { // its own description may concern another step
+	// The dead letter belongs to another run, so its description may concern another step. Show the claim's latest
+	// failure instead.
+	if v.Result == "" && r.OfAnotherRun() && !r.NeverRan() {
 		detail = fmt.Sprintf("%s (the last failure, in run %d)", cmp.Or(r.Claim.Failure.Description, r.Claim.Failure.Reason), r.Claim.Run)
 	}
 	named := !s.released && (strings.HasPrefix(detail, fmt.Sprintf("step %q ", v.FailedStep)) || strings.HasPrefix(detail, "step "+v.FailedStep+" "))

@@ -31,7 +31,7 @@ func (l *letters) show() *cobra.Command {
 		func(c *cobra.Command, args []string) error { return l.showNamedMessage(c.Context(), args, bodyOnly) })
 }
 
-// namedTask returns the dead letter that --sequence names, or else the last one of an execution.
+// namedTask returns the dead letter that --sequence names, or else the last dead letter of the execution in args.
 func (l *letters) namedTask(ctx context.Context, args []string) (last client.DeadLetter, _ error) {
 	a := l.app
 	if ids, err := l.taskIDs(); err != nil {
@@ -57,8 +57,8 @@ func (l *letters) namedTask(ctx context.Context, args []string) (last client.Dea
 	return last, nil
 }
 
-// showTask prints a dead letter of the task queue. The API has its whole payload only if its
-// execution still has that payload.
+// showTask prints a dead letter of the task queue. The whole payload comes from the execution, so it is available
+// only if the execution still has the same payload.
 func (l *letters) showTask(ctx context.Context, args []string, bodyOnly bool) error {
 	d, err := l.namedTask(ctx, args)
 	if err != nil {
@@ -114,7 +114,7 @@ func (l *letters) showNamedMessage(ctx context.Context, args []string, bodyOnly 
 	return l.app.writeBody(body)
 }
 
-// writeBody writes a body unchanged, unless it could then control a terminal.
+// writeBody prints a message body. On a terminal it escapes control characters; elsewhere the body is unchanged.
 func (a *app) writeBody(body []byte) error {
 	if _, terminal := command.Terminal(a.Stdout); terminal {
 		body = content.EscapeControls(body)

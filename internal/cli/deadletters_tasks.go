@@ -27,12 +27,14 @@ var flagNames = strings.NewReplacer(
 	"or force the resolve", "or pass --force",
 )
 
-// shownID is how a table names a dead letter. An orchestrator of an earlier release returns no ID.
+// shownID returns the ID of a dead letter for a table. An orchestrator of an earlier release returns no ID, so it
+// falls back to the sequence number.
 func shownID(id string, sequence int64) string {
 	return cmp.Or(plain(id), strconv.FormatInt(sequence, 10))
 }
 
-// listTasks prints the matching dead letters among the first --limit, or their causes.
+// listTasks reads up to --limit dead letters of the task queue, and prints those that match the filter. If causes
+// is set, it prints them grouped by cause.
 func (l *letters) listTasks(c *cobra.Command, causes bool) (err error) {
 	if l.limit < 1 && c.Flags().Changed("limit") {
 		return command.Usage(fmt.Errorf("--limit %d: must be positive", l.limit), "omit it to list every dead letter")
@@ -106,10 +108,11 @@ func formatRun(run int) string {
 	return strconv.Itoa(run)
 }
 
-// reusedAdvice follows a deadletter.ReusedError.
+// reusedAdvice is printed if the sequence number in a dead letter's ID now belongs to another message
+// (deadletter.ReusedError).
 const reusedAdvice = "list the dead letters again, and check the downstream for the one that you then choose"
 
-// taskLetter returns the dead letter of the task queue that has an ID.
+// taskLetter returns the task queue's dead letter with the given ID.
 func (l *letters) taskLetter(ctx context.Context, id deadletter.ID) (d client.DeadLetter, _ error) {
 	a := l.app
 	page, err := a.api.ListDeadLetters(ctx, id.Sequence, 1)
@@ -137,7 +140,8 @@ func (l *letters) taskIDs() (ids []deadletter.ID, _ error) {
 	return ids, nil
 }
 
-// namedTasks returns the dead letters that --sequence names, which must be those of their executions.
+// namedTasks returns the dead letters that --sequence names. It fails if one of them does not belong to an
+// execution.
 func (l *letters) namedTasks(ctx context.Context) (named []client.DeadLetter, _ error) {
 	ids, err := l.taskIDs()
 	for _, id := range ids {
@@ -153,7 +157,8 @@ func (l *letters) namedTasks(ctx context.Context) (named []client.DeadLetter, _ 
 	return named, err
 }
 
-// suggestSequence explains an unknown key or id that may be the ID of a dead letter.
+// suggestSequence adds a hint to use --sequence if an argument was not found and looks like the ID of a dead
+// letter.
 func suggestSequence(id string, err error) error {
 	if _, notID := deadletter.ParseID(id); notID == nil && errors.Is(err, client.ErrNotFound) {
 		return fmt.Errorf("%w; only if %s is from the SEQUENCE column, use --sequence %s", err, id, id)
@@ -171,7 +176,7 @@ func (l *letters) discardTasks(c *cobra.Command, ids []string) error {
 		return command.Usage(errors.New("--dry-run requires filters or --all"), "select one dead letter with --sequence")
 	}
 	var errs []error
-	for i, id := range ids { // it continues after an execution that the API rejects
+	for i, id := range ids { // the loop continues if the API rejects a single execution
 		if err := l.app.discard(c.Context(), id, l.reason); err != nil {
 			errs = append(errs, fmt.Errorf("discard %s (%d of %d): %w", plain(id), i+1, len(ids), suggestSequence(id, err)))
 			if !rejectsOne(err) {
@@ -205,7 +210,9 @@ func (l *letters) bulk(c *cobra.Command, done string, act func(context.Context, 
 	a, request := l.app, client.BulkRequest{Filter: client.Filter(l.filter), Reason: l.reason, DryRun: l.dryRun, From: l.from.Sequence}
 	for _, id := range ids {
 		if request.Filter.Sequences = append(request.Filter.Sequences, id.Sequence); id.Check != "" {
-			request.Filter.IDs = l.sequences // an earlier release knows only numbers, and prints no others
+			// Send whole IDs only if one has a check value. An orchestrator of an earlier release accepts only sequence
+			// numbers, and never returns such IDs.
+			request.Filter.IDs = l.sequences
 		}
 	}
 	post := func(r client.BulkRequest) (client.BulkResponse, error) { return act(c.Context(), r) }
@@ -241,7 +248,8 @@ func (l *letters) bulk(c *cobra.Command, done string, act func(context.Context, 
 	return nil
 }
 
-// bulkError is apiError for a bulk action, whose only conflict is an ID of another message.
+// bulkError adds an exit code and advice to the error of a bulk action. A conflict can only mean that the sequence
+// number in a dead letter's ID now belongs to another message.
 func (a *app) bulkError(err error) error {
 	err = a.apiError(err)
 	if kind, _ := rejectionKind(err); kind == api.NotPossible {

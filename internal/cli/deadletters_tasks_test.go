@@ -17,7 +17,8 @@ import (
 	"oneeffect/test/fixture/apitest"
 )
 
-// commandCase is a command line with its exit code, and text of its output as result.words returns it.
+// commandCase is a command line, its expected exit code, and a text that its output must contain. The output is
+// normalised by result.words.
 type commandCase struct {
 	line string
 	code int

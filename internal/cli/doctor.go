@@ -83,10 +83,10 @@ doctor checks a Service Bus emulator configuration file instead.`,
 // deployment is the configuration that doctor has read.
 type deployment struct {
 	settings constraints.Settings
-	findings []finding // of the checks that package constraints does not cover
+	findings []finding // results of the checks that package constraints does not cover
 	checked  []string
 
-	namedQueue string // from --queue, so it may be another system's
+	namedQueue string // the value of --queue, which may name a queue that another system owns
 }
 
 // finding is the result of one check.
@@ -212,7 +212,7 @@ func (d *deployment) addMissing(name, remedy string) {
 	d.findings = append(d.findings, finding{name, stateBroken, "is missing", remedy})
 }
 
-// checkSetting records whether a switch of an entity has the required value.
+// checkSetting records whether an on/off setting of an entity has the required value.
 func (d *deployment) checkSetting(name, what string, got, want bool, otherwise string) {
 	f := finding{Check: name, State: stateHolds, Detail: fmt.Sprintf("%s is %s", what, onOff(got))}
 	if got != want {

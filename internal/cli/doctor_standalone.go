@@ -14,8 +14,8 @@ import (
 	"oneeffect/internal/servicebus"
 )
 
-// doctorStandalone checks what workers on existing queues use. The entities belong to another
-// system, so every remedy changes a setting in place, or the worker.
+// doctorStandalone checks the entities and containers that workers on existing queues use. Another system owns the
+// entities, so no remedy is to recreate one: each remedy changes an entity's setting or the worker.
 func (a *app) doctorStandalone(ctx context.Context, sources []sourceWorkers) error {
 	manager, err := a.openManager()
 	if err != nil {
@@ -51,8 +51,8 @@ func (a *app) doctorStandalone(ctx context.Context, sources []sourceWorkers) err
 	return command.Failed(errors.New("no entity or container could be read"), "check your roles, the addresses and the keys")
 }
 
-// addRead records the result of reading an entity or container. It returns the errors that are
-// no finding.
+// addRead records the result of reading an entity or container. A missing entity or a denied read becomes a
+// finding. Any other error is returned.
 func (d *deployment) addRead(name string, err error) error {
 	switch {
 	case err == nil:
@@ -73,7 +73,7 @@ func (d *deployment) addEntitiesOf(ctx context.Context, manager *servicebus.Mana
 	if w.Topic == "" {
 		source, err = manager.Queue(ctx, w.Queue)
 	} else if source, err = manager.Subscription(ctx, w.Topic, w.Subscription); errors.Is(err, message.ErrRefused) {
-		_ = d.addRead(w.Topic, err) // the templates grant no right on the topic
+		_ = d.addRead(w.Topic, err) // the deployment templates grant access to the subscription, but not to its topic
 		source, err = manager.SubscriptionAlone(ctx, w.Topic, w.Subscription)
 	}
 	if err := d.addExisting(w.Entity(), source, err); err != nil {
@@ -116,7 +116,8 @@ func (d *deployment) addExisting(name string, e servicebus.Entity, readErr error
 			d.findings = append(d.findings, finding{name, state, setting + "; as a result, " + otherwise, remedy})
 		}
 	}
-	deliveries := constraints.Defaults().Worker.MaxAttempts.Value + 2 // H10
+	// A task must reach -max-attempts before its message reaches MaxDeliveryCount (constraints/H10).
+	deliveries := constraints.Defaults().Worker.MaxAttempts.Value + 2
 	check(!e.Forwards, stateBroken, "ForwardTo is "+onOff(e.Forwards), "Service Bus allows no receiver", "receive from the destination, or clear ForwardTo")
 	check(!e.DisabledForReceive, stateBroken, "Status ReceiveDisabled is "+onOff(e.DisabledForReceive), "no worker can receive from it", "set Status to Active")
 	check(e.DeadLetterExpired, stateWarning, "DeadLetteringOnMessageExpiration is "+onOff(e.DeadLetterExpired), "an expired message is deleted silently", "switch it on")
@@ -128,7 +129,7 @@ func (d *deployment) addExisting(name string, e servicebus.Entity, readErr error
 	return nil
 }
 
-// warn repeats the remedy in the detail, because the table has no column for it.
+// warn adds a warning. It repeats the remedy in the detail, because the printed table has no column for remedies.
 func (d *deployment) warn(name, detail, remedy string) {
 	d.findings = append(d.findings, finding{name, stateWarning, detail + ": " + remedy, remedy})
 }

@@ -8,7 +8,8 @@ import (
 	"oneeffect/internal/registry"
 )
 
-// addRegistered adds what the registrations of a source show of its consumers and destinations.
+// addRegistered checks the consumer names and send destinations that the workers of a queue or subscription have
+// registered.
 func (d *deployment) addRegistered(fleet registry.Fleet, source string) {
 	var consumers, destinations []string
 	for _, r := range fleet.Current(source) {
@@ -27,7 +28,8 @@ func (d *deployment) addRegistered(fleet registry.Fleet, source string) {
 	}
 }
 
-// sendFinding reports whether the live workers of a source may send to a destination. One rejection outranks any success.
+// sendFinding reports whether the live workers of a source may send to a destination. If any worker was rejected,
+// the finding reports that, even if other workers succeeded.
 func sendFinding(fleet registry.Fleet, source, name string) finding {
 	f := finding{Check: plain(name), State: stateUnknown, Detail: "not checked: no live worker has had a response from this destination"}
 	for _, r := range fleet.Current(source) {

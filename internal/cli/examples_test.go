@@ -12,7 +12,8 @@ import (
 
 const manualPage = "../../docs/reference/taskctl.md"
 
-// example is a command of a console block, or a state of the downstream, which an HTML comment names.
+// example is one step of a documentation page: a command from a console block, or a state that an HTML comment
+// requests for the downstream.
 type example struct {
 	line   string
 	code   int
@@ -98,7 +99,8 @@ func TestExample_MatchesWholeLinesInOrder(t *testing.T) {
 	}
 }
 
-// submitADayTwice runs the page's recipe for recurring work as a scheduler might: twice at once, and again later.
+// submitADayTwice runs the manual's command for recurring work as a scheduler might: twice at once, and again
+// later.
 func (p *binaries) submitADayTwice(t *testing.T) {
 	examples := readExamples(t, manualPage)
 	i := slices.IndexFunc(examples, func(e example) bool { return strings.HasPrefix(e.line, "day=") })

@@ -99,7 +99,7 @@ func (t *target) findKey(ctx context.Context, key string, messageTypes []string)
 
 func nothingStored(key, sourceFlags string) error {
 	filter := "--key=" + shellWord(key)
-	if plain(key) != key { // it cannot be printed
+	if plain(key) != key { // the key has unprintable characters
 		filter = "--key KEY"
 	}
 	return command.Failed(fmt.Errorf("nothing is stored under the key %q", key), "check the spelling; a message that is still queued or was dead-lettered unprocessed has no record: see "+
@@ -111,7 +111,8 @@ const messageTypeUsage = "the message's own type, such as its Subject, if no wor
 func (a *app) findKey(ctx context.Context, key string, callers, messageTypes []string) error {
 	var executions []api.Row
 	apiErr, defaultURL := errNoOrchestratorURL, a.OrchestratorURL == defaultOrchestratorURL
-	if _, localStore := process.OnLoopback(a.Endpoint); localStore || !defaultURL { // the default serves only a local database
+	// The default orchestrator URL is local, so it is queried only if the database is local too.
+	if _, localStore := process.OnLoopback(a.Endpoint); localStore || !defaultURL {
 		executions, apiErr = a.findExecutions(ctx, key, callers)
 	}
 	fleet, messages, storeErr := a.findMessages(ctx, key, messageTypes)
@@ -151,7 +152,7 @@ func withoutOrchestrator(fleet registry.Fleet) error {
 	return nil
 }
 
-// findExecutions includes the execution whose id is the key.
+// findExecutions returns the executions that were submitted under key, and also the execution whose id equals key.
 func (a *app) findExecutions(ctx context.Context, key string, callers []string) ([]api.Row, error) {
 	if len(key) > maxKey {
 		return nil, nil
@@ -189,11 +190,12 @@ func (a *app) findMessages(ctx context.Context, key string, messageTypes []strin
 	return fleet, foundRecords(ctx, db, fleet.Now, found), command.EndpointError(a.Endpoint, err)
 }
 
-// foundRecords reads no queue, so an overdue claim may still have a queued or dead-lettered message.
+// foundRecords converts search results for printing. It reads no queue, so a claim that it shows as overdue may
+// still have a queued or dead-lettered message.
 func foundRecords(ctx context.Context, db *cosmos.Database, now time.Time, found []standalone.Found) (records []foundRecord) {
 	c := claim.Circumstances{Now: now}
 	if slices.ContainsFunc(found, func(f standalone.Found) bool { return f.Claim != nil && f.Claim.Claim.Status == claim.StatusInProgress }) {
-		c.Types, _ = db.Types().States(ctx) // after an error, a paused task is shown as overdue
+		c.Types, _ = db.Types().States(ctx) // if the pauses cannot be read, a paused task may be shown as overdue
 	}
 	for _, f := range found {
 		r := foundRecord{Key: strings.ToValidUTF8(f.Key, "\uFFFD"), Consumer: f.Consumer, Type: f.Type, Container: f.Container, Entity: f.Entity, Receipt: f.Receipt, readAt: now}
@@ -231,7 +233,7 @@ func (a *app) printMatches(f keyMatches) error {
 // outcome returns the status, age, record and detail columns.
 func (r foundRecord) outcome() []string {
 	c := r.Claim
-	var repairOf string // the key may have been another event's
+	var repairOf string // for a repaired event: its original key and entity, which may differ from these
 	if c == nil && r.Receipt.RepairOf != nil {
 		repairOf = fmt.Sprintf(" (original: %s in %s)", strings.TrimSpace(r.Receipt.RepairOf.Key), r.Receipt.RepairOf.Entity)
 	}
@@ -257,7 +259,8 @@ func (r foundRecord) outcome() []string {
 	case c.Unstarted() && waiting.Reason == claim.WaitRetrying:
 		text += "; retrying, unless its message has expired" + detail(waiting.Description)
 	case waiting != nil:
-		cause := api.SituationOfClaim(r.stored(), api.Source{Now: r.readAt}).Waiting // a wait may be over
+		// Unlike the stored reason, this takes into account that a workflow's wait may have ended.
+		cause := api.SituationOfClaim(r.stored(), api.Source{Now: r.readAt}).Waiting
 		text += "; " + cause.Reason + detail(cause.Description)
 	}
 	return []string{plain(string(c.Status)), r.stored().Age.String(), "claim " + plain(c.ID), truncate(plain(text), 160) + advice}

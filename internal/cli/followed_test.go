@@ -23,7 +23,7 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// putShopClaim stores the claim of a task of the queue "shop" that has no message.
+// putShopClaim stores a claim for a task of the queue "shop", without sending the task's message.
 func (s *system) putShopClaim(t *testing.T, key string, c claim.Claim) {
 	t.Helper()
 	c.ID, c.TaskType, c.Origin = standalone.ClaimID("shop", "", key), "order", &claim.Origin{Consumer: "shop", Key: key}
@@ -59,7 +59,7 @@ func TestNoDeadLetter_AdvisesAResendOnlyIfTheMessageIsGone(t *testing.T) {
 
 	s.Hub.Jump(20 * time.Minute)
 	s.expectOnly(t, resolve+"late", command.ExitFailed, "and its message is overdue: "+resend)
-	s.expectOnly(t, replay+"rejected --new-key", command.ExitOK, "replayed") // no worker receives it
+	s.expectOnly(t, replay+"rejected --new-key", command.ExitOK, "replayed") // no worker receives the replayed message
 	s.expectOnly(t, replay+"rejected --new-key", command.ExitFailed, "its task is FAILED in run 1 until a worker starts its replay, which may be queued", resend)
 }
 
@@ -114,7 +114,7 @@ func TestFind_PrintsTheResolveThatCorrectsAValue(t *testing.T) {
 			Failure: &journal.Failure{Reason: message.InvalidPayload, Outcome: journal.EffectPartial},
 		},
 	} {
-		j.Resolutions = []journal.Resolution{{Step: "reserve"}} // of an earlier run
+		j.Resolutions = []journal.Resolution{{Step: "reserve"}} // an operator resolved this step in an earlier run
 		for source, got := range findOnBothSources(t, "o1", j) {
 			want := `next: to correct the value of step reserve (VALUE is like {"id":<string>}): taskctl resolve o1` + source + " --step reserve --result-ref 'res 1' --value VALUE --reason TEXT"
 			if !strings.Contains(got.errOut, want) || strings.Contains(got.errOut, "REF") || strings.Contains(got.errOut, "to replay it") {

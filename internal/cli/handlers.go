@@ -63,7 +63,7 @@ lines. The variables and secret files that it names must exist. No request is se
 
 // sampleTask is the task that render and verify build requests for.
 type sampleTask struct {
-	id, step, earlier string // flags
+	id, step, earlier string // the values of the command's flags
 
 	requests []yamlhandler.Request
 	task     handler.Call
@@ -128,7 +128,8 @@ func renderError(ctx context.Context, path string, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		advice = "the command was interrupted: run it again"
-	case strings.Contains(err.Error(), jq.ErrInternal.Error()): // masking the secrets leaves only the error's text
+	// The texts are compared because masking secrets replaces the error, so errors.Is would not match.
+	case strings.Contains(err.Error(), jq.ErrInternal.Error()):
 		advice = "include the handler's expressions in the report"
 	}
 	return command.Failed(fmt.Errorf("%s: %w", path, err), advice)
@@ -175,7 +176,7 @@ origin, the poll goes there, without the call's headers and credentials.`,
 	return c
 }
 
-// lackingResults returns the steps of which a condition reads more than the sample knows.
+// lackingResults returns the earlier steps whose results r's condition reads, but which the user has not supplied.
 // decided has the steps that are known to run or to be skipped.
 func lackingResults(r yamlhandler.Request, supplied map[string]message.StepResult, decided map[string]yamlhandler.Rendered) (steps []string) {
 	for _, read := range r.ConditionReads() {

@@ -74,8 +74,8 @@ func (a *app) confirmVerify(c *cobra.Command) bool {
 	}
 	fmt.Fprint(a.Stderr, "Type yes to continue: ")
 	input := make(chan string, 1)
-	go func() { // a read cannot be interrupted; it ends with the process
-		line, _ := bufio.NewReader(c.InOrStdin()).ReadString('\n') // an error is not a yes
+	go func() { // a read of standard input cannot be interrupted, so this goroutine may last until the process exits
+		line, _ := bufio.NewReader(c.InOrStdin()).ReadString('\n') // an error needs no handling: anything but "yes" declines
 		input <- line
 	}()
 	select {

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/content"
 )
 
-// helpWidth is the width of help if the output is no terminal, or a wider one.
+// helpWidth is the maximum width of help text. It is also used if the output is not a terminal.
 const helpWidth = 100
 
 // connectionHelp is the only place that lists the flags which every command accepts.
@@ -56,7 +56,7 @@ func printHelp(c *cobra.Command, _ []string) {
 	fmt.Fprintf(c.OutOrStdout(), "%s\n\n%s", reflow(cmp.Or(c.Long, c.Short), width), usage(c, width))
 }
 
-// usage replaces cobra's, which repeats the connection flags for every command.
+// usage replaces cobra's usage text, which would repeat the connection flags for every command.
 func usage(c *cobra.Command, width int) string {
 	var b strings.Builder
 	if c.HasAvailableSubCommands() {

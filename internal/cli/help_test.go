@@ -37,7 +37,8 @@ func TestHelp_GroupsCommandsAndListsConnectionFlagsOnce(t *testing.T) {
 func TestHelp_ReflowsForANarrowTerminal(t *testing.T) {
 	eachCommand((&app{}).root(), func(c *cobra.Command) {
 		for line := range strings.Lines(reflow(c.Long, 80) + "\n" + usage(c, 80)) {
-			if utf8.RuneCountInString(line) > 81 && !strings.Contains(c.Example, strings.TrimSpace(line)) { // an example is copied whole
+			// Examples are exempt: they are not wrapped, so that they can be copied.
+			if utf8.RuneCountInString(line) > 81 && !strings.Contains(c.Example, strings.TrimSpace(line)) {
 				t.Errorf("%s: too wide: %s", c.CommandPath(), line)
 			}
 		}

@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/execution"
 )
 
-// maxCandidates limits the ids in one message.
+// maxCandidates limits how many execution ids an error or warning lists.
 const maxCandidates = 10
 
 // byIDOrKey calls request with text as an id. If no execution has that id, it calls request
@@ -37,7 +37,7 @@ func byIDOrKey[T any](ctx context.Context, a *app, text string, request func(id 
 	case several, errors.Is(keyErr, client.ErrUnavailable), errors.Is(keyErr, errNoSuchKey) && !errors.Is(err, client.ErrNotFound):
 		return response, keyErr
 	}
-	return response, err // also if the orchestrator is too old to search by key
+	return response, err // return the error for the id, also if the orchestrator is too old to search by key
 }
 
 var errNoSuchKey = errors.New("no execution has the key")
@@ -86,9 +86,9 @@ func (a *app) idsOfKey(ctx context.Context, key string) (ids []string, err error
 	return ids, err
 }
 
-// mentionKey warns if an execution's id is also the key of others.
+// mentionKey warns if an execution's id is also the idempotency key of other executions.
 func (a *app) mentionKey(ctx context.Context, id string) {
-	ids, _ := a.idsOfKey(ctx, id) // the execution is shown in any case
+	ids, _ := a.idsOfKey(ctx, id) // an error only loses the warning
 	if ids = slices.DeleteFunc(ids, func(other string) bool { return other == id }); len(ids) > 0 {
 		fmt.Fprintf(a.Stderr, "warning: this is the execution with the id %s, which is also the key of %s\n", plain(id), candidates(ids))
 	}

@@ -33,7 +33,7 @@ type listing struct {
 	More       bool      `json:"more"`
 
 	warning   string // from the orchestrator
-	unordered int    // rows
+	unordered int    // the number of rows that the API returned in no particular order
 }
 
 func (a *app) list() *cobra.Command {

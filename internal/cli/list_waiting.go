@@ -22,10 +22,11 @@ type waitingView struct {
 	Claim  string    `json:"claim"`
 
 	AnyOf        []string `json:"anyOf,omitempty"`       // every awaited signal, if there are several
-	SignalStored bool     `json:"signalStored,omitzero"` // and no worker has continued the workflow
+	SignalStored bool     `json:"signalStored,omitzero"` // the signal has arrived, but no worker has continued the workflow
 }
 
-// listWaiting prints the tasks that wait for a signal, and the command for the first few.
+// listWaiting prints the tasks that wait for a signal. For the first few, it also prints the command that sends
+// the signal.
 func (t *target) listWaiting(ctx context.Context, limit int) error {
 	a := t.app
 	db, op, err := t.openStore(ctx)
@@ -76,8 +77,9 @@ func (t *target) listWaiting(ctx context.Context, limit int) error {
 	return nil
 }
 
-// checkConsumer returns an error if the database has no trace of the consumer. An empty list would then
-// hide the waits of the source that the operator meant.
+// checkConsumer returns an error if the database has neither a registration nor a claim of the consumer. The
+// operator has then probably named the wrong source, and an empty list would wrongly suggest that no task is
+// waiting.
 func checkConsumer(ctx context.Context, db *cosmos.Database, op *standalone.Operator) error {
 	consumer := op.ConsumerName()
 	if slices.ContainsFunc(op.Fleet.Everywhere().Setups(), func(s registry.Setup) bool { return s.Standalone() && s.Consumer == consumer }) {

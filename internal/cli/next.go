@@ -24,25 +24,27 @@ import (
 type namedTask struct {
 	api.Situation
 	name, sourceFlags string
-	instead           string // advice that replaces every command
+	instead           string // if set, printed in place of the suggested commands
 }
 
-// namedExecution returns an execution that name selects. If its response cannot be decoded, it has no advice.
+// namedExecution pairs an execution with the name that suggested commands use for it. If the API's response cannot
+// be decoded, no command is suggested.
 func (a *app) namedExecution(e client.Execution, name string) namedTask {
 	v, _ := decode[api.View](a, e.Response.Body)
 	return namedTask{Situation: api.SituationOf(v), name: printableOr(name, e.ExecutionID)}
 }
 
-// claimSource is an existing queue or subscription, as far as advice depends on it.
+// claimSource describes an existing queue or subscription, for suggesting commands about its tasks.
 type claimSource struct {
 	api.Source
 	flags    string
-	operator *standalone.Operator // not connected
+	operator *standalone.Operator // has no connections; only its settings are filled in
 }
 
-// claimSourceOf predicts whether a command with these flags could send to the source's workers.
+// claimSourceOf describes a source. It also predicts whether a replay with these flags could send its message to
+// the source's workers.
 func claimSourceOf(source standalone.Source, fleet registry.Fleet, flags string) claimSource {
-	registered, _ := fleet.RetryQueue(source.Entity()) // if the workers disagree, the command reports that
+	registered, _ := fleet.RetryQueue(source.Entity()) // if the workers' retry queues differ, the suggested command reports it
 	source.RetryQueue = cmp.Or(source.RetryQueue, registered)
 	s := claimSource{api.Source{Now: cmp.Or(fleet.Now, time.Now()), ReplayDelay: defaultReplaySettle}, flags, &standalone.Operator{Source: source, Fleet: fleet}}
 	if source.Entity() != "" {
@@ -51,12 +53,14 @@ func claimSourceOf(source standalone.Source, fleet registry.Fleet, flags string)
 	return s
 }
 
-// namedClaim returns a task of the source.
+// namedClaim pairs a claim with the name and the flags that suggested commands use for its task.
 func (s claimSource) namedClaim(stored claim.Stored, name string) namedTask {
 	return namedTask{Situation: api.SituationOfClaim(stored, s.Source), name: printableOr(name, stored.Claim.ID), sourceFlags: s.flags}
 }
 
-// checkedClaim is namedClaim, without the commands that need a dead letter if a held replay may have removed it.
+// checkedClaim is like namedClaim, but handles a failed task that has no dead letter while a pause or outage holds
+// back its type. The task may have been replayed already, so that is explained instead of suggesting commands that
+// need the dead letter.
 func (a *app) checkedClaim(ctx context.Context, s claimSource, stored claim.Stored, name string) namedTask {
 	t := s.namedClaim(stored, name)
 	if t.Offers.Verdict == "" || s.operator.Source.Entity() == "" {
@@ -73,7 +77,7 @@ func (a *app) checkedClaim(ctx context.Context, s claimSource, stored claim.Stor
 	return t
 }
 
-// printableOr returns a name that can be copied from a terminal.
+// printableOr returns name, or id if name is empty or has characters that cannot be copied from a terminal.
 func printableOr(name, id string) string {
 	if plain(name) != name {
 		return id
@@ -81,7 +85,8 @@ func printableOr(name, id string) string {
 	return cmp.Or(name, id)
 }
 
-// next returns advice, one line for each choice. A command ends its line.
+// next returns what the operator can do about the task, one line for each choice. A suggested command is always
+// last on its line.
 func (t namedTask) next() (lines []string) {
 	if t.instead != "" {
 		return []string{t.instead}
@@ -99,7 +104,9 @@ func (t namedTask) next() (lines []string) {
 		value = "--value VALUE"
 	}
 	resolve := []string{"--result-ref REF", value}
-	if t.FailedStep != "" { // without it, a second operator's command would resolve the next step that fails
+	// Name the step. Otherwise, if a second operator ran the same command later, it would resolve the next step
+	// that fails.
+	if t.FailedStep != "" {
 		resolve = slices.Insert(resolve, 0, "--step "+shellWord(t.FailedStep))
 	}
 	newKey := map[bool]string{true: "--new-key"}
@@ -144,7 +151,7 @@ func (t namedTask) next() (lines []string) {
 		offer(o.Replay && failsAgain, "only if the worker has changed", "dead-letters replay")
 	case api.NextNothing, api.NextUnblock:
 	}
-	if o.Compensation.Unverified && next != api.NextJudge { // also after a discard
+	if o.Compensation.Unverified && next != api.NextJudge { // this advice is shown even after a discard
 		lines = append(lines, flagNames.Replace(o.Why))
 	}
 	switch {
@@ -168,7 +175,8 @@ func whenToDiscard(o api.Offers) string {
 	return "to discard it"
 }
 
-// valueLike shows placeholders, because a copy of the example's zero values would be accepted.
+// valueLike describes the expected JSON value with placeholders. It does not print the example itself, because an
+// operator might copy its zero values, and they would be accepted.
 func valueLike(example string) string {
 	if example == "" {
 		return ""
@@ -196,7 +204,7 @@ func (a *app) printNext(lines []string) {
 	}
 }
 
-// printNextOfMatches prints the next command for the first few results of a search.
+// printNextOfMatches suggests a command for each of the first few results of a search.
 func (a *app) printNextOfMatches(ctx context.Context, f keyMatches, sourceOf func(consumer string) claimSource) {
 	if a.Output == command.JSON {
 		return
@@ -215,7 +223,7 @@ func (a *app) printNextOfMatches(ctx context.Context, f keyMatches, sourceOf fun
 			s.name = printableOr(row.Key, row.ExecutionID)
 		}
 		if row.Status == client.Failed || row.Status == client.Running {
-			if e, err := a.api.Get(ctx, row.ExecutionID); err == nil { // otherwise get reports the error
+			if e, err := a.api.Get(ctx, row.ExecutionID); err == nil { // after an error, the advice is only to run taskctl get
 				s = a.namedExecution(e, s.name)
 			}
 		}
@@ -223,7 +231,7 @@ func (a *app) printNextOfMatches(ctx context.Context, f keyMatches, sourceOf fun
 	}
 	for _, m := range f.Messages[:min(len(f.Messages), maxCandidates)] {
 		switch {
-		case m.Claim == nil: // a receipt leaves nothing to do
+		case m.Claim == nil: // the match is a receipt, which needs no action
 		case only:
 			show(a.checkedClaim(ctx, sourceOf(m.Consumer), m.stored(), m.Key))
 		default:

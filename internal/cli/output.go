@@ -32,7 +32,8 @@ const (
 	maxShownPreview = 60
 )
 
-// keyOrID is how a list names an execution. A table for a terminal has room for the whole key.
+// keyOrID returns the name of an execution in a list: its key, or else its id. A long key is truncated, except on
+// a terminal, where the table's layout makes room for it.
 func (a *app) keyOrID(key, id string) string {
 	if _, terminal := command.Terminal(a.Stdout); !terminal {
 		key = truncate(key, maxShownKey)
@@ -100,12 +101,12 @@ func formatTime(at time.Time) string {
 	return at.UTC().Format("2006-01-02 15:04:05.000Z")
 }
 
-// progress is a status line on standard error. Only bar prints without a terminal.
+// progress is a status line on standard error. If that is not a terminal, only the method bar prints anything.
 type progress struct {
 	to      io.Writer
 	enabled bool
 	last    string
-	printed time.Time // of the last plain line
+	printed time.Time // when bar last printed a line without a terminal
 }
 
 func (a *app) progress() *progress {

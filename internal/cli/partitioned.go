@@ -6,8 +6,8 @@ import (
 	"oneeffect/internal/servicebus"
 )
 
-// partitionedPeek is the limitation of a partitioned queue or topic. Service Bus responds to a
-// peek from one partition, and does not document that continuing from there reaches the others.
+// partitionedPeek is the warning for a partitioned queue or topic. Service Bus serves a peek from one partition,
+// and does not document that further peeks reach the other partitions.
 const partitionedPeek = "a list of its dead letters may be incomplete, and a bulk action may skip some: " +
 	"repeat an action until the dead-letter count in Azure stops falling"
 

@@ -25,16 +25,17 @@ import (
 // replayBatch holds the arguments of "dead-letters replay".
 type replayBatch struct {
 	*letters
-	named       []string // the arguments
+	named       []string // the ids or keys on the command line
 	run         int      // the failed run that the command is about; 0 for the last
 	asserted    bool
 	newKey      bool
 	settle      time.Duration
-	payloadFlag string // as typed
+	payloadFlag string // the value of --payload as it was typed
 	payload     jsontext.Value
 }
 
-// replayTasks replays executions of the orchestrator, which decides each replay, in a dry run too.
+// replayTasks replays executions through the orchestrator. The orchestrator decides whether each replay is
+// allowed, even in a dry run.
 func (b *replayBatch) replayTasks(c *cobra.Command, ids []string) (err error) {
 	ctx, key := c.Context(), ""
 	if c.Flags().Changed("payload") {
@@ -108,10 +109,11 @@ func (b *replayBatch) checkRun(ids []string) error {
 	return nil
 }
 
-// namedRows returns the executions of the arguments, or those of --sequence with the runs of their dead letters.
+// namedRows returns the executions to replay: those that the arguments name, or those whose dead letters
+// --sequence names. A row for a dead letter also has that dead letter's run.
 func (b *replayBatch) namedRows(ctx context.Context, ids []string) (rows []*replayRow, _ error) {
 	for _, id := range ids {
-		if err := checkID(id); err != nil && (id == "" || len(id) > maxKey) { // otherwise it may be a key
+		if err := checkID(id); err != nil && (id == "" || len(id) > maxKey) { // an invalid id may still be a valid key
 			return nil, err
 		}
 		rows = append(rows, &replayRow{ExecutionID: id, failedRun: b.run})
@@ -133,7 +135,7 @@ func (b *replayBatch) replayRows(ctx context.Context, r *replayReport, rows iter
 		Plan: func(row *replayRow) (func() error, error) {
 			r.rows.line.bar(r.rows.count+1, r.total, plain(row.ExecutionID))
 			endNotice = b.app.noticeInterrupt(ctx, row.ExecutionID, r.rows.line)
-			return b.plan(context.WithoutCancel(ctx), row) // so that its result is known
+			return b.plan(context.WithoutCancel(ctx), row) // a started replay finishes despite Ctrl-C, so that its result is known
 		},
 		Fatal: func(result deadletter.Result[*replayRow]) error {
 			endNotice()
@@ -166,8 +168,9 @@ func (a *app) noticeInterrupt(ctx context.Context, id string, line *progress) (e
 	}
 }
 
-// plan reads an execution, and returns its replay under its ETag. That cannot restart
-// a later run, which another operator may have started and which may have failed too.
+// plan reads an execution, and returns a function that replays it on the condition of that ETag. If another
+// operator has replayed it meanwhile, and that run has failed too, the function therefore cannot restart the newer
+// run.
 func (b *replayBatch) plan(ctx context.Context, row *replayRow) (replay func() error, _ error) {
 	a := b.app
 	e, err := a.read(ctx, row.ExecutionID)
@@ -202,7 +205,8 @@ func (b *replayBatch) plan(ctx context.Context, row *replayRow) (replay func() e
 	}, nil
 }
 
-// predict reports the orchestrator's dry run. The verdict safe already predicts a plain replay (deadletter/O4).
+// predict fills in the result of a dry run, which it requests from the orchestrator. It skips that request for a
+// replay without options whose verdict is safe, because the verdict already predicts the result (deadletter/O4).
 func (b *replayBatch) predict(ctx context.Context, e record, o client.ReplayOptions, row *replayRow, repairs bool) (err error) {
 	advice, plainReplay := e.status.Replay, !b.asserted && !b.newKey && !repairs
 	if !plainReplay || advice.Verdict != deadletter.Safe {
@@ -228,7 +232,7 @@ func (b *replayBatch) predict(ctx context.Context, e record, o client.ReplayOpti
 		return notReplayed{notEligible, why}
 	case repairs:
 		row.Detail = "with the new payload, under new idempotency keys"
-	case advice.Verdict == deadletter.Inert && !advice.Compensation.Missing: // its run would do nothing
+	case advice.Verdict == deadletter.Inert && !advice.Compensation.Missing: // a replay would do nothing
 		return notReplayed{notEligible, advice.Why}
 	case !b.newKey && advice.Verdict == deadletter.RejectionStored:
 		row.Detail = expectRejection
@@ -240,7 +244,7 @@ func (b *replayBatch) predict(ctx context.Context, e record, o client.ReplayOpti
 	return nil
 }
 
-// warnOfRepair prints the warnings of an execution that a replay repairs.
+// warnOfRepair prints an execution's warnings when a replay replaces its payload.
 func (a *app) warnOfRepair(e record) {
 	for _, warning := range e.status.Warnings {
 		fmt.Fprintln(a.Stderr, "warning:", plain(warning))
@@ -249,7 +253,8 @@ func (a *app) warnOfRepair(e record) {
 
 const expectRejection = "the downstream stored its rejection, so expect another failure without --new-key"
 
-// otherRun returns the result of a replay whose failed run is not the execution's last, and otherwise "".
+// otherRun checks whether the execution is still at the failed run that the operator means. If not, it returns the
+// result to report, and why. Otherwise it returns empty strings.
 func (b *replayBatch) otherRun(e record, run int, repairs bool) (result, why string) {
 	switch {
 	case repairs && (e.Status != execution.Failed || run > 0 && e.Run > run):
@@ -288,7 +293,9 @@ func (b *replayBatch) safeRows(ctx context.Context, skip func(client.DeadLetter)
 	}
 }
 
-// replayAll counts the dead letters first, and sets --through, which excludes the tasks that fail again.
+// replayAll replays every dead letter whose verdict is safe. It first counts them and, unless --through is set,
+// makes the last one the end of the range. A task that fails again meanwhile is therefore not replayed a second
+// time.
 func (b *replayBatch) replayAll(ctx context.Context) error {
 	r := b.app.newReplayReport()
 	var first []*replayRow
@@ -320,7 +327,8 @@ func (b *replayBatch) replayAll(ctx context.Context) error {
 	return b.replayRows(ctx, r, b.safeRows(ctx, func(client.DeadLetter) {}))
 }
 
-// heldRows is how many rows of --all are replayed without reading the queue a second time.
+// heldRows is how many dead letters replayAll retains from its counting pass. If there are more, it reads the
+// queue a second time.
 const heldRows = 1000
 
 func ofStep(name string) string {
@@ -337,7 +345,7 @@ func (e record) failureReason() string {
 	return e.Failure.Reason
 }
 
-// rejectsOne reports whether the API rejected one execution, and may accept the next.
+// rejectsOne reports whether err concerns only one execution, so that a batch can continue with the next.
 func rejectsOne(err error) bool {
 	if _, several := errors.AsType[ambiguousKey](err); several || errors.Is(err, errNoSuchKey) {
 		return true

@@ -25,8 +25,8 @@ const (
 // replayRow is one execution to replay, and then its result.
 type replayRow struct {
 	Key         string `json:"key,omitzero"`
-	Sequence    int64  `json:"sequence,omitzero"` // of its dead letter, if it was selected by one
-	ID          string `json:"id,omitzero"`       // likewise
+	Sequence    int64  `json:"sequence,omitzero"` // the sequence number of the dead letter that selected it, if any
+	ID          string `json:"id,omitzero"`       // the ID of the dead letter that selected it, if any
 	ExecutionID string `json:"executionId"`
 	Result      string `json:"result"`
 	Run         int    `json:"run,omitzero"`
@@ -36,7 +36,7 @@ type replayRow struct {
 	notFound, unknownOutcome, invalidPayload bool
 }
 
-// notReplayed is the result of an execution that stays as it is, and the reason.
+// notReplayed is the error for an execution that is not replayed. It has the result to print, and the reason.
 type notReplayed struct{ result, why string }
 
 func (e notReplayed) Error() string { return e.why }
@@ -51,14 +51,14 @@ type replayReport struct {
 	rows     stream[*replayRow]
 	total    int
 	results  map[string]int // counts by result
-	invalid  int            // replays after InvalidPayload
-	rejected replayRow      // has the flags of all rejected rows
+	invalid  int            // how many replayed executions had failed with InvalidPayload
+	rejected replayRow      // its notFound and unknownOutcome are set if any rejected row has them
 }
 
 func (a *app) newReplayReport() *replayReport {
 	return &replayReport{
 		Unselected: map[string]int{}, results: map[string]int{},
-		rows: stream[*replayRow]{app: a, line: a.progress(), field: "deeds"}, // scripts depend on this name
+		rows: stream[*replayRow]{app: a, line: a.progress(), field: "deeds"}, // scripts depend on the JSON field name "deeds"
 	}
 }
 
@@ -161,7 +161,7 @@ func (b *replayBatch) resume(r *replayReport, row *replayRow) string {
 	switch {
 	case b.all:
 		return b.commandLine([]string{"--all", "--from", strconv.FormatInt(row.Sequence, 10), "--through", strconv.FormatInt(r.Through, 10)}, nil)
-	case len(b.sequences) > 0: // each names its run
+	case len(b.sequences) > 0: // safe to repeat, because each dead letter identifies one run
 		return b.commandLine([]string{"--sequence", strings.Join(b.sequences[r.rows.count:], ",")}, nil)
 	}
 	ids := append([]string{row.ExecutionID}, b.named[min(r.rows.count+1, len(b.named)):]...)
@@ -171,11 +171,12 @@ func (b *replayBatch) resume(r *replayReport, row *replayRow) string {
 	case len(ids) == 1:
 		return "taskctl get -- " + shellWord(ids[0])
 	}
-	// That replay may have run and failed again, and the assertion does not cover the new run.
+	// The replay of ids[0] may have run and failed again, and --assert-not-applied does not cover that new run. So
+	// resume after it, and advise checking it.
 	return b.commandLine(nil, ids[1:]) + "; taskctl get -- " + shellWord(ids[0])
 }
 
-// commandLine returns this command for another selection.
+// commandLine returns the current replay command with its options, but for the given selection flags and ids.
 func (b *replayBatch) commandLine(words, ids []string) string {
 	if b.run > 0 {
 		words = append(words, "--run", strconv.Itoa(b.run))
@@ -202,7 +203,8 @@ func commandLine(name string, args []string, flags ...string) string {
 		quoted = append(quoted, shellWord(arg))
 	}
 	words := slices.Concat([]string{"taskctl", name}, quoted, flags)
-	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) { // it would be read as a flag
+	// An argument that starts with a hyphen would be read as a flag, unless it follows "--".
+	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
 		words = slices.Concat([]string{"taskctl", name}, flags, []string{"--"}, quoted)
 	}
 	return strings.Join(slices.DeleteFunc(words, func(word string) bool { return word == "" }), " ")

@@ -71,7 +71,7 @@ func (l *letters) resolve() *cobra.Command {
 	l.addAction(c)
 	c.PreRunE = func(c *cobra.Command, args []string) error {
 		if !l.alias && !l.dryRun && !c.Flags().Changed("reason") {
-			markRequired(c, "reason") // its error suggests no --dry-run, which the task queue lacks
+			markRequired(c, "reason") // use cobra's error: checkAction would suggest --dry-run, which the task queue lacks
 			return nil
 		}
 		return checkAction(c, args)
@@ -91,7 +91,7 @@ func (l *letters) resolve() *cobra.Command {
 		r.By, r.Reason, r.Now = l.app.ID, l.reason, time.Now().UTC()
 		return l.act(c.Context(), args, standalone.Pick{}, "resolved", func(op *standalone.Operator, a standalone.Action) (deadletter.Progress, error) {
 			if len(a.IDs) > 0 {
-				m, _ := op.Get(c.Context(), a.IDs[0]) // the resolve reports an error
+				m, _ := op.Get(c.Context(), a.IDs[0]) // only for the warning; op.Resolve reports any error
 				l.app.warnOfResult(m.Claim.Expected(), r)
 			}
 			return op.Resolve(c.Context(), a, r)
@@ -115,14 +115,17 @@ func (l *letters) resolveTask(ctx context.Context, args []string, r claim.Resolv
 		resolve = a.api.ForceResolve
 	}
 	return a.show(byIDOrKey(ctx, a, args[0], func(id string) (client.Execution, error) {
-		e, _ := a.api.Get(ctx, id) // the caller may lack the role read, and the resolve reports any other error
+		// This read only serves the warning, so its error is ignored. The caller may lack the role "read", and the
+		// resolve itself reports any other error.
+		e, _ := a.api.Get(ctx, id)
 		a.warnOfResult(e.Expected, r)
 		return resolve(ctx, id, client.ResolveOptions{Reason: l.reason, ResultRef: r.Ref, Value: json.RawMessage(r.Value), Step: r.Step, All: r.All})
 	}))
 }
 
-// warnOfResult names the likely mistakes that the claim accepts, because a program may mean them: a value
-// that is empty or of the wrong type, and a copy of the example that get prints. e may be nil.
+// warnOfResult warns of a --value that is probably a mistake: it is empty, has the wrong type, or is a copy of the
+// example that taskctl get prints. Such values are still accepted, because a script may send them on purpose. e
+// may be nil.
 func (a *app) warnOfResult(e *wire.Expected, r claim.ResolveRequest) {
 	example := wire.ShapeOf(e, "")
 	if e == nil || r.Force || r.All || cmp.Or(r.Step, e.Step) != e.Step || example.CheckResult(r.Value) != nil {

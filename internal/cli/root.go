@@ -73,7 +73,7 @@ see "taskctl help connection" for any other.
 		}
 		return command.Usage(err, c.CommandPath()+" --help lists the flags; put an id that starts with a hyphen last, after --")
 	})
-	// The services' connection flags, with defaults for interactive use.
+	// taskctl has the same connection flags as the services, with defaults for interactive use.
 	flags := flag.NewFlagSet("taskctl", flag.ContinueOnError)
 	a.Register(flags)
 	flags.StringVar(&a.OrchestratorURL, "orchestrator-url", defaultOrchestratorURL, "address of the orchestrator's API")
@@ -129,15 +129,17 @@ func (a *app) prepare(c *cobra.Command, _ []string) error {
 	return a.connect(http.Header{})
 }
 
-// apiCommands call the orchestrator's API. Those without a target act only on its queue.
+// apiCommands lists the commands that call the orchestrator's API. Those that have no flags to select a source
+// (see target) act only on the orchestrator's task queue.
 var apiCommands = []string{"cancel", "dead-letters", "find", "get", "list", "pause", "resolve", "resume", "signal", "submit", "timeline", "types", "watch"}
 
-// checkQueue rejects a --queue that the command would ignore. The variable only causes
-// a warning, because it may name the orchestrator's own queue for other commands.
+// checkQueue rejects a --queue that the command would ignore. ONEEFFECT_TASKCTL_QUEUE only causes a warning,
+// because it may be set to the orchestrator's own queue for other commands.
 func (a *app) checkQueue(c, top *cobra.Command) error {
 	const fix = "omit --queue; for an existing queue, use taskctl find, get, list or dead-letters"
 	switch {
-	case c.Flags().Lookup("topic") != nil && (c.Flags().Changed("queue") || c.Flags().Changed("topic")): // it selects the source
+	// A command that has --topic uses these flags to select its source.
+	case c.Flags().Lookup("topic") != nil && (c.Flags().Changed("queue") || c.Flags().Changed("topic")):
 	case c.Flags().Changed("queue") && slices.Contains([]string{"pause", "resume", "types"}, top.Name()):
 		return command.Usage(fmt.Errorf("--queue does not apply to %s, which covers every worker of the database", c.CommandPath()), "omit --queue; without an orchestrator, set --cosmos-endpoint")
 	case c.Flags().Changed("queue") && slices.Contains(apiCommands, top.Name()):

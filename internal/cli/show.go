@@ -49,7 +49,7 @@ type record struct {
 	status   client.Execution          // the fields that the API derives, such as the replay verdict
 	document map[string]jsontext.Value // every field and the ETag, for JSON output
 	etag     string
-	id       string // that read requested, which differs from its argument if that is a key
+	id       string // the id that app.read requested, after resolving a key to its execution
 }
 
 // recordOf converts the results of a client call, including its error.
@@ -173,7 +173,8 @@ func (a *app) show(response client.Execution, err error) error {
 	return a.printWorkflow(e.status.Workflow)
 }
 
-// factRows shows what each step has sent, and the JSON that a resolve or a signal should have.
+// factRows returns table rows for the idempotency key that each step has sent, and for the JSON that a resolve or
+// a signal should have.
 func factRows(sent []wire.StepSent, expected *wire.Expected) (rows [][]string) {
 	for _, s := range sent {
 		text := wire.Describe(s.Sent)
@@ -237,7 +238,7 @@ func statusRows(e client.Execution) (rows [][]string) {
 	}
 	add("replay", e.Replay.Verdict+detail(flagNames.Replace(e.Replay.Why)))
 	after := "replay after"
-	if e.Replay.Verdict == "safe" { // a plain replay need not wait
+	if e.Replay.Verdict == "safe" { // only a replay with an assertion must wait for this time
 		after = "assert after"
 	}
 	add(after, formatTime(e.Replay.NotBefore))

@@ -61,7 +61,7 @@ taskctl get shows the JSON that a waiting workflow expects.
 	})
 }
 
-// signalValue checks the arguments, and returns VALUE.
+// signalValue checks the signal's name, and returns the JSON in the VALUE argument, or null if there is none.
 func signalValue(c *cobra.Command, args []string) (jsontext.Value, error) {
 	if err := message.CheckSignal(args[1]); err != nil || len(args) < 3 {
 		return jsontext.Value("null"), err
@@ -69,8 +69,8 @@ func signalValue(c *cobra.Command, args []string) (jsontext.Value, error) {
 	return readJSON(args[2], c.InOrStdin())
 }
 
-// signalTask signals a task of an existing queue. A key without a claim may be mistyped, and may
-// belong to a later message, so only early accepts one.
+// signalTask signals a task of an existing queue. A key without a claim is either mistyped, or belongs to a
+// message that has not arrived yet. It is accepted only if early (--early) is set.
 func (t *target) signalTask(ctx context.Context, to standalone.Address, request standalone.SignalRequest, early bool) error {
 	var id string
 	err := t.withClaim(ctx, to.Key, to.MessageType, false, func(s claim.Stored) error {
@@ -100,7 +100,8 @@ func (t *target) signalTask(ctx context.Context, to standalone.Address, request 
 	return t.app.printSignal("claim", r)
 }
 
-// explainSignal is explain for a signal. id is that of its claim, if one was found, and key is its idempotency key.
+// explainSignal adds an exit code and advice to the error of a signal. id is the task's claim id, if a claim was
+// found, and key is the signal's idempotency key.
 func (t *target) explainSignal(err error, id, key string) error {
 	switch e, failed := errors.AsType[standalone.SignalError](err); {
 	case errors.Is(err, message.ErrUpgradeRequired):
@@ -113,7 +114,8 @@ func (t *target) explainSignal(err error, id, key string) error {
 		return command.Failed(errors.New(plain(err.Error())), "nothing was sent; "+commandLine("get", []string{id}, t.flags())+" shows the task")
 	case failed:
 		if cause, ok := errors.AsType[*command.Error](t.explain(err)); ok {
-			if queue, ok := errors.AsType[standalone.QueueError](err); ok && servicebus.WhyUnavailable(err) != "" { // cause.Next explains the condition
+			// Leave the cause out of the error, because cause.Next already explains why the queue is unavailable.
+			if queue, ok := errors.AsType[standalone.QueueError](err); ok && servicebus.WhyUnavailable(err) != "" {
 				err = fmt.Errorf("%s: queue %q did not accept its wake-up", e.State, queue.Entity)
 			}
 			return &command.Error{Code: cause.Code, Err: err, Next: repeatSignal(key) + cause.Next}
@@ -142,7 +144,7 @@ func (a *app) sendSignal(ctx context.Context, name string, s client.Signal, forc
 	return a.printSignal("execution", r)
 }
 
-// printSignal prints a receipt. kind names what its id belongs to.
+// printSignal prints the confirmation of an accepted signal. kind is the label for the id of its task.
 func (a *app) printSignal(kind string, r client.SignalReceipt) error {
 	if r.Warning != "" {
 		fmt.Fprintln(a.Stderr, "warning:", plain(r.Warning))
@@ -154,7 +156,7 @@ func (a *app) printSignal(kind string, r client.SignalReceipt) error {
 	return a.Print(r, nil, [][]string{{kind, plain(r.ExecutionID)}, {"signal", plain(r.Name)}, {"result", result}, {"at", formatTime(r.AcceptedAt)}})
 }
 
-// adviseSignal replaces advice that is written for submissions.
+// adviseSignal adapts the advice in an API error to a signal. The default advice is written for submissions.
 func adviseSignal(err error, key string) error {
 	e, ok := errors.AsType[*command.Error](err)
 	if _, several := errors.AsType[ambiguousKey](err); several || errors.Is(err, errNoSuchKey) || ok && e.Code == command.ExitUsage {
@@ -166,7 +168,7 @@ func adviseSignal(err error, key string) error {
 		return unexpectedSignal(errors.New(r.response.Detail))
 	case kind == api.KeyReused:
 		return &command.Error{Code: e.Code, Err: err, Next: "repeat the original value, or use another --idempotency-key for a separate signal"}
-	case ok && (!rejected || e.Code == command.ExitUnreachable): // it may have been accepted
+	case ok && (!rejected || e.Code == command.ExitUnreachable): // the signal may have been accepted
 		return &command.Error{Code: e.Code, Err: err, Next: repeatSignal(key) + e.Next}
 	}
 	return err

@@ -17,7 +17,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// Released programs may send these values, and both kinds of source treat them alike.
+// These values cause a warning, not an error, because scripts written for earlier releases may send them. That
+// applies to the task queue and to an existing queue.
 func TestSignal_WarnsOfADoubtfulValue(t *testing.T) {
 	t.Parallel()
 	for value, warning := range map[string]string{

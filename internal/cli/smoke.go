@@ -91,7 +91,7 @@ func (a *app) runSmoke(ctx context.Context, downstream string, timeout time.Dura
 	if err := a.connect(http.Header{"Traceparent": {traceparent}}); err != nil {
 		return r, err
 	}
-	types, _ := a.api.Types(ctx) // the submission reports an API that fails
+	types, _ := a.api.Types(ctx) // if the API is failing, the submission below reports that
 	for _, t := range types {
 		if t.Type == smokeType && t.Paused {
 			return r, notSentWhilePaused(t.Type, t.By, t.Reason)

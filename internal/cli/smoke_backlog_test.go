@@ -27,7 +27,7 @@ func TestBacklog_InARetryQueue(t *testing.T) {
 	s.enqueue("retry")
 	s.Hub.Jump(30*time.Minute + 2*time.Second) // the clock of Cosmos DB has whole seconds
 	s.expect(t, "smoke", command.ExitFailed, "the oldest active message has waited 30m")
-	s.enqueue("sales") // a new message in the source does not hide it
+	s.enqueue("sales") // a new message in the subscription must not hide the old one in the retry queue
 	s.expect(t, "workers", command.ExitOK, "has messages waiting for 30m")
 }
 

@@ -39,8 +39,9 @@ func (s *standaloneSmoke) add(c *cobra.Command) {
 	c.Flags().StringVar(&s.message.Session, "session", "", "SessionId of --message")
 }
 
-// smokeWorkers returns nil for the orchestrator's smoke test, which needs no access to Cosmos DB.
-// Unless a flag chooses, the database does, as for doctor.
+// smokeWorkers returns the existing queues that taskctl smoke should test, or nil if it should test the
+// orchestrator. That test needs no access to Cosmos DB. If no flag selects either, the contents of the database
+// decide, as for taskctl doctor.
 func (a *app) smokeWorkers(c *cobra.Command, s standaloneSmoke) ([]sourceWorkers, error) {
 	changed := c.Flags().Changed
 	s.forced = s.forced || slices.ContainsFunc([]string{"queue", "topic", "subscription", "message", "subject", "message-id", "session"}, changed)
@@ -56,10 +57,10 @@ func (a *app) smokeStandalone(c *cobra.Command, sources []sourceWorkers, s stand
 	if err != nil {
 		return err
 	}
-	defer bus.Close(ctx) // a send has already been acknowledged
+	defer bus.Close(ctx) // an error is harmless, because any send has already been acknowledged
 	var findings []finding
 	for _, w := range sources {
-		if w.FleetErr != nil { // without it, nothing shows that a worker runs
+		if w.FleetErr != nil { // without the registrations, nothing shows whether a worker is running
 			return command.EndpointError(a.Endpoint, w.FleetErr)
 		}
 		if len(w.setups) > 0 && !w.setups[0].Standalone() {
@@ -84,7 +85,8 @@ func (a *app) smokeStandalone(c *cobra.Command, sources []sourceWorkers, s stand
 	return a.printChecks(findings, fmt.Sprintf("smoke: %d checks%s", len(findings), notChecked(findings)), "taskctl doctor checks the settings")
 }
 
-// backlog peeks, which locks no message. An old message may also be running, so it is a warning.
+// backlog reports how long the source's oldest message has waited. It only peeks, so it locks no message. An old
+// message is only a warning, because a worker may be processing it.
 func backlog(ctx context.Context, bus *servicebus.Client, w sourceWorkers) finding {
 	entities := []string{w.Entity()}
 	for _, s := range w.setups {
@@ -145,7 +147,8 @@ func existingClaim(ctx context.Context, db *cosmos.Database, t worker.Task) (*cl
 	return read(ctx, t.ExecutionID)
 }
 
-// sendSmoke sends a message that the worker can read and has not seen, and follows its claim.
+// sendSmoke checks that the worker can decode the test message and has no claim for it yet. It then sends the
+// message, and polls its claim.
 func (a *app) sendSmoke(ctx context.Context, bus *servicebus.Client, s registry.Setup, m message.Message, timeout time.Duration) (finding, error) {
 	m.ID = cmp.Or(m.ID, "smoke-"+rand.Text())
 	task, err := smokeTask(ctx, s, m)
@@ -197,8 +200,8 @@ func (a *app) sendSmoke(ctx context.Context, bus *servicebus.Client, s registry.
 	}
 }
 
-// keepMessageID extends the advice for a message that may have arrived. If the worker's key is the
-// MessageId, a second run with a random one would repeat the effect.
+// keepMessageID advises repeating the command with the same --message-id, after a send that may have succeeded. If
+// the worker's key is the MessageId, a new random id would repeat the effect.
 func keepMessageID(err error, id string) error {
 	if e, ok := errors.AsType[*command.Error](err); ok {
 		e.Next = fmt.Sprintf("add --message-id=%q, so that the task cannot run twice; %s", id, e.Next)

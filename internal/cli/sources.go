@@ -31,9 +31,9 @@ func (s *sourceFlags) add(c *cobra.Command) {
 
 // sourceWorkers are the workers of one existing queue or subscription.
 type sourceWorkers struct {
-	standalone.Source // without a retry queue: each setup has its own
+	standalone.Source // its RetryQueue is not set: each entry of setups has its own
 	command.Survey
-	setups []registry.Registration // the current ones; none if no worker has registered
+	setups []registry.Registration // the workers' current registrations; empty if no worker has registered
 }
 
 // standaloneWorkers returns the sources to check, or nil for a deployment with an orchestrator.
@@ -68,8 +68,9 @@ func (a *app) standaloneWorkers(ctx context.Context, flags sourceFlags) (all []s
 	return all, nil
 }
 
-// onlyExistingQueues recognises a standalone deployment whose database also has the orchestrator's
-// containers. Registrations do not suffice, because workers of earlier releases have none.
+// onlyExistingQueues reports whether all workers read existing queues, although the database has the
+// orchestrator's containers. Workers of earlier releases do not register, so it also checks that the task queue
+// does not exist.
 func (a *app) onlyExistingQueues(ctx context.Context, fleet registry.Fleet) bool {
 	setups := fleet.Setups()
 	if !slices.ContainsFunc(setups, func(s registry.Setup) bool { return s.Service != registry.ServiceProjector }) ||
@@ -86,7 +87,7 @@ func (a *app) onlyExistingQueues(ctx context.Context, fleet registry.Fleet) bool
 	return errors.Is(err, message.ErrNotFound)
 }
 
-// distinct returns the values that the setups have, without "".
+// distinct returns the distinct, non-empty values of one field of the workers' registrations.
 func (w sourceWorkers) distinct(of func(registry.Setup) string) (values []string) {
 	for _, r := range w.setups {
 		if v := of(r.Setup); v != "" && !slices.Contains(values, v) {
@@ -96,7 +97,7 @@ func (w sourceWorkers) distinct(of func(registry.Setup) string) (values []string
 	return values
 }
 
-// liveness reports whether a worker is running. ifNone is the state if none is.
+// liveness reports whether a worker is running. If none is, the finding has the state ifNone.
 func (w sourceWorkers) liveness(ifNone string) finding {
 	const remedy = "start the worker, or read its log"
 	switch {

@@ -21,7 +21,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// startExisting starts another system's entities, and a database with only claims.
+// startExisting starts the emulators with the queues and topic of an existing application, and a database that has
+// only the claims container.
 func startExisting(t *testing.T) *system {
 	s := startSystem(t, func(c *broker.Config) {
 		c.Queues = []broker.QueueConfig{{Name: "orders"}, {Name: "retry"}, {Name: "ordered", RequiresSession: true}, {Name: "moved", ForwardTo: "orders"}}

@@ -10,7 +10,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// aliasVerdicts is in the order in which release 0.3.0 printed them.
+// aliasVerdicts lists the replay verdicts for "taskctl standalone", in the order in which release 0.3.0 printed
+// them.
 var aliasVerdicts = []deadletter.Verdict{
 	deadletter.Safe, deadletter.Inert, deadletter.AlreadyDone, deadletter.PayloadConflict,
 	deadletter.RejectionStored, deadletter.HandlerChanged, deadletter.OutcomeUnknown, deadletter.HorizonExpired,

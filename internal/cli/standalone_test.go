@@ -106,7 +106,7 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 	db, err := cfg.Store(nil)
 	check(err)
 	defer db.Close()
-	for _, queue := range []string{"closed", "ordered"} { // otherwise a replay to them is not even tried
+	for _, queue := range []string{"closed", "ordered"} { // taskctl replays only to a retry queue that a worker has registered
 		s.register(queue, registry.Setup{Topic: "shop", Subscription: "shipping", Format: "json", RetryQueue: queue})
 	}
 	untyped := standalone.ClaimID("orders", "", "12")
@@ -219,7 +219,8 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		t.Errorf("the next step saw %s", got)
 	}
 
-	// With an events topic, the message of a task that a resolve completes goes to a worker again.
+	// With --events-topic, a resolve that completes a task also resends its message, so that a worker publishes the
+	// completion.
 	check(topic.Send(ctx, message.Message{ID: "by-hand", Subject: "order", Body: []byte(`{"id":"by-hand"}`)}))
 	await(9, "shop/subscriptions/shipping")
 	run([]step{{"resolve 9 --all --reason=r --result-ref=ch_2 --events-topic=task-events", command.ExitOK, "resolved"}})
@@ -228,7 +229,7 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		t.Errorf("a completed task ran a step: %s", <-order.shipped)
 	}
 
-	// Run 2 of the next order meets a changed handler, and the dead letter is that of run 1.
+	// For the next order, run 2 fails because the handler has changed, while its dead letter is still from run 1.
 	changed := standalone.ClaimID("shop/subscriptions/shipping", "order", "changed")
 	fingerprint, err := claim.Fingerprint("", []byte(`{"id":"changed"}`))
 	check(err)
@@ -253,7 +254,7 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		{"replay " + changed + " --reason=r --new-key", command.ExitFailed, "another run than the last, so nothing was changed"},
 	})
 
-	// A message that is too large to copy stays, and does not stop the replay of the next.
+	// A dead letter that is too large to resend stays in the queue, and does not stop the replay of the next one.
 	for i, body := range []string{`{"id":"rejected-large","p":"` + strings.Repeat("x", 261_900) + `"}`, `{"id":"rejected-small"}`} {
 		check(topic.Send(ctx, message.Message{ID: "size", Subject: "ship", Body: []byte(body)}))
 		await(11+i, "shop/subscriptions/shipping")

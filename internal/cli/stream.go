@@ -116,7 +116,7 @@ func (p *progress) bar(done, total int, detail string) {
 		text, filled = fmt.Sprintf("%d of %d", done, total), barWidth*done/total
 	}
 	if detail != "" {
-		text += ": " + truncate(detail, 30) // a wrapped line could not be erased
+		text += ": " + truncate(detail, 30) // keep it short: a status line that wraps cannot be erased
 	}
 	switch {
 	case p.enabled && total > 0:

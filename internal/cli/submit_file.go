@@ -22,7 +22,7 @@ const batchLines = 1000
 type fileOptions struct {
 	taskfile.Options
 	path     string
-	scope    string // part of the derived keys, and the prefix of those from --key-column
+	scope    string // part of every derived key, and the prefix of keys from --key-column
 	runAt    time.Time
 	printIDs bool
 	dryRun   bool
@@ -36,18 +36,18 @@ type upload struct {
 	report   *fileReport
 
 	keyOwners map[string]keyOwner // the executions that checkLists has read, by id
-	unchecked bool                // a dry run could not look up the readings of a list
+	unchecked bool                // a dry run could not check whether a list was submitted before
 
 	read, size int64 // size is 0 for a pipe
 
 	batch      []client.Submission
-	rows       []taskfile.Row // of the batch
+	rows       []taskfile.Row // the file's row for each item of batch
 	batchBytes int
 }
 
 func (a *app) submitFile(ctx context.Context, o fileOptions, source io.Reader) error {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // ends the reading
+	defer cancel() // stops the goroutine that reads the input
 	u := &upload{fileOptions: o, app: a, progress: a.progress()}
 	u.report = newFileReport(a, u.progress, o.printIDs)
 	if o.path != "-" {
@@ -175,7 +175,8 @@ func (u *upload) record(results []client.BatchResult) (busy error) {
 			u.batch[kept], u.rows[kept], busy = s, row, r.Problem
 			kept++
 		case r.Problem != nil && errors.Is(r.Problem, client.ErrKeyReused) && row.PayloadLF != nil:
-			// The row may exist with LF in its values. Its key is in use, so this creates nothing.
+			// An earlier release may have submitted this row with LF in place of CRLF, so try that payload. The key is already
+			// in use, so the second try cannot create an execution.
 			s.Payload, row.PayloadLF = row.PayloadLF, nil
 			u.batch[kept], u.rows[kept] = s, row
 			kept++

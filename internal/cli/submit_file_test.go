@@ -155,7 +155,8 @@ func serveWithRole(t *testing.T, o *apitest.Env, role api.Role) process.Environm
 	return process.Environment{"ONEEFFECT_TASKCTL_ORCHESTRATOR_URL=" + server.URL}
 }
 
-// Earlier releases submitted such a file as one task, as a batch item on one line still does.
+// Earlier releases submitted a file that is one object around a list as one task. The test creates such a task
+// from a one-line batch item, which is still read that way.
 func TestSubmit_DoesNotSplitAListThatRanAsOneTask(t *testing.T) {
 	t.Parallel()
 	o, _ := startOrchestrator(t)
@@ -197,7 +198,7 @@ func TestSubmit_DoesNotJoinAListWhoseElementsRan(t *testing.T) {
 		{data + " --type=other", command.ExitOK, "1 created"},
 		{value + " --accept-lines=1 --idempotency-key=v2", command.ExitOK, "1 created"},
 		{value + " --key-column=n --idempotency-key=v2", command.ExitOK, "already submitted as one task"},
-		// Once both readings exist, neither creates a task.
+		// Once the list was submitted both as one task and as its elements, neither way creates another task.
 		{submit(list) + " --idempotency-key=v2", command.ExitOK, "2 created"},
 		{value + " --idempotency-key=v2", command.ExitOK, "0 created, 1 existing"},
 		{value + " --accept-lines=1 --idempotency-key=v2", command.ExitOK, "0 created, 1 existing"},

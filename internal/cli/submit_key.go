@@ -26,11 +26,11 @@ type row struct {
 	RunAt   time.Time      `json:"runAt,omitzero"`
 }
 
-// rowKeys returns the idempotency key of a line, which depends only on its values and
-// scope. s is the decoded line, and text is nil if the line is only a payload.
+// rowKeys returns the idempotency key of a line, which depends only on the line's values and on scope. s is the
+// decoded line, and text is nil if the line is only a payload.
 //
-// Earlier versions of taskctl derived the key from the line's text. previous has their
-// keys for this text, and for the forms that common JSON writers give the same line.
+// Earlier versions of taskctl derived the key from the line's text. previous has the keys that they would have
+// derived: for this text, and for the ways in which common JSON encoders would format the same line.
 func rowKeys(scope string, text []byte, s client.Submission) (key string, previous []string, err error) {
 	r := row{Type: s.Type, Payload: jsontext.Value(s.Payload), RunAt: s.RunAt.UTC()}
 	for _, t := range s.Tasks {
@@ -73,12 +73,14 @@ func rowKeys(scope string, text []byte, s client.Submission) (key string, previo
 	return key, previous, nil
 }
 
-// lineKey leaves out the line number, so that deleting or moving a line changes no key.
+// lineKey derives an idempotency key from a scope and a line's text. It leaves out the line number, so that
+// deleting or moving a line changes no key.
 func lineKey(scope string, text []byte) string {
 	return fmt.Sprintf("line-%x", sha256.Sum256(fmt.Appendf(nil, "%q%s", scope, text)))
 }
 
-// canonical returns the same row for all rows with equal values. It must never change.
+// canonical returns the same row for all rows with equal values. Its output must never change, because idempotency
+// keys are derived from it.
 func (r row) canonical() (c row, err error) {
 	c = row{Type: r.Type, RunAt: r.RunAt}
 	for _, task := range r.Tasks {
@@ -96,7 +98,7 @@ func (r row) canonical() (c row, err error) {
 // withSpaces adds a space after each colon and comma of compact JSON, as Python's json.dumps does.
 func withSpaces(compact []byte) []byte {
 	text := jsontext.Value(bytes.Clone(compact))
-	_ = text.Format(jsontext.SpaceAfterColon(true), jsontext.SpaceAfterComma(true)) // it is valid
+	_ = text.Format(jsontext.SpaceAfterColon(true), jsontext.SpaceAfterComma(true)) // cannot fail: the JSON is valid
 	return text
 }
 

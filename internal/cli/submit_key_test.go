@@ -39,7 +39,7 @@ func TestSubmit_FileIdentifiesLinesByValue(t *testing.T) {
 	oneeffecttest.RunRealTime(t, oneeffecttest.Options{Register: register}, func(t *testing.T, sys *oneeffecttest.System) {
 		server := httptest.NewServer(sys.API())
 		defer server.Close()
-		// underTextKey stores a line as taskctl up to 0.2.0 does.
+		// underTextKey submits a line under a key derived from its text, as taskctl up to 0.2.0 does.
 		underTextKey := func(line string) {
 			t.Helper()
 			submitLines(t, server.URL, "1 created", fmt.Sprintf(`{"idempotencyKey":"line-%x",%s`, sha256.Sum256([]byte(`""`+line)), line[1:]))
@@ -67,13 +67,13 @@ func TestSubmit_FileIdentifiesLinesByValue(t *testing.T) {
 			submitLines(t, server.URL, fmt.Sprintf("0 created, %d existing, 0 rejected", len(forms)), forms...)
 		}
 
-		// The API distinguishes these forms from the earlier ones, so it rejects them.
+		// These lines get the same keys as earlier lines, but the API sees different payloads, so it rejects them.
 		submitLines(t, server.URL, "0 created, 0 existing, 1 rejected", `{"type":"job","payload":{"n":9.007199254740993e15}}`)
 
 		submitLines(t, server.URL, "0 created, 0 existing, 1 rejected", `{"type":"job","payload":{"city":"Zu\u0308rich/😀","n":100}}`)
 		submitLines(t, server.URL, "0 created, 3 existing, 1 rejected|line 4:", strings.Repeat(`{"type":"job"}`+"\r", 2)+"\n\ufeff"+`{"type":"job"}`, "x")
 
-		// The key of a value is the text key of its canonical form, and must never change.
+		// A line's key equals the key that 0.2.0 derived from the line's canonical text. That must never change.
 		underTextKey(`{"type":"job","payload":{"a":0.5,"b":"é"}}`)
 		submitLines(t, server.URL, "0 created, 1 existing", `{"payload":{"b":"\u00e9","a":5e-1},"type":"job"}`)
 

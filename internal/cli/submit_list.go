@@ -15,10 +15,12 @@ import (
 	"oneeffect/internal/taskfile"
 )
 
-// An object around a list is either one task or one task per element. This file applies one rule to each
-// such object: the reading that was submitted first is the only one that creates tasks.
+// A JSON object around a list, such as {"value":[…]}, can be submitted as one task, or as one task per element.
+// Doing both would repeat the effects. So for each such object, only the way in which it was submitted first
+// creates tasks.
 
-// joinIfSubmitted keeps a file's only object one task if it was submitted as one.
+// joinIfSubmitted handles a file that is one object around a list. If that object was submitted as one task
+// before, the file is read as that task instead of being split into its elements.
 func (u *upload) joinIfSubmitted(ctx context.Context, file *taskfile.File) error {
 	if file.Whole == nil || file.Whole.List == nil {
 		return nil
@@ -30,7 +32,7 @@ func (u *upload) joinIfSubmitted(ctx context.Context, file *taskfile.File) error
 	return err
 }
 
-// checkedRows returns the rows after checkLists, which gets up to a batch of them at a time.
+// checkedRows yields the file's rows after passing them through checkLists, up to one batch at a time.
 func (u *upload) checkedRows(ctx context.Context, file *taskfile.File) iter.Seq2[taskfile.Row, error] {
 	return func(yield func(taskfile.Row, error) bool) {
 		var rows []taskfile.Row
@@ -57,10 +59,11 @@ func (u *upload) checkedRows(ctx context.Context, file *taskfile.File) iter.Seq2
 	}
 }
 
-// checkLists accepts each object that exists as one task, and rejects each other one of which an element exists.
+// checkLists checks the rows that are objects around a list. It accepts an object that was already submitted as
+// one task. Otherwise it rejects the object if one of its elements was already submitted.
 func (u *upload) checkLists(ctx context.Context, rows []taskfile.Row) error {
-	var readings []taskfile.Row // of each object: the whole, then its elements
-	var objects []*taskfile.Row // of each reading
+	var readings []taskfile.Row // the rows to look up: each whole object, followed by its elements
+	var objects []*taskfile.Row // objects[i] is the row that readings[i] comes from
 	for i, row := range rows {
 		if row.List != nil {
 			readings = append(append(readings, row.List.Whole), row.List.Elements()...)
@@ -95,9 +98,12 @@ func (u *upload) checkLists(ctx context.Context, rows []taskfile.Row) error {
 	return err
 }
 
-// isElement reports whether an execution whose key is a field of an element is that element. The key could
-// be another task's, such as a quantity of 1. So it needs the element's type and, unless the field is
-// --key-column, its payload. Without the role read, the field must be --key-column or that of a page's element.
+// isElement reports whether the execution id is an earlier submission of a list element. Its key equals a field of
+// the element, but that may be chance, as with a quantity of 1. So the execution must also have the element's type
+// and, unless the field is --key-column, its payload.
+//
+// A caller without the role "read" cannot compare those. The match then counts only if the field is --key-column,
+// or the list is a page of an API's response.
 func (u *upload) isElement(ctx context.Context, id string, element taskfile.Row, isPage bool) (bool, error) {
 	named := element.KeyColumn == u.KeyColumn
 	if _, read := u.keyOwners[id]; !read {
@@ -117,7 +123,7 @@ func (u *upload) isElement(ctx context.Context, id string, element taskfile.Row,
 	return owner.taskType == s.Type && (named || owner.fingerprint == fingerprintOf(s.Type, s.Payload)), nil
 }
 
-// keyOwner is an execution that has the key of an element.
+// keyOwner describes an existing execution whose key equals a field of a list element.
 type keyOwner struct{ taskType, fingerprint string }
 
 func fingerprintOf(taskType string, payload []byte) string {
@@ -147,8 +153,9 @@ func (u *upload) submitted(ctx context.Context, rows []taskfile.Row) (ids []stri
 	return ids, err
 }
 
-// lookUp needs only the role submit, and creates nothing: the API rejects a batch item without a type, but
-// names its id, which is that of a previous key if that has an execution.
+// lookUp sets ids[i] if the caller already has an execution under the key of rows[i]. It creates nothing, and
+// needs only the role "submit". It sends batch items without a type, with the row's keys as previousKeys. The API
+// rejects each item, but still returns an id: that of the existing execution, if a previous key has one.
 func (u *upload) lookUp(ctx context.Context, rows []taskfile.Row, ids []string) error {
 	batch := slices.Repeat([]client.Submission{{IdempotencyKey: rand.Text()}}, 1+len(rows))
 	for i, row := range rows {

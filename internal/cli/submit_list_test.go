@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/cli/command"
 )
 
-// listRun is a "submit --file" of objects around lists.
+// listRun is one run of "submit --file" on JSON objects that enclose lists, such as {"value":[…]}.
 type listRun struct {
 	objects []string
 	shape   int
@@ -40,7 +40,7 @@ func (r listRun) elementsOnly(keying []string) listRun {
 	return listRun{listElement.FindAllString(r.text(), -1), 2, keying}
 }
 
-// advised returns the runs that the output of r advises without a condition.
+// advised returns the commands that a user would run next, by following the unconditional advice in r's output.
 func (r listRun) advised(output string, keying []string) (next []listRun) {
 	flags := slices.DeleteFunc(slices.Clone(r.flags), func(f string) bool { return f == "--dry-run" })
 	for _, flag := range advisedAccept.FindAllString(output, -1) {
@@ -60,8 +60,9 @@ func (r listRun) advised(output string, keying []string) (next []listRun) {
 	return next
 }
 
-// Each seed starts with what taskctl 0.3.0 could submit: whole objects, or an array of their elements.
-// Only the elements' keys are constant, because any task runs again under another key.
+// Each seed starts with a submission that taskctl 0.3.0 could have made: whole objects, or an array of their
+// elements. The way in which elements get their keys never varies within a seed, because any task runs again under
+// another key.
 func TestSubmit_RunsNoElementOfAListTwice(t *testing.T) {
 	t.Parallel()
 	o, env := startOrchestrator(t)
@@ -141,9 +142,10 @@ func TestSubmit_FindsElementsUnderAnyKeyColumn(t *testing.T) {
 		{page + " --idempotency-key=p --key-column=n", command.ExitFailed, found},
 		{order + " --idempotency-key=p", command.ExitFailed, found},
 		{page + " --idempotency-key=p --type=other", command.ExitOK, "1 created"},
-		{submit(`{"lines":[{"sku":"a","quantity":1}]}`) + " --idempotency-key=p", command.ExitOK, "1 created"}, // 1 is another task's key
+		// The quantity 1 equals another task's key only by chance.
+		{submit(`{"lines":[{"sku":"a","quantity":1}]}`) + " --idempotency-key=p", command.ExitOK, "1 created"},
 	})
-	// Without the role read, the type of the task that has the key is unknown.
+	// A caller without the role "read" cannot see the type of the existing task with that key.
 	o, _ := startOrchestrator(t)
 	runCases(t, serveWithRole(t, o, api.Submit), []commandCase{
 		{submit(list) + " --key-column=n", command.ExitOK, "2 created"},
@@ -152,7 +154,7 @@ func TestSubmit_FindsElementsUnderAnyKeyColumn(t *testing.T) {
 	})
 }
 
-// taskctl 0.3.0 read this command in the same way.
+// An object around a list stays one task if the object itself has the --key-column field, as in taskctl 0.3.0.
 func TestSubmit_KeepsAPageThatHasTheKeyColumnOneTask(t *testing.T) {
 	t.Parallel()
 	_, env := startOrchestrator(t)

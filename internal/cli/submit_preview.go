@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	previewTasks   = 3   // at each end of the file
+	previewTasks   = 3   // how many tasks are shown from the start of the file, and from its end
 	maxPreviewText = 400 // characters of a payload, and of the column names
 )
 
@@ -31,9 +31,9 @@ type filePreview struct {
 	Columns   []string      `json:"columns,omitzero"`
 	Count     int           `json:"count"` // of the rows that would be submitted
 	Rejected  int           `json:"rejected"`
-	Identical int           `json:"identical,omitzero"` // among Count
+	Identical int           `json:"identical,omitzero"` // how many of the counted rows repeat an earlier row
 	First     []previewTask `json:"first"`
-	Last      []previewTask `json:"last"` // none of First
+	Last      []previewTask `json:"last"` // does not repeat the tasks in First
 }
 
 type previewTask struct {
@@ -117,9 +117,9 @@ func (a *app) printPreview(p filePreview) error {
 		}
 		if len(t.Tasks) > 0 {
 			t.Type = execution.TypeOrchestration
-			t.Payload, _ = json.Marshal(t.Tasks) // they were decoded from JSON
+			t.Payload, _ = json.Marshal(t.Tasks) // cannot fail: the tasks were decoded from JSON
 		}
-		_ = t.Payload.Compact() // fails only if there is none
+		_ = t.Payload.Compact() // fails only if there is no payload
 		rows = append(rows, []string{strconv.Itoa(t.Line), plain(cmp.Or(t.ExecutionID, t.Key, "-")), plain(t.Type), cmp.Or(formatTime(t.RunAt), "-"), truncate(plain(string(t.Payload)), maxPreviewText)})
 	}
 	if len(rows) > 0 {

@@ -32,7 +32,7 @@ type fileReport struct {
 	app      *app
 	progress *progress
 	printIDs bool
-	byText   int             // rows that exist under the key of an earlier taskctl
+	byText   int             // rows that an earlier taskctl submitted, under a key derived from their text
 	seen     map[string]bool // execution ids
 	messages []*repeatedMessage
 }

@@ -22,10 +22,11 @@ type system struct {
 	*fixture.Fixture
 	env process.Environment
 
-	multipleWriteRegions atomic.Bool // makes the account report them, which the emulator cannot
+	multipleWriteRegions atomic.Bool // makes the account report multi-region writes, which the emulator does not offer
 }
 
-// startSystem starts the deployed entities, as changed by change, and an empty account.
+// startSystem starts the emulators with a deployment's Service Bus entities and an empty Cosmos DB account.
+// change, if not nil, edits the entities first.
 func startSystem(t *testing.T, change func(*broker.Config), consistency string) *system {
 	t.Helper()
 	o := fixture.Options{ServiceBus: fixture.Deployed(t), Cosmos: cosmos.Options{Consistency: consistency}, NoDatabase: true}

@@ -26,7 +26,7 @@ const (
 and --subscription: taskctl then connects to Service Bus and Cosmos DB directly.
 Otherwise it uses the orchestrator.`
 
-	registrationTimeout = 3 * time.Second // for a read of the registrations that a command can do without
+	registrationTimeout = 3 * time.Second // limits an optional read of the workers' registrations
 )
 
 // target is the source that a command acts on: the orchestrator's task queue, or an existing
@@ -39,10 +39,10 @@ type target struct {
 	source     standalone.Source
 	consumer   string
 	errorQueue string
-	fleet      registry.Fleet // once the target is open
+	fleet      registry.Fleet // the registered workers; set once the target is open
 
 	printedRows bool // the command has reported some dead letters
-	readsOnly   bool // so its errors do not state that nothing was changed
+	readsOnly   bool // the command only reads, so its errors need not add that nothing was changed
 }
 
 type runFunc func(c *cobra.Command, args []string) error
@@ -77,12 +77,12 @@ func (t *target) run(c *cobra.Command, onTasks, onQueue runFunc) *cobra.Command 
 	return c
 }
 
-// existing reports whether the command line names an existing queue or subscription. The variable
-// for --queue does not count, because it may be set for other commands.
+// existing reports whether the command line names an existing queue or subscription. ONEEFFECT_TASKCTL_QUEUE does
+// not count, because it may be set for other commands.
 func (t *target) existing(ctx context.Context) (bool, error) {
 	switch {
 	case t.alias:
-		t.source.Queue = t.app.Queue // the command checks it: with --consumer, a claim needs no source
+		t.source.Queue = t.app.Queue // not validated here, because --consumer alone is enough to read a claim
 		return true, nil
 	case !t.changed("queue") && !t.changed("topic") && !t.changed("subscription"):
 		return false, nil
@@ -114,7 +114,8 @@ func onlyOn(c *cobra.Command, kind string, flags ...string) error {
 
 // registrations returns the registered workers, or none if the database cannot be read soon.
 func (a *app) registrations(ctx context.Context) (fleet registry.Fleet) {
-	if !a.storeGiven && a.OrchestratorURL != defaultOrchestratorURL { // the default is another system's
+	// The orchestrator is not the local one, so the default, local database belongs to another deployment.
+	if !a.storeGiven && a.OrchestratorURL != defaultOrchestratorURL {
 		return fleet
 	}
 	db, err := a.OpenStore()
@@ -124,12 +125,12 @@ func (a *app) registrations(ctx context.Context) (fleet registry.Fleet) {
 	defer db.Close()
 	ctx, cancel := context.WithTimeout(ctx, registrationTimeout)
 	defer cancel()
-	fleet, _ = db.Fleet(ctx) // the command's own requests report the cause
+	fleet, _ = db.Fleet(ctx) // if Cosmos DB is failing, the command's own requests report that
 	return fleet
 }
 
-// nameSources adds the existing queues to the advice if the orchestrator did not respond.
-// It acts on none of them, because the same key may be another task there.
+// nameSources extends the advice if the orchestrator did not respond: it lists the flags of each registered
+// existing queue. It does not try those queues itself, because the same key may identify another task there.
 func (a *app) nameSources(ctx context.Context, err error) error {
 	e, ok := errors.AsType[*command.Error](err)
 	if !ok || !errors.Is(err, errNoOrchestrator) {
@@ -191,7 +192,8 @@ func (t *target) showsIDs() string {
 	return t.listCommand() + t.wording(" shows the keys, and the IDs for --sequence", " shows the IDs")
 }
 
-// wording chooses a text for the command tree or for an alias, whose arguments are not keys.
+// wording returns alias for a "taskctl standalone" command, and tree for any other. The advice differs because the
+// arguments of those aliases are not keys.
 func (t *target) wording(tree, alias string) string {
 	if t.alias {
 		return alias
@@ -207,7 +209,8 @@ func (t *target) checkSource() error {
 	return nil
 }
 
-// open connects an operator to the source that the flags name. The caller calls done.
+// open returns a standalone.Operator that is connected to the source that the flags name. The caller must call
+// done.
 func (t *target) open(ctx context.Context) (op *standalone.Operator, done func(), err error) {
 	if err := t.checkSource(); err != nil {
 		return nil, nil, err
@@ -228,7 +231,7 @@ func (t *target) open(ctx context.Context) (op *standalone.Operator, done func()
 	}
 	stopWatching := bus.WhenThrottled(func(error) {
 		if t.app.progress().enabled {
-			fmt.Fprintln(t.app.Stderr) // a status line may be shown
+			fmt.Fprintln(t.app.Stderr) // end the status line, if one is shown
 		}
 		fmt.Fprintln(t.app.Stderr, "warning: Service Bus is throttling requests: taskctl repeats each send for up to 4 minutes, and Ctrl-C stops it after the current attempt")
 	})
@@ -236,7 +239,7 @@ func (t *target) open(ctx context.Context) (op *standalone.Operator, done func()
 		stopWatching()
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), servicebus.DefaultSettleTimeout)
 		defer cancel()
-		_ = bus.Close(ctx) // every operation has already been acknowledged
+		_ = bus.Close(ctx) // an error is harmless, because every operation has already been acknowledged
 		db.Close()
 	}
 	if err := t.useRegistration(ctx, db, op); err != nil {
@@ -263,7 +266,8 @@ func (t *target) openStore(ctx context.Context) (*cosmos.Database, *standalone.O
 	return db, op, nil
 }
 
-// useRegistration gives the operator the worker's flags that the command line omits.
+// useRegistration fills in the settings that the command line omits, such as the consumer and the retry queue,
+// from the workers' registrations.
 func (t *target) useRegistration(ctx context.Context, db *cosmos.Database, op *standalone.Operator) (err error) {
 	if op.Fleet, err = db.Fleet(ctx); command.NoResponse(err) {
 		return command.EndpointError(t.app.Endpoint, err)
@@ -275,7 +279,7 @@ func (t *target) useRegistration(ctx context.Context, db *cosmos.Database, op *s
 	if op.Consumer == "" {
 		op.Consumer, consumerErr = op.Fleet.Consumer(source)
 	}
-	if op.Bus != nil && !t.changed("retry-queue") { // an empty value wins too
+	if op.Bus != nil && !t.changed("retry-queue") { // even an empty --retry-queue overrides the registration
 		op.Source.RetryQueue, retryErr = op.Fleet.RetryQueue(source)
 	}
 	t.source, t.fleet, op.Announce = op.Source, op.Fleet, op.Announce || op.Fleet.EventsTopic(source) != ""
@@ -285,7 +289,7 @@ func (t *target) useRegistration(ctx context.Context, db *cosmos.Database, op *s
 	return nil
 }
 
-// explain adds the exit code and the next step to an operator's error. It returns nil for nil.
+// explain adds an exit code and advice to an error from a standalone.Operator. It returns nil for nil.
 func (t *target) explain(err error) error {
 	selection, isSelection := errors.AsType[standalone.SelectionError](err)
 	queue, isQueue := errors.AsType[standalone.QueueError](err)
@@ -339,7 +343,8 @@ func (t *target) explain(err error) error {
 	return command.EndpointError(t.app.BrokerHost(), err)
 }
 
-// selectionError words the error of a selection for this command.
+// selectionError adapts an error about the selected dead letters. For a read-only command, it omits the statement
+// that nothing was changed.
 func (t *target) selectionError(err error) error {
 	if e, ok := errors.AsType[standalone.Unselected](err); ok && t.readsOnly {
 		return errors.New(e.Problem())

@@ -138,7 +138,7 @@ func TestResolve_RejectsAValueWithoutAnExpectedField(t *testing.T) {
 	}
 }
 
-// Released programs may send these values.
+// These values cause a warning, not an error, because scripts written for earlier releases may send them.
 func TestResolve_WarnsOfADoubtfulValue(t *testing.T) {
 	t.Parallel()
 	for value, warning := range map[string]string{"{}": "the value is empty", `{"chargeId":42}`: "wrong JSON type"} {

@@ -36,7 +36,7 @@ type console struct {
 	from    int           // offset of the output that expect has not consumed
 }
 
-// prompt appears in no other output.
+// prompt is the shell's prompt, chosen so that it appears in no other output.
 const prompt = "<ready>"
 
 func openConsole(t *testing.T, p *binaries, columns uint16) *console {
@@ -148,8 +148,8 @@ func (c *console) run(line string) (shown, code string) {
 	return shown, code
 }
 
-// The script completes commands, flag values and execution ids, including one with a colon,
-// without the bash-completion package.
+// completeInATerminal checks that the bash completion script completes commands, flag values and execution ids,
+// including an id with a colon. It must work without the bash-completion package.
 func (p *binaries) completeInATerminal(t *testing.T) {
 	for _, id := range []string{"pick-this", "pick:that:0"} {
 		if got := taskctl(t, p.env, "submit", "customer.create", "--execution-id="+id, "--watch"); got.code != command.ExitOK {
@@ -181,7 +181,7 @@ func (p *binaries) completeInATerminal(t *testing.T) {
 	c.expect("pick-this", "customer.create COMPLETED")
 }
 
-// A watch prints past events and then new ones.
+// watchInATerminal checks that taskctl watch prints past events and then new ones.
 func (p *binaries) watchInATerminal(t *testing.T) {
 	p.rule(t, "slow", `{"entity":"/customers"}`, `"do":"hold"`)
 	if got := taskctl(t, p.env, "submit", "customer.create", "--execution-id=seen"); got.code != command.ExitOK {
@@ -232,7 +232,7 @@ func (p *binaries) replayInATerminal(t *testing.T) {
 		end = c.expect(ids[2], "replayed", "dead-letters: 3 replayed, ", ", 0 rejected", "interrupted after 3 of 4", "next:", prompt)
 	})
 	resume := regexp.MustCompile(`taskctl dead-letters replay --all --from \d+ --through \d+ --reason .*'`).FindString(end)
-	p.wantLetters(t, ids[:3], 2) // they have failed again
+	p.wantLetters(t, ids[:3], 2) // the three replayed tasks have failed again
 	if shown, code := c.run(resume); code != "0" || !strings.Contains(shown, ids[3]) || !strings.Contains(shown, "dead-letters: 1 replayed, ") || !strings.Contains(shown, ", 0 rejected") {
 		t.Errorf("%s\ncode %s: %q", resume, code, shown)
 	}
@@ -255,8 +255,8 @@ func (p *binaries) replayInATerminal(t *testing.T) {
 	p.wantLetters(t, ids, 3)
 }
 
-// holdReplayOf holds the write that replays an execution. It calls start, waits for the rule's
-// state until, and calls then.
+// holdReplayOf adds a fault rule that holds the write which replays an execution. It calls start(), waits until
+// the rule reaches the state that until names, and finally calls then().
 func (p *binaries) holdReplayOf(t *testing.T, id, until string, start, then func()) {
 	t.Helper()
 	p.rule(t, "held", fmt.Sprintf(`{"service":"cosmos","operation":"batch","entity":"executions","key":%q}`, id), `"do":"hold","times":1`)

@@ -73,8 +73,8 @@ func (i *issuer) token(lifetime time.Duration, audience string, roles ...string)
 	return token
 }
 
-// The token's roles decide what is allowed, including a watch. A missing or invalid token gets
-// advice.
+// authenticate checks that a token's roles decide which commands are allowed, including taskctl watch. For a
+// missing or invalid token, taskctl must print advice.
 func (p *binaries) authenticate(t *testing.T) {
 	i := newIssuer(t)
 	trusting := *p

@@ -58,7 +58,8 @@ func (a *app) changeType(use, short string, paused bool) *cobra.Command {
 	return c
 }
 
-// runTypes runs one of two forms of an operation. A rejection by the API is final.
+// runTypes runs an operation on task types through the API, or directly on Cosmos DB if only that is configured or
+// the orchestrator does not respond. An error response from the API causes no fallback.
 func (a *app) runTypes(c *cobra.Command, onAPI, onStore func(context.Context) ([]client.TaskType, error)) error {
 	if hasAPI, hasStore := a.configured(c); hasAPI || !hasStore {
 		types, err := onAPI(c.Context())

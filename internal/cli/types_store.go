@@ -17,7 +17,8 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// typesFromStore lists the types that a worker has registered, and all that are paused or reported.
+// typesFromStore lists the task types that a worker has registered, that are paused, or whose state a worker has
+// reported.
 func (a *app) typesFromStore(ctx context.Context) ([]client.TaskType, error) {
 	db, err := a.OpenStore()
 	if err != nil {
@@ -49,7 +50,7 @@ func (a *app) typesFromStore(ctx context.Context) ([]client.TaskType, error) {
 	return types, nil
 }
 
-// pauseInStore pauses or resumes a type, in the name of --id.
+// pauseInStore pauses or resumes a type directly in Cosmos DB. It records --id as the operator.
 func (a *app) pauseInStore(ctx context.Context, p typestate.Pause) ([]client.TaskType, error) {
 	if err := message.CheckHandlerName(p.Type); err != nil {
 		return nil, command.Usage(err, "taskctl types lists the types")
@@ -101,8 +102,8 @@ func storedType(name string, states typestate.States, registered []string) clien
 	return t
 }
 
-// pauseWarnings returns a finding for each paused type. The other checks of doctor and smoke
-// report a database that cannot be read.
+// pauseWarnings returns a finding for each paused type. It ignores an unreadable database, because the other
+// checks of taskctl doctor and taskctl smoke report that.
 func (a *app) pauseWarnings(ctx context.Context) (findings []finding) {
 	db, err := a.OpenStore()
 	if err != nil {

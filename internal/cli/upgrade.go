@@ -85,7 +85,8 @@ func (a *app) runUpgrade(ctx context.Context, to int, force bool) error {
 	return a.Print(v, []string{"DATABASE", "FORMAT VERSION", "STATE"}, [][]string{{v.Database, strconv.Itoa(v.Version), state}})
 }
 
-// rejectUpgrade names the processes that prevent an upgrade, and the version that they all handle.
+// rejectUpgrade returns an error that lists the live processes that prevent an upgrade. It also names the highest
+// format version that they all support.
 func rejectUpgrade(from, to int, behind []registry.WorkerRow) error {
 	next := `replace them with this release, or stop them (` + stopProcedure + `), then run taskctl upgrade again; --force skips this check`
 	handled := to

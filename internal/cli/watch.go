@@ -23,8 +23,8 @@ const (
 	maxOutage        = time.Minute // how long a watch tolerates an unreachable orchestrator
 	maxWatched       = 20
 
-	// Claims change without the orchestrator, so they are always polled. Executions are polled
-	// only while the stream is disconnected.
+	// Workers change claims without the orchestrator, so claims are always polled. Executions are polled every
+	// pollPeriod only while the orchestrator's event stream is disconnected.
 	claimPollPeriod = 5 * time.Second
 	pollPeriod      = time.Second
 )
@@ -56,7 +56,7 @@ or is still running when --for expires.`,
 type watched struct {
 	id       string
 	timeline diagram.Timeline
-	printed  map[string]bool // a timeline has a limited number of events
+	printed  map[string]bool // the events printed so far; this stays small, because a timeline is limited
 	loaded   bool            // the timeline was read at least once
 }
 
@@ -88,7 +88,7 @@ func (a *app) follow(ctx context.Context, ids []string, timeout time.Duration) e
 			f.line.clear()
 			return watchResult(all)
 		}
-		if changes == nil { // opened late, because finished executions need no stream
+		if changes == nil { // the stream is opened only now, because finished executions need none
 			changes = make(chan client.Change)
 			streaming.Go(func() {
 				for change := range a.api.Changes(ctx) {
@@ -108,8 +108,8 @@ type watcher struct {
 	*app
 	all                   []*watched
 	started, lastResponse time.Time
-	nextPoll              time.Time // of all executions
-	connected             bool      // to the stream of changes
+	nextPoll              time.Time // when all executions are read again
+	connected             bool      // the orchestrator's event stream is connected
 	line                  *progress
 }
 
@@ -167,7 +167,7 @@ func (a *app) printNewEvents(ctx context.Context, w *watched, line *progress) er
 	if err != nil {
 		return err
 	}
-	w.timeline, w.loaded, w.id = t, true, cmp.Or(t.ExecutionID, w.id) // it may have been a key
+	w.timeline, w.loaded, w.id = t, true, cmp.Or(t.ExecutionID, w.id) // w.id may have been a key until now
 	for _, m := range t.Entries {
 		if err := a.printEvent(w, m, line); err != nil {
 			return err

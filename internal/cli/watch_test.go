@@ -79,7 +79,7 @@ type watchTest struct {
 
 	mu      sync.Mutex
 	current diagram.Timeline
-	reads   []time.Time // of the timeline
+	reads   []time.Time // when the timeline was read
 	streams []string    // the Last-Event-ID of each stream request
 
 	interrupt context.CancelFunc
@@ -99,7 +99,7 @@ func startWatch(t *testing.T, subscribers int, intercept func(w http.ResponseWri
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { _ = s.dashboard.Live.Run(ctx) }) // always nil
+	running.Go(func() { _ = s.dashboard.Live.Run(ctx) }) // Run always returns nil
 	server := &http.Server{Handler: http.HandlerFunc(s.serve), ReadHeaderTimeout: time.Minute}
 	running.Go(func() { _ = server.Serve(s.network) }) // returns when closed
 	transport := &http.Transport{DialContext: s.network.dial}
@@ -174,7 +174,8 @@ func TestWatch_ReactsToStreamedChanges(t *testing.T) {
 		s := startWatch(t, 1, nil)
 		defer s.close()
 		time.Sleep(7 * time.Second)
-		if reads, streams := s.requests(); reads != 3 || len(streams) != 1 { // at the start, on connecting, and for the claim
+		// The three reads are at the start, when the stream connects, and at the first poll for claim changes.
+		if reads, streams := s.requests(); reads != 3 || len(streams) != 1 {
 			t.Errorf("%d reads in 7 seconds, %q", reads, streams)
 		}
 		s.publish("another")

@@ -39,7 +39,8 @@ alone. Workers of 0.2.0 and earlier do not register.`,
 	return c
 }
 
-// configured reports which addresses a flag or a variable sets.
+// configured reports whether a flag or environment variable sets the orchestrator's URL, and the Cosmos DB
+// endpoint.
 func (a *app) configured(c *cobra.Command) (hasAPI, hasStore bool) {
 	return c.Flags().Changed("orchestrator-url") || a.Env.Get("ONEEFFECT_TASKCTL_ORCHESTRATOR_URL") != "",
 		c.Flags().Changed("cosmos-endpoint") || a.Env.Get("ONEEFFECT_TASKCTL_COSMOS_ENDPOINT") != ""
@@ -70,7 +71,7 @@ func (a *app) workersFromStore(ctx context.Context) (registry.Report, error) {
 	}
 	defer db.Close()
 	monitor := registry.Monitor{Fleet: db.Fleet}
-	if bus, err := a.OpenBus(telemetry.Providers{}); err == nil { // the list needs only Cosmos DB
+	if bus, err := a.OpenBus(telemetry.Providers{}); err == nil { // Service Bus is optional for this list
 		defer bus.Close(ctx)
 		monitor.Oldest = bus.Oldest
 	}

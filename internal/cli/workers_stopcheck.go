@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// longestLease limits the search for leases. The default lease is at most five minutes.
+	// longestLease is how far back the search for leased claims goes. The default lease is at most five minutes.
 	longestLease = time.Hour
 	// leaseMargin is the default -challenger-margin. It covers the differences between clocks.
 	leaseMargin = 5 * time.Second
@@ -28,12 +28,13 @@ type stopCheck struct {
 	source       string        // empty: all
 	storeTimeout time.Duration // assumed for a worker that does not register
 
-	since   time.Time // no claim that was last written before it has a running lease
+	since   time.Time // claims that were last written before this time have no valid lease
 	quietAt time.Time // when the writes of a worker that does not register can no longer be applied
 	leased  bool      // the last poll found a lease
 }
 
-// interval returns the time between two polls. A search costs more than reading the registrations.
+// interval returns the time between two polls. It is longer while leases remain, because searching the claims
+// costs more than reading the registrations.
 func (s *stopCheck) interval() time.Duration {
 	if s.leased {
 		return 5 * time.Second
@@ -41,8 +42,8 @@ func (s *stopCheck) interval() time.Duration {
 	return time.Second
 }
 
-// poll returns what may still have a call or a write in flight. It searches the claims only
-// after the registered workers are quiet, so that it sees their last writes.
+// poll returns the workers and leases that may still have a call or a write in flight. It searches the claims only
+// once no registered worker is active, so that it sees those workers' last writes.
 func (s *stopCheck) poll(ctx context.Context) ([]registry.Activity, error) {
 	fleet, active, err := s.db.Active(ctx, s.source)
 	if err != nil {
@@ -54,10 +55,11 @@ func (s *stopCheck) poll(ctx context.Context) ([]registry.Activity, error) {
 	if len(active) > 0 {
 		return active, nil
 	}
-	// A lease that outlasts the registrations reveals a worker that does not register. Below
-	// version 3, or without any registration, one may have run unseen.
+	// Wait for the last writes of a worker that does not register, if there may be such a worker. A lease that remains
+	// after all registered workers have stopped proves that there is. Below format version 3, or without any
+	// registration, it cannot be ruled out.
 	if first := s.since.IsZero(); s.leased || first && (fleet.Format < message.Format3 || len(fleet.Registrations) == 0) {
-		s.quietAt = fleet.Now.Add(s.storeTimeout + time.Second) // the clock has whole seconds
+		s.quietAt = fleet.Now.Add(s.storeTimeout + time.Second) // the clock of Cosmos DB has whole seconds
 	}
 	if active, err = s.leases(ctx, fleet); err != nil {
 		return nil, err

@@ -154,7 +154,8 @@ func TestStandalone_AdviceForTheProjectorAppliesItsDeadLetters(t *testing.T) {
 	)
 	s.expect(t, replay+" --retry-queue tasks --dry-run", command.ExitOK, "nothing confirms that one reads")
 
-	// A projector would wait 10 seconds for a count before it dead-letters the reservation.
+	// The test dead-letters the reservation itself, because a projector would first wait 10 seconds for the item's
+	// stock count.
 	send(inventory.Reservation{EventKey: "inventory:a:res:2", SKU: "a", ReservationID: "r", Version: 2, Quantity: 1}.Message("reservation", time.Now()))
 	receiver, err := s.ServiceBusSDK("test").NewReceiverForSubscription(inventory.Topic, inventory.Subscription, nil)
 	s.Must(err)

@@ -16,7 +16,7 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// stopProcedure names the procedure that stops the workers, also under an autoscaler.
+// stopProcedure refers to the runbook's section on stopping the workers, which also covers autoscalers.
 const stopProcedure = `"Stop the workers" in docs/reference/runbook.md`
 
 func (a *app) workersWait() *cobra.Command {
@@ -38,7 +38,7 @@ taskctl pause is not enough. A paused worker still receives messages and runs it
 types, so the command waits for it until the timeout. A worker that does not register, such
 as one of release 0.2.0, is seen only while it holds a claim.`,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if c.Flags().Changed("queue") { // the variable must not narrow the wait unnoticed
+			if c.Flags().Changed("queue") { // only the flag counts: ONEEFFECT_TASKCTL_QUEUE must not silently narrow the wait
 				source.Queue = a.Queue
 			}
 			if slices.ContainsFunc([]string{"queue", "topic", "subscription"}, c.Flags().Changed) && source.Validate() != nil {

@@ -77,7 +77,8 @@ func (s stopping) run(ctx context.Context, source string, timeout time.Duration,
 	return result{code, out.String(), errOut.String()}
 }
 
-// wantStopped requires the wait to succeed after so many seconds, and to print the texts.
+// wantStopped requires taskctl workers wait to succeed after between least and most seconds, and to print the
+// texts.
 func (s stopping) wantStopped(source string, least, most float64, texts ...string) {
 	s.t.Helper()
 	start := time.Now()
@@ -100,7 +101,7 @@ func TestWorkersWait_CoversTheDrainAndTheStoreTimeout(t *testing.T) {
 		if fleet, err := s.db.Fleet(t.Context()); err != nil || fleet.Serves("orders", "ship") {
 			t.Errorf("a draining worker serves: %v", err)
 		}
-		s.start("b", "orders")() // its join and its exit must not hide the other
+		s.start("b", "orders")() // starting and stopping worker b must not hide that worker a is still draining
 		s.wantStopped("orders", 35+10, 35+15, "a of orders, which is draining", "the last writes of a of orders")
 		s.wantStopped("", 0, 0)
 	})

@@ -102,7 +102,7 @@ func UnknownSubcommand(c *cobra.Command, name string) error {
 // NewTrace returns the traceparent header and the id of a new, sampled trace.
 func NewTrace() (traceparent, trace string) {
 	var random [24]byte
-	_, _ = rand.Read(random[:]) // it never fails
+	_, _ = rand.Read(random[:]) // rand.Read never fails
 	trace = hex.EncodeToString(random[:16])
 	return "00-" + trace + "-" + hex.EncodeToString(random[16:]) + "-01", trace
 }

@@ -72,8 +72,8 @@ func (a *App) Print(v any, header []string, rows [][]string) error {
 	return err
 }
 
-// PrintMore continues a table that Print started. Only a terminal gets the header again,
-// because these rows may need another layout.
+// PrintMore continues a table that Print started. On a terminal it repeats the header, because the new rows may
+// need different column widths.
 func (a *App) PrintMore(header []string, rows [][]string) error {
 	if columns, _ := Terminal(a.Stdout); columns == 0 || len(rows) == 0 {
 		header = nil

@@ -13,16 +13,16 @@ import (
 // Measures of a table, in terminal columns.
 const (
 	gap      = 2  // between columns
-	indent   = 2  // of the cells that are printed below their row
-	minProse = 36 // a narrower last column is printed below its row
+	indent   = 2  // the indentation of the cells that are printed below their row
+	minProse = 36 // if the last column has less room than this, it is printed below its row
 )
 
-// formatTable lays out rows for a terminal with that many columns, or one row per line for 0.
+// formatTable lays out rows for a terminal of the given width. If columns is 0, each row is one line.
 //
-// A table that is too wide keeps the leading columns that fit. Its last column wraps if it has
-// room; otherwise the remaining cells follow below their row, each with its header. No text is
-// dropped, and no word, key or command gets a line break: the terminal wraps one that is longer
-// than its line, which keeps it whole for copying.
+// A table that is too wide keeps the leading columns that fit. Its last column wraps if there is room for that.
+// Otherwise the remaining cells follow below their row, each with its header. No text is dropped. No line break is
+// inserted into a word, key or command, so that it can be copied whole: if it is longer than a line, the terminal
+// wraps it.
 func formatTable(header []string, rows [][]string, columns int) string {
 	if len(header) > 0 {
 		rows = append([][]string{header}, rows...)
@@ -44,13 +44,13 @@ func formatTable(header []string, rows [][]string, columns int) string {
 type table struct {
 	header  []string
 	measure func(string) int
-	columns int   // of the terminal; 0: unlimited
+	columns int   // the terminal's width; 0: unlimited
 	widths  []int // of the columns that are aligned
-	wraps   bool  // the last of them is too wide
+	wraps   bool  // the last aligned column is too wide, so its text wraps
 
 	out   strings.Builder
 	line  []byte
-	width int // of line
+	width int // the display width of line so far
 }
 
 func (t *table) chooseColumns(rows [][]string) {
@@ -108,8 +108,8 @@ func (t *table) writeRow(row []string) {
 	}
 }
 
-// copied has the headers, and the labels in a table without a header, of the cells that may
-// contain spaces and that an operator copies.
+// copied lists the words in a column header or row label that mark cells which operators copy. Those cells are
+// never wrapped, even if they contain spaces.
 var copied = []string{"key", "id", "next"}
 
 // word matches text up to where a line may end: after spaces, or between JSON's fields.
@@ -133,7 +133,8 @@ func (t *table) pieces(row []string, i int) []string {
 	return pieces
 }
 
-// wrap writes pieces, and starts further lines at the column hang, or as near to it as a piece allows.
+// wrap writes pieces of text, and starts a new line when the next piece does not fit. A new line is indented by
+// hang columns, or by less if the piece needs the room.
 func (t *table) wrap(pieces []string, hang int) {
 	for _, piece := range pieces {
 		needed := t.measure(strings.TrimRight(piece, " "))

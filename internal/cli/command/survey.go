@@ -7,16 +7,17 @@ import (
 	"oneeffect/internal/registry"
 )
 
-// Survey is what the database shows of the kind of deployment.
+// Survey is what the database reveals about the deployment: its workers, and whether it has an orchestrator.
 type Survey struct {
 	Fleet    registry.Fleet
 	FleetErr error // why Fleet is empty
 
-	NoOrchestrator bool // its containers are missing, and no worker of a task queue is registered
-	WorkerOnly     bool // also, the claims container exists
+	NoOrchestrator bool // the orchestrator's containers are missing, and no worker of a task queue is registered
+	WorkerOnly     bool // NoOrchestrator is true, and the claims container exists
 }
 
-// Survey reads the database. It reports no error, because the checks that follow do.
+// Survey reads the worker registrations and the containers. It returns no error, because the caller's later checks
+// report an unreadable database.
 func (a *App) Survey(ctx context.Context) Survey {
 	db, err := a.OpenStore()
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// Terminal reports whether the writer is a terminal. Its width is unknown here, so 0.
+// Terminal reports whether the writer is a terminal. On this platform the width is unknown, so columns is 0.
 func Terminal(to io.Writer) (columns int, ok bool) {
 	f, ok := to.(*os.File)
 	if !ok {
