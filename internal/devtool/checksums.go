@@ -24,12 +24,13 @@ const checksumFile = "oneeffect.sum"
 //go:embed v0.3.0.sum
 var releasedChecksums []byte
 
-// checksums maps a path in the project to the SHA-256 of its content, and releaseKey to the release that wrote it.
+// checksums maps each path in the project to the SHA-256 of the file. One more entry, under releaseKey, names
+// the release that wrote the files.
 type checksums map[string]string
 
 const releaseKey = "@release"
 
-// isUpgraded reports whether upgrade replaces a file of init. The other files belong to the user.
+// isUpgraded reports whether "oneeffect upgrade" replaces this generated file. The other files belong to the user.
 func isUpgraded(name string) bool {
 	if strings.HasPrefix(name, "infra/") {
 		return !strings.HasSuffix(name, ".parameters.json")
@@ -51,7 +52,8 @@ func (p *project) checksums(files map[string][]byte, lib library) checksums {
 	return sums
 }
 
-// checksum leaves out the project's name in azure.yaml, so that releasedChecksums fits every project.
+// checksum hashes a generated file without the project's name, which azure.yaml contains. The same
+// releasedChecksums therefore fit every project.
 func (p *project) checksum(content []byte) string {
 	withoutName := strings.NewReplacer(`name: "`+p.Name+`"`, `name: ""`, "rg-"+p.Name+"-$", "rg--$")
 	return fileChecksum([]byte(withoutName.Replace(plainText(content))))

@@ -36,7 +36,7 @@ const demoHandlers = `
   idempotency: { honoured: false }
 `
 
-// devSystem is a complete system in one process.
+// devSystem is what "oneeffect dev" runs: the emulators and the built-in services, in one process.
 type devSystem struct {
 	devFlags
 	builtIns
@@ -47,7 +47,7 @@ type devSystem struct {
 	stop      context.CancelCauseFunc
 	services  sync.WaitGroup
 	ports     sync.WaitGroup
-	types     []string // of the built-in worker
+	types     []string // the task types that the built-in worker handles
 }
 
 // dev runs the system until ctx is cancelled or a part of it fails.
@@ -75,8 +75,8 @@ func (t Tool) dev(ctx context.Context, args []string) (err error) {
 	listening, closePorts := context.WithCancel(context.WithoutCancel(ctx))
 	defer func() {
 		stop(nil)
-		for _, armed := range d.emulators.Hub.Rules() { // a fault would keep the services from draining
-			_ = d.emulators.Hub.Disarm(armed.Rule.Name) // fails only if it has just been removed
+		for _, armed := range d.emulators.Hub.Rules() { // an injected fault could keep the services from draining
+			_ = d.emulators.Hub.Disarm(armed.Rule.Name) // fails only if the rule has just been removed
 		}
 		d.services.Wait()
 		closePorts()
@@ -159,7 +159,7 @@ func (d *devSystem) startOrchestrator(ctx context.Context) error {
 	}
 	d.services.Go(func() {
 		<-ctx.Done()
-		_ = conns.Close(ctx, cfg.SettleTimeout) // the emulators stop next
+		_ = conns.Close(ctx, cfg.SettleTimeout) // an error is harmless, because the emulators stop next
 	})
 	cfg.Queues = &consolesvc.Queues{Connections: conns, Given: userSources(d.config.Namespace, d.sources()), Registered: true, Name: "dev", StoreLimit: cfg.StoreLimit, ReplayDelay: cfg.ReplaySettle, Log: deps.Log}
 	service, err := orchestratorsvc.New(cfg, deps)
@@ -198,8 +198,8 @@ func (d *devSystem) startProjector(ctx context.Context) (err error) {
 	return nil
 }
 
-// variables connect a worker and taskctl to this system. The keys in them are the public
-// ones of every emulator.
+// variables returns the environment variables that connect a worker and taskctl to this system. The access keys
+// in them are not secret: every emulator uses the same ones.
 func (d *devSystem) variables() process.Environment {
 	variables := process.Environment{
 		"SERVICEBUS_CONNECTION_STRING=" + embedded.ConnectionString(*d.addresses["amqp"]),
@@ -252,7 +252,7 @@ ready
 	return nil
 }
 
-// sampleTask returns the body of the printed request, and what to change in it.
+// sampleTask returns the body of the example request that dev prints, and a hint on how to adapt that body.
 func (d *devSystem) sampleTask() (task, hint string) {
 	const demo = `{"type":"customer.create","payload":{"name":"Ada"}}`
 	switch {

@@ -18,7 +18,7 @@ import (
 	"oneeffect/internal/process"
 )
 
-// enterProject changes to a new project with the queue orders and the container stock.
+// enterProject creates a project with the queue "orders" and the container "stock", and changes to its directory.
 func enterProject(t *testing.T) {
 	t.Chdir(t.TempDir())
 	must(t, initIn(t, ".", "-queue=orders -key=.body -projection=stock:/sku"))

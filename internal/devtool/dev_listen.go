@@ -56,8 +56,8 @@ func (d *devSystem) serveEmulators(ctx context.Context, demo http.Handler) (err 
 	return nil
 }
 
-// controlAddress returns the default of -control. It avoids the port of another system on this
-// machine, so that a command line without the flag always starts.
+// controlAddress returns the default of -control. It chooses a free port if another "oneeffect dev" on this
+// machine may need the usual one, so that dev always starts without the flag.
 func (d *devSystem) controlAddress(ctx context.Context) string {
 	const freePort = "127.0.0.1:0"
 	for _, address := range d.addresses {

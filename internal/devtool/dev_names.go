@@ -16,7 +16,7 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// devPrefix starts the name of a built-in entity or container whose usual name the user has taken.
+// devPrefix is put before the name of a built-in entity or container if the user already uses that name.
 const devPrefix = "oneeffect-dev-"
 
 // builtIns describes how the built-in services avoid the user's entities and containers.
@@ -26,7 +26,8 @@ type builtIns struct {
 	notes       []string // for the user: what differs from the defaults, and why
 }
 
-// chooseBuiltIns takes the -config file, and the entities of -queue and -subscription.
+// chooseBuiltIns chooses names for the built-in services' entities and containers that do not clash with the
+// user's. file is the -config file, and flags has the entities of -queue and -subscription.
 func chooseBuiltIns(file servicebus.Config, flags broker.Config) (b builtIns) {
 	all := broker.Config{Queues: slices.Concat(file.Namespace.Queues, flags.Queues), Topics: slices.Concat(file.Namespace.Topics, flags.Topics)}
 	if tasks := findQueue(all, message.Tasks); hasTopic(all, message.Tasks) || tasks != nil && (tasks.RequiresSession || tasks.ForwardTo != "") {
@@ -36,7 +37,8 @@ func chooseBuiltIns(file servicebus.Config, flags broker.Config) (b builtIns) {
 		b.names.EventsTopic = b.rename(message.TaskEvents, "-events-topic")
 	}
 
-	// The projector must not consume the messages of the file's entities. A flag may subscribe to its topic.
+	// The sample projector must not consume messages from an entity of the -config file. It is no clash if
+	// -subscription adds a subscription to the projector's topic.
 	var taken []string
 	if findQueue(all, inventory.Topic) != nil || hasTopic(file.Namespace, inventory.Topic) {
 		taken = append(taken, inventory.Topic)
@@ -48,7 +50,7 @@ func chooseBuiltIns(file servicebus.Config, flags broker.Config) (b builtIns) {
 	for _, name := range []*string{&b.names.Containers.Inventory, &b.names.Containers.Webhooks} {
 		if hasContainer(file, *name) {
 			taken = append(taken, *name)
-			*name = devPrefix + *name // the database's setup must not check the user's container
+			*name = devPrefix + *name // otherwise the database setup would check the user's container
 		}
 	}
 	if b.noProjector = len(taken) > 0; b.noProjector {
@@ -71,7 +73,7 @@ func (b *builtIns) sources() []standalone.Source {
 	return append(sources, standalone.Source{Queue: inventory.RetryQueue}, standalone.Source{Topic: inventory.Topic, Subscription: inventory.Subscription})
 }
 
-// explainConflict adds the remedy to an error about a name that has two uses.
+// explainConflict adds the fix to an error about a clash of container names or entity names.
 func (f devFlags) explainConflict(err error) error {
 	switch {
 	case errors.Is(err, cosmos.ErrDiffers):

@@ -23,7 +23,7 @@ func run(ctx context.Context, args []string, env process.Environment, stdout io.
 	return Tool{Env: env, Stdout: stdout, Stderr: io.Discard}.Run(ctx, args)
 }
 
-// startDev returns the variables that the command printed.
+// startDev starts "oneeffect dev", and returns the environment variables that it printed.
 func startDev(t testing.TB, args ...string) (env process.Environment, stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())

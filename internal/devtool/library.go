@@ -28,22 +28,23 @@ const sourceHelp = "where oneeffect comes from: a directory, which is copied to 
 // libraryModule is the module path of this build, which "make rename" may have changed.
 var libraryModule = strings.TrimSuffix(reflect.TypeFor[process.Settings]().PkgPath(), "/internal/process")
 
-// copiedPackages are copied with their dependencies: what a project can import, and the commands that its team runs.
+// copiedPackages are copied into a project, with their dependencies. They are the packages that a project can
+// import, and the commands that its team runs.
 var copiedPackages = []string{".", "./client", "./outbox", "./oneeffecttest", "./emulator", "./cmd/oneeffect", "./cmd/taskctl"}
 
 var remoteSource = regexp.MustCompile(`^(?:https://)?(\w[\w./~-]*@[\w.+-]+)$`)
 
-// library is how a project gets oneeffect. It never refers to a directory outside the project.
+// library describes where a project gets the oneeffect module from. That is never a directory outside the project.
 type library struct {
-	version     string            // of the require directive
+	version     string            // the version in go.mod's require directive
 	replacement string            // ./DIRECTORY or MODULE@VERSION; empty for a published module
-	files       map[string][]byte // the copy, by path in the project; nil if Go downloads the module
+	files       map[string][]byte // the copied source files, by path in the project; nil if Go downloads the module
 }
 
-// findLibrary resolves -source.
+// findLibrary returns the library that the -source flag names. Without the flag, it uses this binary's own source.
 func (t Tool) findLibrary(ctx context.Context, source string) (library, error) {
 	if source == "" {
-		if build, ok := debug.ReadBuildInfo(); ok && build.Main.Sum != "" { // go install MODULE@VERSION
+		if build, ok := debug.ReadBuildInfo(); ok && build.Main.Sum != "" { // installed by "go install MODULE@VERSION"
 			return library{version: build.Main.Version}, nil
 		}
 		if source = findSource(t.InstalledFrom); source == "" {
@@ -115,8 +116,8 @@ func (t Tool) readLibrary(ctx context.Context, source string) (map[string][]byte
 	return files, nil
 }
 
-// parentIgnoreFile protects the copy from a rule such as "oneeffect", because git reads
-// no .gitignore inside an ignored directory.
+// parentIgnoreFile keeps git from ignoring third_party/oneeffect if the user has an ignore rule such as
+// "oneeffect". The file must be in the parent directory, because git reads no .gitignore inside an ignored one.
 const (
 	parentIgnoreFile  = "third_party/.gitignore"
 	parentIgnoreRules = "!/.gitignore\n!/oneeffect/\n"
@@ -132,7 +133,7 @@ func unignore(names []string) []byte {
 	return rules
 }
 
-// addParentIgnoreFile adds that file to those to write, if the project in dir needs it.
+// addParentIgnoreFile adds parentIgnoreFile to files, if the library is copied and the project in dir lacks that file.
 func (l library) addParentIgnoreFile(dir string, files map[string][]byte) {
 	if l.files != nil && !exists(filepath.Join(dir, parentIgnoreFile)) {
 		files[parentIgnoreFile] = []byte(parentIgnoreRules)

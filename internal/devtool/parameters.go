@@ -36,8 +36,8 @@ func variable(name, value string) addition {
 	return addition{regexp.MustCompile(`"variables"\s*:\s*\{\s*"value"\s*:\s*\{`), "        ", name, value}
 }
 
-// addedParameters are newer than release 0.3.0. Each value leaves a running deployment as it
-// is, so it may differ from that of a new project.
+// addedParameters are the parameters that a project of release 0.3.0 lacks, by file. An upgrade inserts them
+// with values that leave a running deployment unchanged, so a value may differ from a new project's.
 var addedParameters = map[string][]addition{
 	mainParameters: {
 		parameter("sendTo", `[]`),
@@ -94,8 +94,8 @@ func parameterValue[T any](text []byte, name string) (value T) {
 	return value
 }
 
-// readProject returns the name, entities and containers of an existing project. A module
-// without the templates of init is treated like one of -format task.
+// readProject returns the name, entities and containers of an existing project. If the parameters file is
+// missing or names no source, the project is treated as if it had been created with -format task.
 func readProject(dir string) (*project, error) {
 	content, err := os.ReadFile(filepath.Join(dir, mainParameters))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

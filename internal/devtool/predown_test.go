@@ -16,7 +16,7 @@ func TestPredown_RejectsAnExistingResourceDespiteStaleOutputs(t *testing.T) {
 	const account = "/subscriptions/s/resourceGroups/theirs/providers/Microsoft.DocumentDB/databaseAccounts/db"
 	for name, test := range map[string]struct {
 		flags, variable string
-		edits           []string // of the parameters file
+		edits           []string // text replacements to make in the parameters file
 		allowed         bool
 	}{
 		"self-contained":           {allowed: true},

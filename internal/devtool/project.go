@@ -44,7 +44,7 @@ func (p *project) register(flags *flag.FlagSet) {
 
 var containerName = regexp.MustCompile(`^\w[\w.-]{0,254}$`)
 
-// reservedContainers are those of infra/containers.json.
+// reservedContainers are the containers that oneeffect itself declares in infra/containers.json.
 var reservedContainers = []string{"claims", "executions", "inventory", "webhooks", "preflight"}
 
 func (p *project) addProjection(value string) error {
@@ -61,15 +61,15 @@ func (p *project) addProjection(value string) error {
 	}
 	projection := standalone.Projection{
 		Container: container, PartitionKeyPath: path, OwnKey: true,
-		Event: func(jsontext.Value) (receipt.Event, error) { return receipt.Event{}, nil }, // only validated
+		Event: func(jsontext.Value) (receipt.Event, error) { return receipt.Event{}, nil }, // a placeholder for validation
 	}
 	p.Projections = append(p.Projections, projection)
 	_, err := standalone.NewConsumer(standalone.Options{Format: standalone.FormatJSON, Projections: []standalone.Projection{projection}}, nil)
 	return err
 }
 
-// applyDefaults fits a project that names no source to the sample handler. A named source
-// gets no default key, because only its producer decides what a duplicate is.
+// applyDefaults gives a project that names no queue or topic the defaults that fit the sample handler. If the
+// user names a source, -key gets no default, because only the producer decides which messages are duplicates.
 func (p *project) applyDefaults() {
 	if !p.Enabled() || cmp.Or(p.Source.Queue, p.Source.Topic, p.Source.Subscription, p.ServiceBusID) != "" {
 		return
@@ -137,8 +137,9 @@ func (p *project) TemplateSource() string {
 // TemplateRetryQueue returns the resource name of the retry queue.
 func (p *project) TemplateRetryQueue() string { return resourceName(p.Source.RetryQueue) }
 
-// Database returns the default name of the database, with azd's variables. Deployments that share
-// a database skip each other's messages, so the name differs by project, environment and subscription.
+// Database returns the default name of the database, with variables for azd to substitute. Two deployments that
+// share a database would skip each other's messages as duplicates. The name therefore differs by project,
+// environment and Azure subscription.
 func (p *project) Database() string {
 	return p.Name + "-${AZURE_ENV_NAME}-" + p.ID + "${AZURE_SUBSCRIPTION_ID:0:8}"
 }

@@ -13,7 +13,7 @@ import (
 	"oneeffect/infra"
 )
 
-// infra/check compiles the generated templates and expands them with their parameters.
+// These tests do not compile the generated Bicep templates. infra/check does, and expands them with their parameters.
 
 func initIn(t *testing.T, dir, flags string) error {
 	t.Helper()
@@ -87,7 +87,7 @@ func TestInit_AdaptsTheSampleHandler(t *testing.T) {
 	if err != nil || !strings.Contains(string(text), `"scan.store"`) || !strings.Contains(string(text), "Task[[]byte]") {
 		t.Errorf("handler.go = %s, %v", text, err)
 	}
-	// Files named on the command line are built within the current module.
+	// The go command builds files that are named on its command line within the current module, here this repository.
 	files, _ := filepath.Glob(filepath.Join(dir, "*.go"))
 	compile := exec.CommandContext(t.Context(), "go", append([]string{"list", "-export", "-test"}, files...)...)
 	compile.Dir = "../.."

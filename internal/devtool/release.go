@@ -21,8 +21,8 @@ const versionFile = "internal/process/version.go"
 
 var versionDeclaration = regexp.MustCompile(`(?m)^const SourceVersion = "(.+)"`)
 
-// checkRelease rejects the source tree in dir unless it is of this command's release.
-// The templates and the sample code come from the command, and fit no other.
+// checkRelease returns an error unless the source tree in dir and this command are of the same release. The
+// command's templates and sample code work only with the library of that release.
 func checkRelease(source, dir string) error {
 	text, err := os.ReadFile(filepath.Join(dir, versionFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -40,7 +40,7 @@ func checkRelease(source, dir string) error {
 
 // checkRemoteRelease downloads MODULE@VERSION, and applies checkRelease to it.
 func (t Tool) checkRemoteRelease(ctx context.Context, source string) error {
-	outside, err := os.MkdirTemp("", "oneeffect") // in the project, the download would change go.sum
+	outside, err := os.MkdirTemp("", "oneeffect") // a download inside the project would change its go.sum
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (t Tool) checkRemoteRelease(ctx context.Context, source string) error {
 func isNewer(a, b string) bool {
 	order := func(version string) []int {
 		n := make([]int, 4)
-		_, _ = fmt.Sscanf(version, "v%d.%d.%d", &n[0], &n[1], &n[2]) // no version counts as the oldest
+		_, _ = fmt.Sscanf(version, "v%d.%d.%d", &n[0], &n[1], &n[2]) // a missing version sorts as the oldest
 		if strings.Contains(version, "-") {
 			n[3] = -1
 		}

@@ -98,8 +98,8 @@ func optional(text string) *string {
 	return &text
 }
 
-// readBodies returns one body for each argument. The body of @FILE is the file's exact
-// bytes, as a producer would send them. Text such as @name, which is no path, stays text.
+// readBodies returns one message body for each argument. For @FILE, the body is the file's exact bytes. An
+// argument such as @name is sent as text if no such file exists and the name does not look like a path.
 func (t Tool) readBodies(args []string) ([][]byte, error) {
 	bodies := make([][]byte, len(args))
 	for i, arg := range args {

@@ -17,7 +17,7 @@ import (
 	"oneeffect/internal/process"
 )
 
-// conflictSuffix names the new version of a file that both the user and the release have changed.
+// conflictSuffix is added to the name of a file's new version if both the user and the release have changed the file.
 const conflictSuffix = ".new"
 
 // upgradePlan is what an upgrade will write. It is complete before the first write.
@@ -25,7 +25,7 @@ type upgradePlan struct {
 	dir            string
 	project        *project
 	library        library
-	previous, next checksums // of what the last release wrote, and of what this one writes
+	previous, next checksums // the files as the last release wrote them, and as this one writes them
 	replaceLibrary bool
 	writes         map[string][]byte
 	conflicts      []string
@@ -59,7 +59,8 @@ func planUpgrade(dir string, lib library) (*upgradePlan, error) {
 		case addedParameters[name] != nil:
 			errs = append(errs, u.planParameters(name))
 		case name == devConfigFile && !exists(u.path(name)):
-			// The file is invalid if the parameters take an entity's name from a variable.
+			// Write the emulators' configuration only if it is valid. It is not if the deployment parameters take an
+			// entity's name from a variable.
 			if _, err := servicebus.ReadConfig(bytes.NewReader(files[name])); err == nil {
 				u.writes[name] = files[name]
 			}
@@ -70,7 +71,8 @@ func planUpgrade(dir string, lib library) (*upgradePlan, error) {
 
 func (u *upgradePlan) path(name string) string { return filepath.Join(u.dir, name) }
 
-// planLibrary replaces a copy that is outdated or incomplete, unless that would lose the user's work.
+// planLibrary plans to replace the project's copy of oneeffect if it is outdated or incomplete, unless that
+// would lose the user's edits.
 func (u *upgradePlan) planLibrary() error {
 	u.library.addParentIgnoreFile(u.dir, u.writes)
 	if !exists(u.path(libraryDir)) {
@@ -110,7 +112,7 @@ func (u *upgradePlan) planFile(name string, content []byte) error {
 	current, previous, next := u.project.checksum(stored), u.previous[name], u.next[name]
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		if previous == "" { // otherwise the user has deleted it
+		if previous == "" { // the file is new in this release; otherwise the user has deleted it
 			u.writes[name] = content
 		}
 	case err != nil:
@@ -121,7 +123,7 @@ func (u *upgradePlan) planFile(name string, content []byte) error {
 	case previous != next:
 		u.writes[name+conflictSuffix] = content
 		u.conflicts = append(u.conflicts, name)
-	case exists(u.path(name + conflictSuffix)): // not merged since the last run
+	case exists(u.path(name + conflictSuffix)): // the user has not yet merged an earlier upgrade's conflict
 		u.conflicts = append(u.conflicts, name)
 	}
 	return nil

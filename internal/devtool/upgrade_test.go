@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/process"
 )
 
-// test/compat upgrades a project of release 0.3.0.
+// The upgrade of a real project of release 0.3.0 is tested in test/compat.
 
 const newRelease = "-source=git.example/r.git@v2.0.0"
 

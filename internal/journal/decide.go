@@ -11,30 +11,30 @@ import (
 
 // Observation is what an attempt has learned about the pending step.
 type Observation struct {
-	handler.Outcome // of the poll if the step is being polled, and otherwise of its call
+	handler.Outcome // the outcome of the step's call, or of its poll if the step is being polled
 
 	Excused      bool // the downstream is down for every task, so the failure spends no try
 	StillRunning bool // the handler has ignored the cancellation of its context
 	Prevented    bool // the request ended in a middleware, so the handler did not run
 
 	Lookup          string        // the report of a lookup that did not find the effect
-	RetryLookup     bool          // a later lookup might still find it
+	RetryLookup     bool          // a later lookup might still find the effect
 	LookupPostponed bool          // the lookup did not run, and nothing failed
 	LookupAfter     time.Duration // the shortest wait before the next lookup
 
-	ownWait bool // After is the worker's, not the downstream's; set by Decide
+	ownWait bool // the worker chose Outcome.After, not the downstream; set by Decide
 }
 
-// Conditions are the other inputs of Decide. Their times are broker time.
+// Conditions are the limits, settings and current time that Decide needs. All times are by the Service Bus clock.
 type Conditions struct {
 	Now      time.Time
-	Deadline time.Time // ends the retries that spend no try
-	NotAfter time.Time // ends every wait
+	Deadline time.Time // retries that spend no try stop at this time
+	NotAfter time.Time // no wait lasts beyond this time
 
-	LastStep     bool // the step's result is the task's
+	LastStep     bool // the step's result is also the result of the task
 	Retry        handler.RetryPolicy
 	Key          KeyWindow
-	LastCallLead time.Duration // the last retry is due this long before Key has passed
+	LastCallLead time.Duration // the last retry is due this long before the usable key window ends
 
 	LostLeases int     // earlier attempts that ended without a write; they lengthen the backoff
 	Stopping   bool    // the worker is shutting down
@@ -44,7 +44,7 @@ type Conditions struct {
 // Action is one of the four decisions.
 type Action int
 
-// The zero value means that no step has run.
+// The actions. The zero value means that no step has run.
 const (
 	_        Action = iota
 	Continue        // store the step's result and run the next step
@@ -60,22 +60,23 @@ type Decision struct {
 	Pause   Pause          // for Wait
 	Failure Failure        // for Fail
 
-	// LookUp advises a lookup and then a new decision, because the run would otherwise fail
-	// with an unknown effect.
+	// LookUp is set if the run would fail with an unknown effect, and the step has a lookup. The caller should run
+	// the lookup and call Decide again.
 	LookUp bool
-	// Rejection is set if the run fails because the downstream has finally refused the step and
-	// no call of it can have been applied. A workflow continues after that, and after nothing else.
+	// Rejection is set if the downstream has rejected the step for good, and no call of the step can have been
+	// applied. This is the only failure of a step after which a workflow function continues.
 	Rejection *handler.Rejection
 
-	// Outcome and Description are the handler's, after Journal.interpret has corrected them. They are for logs and metrics.
+	// Outcome and Description are what the handler reported, as corrected by Journal.interpret. They are for logs
+	// and metrics.
 	Outcome     handler.Kind
 	Description string
 }
 
-// Pause describes how long a task waits, and what the attempt has left behind.
+// Pause describes how long a task waits, and what its next attempt must know about this one.
 type Pause struct {
 	Delay          time.Duration
-	Until          time.Time  // the end of Delay; zero for at once
+	Until          time.Time  // when Delay ends; zero if the next attempt may start at once
 	Counted        bool       // the call spent a try
 	NothingApplied bool       // this attempt did not apply the pending step
 	Accepted       *Operation // the next attempt polls this operation
@@ -85,7 +86,7 @@ type Pause struct {
 	HandlerChanged bool       // the workflow function differs from the journal
 	Description    string
 
-	// KeepLease leaves the lease to expire instead, because the handler is still running.
+	// KeepLease lets the lease expire instead of releasing the claim, because the handler is still running.
 	KeepLease bool
 }
 
@@ -100,7 +101,7 @@ var lookupBackoff = backoff.Policy{Min: 2 * time.Second, Max: time.Minute, Early
 
 // Decide returns what follows from an observation of the pending step.
 func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision {
-	rejected := o.Definite() && o.Class == "" // before the rules make other failures final too
+	rejected := o.Definite() && o.Class == "" // read before interpret, which makes other failures final too
 	o.ownWait = o.Cause == handler.NotSent
 	o.Outcome = j.interpret(step, o)
 	if o.Prevented && o.Retry == handler.Counted {
@@ -116,7 +117,8 @@ func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision
 	}
 	polling, effect, reason := j.Pending.Accepted != nil, j.effectAfter(o.Kind), j.failureReason(step, o, c)
 	d.LookUp = reason != "" && effect == EffectUnknown && !polling && step.Lookup != nil
-	// In both cases the next attempt can only look up, not call.
+	// Wait for another lookup only if the call cannot be repeated: a non-idempotent call has started, or the key
+	// window has passed.
 	retryLookup := o.RetryLookup && (j.Pending.CallStarted || reason == message.KeyWindowPassed)
 	switch {
 	case o.StillRunning && step.Idempotent:
@@ -140,14 +142,14 @@ func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision
 		}
 		return d
 	}
-	// A wait may pass the deadline by one backoff, so that counted retries stay spaced out.
+	// A wait may end up to one backoff after the deadline, so that retries that spend a try stay spaced out.
 	longest := min(max(c.Deadline.Sub(c.Now), c.Retry.BackoffMax, j.requestedWait(o, c)), c.NotAfter.Sub(c.Now))
 	d.Pause.Delay = max(min(d.Pause.Delay, longest), time.Second)
 	d.Pause.Until, d.Pause.Description = c.Now.Add(d.Pause.Delay), message.Clip(d.Pause.Description, MaxSummary)
 	return d
 }
 
-// interpret overrules a handler's advice where the journal knows more than the handler.
+// interpret corrects the outcome that a handler reported, using what the journal knows about the step's earlier calls.
 func (j *Journal) interpret(step handler.Step, observed Observation) handler.Outcome {
 	o := observed.Outcome
 	switch {
@@ -200,7 +202,8 @@ func (j *Journal) failureReason(step handler.Step, o Observation, c Conditions) 
 		return message.InvalidPayload
 	case o.Retry == handler.Final:
 		return message.DownstreamRejected
-	// Checked before the deadline, because this reason makes a replay require an assertion.
+	// Check the key window before the deadline. KeyWindowPassed must win, because it makes the operator confirm
+	// before a replay that nothing was applied.
 	case !polling && step.Idempotent && !step.ReadOnly && c.Key.Passed(j.Pending.FirstCallAt, c.Now) && (j.effectAfter(o.Kind) == EffectUnknown || c.Key.Usable() <= 0):
 		return message.KeyWindowPassed
 	case o.Retry == handler.Free && c.Now.Add(j.requestedWait(o, c)).After(c.Deadline):
@@ -211,8 +214,8 @@ func (j *Journal) failureReason(step handler.Step, o Observation, c Conditions) 
 	return ""
 }
 
-// requestedWait returns how long the downstream wants no request. Only the last call within a key
-// window comes sooner.
+// requestedWait returns the wait that the downstream has asked for, as with Retry-After. The result is shorter
+// only if a last call must be made before the key window ends.
 func (j *Journal) requestedWait(o Observation, c Conditions) time.Duration {
 	switch {
 	case o.ownWait:
@@ -223,7 +226,7 @@ func (j *Journal) requestedWait(o Observation, c Conditions) time.Duration {
 	return min(o.After, j.untilRetry(o, c).Delay)
 }
 
-// effectAfter returns what is known about all calls so far, not only the last.
+// effectAfter returns the task's effect, given the outcome of the last call and what is known about earlier calls.
 func (j *Journal) effectAfter(last handler.Kind) string {
 	if last != handler.NotApplied {
 		return EffectUnknown
@@ -231,13 +234,13 @@ func (j *Journal) effectAfter(last handler.Kind) string {
 	return j.EffectIfNotApplied()
 }
 
-// untilRetry schedules another call. The backoff grows with every earlier attempt at the
-// pending step, including those that cost nothing.
+// untilRetry returns the pause before another call. The backoff grows with every earlier attempt at the pending
+// step, including attempts that spent no try.
 func (j *Journal) untilRetry(o Observation, c Conditions) Pause {
 	policy := backoff.Policy{Min: cmp.Or(c.Retry.BackoffMin, c.Retry.BackoffMax), Max: c.Retry.BackoffMax, Early: 0.25, Late: 0.25}
 	wait := max(policy.At(j.Pending.Retries+c.LostLeases, c.Random), o.After)
 	if o.Cause == handler.NotSent && o.After == 0 && c.Stopping {
-		wait = 0 // nothing failed
+		wait = 0 // the worker is only shutting down, so no backoff is needed
 	}
 	if c.Key.Length > 0 && j.effectAfter(o.Kind) == EffectUnknown {
 		// Make a last call while the key is valid, even if Retry-After asks for longer.

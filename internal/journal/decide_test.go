@@ -98,7 +98,12 @@ func describe(d Decision) string {
 	return strings.Join(words, " ")
 }
 
-func TestDecide_Table(t *testing.T) { // claim/C13, worker/W1 W3 W4 W5
+// The table covers these rules:
+//   - A call that may have been applied makes the effect unknown (claim/C13).
+//   - A non-idempotent or accepted call is never repeated (worker/W1, W4).
+//   - Every wait ends (worker/W3).
+//   - A lookup never leads to another call (worker/W5).
+func TestDecide_Table(t *testing.T) {
 	const (
 		applied, notApplied, unknown, accepted = handler.Applied, handler.NotApplied, handler.Unknown, handler.Accepted
 		final, counted, free                   = handler.Final, handler.Counted, handler.Free
@@ -152,7 +157,8 @@ func TestDecide_Table(t *testing.T) { // claim/C13, worker/W1 W3 W4 W5
 	}
 }
 
-func TestDecide_LastRetryIsDueBeforeTheKeyExpires(t *testing.T) { // worker/W2
+// An idempotent call is made only within its key window (worker/W2).
+func TestDecide_LastRetryIsDueBeforeTheKeyExpires(t *testing.T) {
 	d := decide(handler.Unknown, handler.Counted, func(s *situation) { s.seen.After, s.LastCallLead = 48*time.Hour, time.Minute })
 	if want := 24*time.Hour - 16*time.Minute; d.Pause.Delay != want {
 		t.Errorf("the retry is due after %v, want %v", d.Pause.Delay, want)

@@ -33,11 +33,12 @@ type Journal struct {
 
 	Workflow *Workflow // nil for a fixed list of steps
 	Signals  []Signal  // in order of arrival; they may precede the workflow's start
-	// SignalsFrom is the run with which the execution was last repaired, or 0: see Withholds.
+	// SignalsFrom is the run in which an operator last replaced the payload, or 0. No wait consumes a signal of an
+	// earlier run; see Withholds.
 	SignalsFrom int
-	Rounds      Rounds // zero until a workflow continues
+	Rounds      Rounds // zero until a workflow calls Continue
 
-	Plan        Plan         // the handler that ran the task last
+	Plan        Plan         // the steps of the handler that last ran the task
 	Resolutions []Resolution // the finished steps whose results an operator supplied
 	KeyRun      int          // the run that chose new idempotency keys, or 0
 }
@@ -49,9 +50,9 @@ type Steps map[string]message.StepResult
 type Pending struct {
 	// CallStarted is saved before a non-idempotent call, so that no later attempt repeats it.
 	CallStarted bool
-	// Unrecorded counts the newest attempts that may have made an idempotent call without
-	// recording its outcome. No write precedes such a call, so a silent attempt may have made it.
-	// 0 means none, 1 only the running or last attempt, and more an earlier one too.
+	// Unrecorded counts the latest attempts that may have made an idempotent call without recording its outcome.
+	// Nothing is saved before such a call, so even an attempt that wrote nothing may have made it. 1 means only the
+	// running or last attempt. A higher value includes earlier attempts.
 	Unrecorded int
 	// Accepted is set while the step is being polled. Its call is then never repeated.
 	Accepted *Operation
@@ -59,7 +60,7 @@ type Pending struct {
 	Lookups int // lookups that failed
 	Retries int // attempts that ended in a wait; sets the backoff
 
-	// The steps of a fixed list share these two, so Finish leaves them unchanged.
+	// In a fixed list of steps, all steps share FirstCallAt and Failures, so Finish does not reset them.
 	FirstCallAt time.Time // start of the key window
 	Failures    int       // calls of this run that spent a try
 }
@@ -69,7 +70,7 @@ type Operation struct {
 	Step      string    `json:"step,omitzero"`   // the step whose call was accepted
 	Operation string    `json:"operation"`       // what to poll; may be a signed URL, so do not display it
 	At        time.Time `json:"at"`              // when the call was accepted; polls slow down from then
-	Digest    string    `json:"digest,omitzero"` // handler.Operation.Digest
+	Digest    string    `json:"digest,omitzero"` // copied from handler.Operation.Digest
 }
 
 // Failure explains why a run ended without a result.
@@ -85,8 +86,8 @@ type Failure struct {
 // Resolution records that an operator supplied the result of a step.
 type Resolution = wire.StepResolution
 
-// Supersede records that the claim gets a new fence, so its holder can record nothing more.
-// A doubt carries over to the new fence.
+// Supersede records that the claim gets a new fence, so the previous holder can record nothing more. If that
+// holder may have applied the pending step, the step stays in doubt.
 func (j *Journal) Supersede() {
 	if j.InDoubt() {
 		j.Pending.Unrecorded++
@@ -98,8 +99,8 @@ func (j *Journal) Supersede() {
 // StartAttempt records that a worker may now call the pending step.
 func (j *Journal) StartAttempt() { j.Pending.Unrecorded = max(j.Pending.Unrecorded, 1) }
 
-// Finish stores the result of the pending step, which accounts for all its calls. The
-// running attempt may go on to call the next step.
+// Finish stores the result of the pending step, so that none of its calls is in doubt any more. The running
+// attempt may then call the next step.
 func (j *Journal) Finish(step string, r message.StepResult) {
 	steps := make(Steps, len(j.Steps)+1)
 	maps.Copy(steps, j.Steps)
@@ -118,7 +119,7 @@ func (j *Journal) Pause(p Pause) {
 			pending.Lookups++
 		}
 	case !j.earlierDoubt():
-		pending.CallStarted = false // set by an unconfirmed write, which no call followed
+		pending.CallStarted = false // if set, its write was not confirmed, so the worker made no call
 		if p.NothingApplied {
 			pending.Unrecorded = 0
 		}
@@ -206,8 +207,8 @@ func (j *Journal) finishedEffect() string {
 	return EffectNone
 }
 
-// InDoubt reports whether the pending step may have been applied without a record. An
-// accepted operation is such a record.
+// InDoubt reports whether the pending step may have been applied although the journal records no outcome. It is
+// false while an accepted operation is stored.
 func (j *Journal) InDoubt() bool {
 	switch {
 	case j.Pending.Accepted != nil, j.Plan.harmless():
@@ -220,5 +221,5 @@ func (j *Journal) InDoubt() bool {
 	return !j.AtMostOnce() && j.Pending.Unrecorded != 0
 }
 
-// earlierDoubt is InDoubt for the attempts before the running one.
+// earlierDoubt reports whether an attempt before the running one may have made a call without recording its outcome.
 func (j *Journal) earlierDoubt() bool { return j.Pending.Unrecorded > 1 }

@@ -14,7 +14,7 @@ type Plan struct {
 	Steps []PlannedStep // nil in a claim of format version 1
 
 	Idempotent    bool   // every step is idempotent
-	NonIdempotent string // the name of the first step that is not, if the steps have names
+	NonIdempotent string // the name of the first non-idempotent step, if the steps have names
 
 	Workflow bool // the handler is a workflow, and Steps is its pending step or empty
 }
@@ -23,21 +23,22 @@ type Plan struct {
 type PlannedStep struct {
 	Name   string `json:"name,omitzero"`   // empty for a handler without steps
 	Digest string `json:"digest,omitzero"` // identifies the request; see handler.Step.Digest
-	Lookup bool   `json:"lookup,omitzero"` // the step has a lookup; not part of its identity
+	Lookup bool   `json:"lookup,omitzero"` // the step has a lookup; ignored when plans are compared
 
-	// AtMostOnce marks each non-idempotent step of a plan that has several.
+	// AtMostOnce marks a non-idempotent step. It is set only if the plan has more than one such step.
 	AtMostOnce bool `json:"atMostOnce,omitzero"`
 
-	// These describe a workflow's step, so that a resolve can write its Entry. Without Listed and
-	// Last, the stricter rules of a Go workflow apply.
+	// The following fields describe a workflow's step, so that an operator's resolve can write the step's Entry. If
+	// Listed and Last are unset, the resolve follows the stricter rules for a workflow written in Go.
 
 	Kind       Kind `json:"kind,omitzero"`       // KindStep, KindRead or KindUndo
-	Undoes     int  `json:"of,omitzero"`         // as in Entry
+	Undoes     int  `json:"of,omitzero"`         // see Entry.Undoes
 	NeedsValue bool `json:"needsValue,omitzero"` // the workflow cannot continue without the result's value
-	Listed     bool `json:"listed,omitzero"`     // the step belongs to a list that runs as a workflow
-	Last       bool `json:"last,omitzero"`       // the step's result is the task's
+	Listed     bool `json:"listed,omitzero"`     // the step is from a declared list of steps that runs as a workflow
+	Last       bool `json:"last,omitzero"`       // the step's result is also the result of the task
 
-	// For operators. Release 0.3.0 drops them when it writes the claim, so they are never stale.
+	// Route and Expects are shown to operators. A worker of release 0.3.0 cannot leave them outdated, because it
+	// drops both fields when it writes the claim.
 
 	Route   handler.Route `json:"route,omitzero"`   // the downstream, and how the key is sent
 	Expects Example       `json:"expects,omitzero"` // an example of the value that later steps read
@@ -62,7 +63,7 @@ func PlanOf(steps []handler.Step) Plan {
 // NoStep returns the plan of a workflow without a pending step.
 func NoStep() Plan { return Plan{Steps: []PlannedStep{}, Idempotent: true, Workflow: true} }
 
-// NextStep returns the plan of a workflow whose pending step is s. undoes is as in Entry.
+// NextStep returns the plan of a workflow whose pending step is s. For undoes, see Entry.Undoes.
 func NextStep(s handler.Step, undoes int) Plan {
 	plan := PlanOf([]handler.Step{s})
 	step := &plan.Steps[0]
@@ -122,7 +123,7 @@ func (j *Journal) CanLookUp() bool {
 // Adopt continues the task under another handler's plan.
 func (j *Journal) Adopt(p Plan) {
 	if !j.InDoubt() {
-		j.Pending.Unrecorded = 0 // the old plan proves this, but the new one might not
+		j.Pending.Unrecorded = 0 // the old plan proves that no call is in doubt; the new plan might not
 	}
 	if j.Plan = p; !p.Workflow {
 		j.Workflow = nil
@@ -135,11 +136,11 @@ func (j *Journal) Adopt(p Plan) {
 func (j *Journal) ChangedStep(p Plan) (name string, changed bool) {
 	switch {
 	case j.Workflow != nil:
-		return j.newestEffect(), !p.Workflow && j.begun() // a workflow is compared as it runs
+		return j.newestEffect(), !p.Workflow && j.begun() // a workflow's steps are checked later, as its function runs
 	case p.Workflow:
 		return j.newestEffect(), len(j.Steps) > 0 || j.InDoubt() || j.Pending.Accepted != nil
 	}
-	if len(j.Steps) > 0 { // sorting allocates
+	if len(j.Steps) > 0 { // avoids the allocation of sorting an empty map
 		for _, finished := range slices.Sorted(maps.Keys(j.Steps)) {
 			was, is := j.Plan.index(finished), p.index(finished)
 			if is < 0 || was >= 0 && p.Steps[is].Digest != j.Plan.Steps[was].Digest && !j.Resolved(finished) {
@@ -148,7 +149,8 @@ func (j *Journal) ChangedStep(p Plan) (name string, changed bool) {
 		}
 	}
 	if n := len(j.Resolutions); j.Plan.Steps == nil && n > 0 {
-		// Without a plan, the operator may have named a later step than the failed one.
+		// The claim had no plan, so the operator may have resolved a later step than the failed one. Look for a step
+		// that this would skip.
 		if skipped, ok := j.firstUnfinished(p.Steps[:p.index(j.Resolutions[n-1].Step)+1]); ok {
 			return skipped.Name, true
 		}

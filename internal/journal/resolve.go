@@ -7,11 +7,11 @@ import (
 	"oneeffect/internal/message"
 )
 
-// These operations serve an operator's resolve, for both stored forms: Steps and Workflow.
+// This file supports an operator's resolve, for a fixed list of steps and for a workflow.
 
-// FailedStep returns the step that a resolve applies to: the pending one, or else one whose value
-// is unusable. Its name is empty for a handler without steps, and for a workflow that has failed
-// between steps. It is not known if the plan does not identify it.
+// FailedStep returns the step that a resolve applies to: the pending step, or else a finished step whose value
+// is unusable. The name is empty for a handler without steps, and for a workflow that failed between steps.
+// known is false if the claim has no plan that identifies the step.
 func (j *Journal) FailedStep() (step PlannedStep, known bool) {
 	if step, pending := j.PendingStep(); pending || j.Workflow == nil || !j.Workflow.LacksValue() {
 		return step, j.Plan.Steps != nil || j.Workflow != nil
@@ -19,7 +19,8 @@ func (j *Journal) FailedStep() (step PlannedStep, known bool) {
 	return PlannedStep{Name: j.Workflow.Entries[len(j.Workflow.Entries)-1].Name, NeedsValue: true}, true
 }
 
-// AtLastStep reports whether the result of the pending step is the task's. A Go workflow never knows that.
+// AtLastStep reports whether finishing the pending step completes the task. It is always false for a workflow
+// written in Go, whose later steps are unknown.
 func (j *Journal) AtLastStep() bool {
 	step, pending := j.PendingStep()
 	if j.Workflow != nil {
@@ -55,9 +56,9 @@ func (j *Journal) Supply(step string, r message.StepResult, now time.Time) {
 	}
 }
 
-// Correctable reports whether an operator may replace the value of a resolved step. No call that was
-// built from it may be in doubt. If a condition or a Go function may have chosen its path from the
-// value, nothing may have been recorded since.
+// Correctable reports whether an operator may replace the value with which a step was resolved. That is not
+// allowed while a later call, which may have used the value, has an unknown outcome. If the workflow may have
+// branched on the value, it is allowed only while the step is the last thing that the journal records.
 func (j *Journal) Correctable(step string) bool {
 	switch w, i := j.Workflow, j.entryOf(step); {
 	case j.Effect() == EffectUnknown, w != nil && (w.UndoFinished || i < 0):

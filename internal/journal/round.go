@@ -8,25 +8,28 @@ import (
 // maxPastResolves limits Rounds.Resolves, which has two hashes for each resolve.
 const maxPastResolves = 2 * 16
 
-// Rounds is what remains of the rounds that a workflow has ended with Continue. Its size has a
-// limit, however many there were. It requires format version 4.
+// Rounds summarises the rounds that a workflow has ended with Continue. Its size is limited, whatever the number
+// of rounds. It requires format version 4.
 type Rounds struct {
-	Ended int `json:"ended"` // never decreases, because it is part of every later step's key
-	// Payload replaces that of the message. It is JSON as text, and empty after a repair.
+	Ended int `json:"ended"` // the number of ended rounds; part of later steps' keys, so it never decreases
+	// Payload is the argument of the last Continue, as JSON text. It replaces the message's payload. An operator's
+	// repair of the payload clears it.
 	Payload   string `json:"payload,omitzero"`
-	HadEffect bool   `json:"hadEffect,omitzero"` // one of them applied a step
+	HadEffect bool   `json:"hadEffect,omitzero"` // an ended round applied a step
 
-	Removed  int             `json:"removed,omitzero"`  // how many signals they have removed from the claim
-	Signals  []RemovedSignal `json:"signals,omitzero"`  // the last MaxSignals of those
-	Resolves []string        `json:"resolves,omitzero"` // hashes of the references of their last resolves, with and without the step
+	Removed int             `json:"removed,omitzero"` // how many signals the ended rounds removed from the claim
+	Signals []RemovedSignal `json:"signals,omitzero"` // the newest removed signals, at most MaxSignals
+	// Resolves identifies the newest resolves of the ended rounds. Each has two hashes of its result reference:
+	// one with the step's name and one without.
+	Resolves []string `json:"resolves,omitzero"`
 }
 
-// RemovedSignal lets a repeated request be recognised after its signal has left the claim.
+// RemovedSignal identifies a signal that was removed at the end of a round, so that a duplicate is still recognised.
 type RemovedSignal struct {
-	ID     string `json:"id"`           // as in Signal
-	Digest string `json:"digest"`       // of its value
+	ID     string `json:"id"`           // see Signal.ID
+	Digest string `json:"digest"`       // the digest of the signal's value
 	At     int64  `json:"at"`           // when it was accepted, in Unix seconds
-	Run    int    `json:"run,omitzero"` // as in Signal
+	Run    int    `json:"run,omitzero"` // see Signal.Run
 }
 
 // Round returns the number of the present round, from 1.
@@ -54,7 +57,8 @@ func (j *Journal) NextRound(payload string, now time.Time) {
 	w.StartedAt, w.Entries, w.Routes = now, nil, nil
 }
 
-// MayHaveForgotten reports whether a signal is so old that SignalByID may not find it after it was consumed.
+// MayHaveForgotten reports whether s is so old that it may have been consumed and then dropped from
+// Rounds.Signals. SignalByID would not find such a signal.
 func (j *Journal) MayHaveForgotten(s Signal) bool {
 	r := &j.Rounds
 	return r.Removed > len(r.Signals) && slices.ContainsFunc(r.Signals, func(later RemovedSignal) bool { return later.At >= s.At.Unix() })

@@ -7,14 +7,15 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// UsedRoute is how finished steps of a workflow were called. Steps share it, because every
-// write pays for all entries.
+// UsedRoute describes how finished steps of a workflow were called. Steps that were called in the same way share
+// one UsedRoute. That keeps the claim small, and every write is charged by the claim's size.
 type UsedRoute struct {
 	handler.Route     // the downstream, and how the key was sent
-	KeyRun        int `json:"keyRun,omitzero"` // Journal.KeyRun at the time
+	KeyRun        int `json:"keyRun,omitzero"` // Journal.KeyRun at the time of the call
 }
 
-// NoteSent adds a call to the entry of a workflow's step. It does nothing for a fixed list.
+// NoteSent records in a workflow step's entry where its call went, and with which key. It does nothing for a
+// fixed list of steps.
 func (j *Journal) NoteSent(task, step string, sent wire.Sent) {
 	i := j.entryOf(step)
 	if i < 0 || sent == (wire.Sent{}) {

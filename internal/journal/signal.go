@@ -28,10 +28,10 @@ type Signal struct {
 	By    string    `json:"by,omitzero"`  // who sent it
 	Run   int       `json:"run,omitzero"` // the task's run when the signal was accepted
 
-	removedValue string // the digest that stands for Value; see SignalByID
+	removedValue string // for a removed signal, the digest of its former Value; see SignalByID
 }
 
-// ErrSignalTooLarge ends the error of a value that exceeds MaxValue.
+// ErrSignalTooLarge is wrapped by the error for a signal value that exceeds MaxValue. Its text is the fix.
 var ErrSignalTooLarge = errors.New("store the data elsewhere and send a reference")
 
 // NewSignal validates a request. An empty value is null. Requests with the same name and
@@ -67,11 +67,12 @@ func (s Signal) digest() string {
 	return hash(string(canonical)+"\x00"+message.Digits([]byte(s.Value)), 8)
 }
 
-// SignalCount returns how many signals the task has ever stored. It orders wake-ups.
+// SignalCount returns how many signals the task has ever stored. A message that wakes the workflow carries this
+// count, which shows whether the message is older or newer than the claim.
 func (j *Journal) SignalCount() int { return j.Rounds.Removed + len(j.Signals) }
 
-// SignalByID returns the signal with the given id, or nil. One that an earlier round has removed lacks
-// its name, value and sender, but SameValue still compares it.
+// SignalByID returns the signal with the given id, or nil. A signal that was removed at the end of a round comes
+// without its name, value and sender, but SameValue still works on it.
 func (j *Journal) SignalByID(id string) *Signal {
 	if i := slices.IndexFunc(j.Signals, func(s Signal) bool { return s.ID == id }); i >= 0 {
 		return &j.Signals[i]
@@ -100,8 +101,8 @@ func (j *Journal) RoomForSignal(size int) bool {
 	return len(j.Signals) < MaxSignals && size <= MaxValues
 }
 
-// SignalAt returns the oldest signal with the given name that no entry before the given
-// index has consumed. For the index of a consuming entry, that is the entry's signal.
+// SignalAt returns the oldest signal with the given name that the entries before index have not consumed. If the
+// entry at index consumed a signal of that name, the result is that signal.
 func (j *Journal) SignalAt(index int, name string) (Signal, bool) {
 	consumed := 0
 	for _, e := range j.Workflow.Entries[:index] {
@@ -121,7 +122,7 @@ func (j *Journal) SignalAt(index int, name string) (Signal, bool) {
 	return Signal{}, false
 }
 
-// Unconsumed returns the signals that no wait has consumed, apart from those that a repair withholds.
+// Unconsumed returns the signals that a wait can still consume. It leaves out those for which Withholds is true.
 func (j *Journal) Unconsumed() (signals []Signal) {
 	consumed := map[string]int{}
 	for _, e := range j.entries() {
@@ -153,6 +154,6 @@ func (j *Journal) TimedOut(name string) bool {
 	return slices.ContainsFunc(j.entries(), func(e Entry) bool { return e.Kind == KindTimeout && e.Name == name })
 }
 
-// Withholds reports whether a signal was accepted before the last repair. It may approve the
-// replaced payload, so no wait consumes it.
+// Withholds reports whether a signal was accepted before an operator last replaced the payload. Such a signal
+// may be an approval of the old payload, so no wait consumes it.
 func (j *Journal) Withholds(s Signal) bool { return s.Run < j.SignalsFrom }

@@ -24,7 +24,7 @@ func TestEndOfWait_SignalWinsIfItWasAcceptedInTime(t *testing.T) {
 	before, after := until.Add(-time.Second), until.Add(time.Second)
 	for name, test := range map[string]struct {
 		wait          Kind
-		accepted, now time.Time // zero: no signal
+		accepted, now time.Time // accepted is zero if no signal has arrived
 		want          Kind      // empty: the wait continues
 	}{
 		"no signal yet":            {KindSignal, time.Time{}, before, ""},
@@ -32,9 +32,10 @@ func TestEndOfWait_SignalWinsIfItWasAcceptedInTime(t *testing.T) {
 		"in time":                  {KindSignal, before, before, KindSignal},
 		"the worker is late":       {KindSignal, until, after, KindSignal},
 		"both are late":            {KindSignal, after, after, KindTimeout},
-		"the clocks differ":        {KindSignal, after, before, KindSignal}, // or the release would never succeed
-		"a sleep ignores signals":  {KindSleep, before, before, ""},
-		"a sleep ends":             {KindSleep, before, until, KindSleep},
+		// The signal must end this wait, because a claim cannot be released to wait for a signal that it already has.
+		"the clocks differ":       {KindSignal, after, before, KindSignal},
+		"a sleep ignores signals": {KindSleep, before, before, ""},
+		"a sleep ends":            {KindSleep, before, until, KindSleep},
 	} {
 		j, wait := workflowOf(), Timer{Name: "vote", Kind: test.wait, Until: until}
 		j.BeginWait(wait)

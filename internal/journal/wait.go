@@ -8,16 +8,16 @@ import (
 
 // Timer is a pending sleep, or a pending wait for a signal.
 type Timer struct {
-	Name    string    `json:"name"`             // of the sleep or wait; without Any, also of the signal
+	Name    string    `json:"name"`             // the name of the sleep or wait; if Any is empty, also the signal's name
 	Kind    Kind      `json:"kind"`             // KindSleep or KindSignal
 	Until   time.Time `json:"until"`            // when the sleep ends or the wait times out
-	Expects Example   `json:"expects,omitzero"` // without Any: an example of the signal's value
+	Expects Example   `json:"expects,omitzero"` // an example of the signal's value, if Any is empty
 	Any     []Awaited `json:"any,omitzero"`     // the signals of WaitForAny; requires format version 4
 }
 
 // Awaited is a signal that ends a wait.
 type Awaited struct {
-	Name    string  `json:"name"`             // of the signal
+	Name    string  `json:"name"`             // the signal's name
 	Expects Example `json:"expects,omitzero"` // an example of its value
 }
 
@@ -40,13 +40,14 @@ func (w *Timer) Names() (names []string) {
 	return names
 }
 
-// Quoted returns the Names for a sentence, such as "approval" or "cancel".
+// Quoted returns the awaited signals' names for use in a message, in the form: "approval" or "cancel".
 func (w *Timer) Quoted() string { return `"` + strings.Join(w.Names(), `" or "`) + `"` }
 
 // Awaits reports whether a signal with this name ends the wait.
 func (w *Timer) Awaits(name string) bool { return slices.Contains(w.Names(), name) }
 
-// Entry returns the entry with which the wait ends, or ignores s. s is zero for a sleep or a timeout.
+// Entry returns the journal entry that records the end of the wait, or that the wait ignored signal s. s is zero
+// for a sleep or a timeout.
 func (w *Timer) Entry(kind Kind, s Signal) Entry {
 	if s.Name == w.Name {
 		return Entry{Name: w.Name, Kind: kind}
@@ -81,7 +82,7 @@ func (j *Journal) Signalled() bool {
 	return arrived
 }
 
-// SignalledInTime is Signalled for a signal that was accepted before the wait's timeout.
+// SignalledInTime reports whether an awaited signal has arrived, and was accepted before the wait's timeout.
 func (j *Journal) SignalledInTime() bool {
 	if !j.Signalled() {
 		return false
@@ -96,8 +97,9 @@ func (j *Journal) WaitsFor(w Timer) bool {
 	return pending != nil && pending.Name == w.Name && pending.Kind == w.Kind
 }
 
-// EndOfWait decides whether a wait is over, and returns the kind of its entry. A signal that
-// was accepted after the timeout does not win because a worker was late: it stays for a later wait.
+// EndOfWait decides whether a wait is over, and returns the kind of its entry. If a worker resumes the workflow
+// late, a signal may have been accepted after the timeout. The wait still times out, and the signal stays for a
+// later wait.
 func (j *Journal) EndOfWait(w Timer, now time.Time) (kind Kind, s Signal, over bool) {
 	due, started := !now.Before(w.Until), j.WaitsFor(w)
 	if w.Kind == KindSleep {

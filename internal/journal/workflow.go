@@ -13,65 +13,70 @@ import (
 
 // Limits of one round of a workflow.
 const (
-	MaxSteps    = 200       // steps, waits and patches; compensations are counted apart, against the same limit
-	MaxValue    = 16 << 10  // of one result or signal, and of the payload of Continue
-	MaxValues   = 256 << 10 // of all results; signals are counted apart, against the same limit
+	MaxSteps    = 200       // steps, waits and patches; compensations have a separate limit of the same size
+	MaxValue    = 16 << 10  // bytes of one result, one signal, or the payload of Continue
+	MaxValues   = 256 << 10 // bytes of all results; signals have a separate limit of the same size
 	MaxDuration = 366 * 24 * time.Hour
 	MaxName     = 48 // bytes of a stored name, in JSON
 )
 
-// Workflow is the journal of a task that chooses its steps as it runs. It replaces
-// Journal.Steps, and the Plan then lists only the pending step. It is stored as it is.
+// Workflow is the journal of a task that chooses its steps as it runs. Such a task does not use Journal.Steps,
+// and its Plan lists only the pending step. This struct is also the stored JSON format.
 type Workflow struct {
-	StartedAt time.Time `json:"startedAt"`        // of the round; MaxDuration counts from here
+	StartedAt time.Time `json:"startedAt"`        // when the round started; MaxDuration counts from here
 	Entries   []Entry   `json:"entries,omitzero"` // the finished steps, waits and patches, in order
 	Wait      *Timer    `json:"wait,omitzero"`    // set while a wait is pending in place of a step
 
 	Routes []UsedRoute `json:"routes,omitzero"` // the distinct ways in which steps were called; see Entry.Route
 
-	// Later names the listed steps after the newest that has begun, for display.
+	// Later is for display. For a declared list of steps, it names the steps after the one that started last.
 	Later []string `json:"later,omitempty"`
 
 	// Undoing is the error of the workflow function. It is set when the first compensation
 	// starts, and no other step can run from then on.
 	Undoing string `json:"undoing,omitzero"`
-	// UndoFinished is set once the last compensation has run. The entries do not prove that,
-	// because a step may have several.
+	// UndoFinished is set once the last compensation has run. Entries cannot show that, because a step may have
+	// several compensations.
 	UndoFinished bool `json:"undoFinished,omitzero"`
 
 	// Replayed is set from an operator's replay until the function has caught up with the journal.
 	Replayed bool `json:"replayed,omitzero"`
-	// ChangedAt is when a function first differed from the journal, if none has matched since.
+	// ChangedAt is when the workflow function was first found to differ from the journal. It is cleared when a
+	// worker's function matches the journal again.
 	ChangedAt time.Time `json:"changedAt,omitzero"`
 
-	// Carrier is the original id of the message that acquired the claim last. That message, or
-	// a retry of it, is the timer of a wait, so any other may be dropped during one (claim/C18).
+	// Carrier is the original id of the message that last acquired the claim. That message, or a scheduled retry of
+	// it, resumes the workflow after a wait. Any other message that arrives during the wait may therefore be dropped
+	// (claim/C18).
 	Carrier string `json:"carrier,omitzero"`
-	// Overtook is set if the carrier acquired the claim in place of the message that was due. Another
-	// delivery of it may have been dropped already, so it may be unable to become the dead letter.
+	// Overtook is set if the Carrier message acquired the claim although another message was expected to. A worker
+	// may already have dropped another delivery of the Carrier message, which then cannot be dead-lettered. So if
+	// the task fails, its other messages must not be dropped.
 	Overtook bool `json:"overtook,omitzero"`
 
-	// Message is set if a signal must wake the workflow with a copy of its message. It requires format version 4.
+	// Message refers to a stored copy of the task's message, if a signal must send that copy to wake the workflow.
+	// It requires format version 4.
 	Message StoredMessage `json:"message,omitzero"`
 
-	// Changes counts what holders have staged, so that a repeated write applies nothing twice.
+	// Changes counts the changes from claim.Lease.Stage that the journal contains, so that a repeated write applies
+	// none of them twice.
 	Changes int `json:"changes,omitzero"`
 }
 
 // StoredMessage refers to the stored copy of a message of an existing queue.
 type StoredMessage struct {
-	ID    string    `json:"id"`    // of the copy's item in the claims container
+	ID    string    `json:"id"`    // the id of the copy's item in the claims container
 	Until time.Time `json:"until"` // when the copy expires
 }
 
-// Entry is something that a workflow has finished.
+// Entry records a step, wait or patch that a workflow has finished.
 type Entry struct {
-	Name   string `json:"name"`          // of the step, wait or patch, as StoredName returns it
+	Name   string `json:"name"`          // the name of the step, wait or patch, as StoredName returns it
 	Kind   Kind   `json:"kind,omitzero"` // empty for a step that has or may have an effect
 	At     int64  `json:"at"`            // when it finished, in Unix seconds
-	Undoes int    `json:"of,omitzero"`   // KindUndo: the position of the step's entry, from 1
+	Undoes int    `json:"of,omitzero"`   // for KindUndo: the position of the undone step's entry, from 1
 
-	Digest    string             `json:"digest,omitzero"`    // of a listed step that a worker has applied
+	Digest    string             `json:"digest,omitzero"`    // identifies the request, if a worker applied a step of a declared list
 	Ref       string             `json:"ref,omitzero"`       // the id or URL of a step's effect
 	Value     string             `json:"value,omitzero"`     // the result's JSON as text, because Cosmos DB would rewrite numbers
 	Rejection *handler.Rejection `json:"rejection,omitzero"` // set if the downstream finally rejected the step
@@ -85,7 +90,7 @@ type Entry struct {
 
 	// Problem says why an applied step lacks its value, or why a signal was ignored.
 	Problem string `json:"problem,omitzero"`
-	// Expects is set only if an operator has supplied the value, or may supply it.
+	// Expects is an example of the step's value. It is set only if an operator has supplied the value, or may do so.
 	Expects Example `json:"expects,omitzero"`
 }
 
@@ -144,7 +149,7 @@ func hash(text string, bytes int) string {
 	return hex.EncodeToString(sum[:bytes])
 }
 
-// entries returns those of the workflow, or none for a fixed list.
+// entries returns the workflow's entries, or nil for a fixed list of steps.
 func (j *Journal) entries() []Entry {
 	if j.Workflow == nil {
 		return nil
@@ -152,7 +157,7 @@ func (j *Journal) entries() []Entry {
 	return j.Workflow.Entries
 }
 
-// Edit returns the workflow for a change that no copy of the journal sees.
+// Edit replaces j.Workflow with a copy and returns it, so that changing it does not affect copies of the journal.
 func (j *Journal) Edit() *Workflow {
 	w := *j.Workflow
 	w.Entries = slices.Clip(w.Entries)
@@ -164,7 +169,7 @@ func (j *Journal) Edit() *Workflow {
 // window starts.
 func (j *Journal) Begin(step Plan, now time.Time) {
 	j.Idle()
-	j.Workflow.UndoFinished = false // a changed function has added a compensation
+	j.Workflow.UndoFinished = false // a newer version of the function may have added a compensation
 	j.Plan, j.Pending = step, Pending{Unrecorded: 1, FirstCallAt: now}
 }
 
@@ -174,7 +179,7 @@ func (j *Journal) BeginWait(w Timer) {
 	j.Workflow.Wait = &w
 }
 
-// Append records an entry. Every kind but an ignored signal ends what was pending.
+// Append records an entry, and clears the pending step or wait. After an ignored signal, the wait stays pending.
 func (j *Journal) Append(e Entry) {
 	if e.Kind != KindIgnored {
 		j.Idle()
@@ -183,7 +188,8 @@ func (j *Journal) Append(e Entry) {
 	w.Entries = append(w.Entries, e)
 }
 
-// Idle leaves nothing pending. The pending step must not be Unsettled, unless its entry follows.
+// Idle clears the pending step or wait. If the step may have been applied (see Unsettled), the caller must
+// append its entry next.
 func (j *Journal) Idle() {
 	j.CaughtUp()
 	j.Workflow.Wait, j.Plan, j.Pending = nil, NoStep(), Pending{}
@@ -220,9 +226,9 @@ func (j *Journal) Unsettled() bool {
 	return j.earlierDoubt() || j.Pending.CallStarted || j.Pending.Accepted != nil
 }
 
-// Binding returns what is pending, if a function must ask for exactly that next (claim/C16).
-// It may ask for something else if nothing at all has happened, or if an operator has
-// replayed a step that was not applied.
+// Binding returns the pending step or wait. binding reports whether the workflow function must request exactly
+// that one next (claim/C16). The function is free to choose another if nothing has happened yet, or if an
+// operator has replayed the task and the pending step was not applied.
 func (j *Journal) Binding() (name string, kind Kind, binding bool) {
 	w := j.Workflow
 	if w.Wait != nil {
@@ -252,14 +258,15 @@ func (j *Journal) Compensated(index int) bool {
 }
 
 // CompensationUnverified reports whether an operator resolved the entry with the given index, and a worker then
-// ran its compensation. With a wrong result, that call may have named no resource and still succeeded.
-// A compensation that an operator resolved is their own statement.
+// ran its compensation. If the operator's result was wrong, the compensation may have succeeded without undoing
+// anything. A compensation that an operator resolved does not count, because the operator has vouched for it.
 func (j *Journal) CompensationUnverified(index int) bool {
 	return j.Resolved(j.Workflow.Entries[index].Name) &&
 		slices.ContainsFunc(j.Workflow.Entries, func(e Entry) bool { return e.Undoes == index+1 && !j.Resolved(e.Name) })
 }
 
-// Undone is Compensated, unless the compensation acted on an operator's value that set nothing expected.
+// Undone reports whether the entry with the given index was compensated. It is false if the compensation used a
+// value from an operator that has none of the expected fields, such as {}.
 func (j *Journal) Undone(index int) bool {
 	step := j.Workflow.Entries[index]
 	return j.Compensated(index) && (!j.CompensationUnverified(index) || !step.Expects.Unset([]byte(step.Value)))

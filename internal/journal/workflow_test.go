@@ -60,7 +60,8 @@ func TestStoredName_GivesEveryNameItsOwnSafeKey(t *testing.T) {
 	}
 }
 
-// A running workflow would repeat a step whose name or key changed. The hashes are those of sha256sum.
+// If a release changed a step's stored name or key, running workflows would repeat the step. The expected hashes
+// can be reproduced with sha256sum.
 func TestStoredName_AndKeyNeverChange(t *testing.T) {
 	for _, test := range []struct{ name, stored, key string }{
 		{"charge", "charge", "82f3/charge"},
@@ -118,14 +119,14 @@ func TestEffect_OfAWorkflowWhoseWorkerDied(t *testing.T) {
 		j.Pending.CallStarted = test.started
 		j.Supersede()
 		j.StartAttempt()
-		j.Edit().Replayed = true // even a replay cannot pass a step in doubt
+		j.Edit().Replayed = true // even after a replay, a step that may have been applied cannot be skipped
 		if _, _, binding := j.Binding(); j.EffectIfNotApplied() != test.want || binding != (test.want == EffectUnknown) {
 			t.Errorf("%s: effect %s, binding %t; want %s", name, j.EffectIfNotApplied(), binding, test.want)
 		}
 	}
 }
 
-// A holder applies its staged changes to copies of one claim, any number of times.
+// A worker may apply the same change to several copies of one claim, so changing one copy must not affect another.
 func TestWorkflow_ChangesLeaveCopiesAlone(t *testing.T) {
 	entries := func() []Entry { return append(make([]Entry, 0, 8), Entry{Name: "a"}, Entry{Name: "b"}) }
 	for name, change := range map[string]func(*Journal){
