@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	maxActions = 32  // that run, or whose results are kept for a repeated form
+	maxActions = 32  // actions that are running, or retained in case their form is submitted again
 	maxListed  = 200 // results of each outcome on a page
 )
 
@@ -22,16 +22,16 @@ type result struct {
 	letterRow
 	Outcome    deadletter.Outcome
 	Detail     string
-	NeedsCheck bool // it may have had an effect
+	NeedsCheck bool // the task may have had an effect
 }
 
 // tally is what an action has done so far.
 type tally struct {
 	deadletter.Progress
 	Listed     map[deadletter.Outcome][]result
-	Unknown    deadletter.Progress // counts those that may have had an effect
-	Unverified deadletter.Progress // counts those with a compensation that acted on an operator's value
-	planned    []string            // in a preview, the IDs of the Done
+	Unknown    deadletter.Progress // counts the tasks that may have had an effect
+	Unverified deadletter.Progress // counts the tasks whose compensation used a value from an operator
+	planned    []string            // in a preview, the IDs of the items that would be changed
 	err        error               // what stopped the action
 }
 
@@ -81,8 +81,8 @@ func (a *action) hasFinished() bool {
 	}
 }
 
-// actions runs the bulk changes. A change outlasts its request, and a form that is
-// submitted again, by a double click or a reload, joins the action that it started.
+// actions runs the bulk changes. A change continues after its HTTP request has ended. If a double click or a
+// reload submits a form again, the user sees the action that the first submission started.
 type actions struct {
 	mu      sync.Mutex
 	recent  []*action
@@ -97,8 +97,8 @@ func newActions() *actions {
 	return all
 }
 
-// start returns the action of r's form, and runs it unless that form has already started it.
-// A preview ends with its request.
+// start runs the action that r's form requests. If the same form has already started an action, start returns
+// that one instead. A preview is cancelled when its HTTP request ends.
 func (all *actions) start(r *http.Request, preview bool, run func(*http.Request, *action) error) (*action, error) {
 	a := &action{preview: preview, finished: make(chan struct{}), tally: tally{Listed: map[deadletter.Outcome][]result{}}}
 	a.form = sha256.Sum256(fmt.Appendf(nil, "%q %q %s", api.PrincipalOf(r.Context()).Name, r.URL, r.PostForm.Encode()))

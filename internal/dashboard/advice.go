@@ -7,8 +7,8 @@ const (
 	forceBox  = "select “Use this value anyway”"
 )
 
-// inBrowserTerms rewrites advice that names the API's fields or taskctl's flags, so that it names
-// the dashboard's controls. A phrase precedes any shorter one that starts at the same place.
+// inBrowserTerms rewrites advice that names the API's fields or taskctl's flags, so that it names the
+// dashboard's controls. The first match wins, so list a phrase before any shorter phrase that it starts with.
 var inBrowserTerms = strings.NewReplacer(
 	"assertNothingApplied set to true", assertion,
 	"assertNothingApplied and newKey", assertion,

@@ -11,7 +11,8 @@ import (
 	"testing"
 )
 
-// The console has the flags that describe a source, and the terminal shows the operator's warnings.
+// Advice in the dashboard must name no flag or API field. The flags in sourceFlag are exceptions: they are flags
+// of "taskctl console" itself, or appear in warnings that go to the terminal.
 var (
 	sourceFlag    = regexp.MustCompile(`--(retry-queue|consumer|error-queue|from)\b`)
 	flagOrAPIName = regexp.MustCompile(`--[a-z]|assertNothingApplied|newKey`)

@@ -63,7 +63,7 @@ func (s *Server) call(r *http.Request, method, path string, header http.Header, 
 	if err != nil {
 		return "", fmt.Errorf("request %s: %w", path, err)
 	}
-	if !api.PrincipalOf(r.Context()).MaySend(req) { // authentication has checked only r
+	if !api.PrincipalOf(r.Context()).MaySend(req) { // authentication checked the permission for r, not for req
 		return "", missingRole(api.Needs(req))
 	}
 	req.Host, req.RemoteAddr = r.Host, r.RemoteAddr

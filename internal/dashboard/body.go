@@ -24,7 +24,7 @@ type shownBody struct {
 	Text              string
 	Size              int
 	Binary, Truncated bool
-	Download          string // where all of it is
+	Download          string // the URL of the complete content
 	Field, Editable   string // the name and text of the repair form's field
 }
 

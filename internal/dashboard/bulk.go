@@ -14,11 +14,11 @@ import (
 
 const (
 	progressInterval = time.Second
-	partTimeout      = time.Minute // to write a part of a page that shows progress
+	partTimeout      = time.Minute // the timeout for writing one part of a progress page
 )
 
-// bulkRequest is a preview of the dead letters that match Filter, or a change of those that
-// still do and have one of the IDs. A cancel selects executions, by Filter alone.
+// bulkRequest describes a bulk action or its preview. A preview covers the dead letters that match Filter. The
+// confirmed action changes those that are in IDs and still match. A cancel selects executions, by Filter alone.
 type bulkRequest struct {
 	Action  string // replay, discard or cancel
 	Preview bool
@@ -26,7 +26,7 @@ type bulkRequest struct {
 	IDs     []string
 	Reason  string
 
-	Previewed int // in a change, how many the preview would change
+	Previewed int // in a confirmed action, how many items its preview listed for change
 }
 
 var errSelection = invalid("the selection cannot be read; reload the page")
@@ -38,12 +38,12 @@ type bulkPage struct {
 	Source  string
 	Results []result // failed, then skipped, then done
 	Confirm string   // the IDs that the preview would change
-	Gone    int      // previewed ones that no longer match
+	Gone    int      // how many previewed items no longer match
 	Stopped *problem
 }
 
-// Inert returns the filter for the inert messages that a replay has skipped, or nil. They
-// run once a worker can read and handle them.
+// Inert returns a filter for the messages that a replay skipped because no worker could read or handle them, or
+// nil. The operator can replay them with this filter once the worker is fixed.
 func (p bulkPage) Inert() *deadletter.Filter {
 	skipped := p.Listed[deadletter.Skipped]
 	i := slices.IndexFunc(skipped, func(r result) bool { return r.awaitsWorker(p.Source) })
@@ -51,7 +51,8 @@ func (p bulkPage) Inert() *deadletter.Filter {
 		return nil
 	}
 	p.Filter.Verdict = deadletter.Inert
-	if slices.ContainsFunc(skipped, func(r result) bool { return r.isSpent(p.Source) }) { // the verdict alone would select it too
+	// Some skipped messages have the same verdict but can never run. Exclude them by also filtering on the reason.
+	if slices.ContainsFunc(skipped, func(r result) bool { return r.isSpent(p.Source) }) {
 		p.Filter.Reason = skipped[i].Reason
 	}
 	return &p.Filter

@@ -16,8 +16,8 @@ import (
 
 var hiddenField = regexp.MustCompile(`<input type="hidden" name="(\w+)" value="([^"]*)">`)
 
-// previewDiscard fills the queue, makes each API request take five seconds, and returns the
-// confirmation of a discard of everything.
+// previewDiscard fills the dead-letter queue, and makes each API request take five seconds. It returns the form
+// that confirms a discard of all dead letters.
 func (d *testDashboard) previewDiscard(count int) url.Values {
 	d.T.Helper()
 	for i := range count {
@@ -42,7 +42,7 @@ func (d *testDashboard) previewDiscard(count int) url.Values {
 func TestBulk_ChangesEveryPreviewedDeadLetterAndNoOther(t *testing.T) {
 	withDashboard(t, func(t *testing.T, d *testDashboard) {
 		confirm := d.previewDiscard(2500)
-		d.DLQ.Messages[0] = delivery.Dead{Sequence: 3, Reason: "Later"} // replaces a previewed one
+		d.DLQ.Messages[0] = delivery.Dead{Sequence: 3, Reason: "Later"} // replaces a previewed dead letter
 		page := d.do(http.MethodPost, "/dead-letters/discard", confirm).Body.String()
 		for _, want := range []string{`max="2500" value="999"`, `max="2500" value="1999"`, "2499 discarded, 0 skipped, 0 failed. 1 had left", "200 of 2499 results"} {
 			if !strings.Contains(page, want) {

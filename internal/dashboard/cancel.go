@@ -27,8 +27,8 @@ func (s *Server) bulkCancel(w http.ResponseWriter, r *http.Request) {
 	s.runBulk(w, r, bulkPage{layout: s.layout(r, "Bulk cancel", "/"), bulkRequest: request}, s.cancelPages)
 }
 
-// readCancel reads the selection of a preview, or its confirmation. A preview sets the end of
-// the period, so that its confirmation spares the executions that are submitted in between.
+// readCancel reads the form of a bulk cancel's preview or confirmation. A preview limits Filter.Until to the
+// current time, so that the confirmation does not cancel executions that were submitted after the preview.
 func readCancel(form url.Values) (request bulkRequest, err error) {
 	request = bulkRequest{Action: "cancel", Preview: form.Get("confirm") != "yes", Reason: form.Get("reason")}
 	if request.Preview {

@@ -16,7 +16,7 @@ import (
 	"oneeffect/internal/execution"
 )
 
-// previewCancel returns the confirmation of a preview that contains want.
+// previewCancel previews a bulk cancel, checks that the page contains want, and returns the confirmation form.
 func (d *testDashboard) previewCancel(selection url.Values, want string) url.Values {
 	d.T.Helper()
 	page := d.postCancel(selection, http.StatusOK, want)

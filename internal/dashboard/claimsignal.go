@@ -12,14 +12,15 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// earlySignal is the form of a signal for a key that has no claim in a source.
+// earlySignal is the form for signalling a workflow that has not started: its key has no claim in the source yet.
 type earlySignal struct {
 	Source    string
 	NeedsType bool
-	Task      task // has only the form
+	Task      task // only the fields that render the signal form are set
 }
 
-// earlySignals returns a form for each source that has a workflow. submitted is the source of the rejected form.
+// earlySignals returns a signal form for each source that has a workflow. If a form was rejected, submitted
+// names its source, and that source's form shows the error.
 func earlySignals(sources []Source, key, submitted string, rejected rejectedForm) (forms []earlySignal) {
 	for _, source := range sources {
 		setup, found := source.WorkflowSetup()
@@ -42,7 +43,7 @@ func (t *task) signalAt(query url.Values) {
 	t.hidden = func() []field { return nil }
 }
 
-// submitClaimSignal sends the signal form of a task of an existing queue, and returns to its search.
+// submitClaimSignal handles the signal form of a task on an existing queue, and returns the user to the Find page.
 func (s *Server) submitClaimSignal(w http.ResponseWriter, r *http.Request) {
 	if !readForm(w, r) {
 		return
@@ -69,7 +70,7 @@ func (s *Server) signalClaim(r *http.Request) (receipt wire.SignalReceipt, _ err
 	if err := cmp.Or(sourceErr, err); err != nil {
 		return receipt, err
 	}
-	if !signal.Force && !early { // Signal only warns of an empty or mistyped value
+	if !signal.Force && !early { // check the value here, because Signal only warns of an empty or mistyped one
 		stored, err := source.Claims.Record(id).Read(r.Context())
 		if err != nil && !errors.Is(err, message.ErrNotFound) {
 			return receipt, queueProblem(err)
@@ -88,7 +89,7 @@ func (s *Server) signalClaim(r *http.Request) (receipt wire.SignalReceipt, _ err
 		s.logAction(r, "signal", source, receipt.ExecutionID, 1)
 	case e.Unexpected:
 		return receipt, unexpectedValue(err)
-	case e.Incomplete: // the form retains its idempotency key
+	case e.Incomplete: // resubmitting is safe, because the form retains its idempotency key
 		return receipt, unavailable(err.Error() + "; send this form again, which signals once")
 	case rejected, errors.Is(err, message.ErrUpgradeRequired):
 		return receipt, &problem{Status: http.StatusConflict, Title: "Rejected", Detail: err.Error()}

@@ -25,35 +25,36 @@ const (
 
 // letterQueue is the dead letters of the orchestrator, or of an existing queue.
 type letterQueue interface {
-	// page returns the rows from a cursor on, and the next cursor or "". It reads the
-	// parameters from and limit of r.
+	// page returns one page of rows, and the next page's cursor or "". r's query parameters "from" and "limit"
+	// select the page.
 	page(r *http.Request, f deadletter.Filter) (rows []letterRow, next string, err error)
 	groups(r *http.Request, f deadletter.Filter) (deadletter.Summary, error)
-	// bulk reports each result, with the number of results that it expects.
+	// bulk runs a bulk action. It calls report with each result and the expected total number of results.
 	bulk(r *http.Request, request bulkRequest, report func(result, int)) error
 }
 
-// letterRow is a dead letter in a table. One of an existing queue has no execution.
+// letterRow is a dead letter in a table. A dead letter of an existing queue has no ExecutionID.
 type letterRow struct {
 	wire.DeadLetter
 	Name, Link string
 }
 
-// HasReplayForm reports whether the row itself offers a replay. An assertion is made only on the
-// linked page, which shows what to look for.
+// HasReplayForm reports whether the row has a replay button. A replay for which the operator must confirm that
+// nothing was applied is offered only on the task's page, which shows what to check.
 func (l letterRow) HasReplayForm() bool { return l.ExecutionID != "" && l.Verdict == deadletter.Safe }
 
-// awaitsWorker reports whether an inert message of an existing queue runs once a worker can read and handle it.
+// awaitsWorker reports whether the row is a message of an existing queue that no worker could read or handle.
+// Such a message can be replayed once the worker is fixed.
 func (l letterRow) awaitsWorker(source string) bool {
 	return source != "" && l.Verdict == deadletter.Inert && (l.Reason == message.InvalidMessage || l.Reason == message.UnknownTaskType)
 }
 
-// isSpent reports whether it is inert for a reason that no bulk replay changes, such as a compensated task.
+// isSpent reports whether no bulk replay can run the message, even with a fixed worker. A compensated task is an example.
 func (l letterRow) isSpent(source string) bool {
 	return l.Verdict == deadletter.Inert && !l.awaitsWorker(source)
 }
 
-// Only selects this message alone.
+// Only returns a filter that selects just this dead letter.
 func (l letterRow) Only() deadletter.Filter {
 	return deadletter.Filter{IDs: []string{l.ID}}
 }
@@ -73,17 +74,17 @@ type deadLettersPage struct {
 	Groups   deadletter.Summary
 	Next     string
 	Done     string // the execution that was replayed
-	Did, To  string // the success message of an action on a message, and its key
+	Did, To  string // after an action on a message: the success text, and the message's key
 
-	Overdue    []standalone.Overdue // of a source, on its first page without a filter
+	Overdue    []standalone.Overdue // the source's overdue tasks; only on the first, unfiltered page
 	OverdueErr error
 
-	Waiting     []claim.Stored // for a signal, likewise
+	Waiting     []claim.Stored // the tasks that wait for a signal; only on the first, unfiltered page
 	MoreWaiting bool
 	WaitingErr  error
 }
 
-// Filtered reports whether the filter has a field.
+// Filtered reports whether any field of the filter is set.
 func (p deadLettersPage) Filtered() bool { return len(filterQuery(p.Filter)) > 0 }
 
 // Link is the address of a group's messages, within the current filter.
@@ -104,7 +105,7 @@ type bulkTarget struct {
 	Source string
 	Filter deadletter.Filter
 
-	inert, awaitsWorker bool // known to hold for the whole selection
+	inert, awaitsWorker bool // each is set only if it is known to be true of every selected dead letter
 }
 
 // CanReplay is false if a bulk replay would skip the whole selection.
@@ -113,7 +114,8 @@ func (t bulkTarget) CanReplay() bool {
 	return !t.inert && !needsAssertion && (t.Source != "" || !t.Filter.Unreadable)
 }
 
-// AfterWorkerFix returns the filter that replays a selection which only a corrected worker can run, or nil.
+// AfterWorkerFix returns the filter with which to replay the selection once the worker is fixed. It returns nil
+// unless the messages failed because no worker could read or handle them.
 func (t bulkTarget) AfterWorkerFix() *deadletter.Filter {
 	if !t.awaitsWorker {
 		return nil
@@ -122,7 +124,8 @@ func (t bulkTarget) AfterWorkerFix() *deadletter.Filter {
 	return &t.Filter
 }
 
-// Within narrows a group of count dead letters to the current filter. Only the rows of this page have verdicts.
+// Within returns the target of a group's bulk buttons: its dead letters that also match the page's filter. count
+// is the size of the group. Verdicts are known only for the rows on this page.
 func (p deadLettersPage) Within(group deadletter.Filter, count int) bulkTarget {
 	group.Key, group.Verdict, group.Since, group.Until = p.Filter.Key, p.Filter.Verdict, p.Filter.Since, p.Filter.Until
 	var rows []letterRow
@@ -134,7 +137,7 @@ func (p deadLettersPage) Within(group deadletter.Filter, count int) bulkTarget {
 	whole := p.Next == "" && p.Query.Get("from") == "" || len(rows) == count && !p.Groups.Truncated
 	inert := whole && len(rows) > 0 && !slices.ContainsFunc(rows, func(l letterRow) bool { return l.Verdict != deadletter.Inert })
 	if !whole && group.Reason == message.InvalidMessage && (group.Verdict == "" || group.Verdict == deadletter.Inert) {
-		inert = true // such a message is never safe
+		inert = true // an unreadable message never has the verdict Safe
 	}
 	spent := slices.ContainsFunc(rows, func(l letterRow) bool { return l.isSpent(p.Source) })
 	return bulkTarget{p.Source, group, inert, inert && !spent && p.Source != ""}

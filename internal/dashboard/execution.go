@@ -45,8 +45,8 @@ func (s *Server) showExecution(w http.ResponseWriter, r *http.Request, id string
 	}
 	body := showPayload(v.Payload, executionPath(id))
 	if len(v.Children) > 0 {
-		body = nil // each child has its own
-		etag = "*" // it changes with every child that finishes, which must not prevent a cancel
+		body = nil // each child has its own payload
+		etag = "*" // a parent's ETag changes whenever a child finishes, which must not prevent a cancel
 	}
 	data.Task = task{
 		Situation: api.SituationOf(v), Body: body, Timeline: drawTimeline(data.Timeline), CanOperate: data.CanOperate,

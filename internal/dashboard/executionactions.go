@@ -42,7 +42,7 @@ func (s *Server) submitAction(w http.ResponseWriter, r *http.Request, escaped, a
 	}
 }
 
-// changeExecution performs an action, and returns the name of its confirmation.
+// changeExecution performs an action, and returns the key of its success message in confirmations.
 func (s *Server) changeExecution(r *http.Request, id, action string, form url.Values) (done string, err error) {
 	route, reason := action, form.Get("reason")
 	var body any = wire.Action{Reason: reason}
@@ -91,7 +91,7 @@ func (s *Server) sendSignal(r *http.Request, id string, form url.Values) (done s
 	return signalDone(receipt), err
 }
 
-// signalDone returns the name of a signal's confirmation.
+// signalDone chooses the success message for a signal, and returns its key in the confirmations map.
 func signalDone(r wire.SignalReceipt) string {
 	if r.Warning != "" {
 		return "signal-doubtful"

@@ -25,8 +25,8 @@ type findPage struct {
 	layout
 	Key     string
 	Done    string        // the success message
-	Results []keyResult   // of the sources that have the key, or could not be searched
-	Early   []earlySignal // if no source has the key
+	Results []keyResult   // one for each source that has the key, or could not be searched
+	Early   []earlySignal // signal forms, shown if no source has the key
 }
 
 // keyResult is what one source has under a key.
@@ -71,7 +71,8 @@ func (s *Server) find(w http.ResponseWriter, r *http.Request, rejected rejectedF
 	data.Results = make([]keyResult, len(sources))
 	_ = concurrency.ForEach(len(sources), maxReading, func(i int) error { // each result shows its own error
 		result := s.findIn(ctx, sources[i], data.Key)
-		if trimmed := strings.TrimSpace(data.Key); result.empty() && trimmed != data.Key && trimmed != "" { // it was pasted
+		// A pasted key may have stray white space around it.
+		if trimmed := strings.TrimSpace(data.Key); result.empty() && trimmed != data.Key && trimmed != "" {
 			result = s.findIn(ctx, sources[i], trimmed)
 		}
 		result.layout = data.layout
@@ -102,12 +103,12 @@ func (s *Server) findIn(ctx context.Context, source Source, key string) (result 
 	for _, m := range letters {
 		result.DeadLetters = append(result.DeadLetters, messageRow(source.Name, m))
 	}
-	states, _ := s.opts.Queues.States(ctx) // after an error, a paused task is shown as overdue
+	states, _ := s.opts.Queues.States(ctx) // if this read fails, a paused task is merely shown as overdue
 	for _, found := range records {
 		r := record{Found: found}
 		if found.Claim != nil {
 			r.Task = claimTask(source, key, found.Claim, letters, states)
-			if stored, err := source.StoredMessage(ctx, &found.Claim.Claim); err == nil { // the page works without it
+			if stored, err := source.StoredMessage(ctx, &found.Claim.Claim); err == nil { // on an error, omit the body
 				r.Task.Body = showBody(stored, "")
 			}
 			if err != nil && r.Task.Instead != "" {
@@ -122,7 +123,7 @@ func (s *Server) findIn(ctx context.Context, source Source, key string) (result 
 	return result
 }
 
-// claimTask describes a claim, with the actions of the dead letter of its last failure, if there is one.
+// claimTask describes a claim's task. If the last failure has a dead letter, the task offers that dead letter's actions.
 func claimTask(source Source, key string, stored *claim.Stored, letters []deadletter.Message, states typestate.States) task {
 	own := slices.DeleteFunc(slices.Clone(letters), func(m deadletter.Message) bool {
 		return m.ClaimID != stored.Claim.ID || m.NeverRan() || m.Verdict == deadletter.AlreadyDone

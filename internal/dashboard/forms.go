@@ -76,7 +76,8 @@ func stale(status int) *problem {
 	return &problem{Status: status, Title: staleTitle, Detail: "the task has changed since the form was loaded, possibly because this action was already taken"}
 }
 
-// IsStale reports whether p rejects such a form. The page explains that better than a status code.
+// IsStale reports whether p rejects a form because its task has changed. The page then explains that instead of
+// showing a status code.
 func (p *problem) IsStale() bool { return p.Title == staleTitle }
 
 func checkReason(reason string) error {

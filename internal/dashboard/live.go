@@ -62,7 +62,7 @@ func (l *Live) Publish(page []execution.Summary) {
 	}
 }
 
-// LastEventID returns the ID of the newest event. A page rendered afterwards includes it.
+// LastEventID returns the ID of the newest event. A page that is rendered after the call shows that event's changes.
 func (l *Live) LastEventID() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -87,7 +87,8 @@ func changed(ids ...string) []execution.Summary {
 	return page
 }
 
-func TestLive_BatchesChangesInOrder(t *testing.T) { // P3
+// Subscribers receive the changes in order, batched into events (dashboard/P3).
+func TestLive_BatchesChangesInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, stop := startLive(t, 2)
 		ctx, disconnect := context.WithCancel(t.Context())
@@ -132,7 +133,8 @@ func TestLive_BatchesChangesInOrder(t *testing.T) { // P3
 	})
 }
 
-func TestLive_LimitsSubscribersAndDropsSlowOnes(t *testing.T) { // P3
+// There are at most MaxSubscribers, and a slow subscriber is disconnected (dashboard/P3).
+func TestLive_LimitsSubscribersAndDropsSlowOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, stop := startLive(t, 2)
 		start := streamURL(p)
@@ -176,9 +178,9 @@ func TestLive_LimitsSubscribersAndDropsSlowOnes(t *testing.T) { // P3
 	})
 }
 
-// A subscriber that reconnects, or connects shortly after its page was rendered, receives the
-// retained events and need not reload.
-func TestLive_ResendsMissedEvents(t *testing.T) { // P3
+// A subscriber that reconnects, or connects shortly after its page was rendered, receives the retained events
+// and need not reload (dashboard/P3).
+func TestLive_ResendsMissedEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, stop := startLive(t, 2)
 		base := p.Live.LastEventID()
@@ -206,7 +208,8 @@ func TestLive_ResendsMissedEvents(t *testing.T) { // P3
 	})
 }
 
-func TestLive_ReloadsWhenTooFarBehind(t *testing.T) { // P3
+// A subscriber whose missed events are no longer retained is told to reload (dashboard/P3).
+func TestLive_ReloadsWhenTooFarBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, stop := startLive(t, 1)
 		base := p.Live.LastEventID()
@@ -231,8 +234,8 @@ func TestLive_ReloadsWhenTooFarBehind(t *testing.T) { // P3
 	})
 }
 
-// When the change feed restarts, every page reloads.
-func TestLive_ReloadsWhenChangesAreUnknown(t *testing.T) { // P3
+// When the change feed restarts, every page reloads (dashboard/P3).
+func TestLive_ReloadsWhenChangesAreUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, stop := startLive(t, 1)
 		base := p.Live.LastEventID()
@@ -253,9 +256,9 @@ func TestLive_ReloadsWhenChangesAreUnknown(t *testing.T) { // P3
 	})
 }
 
-// Event IDs from another replica, or from before a restart, cause a reload even if both
-// processes have sent the same number of events.
-func TestLive_ReloadsOnAnotherProcessID(t *testing.T) { // P3
+// Event IDs from another replica, or from before a restart, cause a reload even if both processes have sent the
+// same number of events (dashboard/P3).
+func TestLive_ReloadsOnAnotherProcessID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		before, stopBefore := startLive(t, 1)
 		after, stopAfter := startLive(t, 1)
@@ -272,7 +275,8 @@ func TestLive_ReloadsOnAnotherProcessID(t *testing.T) { // P3
 	})
 }
 
-func TestLive_SubscribersShareOneChangeFeed(t *testing.T) { // P3
+// All viewers share one read of Cosmos DB (dashboard/P3).
+func TestLive_SubscribersShareOneChangeFeed(t *testing.T) {
 	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		requestsPerMinute := func(while func()) int {
 			last := b.Fixture.Hub.Last()
@@ -288,7 +292,7 @@ func TestLive_SubscribersShareOneChangeFeed(t *testing.T) { // P3
 			sub, end := subscribe(ctx, b.server, streamURL(b.server))
 			all, done = append(all, sub), append(done, end)
 		}
-		requestsPerMinute(open) // the change feed stops backing off
+		requestsPerMinute(open) // warm-up: with a subscriber, the change feed's polling stops backing off
 		one := requestsPerMinute(func() {})
 		three := requestsPerMinute(func() { open(); open() })
 		if three != one || one == 0 {

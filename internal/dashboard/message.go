@@ -30,7 +30,7 @@ func messageAddress(action, source, id string) string {
 	return strings.TrimSuffix(messagePath+"/"+action, "/") + "?" + url.Values{"source": {source}, "id": {id}}.Encode()
 }
 
-// messageTask describes a dead letter, without a repair that a form cannot perform.
+// messageTask describes a dead letter's task. It offers no repair of a body that cannot be edited in a form.
 func messageTask(source Source, m deadletter.Message, rejected rejectedForm) task {
 	t := task{
 		Situation: api.SituationOfMessage(m, source.forActions()), Body: showBody(m.Dead, messageAddress("body", source.Name, m.ID)),
@@ -39,14 +39,16 @@ func messageTask(source Source, m deadletter.Message, rejected rejectedForm) tas
 		rejected: rejected,
 	}
 	if c := m.Claim; c != nil && c.Status == claim.StatusFailed && c.Failure != nil && c.Failure.Reason == message.StepResolved && !m.NeverRan() {
-		t.Failure = &execution.Failure{Reason: c.Failure.Reason, Description: c.Failure.Description} // the dead letter is older
+		// Show the claim's failure, which is newer than the dead letter's reason.
+		t.Failure = &execution.Failure{Reason: c.Failure.Reason, Description: c.Failure.Description}
 	}
 	if err := m.Repairable(); err != nil {
 		t.CannotRepair = err.Error()
 	} else if text, readable := standalone.ReadableBody(m.Dead); !readable || len(text) > maxEditable {
 		t.CannotRepair, t.Offers.Repair = "a form cannot hold a binary or very large body", false
 	}
-	if c := m.Claim; c != nil && (c.Status != claim.StatusInProgress || c.Released) { // only a held claim's diagram needs its age
+	// The claim's age is not available here. Draw the diagram only if no worker holds the claim, which needs no age.
+	if c := m.Claim; c != nil && (c.Status != claim.StatusInProgress || c.Released) {
 		t.Timeline = drawTimeline(api.TimelineOfClaim(claim.Stored{Claim: *c}))
 	}
 	return t
@@ -68,7 +70,7 @@ func (s *Server) showMessage(w http.ResponseWriter, r *http.Request, rejected re
 		return
 	}
 	source, m, err := s.readMessage(r)
-	if err != nil && rejected.status() == http.StatusNotFound { // the task outlasts its dead letter
+	if err != nil && rejected.status() == http.StatusNotFound { // the dead letter is gone, so search for its task
 		rejected.problem = stale(http.StatusNotFound)
 		s.find(w, r, rejected)
 		return

@@ -49,7 +49,7 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request) {
 	}
 	err := s.get(r, "/v1/overview?period="+url.QueryEscape(data.Period), &data.Overview)
 	err = cmp.Or(err, s.get(r, "/v1/types", &list))
-	if data.Types = list.Types; err != nil { // the pauses and their forms do not depend on the figures
+	if data.Types = list.Types; err != nil { // after an error, still show the paused types and their forms
 		data.Problem = s.problemOf(r, err)
 		s.render(w, r, data.Problem.Status, "overview.html", data)
 		return
@@ -64,7 +64,7 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request) {
 	s.render(w, r, http.StatusOK, "overview.html", data)
 }
 
-// withBacklog returns the period's counts, with those of any age for RUNNING and FAILED.
+// withBacklog returns the counts for the selected period, except that RUNNING and FAILED count executions of any age.
 func withBacklog(o api.Overview) (totals api.Counts, types []api.TypeCounts) {
 	totals = api.Counts{}
 	maps.Copy(totals, o.Counts)

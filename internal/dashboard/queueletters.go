@@ -67,7 +67,7 @@ func (q queueLetters) bulk(r *http.Request, request bulkRequest, report func(res
 		Report: func(r standalone.Result, p deadletter.Progress) {
 			shown := messageResult(q.source.Name, r)
 			if request.Action == "replay" && r.Outcome == deadletter.Skipped && request.Filter.Verdict == "" && !request.Filter.Replays(r.Verdict) {
-				shown.Detail = r.Why // selecting the verdict would not let most of these run
+				shown.Detail = r.Why // do not advise filtering by verdict: most of these messages would still not run
 			}
 			report(shown, p.Total)
 		},
@@ -90,13 +90,14 @@ func (q queueLetters) bulk(r *http.Request, request bulkRequest, report func(res
 	return queueProblem(err)
 }
 
-// logAction records a change of an existing queue. For a discard, that is the only record.
+// logAction logs an operator's action on an existing queue. For a discard, this log line is the only record.
 func (s *Server) logAction(r *http.Request, name string, source Source, id string, count int) {
 	s.opts.Log.LogAttrs(r.Context(), slog.LevelInfo, "operation", slog.String("operation", name), slog.String("source", source.Name),
 		slog.String("id", id), slog.Int("count", count), slog.String("by", source.Operator.Name), slog.String("reason", r.PostForm.Get("reason")))
 }
 
-// queueProblem shows the operator an error of Service Bus or Cosmos DB, which they reach with their own rights.
+// queueProblem converts an error of Service Bus or Cosmos DB for display. Its text is safe to show, because the
+// operator accesses both services with their own permissions.
 func queueProblem(err error) error {
 	_, isProblem := errors.AsType[*problem](err)
 	_, reused := errors.AsType[deadletter.ReusedError](err)

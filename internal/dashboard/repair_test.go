@@ -9,7 +9,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestRepairForm_ReplacesThePayload(t *testing.T) { // P1 P2
+// The payload is rendered only as text (dashboard/P1), and the repair goes through the API (P2).
+func TestRepairForm_ReplacesThePayload(t *testing.T) {
 	withDashboard(t, func(t *testing.T, d *testDashboard) {
 		page := func(id string) string { return d.do(http.MethodGet, "/executions/"+id, nil).Body.String() }
 		repair := func(payload string) (int, string) {

@@ -58,10 +58,11 @@ type Options struct {
 	Queues         Queues       // optional; existing queues and subscriptions
 	Evidence       http.Handler // optional; served under /evidence/
 	SignOut        string       // the sign-out path; empty without browser sign-in
-	MaxSubscribers int          // of live updates
+	MaxSubscribers int          // the limit on browsers that receive live updates
 	Log            *slog.Logger
 
-	// Workers is the source of the banner, even with an error, and of the workers page if there is no API. It may be nil.
+	// Workers reports the registered workers, and may be nil. The warning banner uses the report even if an error
+	// comes with it. Without an API, the workers page uses it too.
 	Workers func(context.Context) (registry.Report, error)
 }
 
@@ -136,7 +137,8 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// routeOrchestrator passes every other path to the API, and also / if the client does not accept HTML.
+// routeOrchestrator serves the orchestrator's pages, and passes other paths to the API. A request for / also
+// goes to the API if the client does not accept HTML.
 func (s *Server) routeOrchestrator(w http.ResponseWriter, r *http.Request) {
 	get, post, path := isGet(r), r.Method == http.MethodPost, r.URL.EscapedPath()
 	rest, isExecution := strings.CutPrefix(path, "/executions/")
@@ -208,8 +210,8 @@ type layout struct {
 	User         string // empty without authentication
 	CanOperate   bool   // may cancel, replay and resolve
 	Evidence     bool
-	Orchestrator bool // it has the pages of executions
-	HasSources   bool // it has the pages of existing queues
+	Orchestrator bool // the dashboard has pages for executions
+	HasSources   bool // the dashboard has pages for existing queues
 	SignOut      string
 	Section      string // the current navigation entry
 	LastEventID  uint64 // the last live event that the page includes

@@ -128,7 +128,8 @@ func TestList_FiltersAndSearches(t *testing.T) {
 	})
 }
 
-func TestForms_GoThroughTheAPI(t *testing.T) { // P2
+// Every change goes through the API and its rules (dashboard/P2).
+func TestForms_GoThroughTheAPI(t *testing.T) {
 	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		for _, id := range []string{"cancelled", "sure", "unsure", "resolved"} {
 			b.submit(`{"executionId":"` + id + `","type":"letter.print","payload":{}}`)
@@ -172,8 +173,8 @@ func TestForms_GoThroughTheAPI(t *testing.T) { // P2
 	})
 }
 
-// The operator has not seen what happened to the execution after the page was loaded.
-func TestReplayForm_IsConditionalOnTheVersionShown(t *testing.T) { // P2
+// A replay is rejected if the execution has changed since the operator loaded the page (dashboard/P2).
+func TestReplayForm_IsConditionalOnTheVersionShown(t *testing.T) {
 	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"82f3","type":"letter.print","payload":{}}`)
 		b.fail("82f3", message.DownstreamRejected)
@@ -208,8 +209,8 @@ func TestReplayForm_IsConditionalOnTheVersionShown(t *testing.T) { // P2
 	})
 }
 
-// Cross-origin requests and requests that are not forms change nothing.
-func TestForms_RejectCrossOriginRequests(t *testing.T) { // P2
+// Cross-origin requests and requests that are not forms change nothing (dashboard/P2).
+func TestForms_RejectCrossOriginRequests(t *testing.T) {
 	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		b.submit(`{"executionId":"82f3","type":"customer.create","payload":{}}`)
 		for _, header := range [][]string{{"Origin", "https://evil.example"}, {"Sec-Fetch-Site", "cross-site"}, {"Sec-Fetch-Site", "same-site"}, {"Origin", "null"}} {
@@ -247,7 +248,8 @@ func TestForms_AreHiddenWithoutOperateRole(t *testing.T) {
 	})
 }
 
-func TestForms_ShowNoTaskWithoutReadRole(t *testing.T) { // P2
+// A user who may not read sees only the result of a form, never its page (dashboard/P2).
+func TestForms_ShowNoTaskWithoutReadRole(t *testing.T) {
 	withDashboard(t, func(t *testing.T, d *testDashboard) {
 		d.submit(`{"executionId":"82f3","type":"letter.print","payload":{"iban":"DE89"}}`)
 		d.fail("82f3", message.OutcomeUnknown)
@@ -267,7 +269,8 @@ func TestForms_ShowNoTaskWithoutReadRole(t *testing.T) { // P2
 	})
 }
 
-func TestPages_EscapeInputAndLoadOnlyOwnAssets(t *testing.T) { // P1
+// Input is rendered only as plain text, and pages load only this package's files (dashboard/P1).
+func TestPages_EscapeInputAndLoadOnlyOwnAssets(t *testing.T) {
 	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		const hostile = `</script><script>alert(1)</script>\"'><img src=x onerror=alert(1)>`
 		b.submit(`{"executionId":"82f3","type":"letter.print","payload":{"<script>":"` + hostile + `"}}`)

@@ -20,8 +20,8 @@ import (
 
 const (
 	sourcesPath = "/sources"
-	readTimeout = 20 * time.Second // after which a count or search of dead letters is shown as incomplete
-	maxReading  = 8                // sources at a time
+	readTimeout = 20 * time.Second // a count or search of dead letters that takes longer is shown as incomplete
+	maxReading  = 8                // how many sources are read at a time
 )
 
 // Queues gives the dashboard the existing queues and subscriptions, which no API serves.
@@ -37,10 +37,10 @@ type Queues interface {
 type Source struct {
 	*standalone.Operator
 	Name        string
-	Types       []string      // of its registered workers
+	Types       []string      // the task types that its registered workers handle
 	Projects    bool          // a registered worker has a projection
-	ReplayDelay time.Duration // before an assertion
-	Err         error         // why it cannot be operated
+	ReplayDelay time.Duration // how long after a failure an operator must wait to assert that nothing was applied
+	Err         error         // why the dashboard cannot use this source
 }
 
 func (s Source) forActions() api.Source {
@@ -77,10 +77,10 @@ type sourcesPage struct {
 	Types   []string
 
 	Breakers []typestate.Report
-	HeldBack []string // the types of the Breakers
+	HeldBack []string // the task types that Breakers hold back
 }
 
-// MayExist reports whether the registrations leave it possible that a worker has the type.
+// MayExist reports whether some worker may handle the task type, judging by the workers' registrations.
 func (p sourcesPage) MayExist(taskType string) bool {
 	return p.Orchestrator || len(p.Types) == 0 || slices.Contains(p.Types, taskType)
 }
@@ -93,7 +93,7 @@ type sourceRow struct {
 	Incomplete       bool
 	Problem          string
 
-	Waiting     []claim.Stored // for a signal
+	Waiting     []claim.Stored // the tasks that wait for a signal
 	MoreWaiting bool
 	WaitingErr  error
 }
@@ -102,7 +102,7 @@ type sourceRow struct {
 func countSource(ctx context.Context, source Source) sourceRow {
 	row, err := sourceRow{Name: source.Name, RetryQueue: source.Source.RetryQueue, Types: source.Types, Projects: source.Projects, WaitingErr: source.Err}, source.Err
 	if err == nil {
-		var search sync.WaitGroup // either can take all of the page's time
+		var search sync.WaitGroup // search and count concurrently, because each can use up the page's timeout
 		search.Go(func() { row.Waiting, row.MoreWaiting, row.WaitingErr = source.Waiting(ctx, queuePageSize) })
 		row.Count, err = source.Count(ctx)
 		search.Wait()

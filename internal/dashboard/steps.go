@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	openRows   = 8   // earlier rows are folded, so that the actions stay near the top
-	maxNamed   = 4   // steps in a sentence
+	openRows   = 8   // how many of the newest rows stay unfolded, so that the actions stay near the top
+	maxNamed   = 4   // the most steps that one sentence names
 	inlineData = 100 // characters; a longer value is folded
 )
 
@@ -25,7 +25,7 @@ type stepRow struct {
 	Sent wire.Sent
 }
 
-// stepTable lists what a task has done, split so that its end is in view.
+// stepTable lists a task's steps. The page folds the Earlier rows, so that the Latest are in view.
 type stepTable struct {
 	Earlier, Latest []stepRow
 }
@@ -86,7 +86,7 @@ func (t task) journalRows() (rows []stepRow) {
 		}
 		if entries := t.Workflow.Entries; i < len(entries) {
 			if rejection := entries[i].Rejection.Description; rejection != "" && strings.Contains(cause.Text+cause.Call, rejection) {
-				shown.Note, shown.Data = "", "" // the page starts with this error
+				shown.Note, shown.Data = "", "" // the top of the page already shows this error
 			}
 		}
 		rows = append(rows, shown)

@@ -23,10 +23,10 @@ type task struct {
 	Instead    string // advice that replaces the usual one, because the task's message is missing
 
 	CannotRepair  string // for a message: why a repair is not offered
-	AwaitedSignal string // the signal that its form is for; see SignalForms
+	AwaitedSignal string // the signal that this copy's form sends; see SignalForms
 
 	address  func(action string) string
-	hidden   func() []field // what every form of the task has
+	hidden   func() []field // returns the hidden fields that all of the task's forms share
 	rejected rejectedForm
 }
 
@@ -81,7 +81,7 @@ func (t task) Headline() string {
 		return cmp.Or(failureHeadlines[cmp.Or(t.Failure, &execution.Failure{}).Reason], "The message was dead-lettered")
 	case t.Waiting == nil && t.Next() != api.NextSignal:
 		return "The task is running"
-	case t.Waiting == nil, t.Waiting.Reason == claim.WaitSignal: // a wait in place has no recorded reason
+	case t.Waiting == nil, t.Waiting.Reason == claim.WaitSignal: // no reason is recorded if the worker holds the claim while it waits
 		return "Waiting for the signal “" + strings.Join(t.AwaitedSignals(), "” or “") + "”"
 	case t.Waiting.Reason == claim.WaitSleeping && t.Workflow != nil && t.Workflow.Pending.Name != "":
 		return "Sleeping at “" + t.Workflow.Pending.Name + "”"
@@ -89,7 +89,7 @@ func (t task) Headline() string {
 	return cmp.Or(waitHeadlines[t.Waiting.Reason], "Waiting")
 }
 
-// shownError is a failure and the error of the last call, without what they have in common.
+// shownError combines a task's failure with the error of its last call. Text that both contain appears only once.
 type shownError struct{ Reason, Text, Call, Excerpt string }
 
 // Cause returns the error that explains the status, or nil.
@@ -114,7 +114,7 @@ func (t task) Cause() *shownError {
 	return &e
 }
 
-// WaitDescription returns what the headline and the error do not state about a wait.
+// WaitDescription returns the description of the task's wait, or "" if the headline or the error already covers it.
 func (t task) WaitDescription() string {
 	w := t.Waiting
 	if w.Reason == claim.WaitSignal || w.Reason == claim.WaitSleeping || t.LastError != nil && strings.Contains(w.Description, t.LastError.Error) {
@@ -123,7 +123,7 @@ func (t task) WaitDescription() string {
 	return w.Description
 }
 
-// Applied states what has been applied. An unfinished task is neither partial nor in doubt.
+// Applied describes what the task has applied. It does not call the effect of a running task partial or unknown.
 func (t task) Applied() string {
 	running, steps := t.Status == execution.Running, t.appliedSteps()
 	switch {
@@ -159,7 +159,7 @@ func (t task) Applied() string {
 // NeedsCheck reports whether the next action depends on what the operator finds at the downstream.
 func (t task) NeedsCheck() bool { return t.Next() == api.NextCheck }
 
-// Blocked reports whether the next action is missing, because no message can be sent to the task's workers.
+// Blocked reports whether the operator cannot take the next action, because no message can be sent to the workers.
 func (t task) Blocked() bool { return t.Next() == api.NextUnblock }
 
 // Unblock returns the cause of Offers.CannotSend, and its fix.

@@ -47,7 +47,7 @@ func fill(page, id string) url.Values {
 	return form
 }
 
-// post sets the given fields, and returns the page or the address that the form leads to.
+// post sets the given fields and submits the form. It returns the resulting page, or the redirect's address.
 func (d *testDashboard) post(path string, form url.Values, fields ...string) string {
 	for i := 0; i < len(fields); i += 2 {
 		form.Set(fields[i], fields[i+1])

@@ -55,7 +55,8 @@ func (t task) OffersNewKey() bool {
 	return t.Offers.NewKey && t.FailedWith(message.DownstreamRejected) && (!recorded || sent.Key != "")
 }
 
-// SignalForms returns a copy of the task for the form of each awaited signal. Only one shows a rejected form.
+// SignalForms returns one copy of the task for each awaited signal, to render that signal's form. Only the form
+// that was submitted shows a rejection.
 func (t task) SignalForms() (forms []task) {
 	names := t.AwaitedSignals()
 	submitted := max(slices.Index(names, t.rejected.form.Get("awaited")), 0)
@@ -83,13 +84,14 @@ type valueField struct {
 	Example string // empty if any value fits
 	Text    string
 
-	OfferUnchanged bool // the operator can confirm the values of the example
-	OfferForce     bool // the submitted value may not fit the example
-	Unchanged      bool // the rejected form had that confirmation
+	OfferUnchanged bool // show the checkbox "Use the example unchanged"
+	OfferForce     bool // show the checkbox that forces a value which may not fit the example
+	Unchanged      bool // the rejected form had "Use the example unchanged" selected
 }
 
-// ValueField prefills the value of a form with the JSON that the handler expects. The values of
-// an example can be a real response to a signal, such as false, but are seldom a step's result.
+// ValueField prefills a form's value with an example of the JSON that the handler expects. A signal form offers
+// at once to send the example unchanged, because a value such as false can be a real answer. A resolve form
+// offers that only after a rejection, because the example is seldom a step's real result.
 func (t task) ValueField(action string) valueField {
 	f, signal, example := t.Form(action), action == "signal", wire.ShapeOf(t.Expected, "")
 	if signal {
@@ -106,7 +108,7 @@ func (t task) ValueField(action string) valueField {
 	switch step := f.Value("step"); {
 	case signal:
 		v.OfferForce = wire.CheckSignal(t.Expected, strings.TrimSpace(f.Value("name")), []byte(v.Text)) != nil
-	case step != "" && step != t.FailedStep: // only the claim has the example of that step
+	case step != "" && step != t.FailedStep: // the page has no example to check another step's value against
 		v.OfferForce = v.Text != ""
 	default:
 		v.OfferForce = example.CheckInput([]byte(v.Text)) != nil
@@ -135,7 +137,7 @@ func readValue(form url.Values) (jsontext.Value, error) {
 	return value, nil
 }
 
-// readResolve reads the resolve form of either kind of task.
+// readResolve reads the resolve form of an execution, or of a task on an existing queue.
 func readResolve(form url.Values) (wire.Resolve, error) {
 	value, err := readValue(form)
 	r := wire.Resolve{Force: form.Get("force") == "yes"}
@@ -150,7 +152,7 @@ func readResolve(form url.Values) (wire.Resolve, error) {
 	return r, err
 }
 
-// readSignal reads the signal form of either kind of task.
+// readSignal reads the signal form of an execution, or of a task on an existing queue.
 func readSignal(form url.Values) (s standalone.SignalRequest, err error) {
 	s = standalone.SignalRequest{Name: strings.TrimSpace(form.Get("name")), Key: form.Get("key"), Force: form.Get("force") == "yes"}
 	if err := message.CheckSignal(s.Name); err != nil {

@@ -73,7 +73,7 @@ func timeAs(layout string) func(time.Time) string {
 	}
 }
 
-// sentence capitalises and ends a text that is written as a Go error.
+// sentence turns the text of a Go error into a sentence, with a capital letter and a full stop.
 func sentence(text string) string {
 	first, size := utf8.DecodeRuneInString(text)
 	return string(unicode.ToUpper(first)) + strings.TrimSuffix(text[size:], ".") + "."

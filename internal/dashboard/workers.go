@@ -14,7 +14,7 @@ const (
 	workersPath = "/workers"
 
 	bannerTTL     = 5 * time.Second
-	bannerTimeout = 2 * time.Second // by which the banner may delay a page
+	bannerTimeout = 2 * time.Second // the longest that refreshing the banner may delay a page
 )
 
 type workersPage struct {
@@ -74,7 +74,7 @@ func (b *banner) get() (_ alarms, outdated bool) {
 	return b.alarms, outdated
 }
 
-// currentAlarms returns the alarms for a page. The workers page reports a failure.
+// currentAlarms returns the alarms for a page. It ignores a failed read, which the workers page reports.
 func (s *Server) currentAlarms(r *http.Request) alarms {
 	cached, outdated := s.banner.get()
 	if !outdated || s.opts.Workers == nil {

@@ -10,7 +10,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The dashboard and taskctl offer an assertion if the advice has a time for one.
+// The advice must have a NotBefore time, because only then do the dashboard and taskctl let the operator assert
+// that nothing was applied.
 func TestAdvice_OffersAnAssertionForARejectionInDoubt(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 400e6, time.UTC)
 	roundedUp := time.Date(2026, 3, 1, 12, 1, 1, 0, time.UTC)

@@ -25,8 +25,8 @@ const (
 type Result[T any] struct {
 	Item    T
 	Outcome Outcome
-	Err     error // nil if it is Done, unless it Remains
-	Remains bool  // its removal has failed with Err
+	Err     error // nil if Outcome is Done and Remains is false
+	Remains bool  // removing the dead letter from its queue failed with Err
 }
 
 // Progress counts the results of a bulk action.
@@ -50,7 +50,7 @@ func (p *Progress) Add(o Outcome) {
 // Handled returns the number of results.
 func (p Progress) Handled() int { return p.Done + p.Skipped + p.Failed }
 
-// RemovalBatch is how many results of a discard wait for their removal, at most.
+// RemovalBatch is the most dead letters that a bulk discard collects before it removes them.
 const RemovalBatch = 1000
 
 // ErrRemovalContinues is the error of a removal that goes on after the request's deadline.
@@ -61,19 +61,20 @@ var ErrRemovalContinues = errors.New("the message is deep in the queue, and is b
 type Bulk[T any] struct {
 	Progress // the caller sets Total
 	DryRun   bool
-	Discard  bool // the removal is the action, so a result waits for it and fails with it
+	Discard  bool // the action is a discard: a result is reported after the removal, and fails if that fails
 
 	// Plan returns the change to apply, or why the dead letter must stay. It must not
 	// write, because a dry run calls it too.
 	Plan func(T) (apply func() error, err error)
-	// Fatal returns an error if the cause of a result concerns the remaining items too. That
-	// stops Run, and the result is not reported.
+	// Fatal returns an error if an item failed for a reason that affects the remaining items too. Run then stops,
+	// and does not report that item.
 	Fatal func(Result[T]) error
 	// Report receives each result in order. An error stops the action.
 	Report func(Result[T], Progress) error
 
-	// Ref is nil if applying an item also removes its dead letter. Otherwise Remove deletes those
-	// that are Done: at the end, also after a stop, and whenever RemovalDue accepts their number.
+	// Ref identifies an item's dead letter. Leave it nil if applying an item also removes the dead letter. Otherwise
+	// Remove is called for the items that are Done: whenever RemovalDue returns true for their number, and when the
+	// action finishes or stops.
 	Ref        func(T) delivery.Ref
 	Remove     func([]delivery.Ref) (left []delivery.Ref, err error)
 	RemovalDue func(done int) bool
@@ -82,8 +83,8 @@ type Bulk[T any] struct {
 	unreported []Result[T]
 }
 
-// Run handles one item at a time, so that replays keep their order and an interrupt takes effect
-// between two. After an error, at is the item at which it stopped.
+// Run handles one item at a time, so that replays keep their order and an interrupt takes effect between items.
+// After an error, at is the item at which Run stopped.
 func (b *Bulk[T]) Run(ctx context.Context, items iter.Seq2[T, error]) (at T, err error) {
 	for at, err = range items {
 		if err = cmp.Or(ctx.Err(), err); err == nil {
@@ -96,10 +97,10 @@ func (b *Bulk[T]) Run(ctx context.Context, items iter.Seq2[T, error]) (at T, err
 	return at, cmp.Or(err, b.flush())
 }
 
-// RunParallel handles every item, MaxParallel at a time, and reports after one removal.
+// RunParallel handles all items, MaxParallel at a time. It then removes their dead letters in one call, and reports.
 func (b *Bulk[T]) RunParallel(items []T) error {
 	results := make([]Result[T], len(items))
-	_ = concurrency.ForEach(len(items), MaxParallel, func(i int) error { // errors are results
+	_ = concurrency.ForEach(len(items), MaxParallel, func(i int) error { // each error is stored in its result
 		results[i] = b.process(items[i])
 		return nil
 	})

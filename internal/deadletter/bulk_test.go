@@ -13,7 +13,7 @@ import (
 
 var errWrite = errors.New("write failed")
 
-// recordingBulk returns a Bulk that skips item 2, fails on 3 and cannot remove 4, and what it has done.
+// recordingBulk returns a Bulk and a log of its calls. The Bulk skips item 2, fails on item 3 and cannot remove item 4.
 func recordingBulk(stop bool) (*Bulk[int64], *[]string) {
 	var mu sync.Mutex
 	var events []string

@@ -41,8 +41,8 @@ func (f *Filter) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*wire.Filter)(f), json.RejectUnknownMembers(true))
 }
 
-// Matches checks everything but the IDs, and the key and the verdict, which cost reads. taskType
-// is empty if the message is unreadable.
+// Matches checks the filter's fields except IDs, Key and Verdict. The last two need reads from Cosmos DB.
+// taskType is empty if the message is unreadable.
 func (f Filter) Matches(d delivery.Dead, taskType string) bool {
 	return (f.Type == "" || f.Type == taskType) && (!f.Unreadable || taskType == "") &&
 		(f.Reason == "" || f.Reason == ReasonOf(d)) && (f.Cause == "" || f.matchesCause(causeOf(d.Description))) &&
@@ -50,7 +50,7 @@ func (f Filter) Matches(d delivery.Dead, taskType string) bool {
 		(f.Sequences == nil || slices.Contains(f.Sequences, d.Sequence))
 }
 
-// matchesCause also accepts the whole description of another dead letter with that cause.
+// matchesCause reports whether f.Cause is the given cause, or a full description that causeOf reduces to it.
 func (f Filter) matchesCause(cause string) bool { return f.Cause == cause || causeOf(f.Cause) == cause }
 
 // MatchesKey checks the key of a message of an existing queue. The id of a CloudEvent or an
@@ -60,16 +60,17 @@ func (f Filter) MatchesKey(key string) bool {
 	return f.Key == "" || f.Key == key || scoped && f.Key == id && strings.ContainsAny(source, "/:")
 }
 
-// MatchesVerdict checks the field that Matches leaves out.
+// MatchesVerdict reports whether the filter accepts the verdict v.
 func (f Filter) MatchesVerdict(v Verdict) bool { return f.Verdict == "" || f.Verdict == v }
 
-// Replays reports whether a bulk replay includes a verdict: only one that cannot repeat an
-// effect (O6). Selecting HandlerChanged says that the previous handler is back.
+// Replays reports whether a bulk replay includes dead letters with verdict v. It includes only those that cannot
+// repeat an effect (O6). By selecting HandlerChanged explicitly, the operator states that the previous handler
+// is deployed again.
 func (f Filter) Replays(v Verdict) bool { return v == Safe || v == HandlerChanged && f.explicit() }
 
-// Discards reports whether a bulk discard includes a dead letter. One that needs a check
-// may be the last sign of an effect, so the operator must select it explicitly.
-// Selecting the verdict Safe does not count, because it suggests that no check is needed.
+// Discards reports whether a bulk discard includes a dead letter. With needsCheck, the dead letter may be the
+// last trace of an effect, so the operator must select it explicitly. Filtering by the verdict Safe is not
+// explicit enough, because that word suggests that no check is needed.
 func (f Filter) Discards(v Verdict, needsCheck bool) bool {
 	return !needsCheck || f.NamesFailure() || v != Safe && f.explicit()
 }

@@ -28,12 +28,12 @@ type Summary struct {
 	Truncated bool    `json:"truncated"` // some dead letters are in no group: time ran out, or there are too many groups
 }
 
-// maxKinds limits the pairs of type and reason that are listed. A message's type is its producer's text.
+// maxKinds limits the listed pairs of type and reason, because a producer can send any number of different types.
 const maxKinds = 1000
 
 // Groups counts dead letters by group.
 type Groups struct {
-	Filter Filter // that they all match
+	Filter Filter // the filter that all counted dead letters match
 
 	summary Summary
 	byKind  map[[2]string][]Group

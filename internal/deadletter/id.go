@@ -11,7 +11,7 @@ import (
 // ID is a delivery.Ref as an operator reads and types it, such as "17-4f2a".
 type ID struct {
 	Sequence int64
-	Check    string // empty in a bare number, which names whichever message has it
+	Check    string // the start of the digest; if empty, the ID names whichever message has the sequence number
 }
 
 // IDOf returns the ID of a dead letter.
@@ -49,8 +49,8 @@ type IDs map[int64][]ID
 // Add adds an ID to the selection.
 func (s IDs) Add(id ID) { s[id.Sequence] = append(s[id.Sequence], id) }
 
-// Has reports whether d is selected. The error is a ReusedError if an ID has its number, but
-// names another message.
+// Has reports whether d is selected. It returns a ReusedError if a selected ID has d's sequence number but
+// belongs to another message.
 func (s IDs) Has(d delivery.Dead) (bool, error) {
 	for _, id := range s[d.Sequence] {
 		if id.Check != "" && id != IDOf(d.Ref()) {

@@ -10,7 +10,7 @@ import (
 func TestID_NamesOneMessage(t *testing.T) {
 	noted := delivery.Dead{Sequence: 17, MessageID: "m", Body: []byte("A"), EnqueuedAt: time.UnixMilli(1_700_000_000_000)}
 	id := IDOf(noted.Ref())
-	if id.String() != "17-d9db" { // an ID in a ticket must survive an upgrade
+	if id.String() != "17-d9db" { // operators note IDs down, so a new release must not change them
 		t.Errorf("the ID is %s", id)
 	}
 	for name, test := range map[string]struct {

@@ -19,18 +19,18 @@ import (
 // one moment. Package standalone finds the claim.
 type Message struct {
 	delivery.Dead
-	ID           string // its ID, after "retry:" if Entity is the retry queue
+	ID           string // the dead letter's ID, with the prefix "retry:" if Entity is the retry queue
 	Entity       string // the queue or subscription that dead-lettered it
-	SourceFlags  string // taskctl's flags for its source, which advice quotes
+	SourceFlags  string // the taskctl flags that select its source, for commands in the advice
 	Run          int    // the run that the message requested
 	ClaimID      string // empty if the message names none and none was found
 	Unidentified bool   // the message may have a claim that could not be found
 
-	DerivedType, DerivedKey string // as a registered worker would read it, if it has no claim
+	DerivedType, DerivedKey string // the type and key that a registered worker would derive; set if there is no claim
 
-	HasRepairedPayload bool // its claim was repaired, and it has the present payload
+	HasRepairedPayload bool // an operator replaced the claim's payload, and this message has the new one
 
-	Event receipt.Status // if a projection rejected the message
+	Event receipt.Status // the status of the event's receipt, if a projection rejected the message
 
 	// Judge sets the remaining fields.
 	Claim        *claim.Claim // nil if none is stored
@@ -39,11 +39,11 @@ type Message struct {
 	Compensation wire.Compensation
 
 	claimAge  time.Duration    // since the claim's last write, measured by Cosmos DB
-	since     time.Time        // the earlier of that write and the first enqueue
-	tooOld    bool             // no worker would run it any more
+	since     time.Time        // the claim's last write or the message's first enqueue, whichever is earlier
+	tooOld    bool             // the message is so old that no worker would run it
 	unheld    bool             // no worker holds Claim, and no retry is scheduled for later
-	abandoned *claim.Execution // set if Claim is FAILED only here, and not yet in Cosmos DB
-	unstarted *claim.Execution // set if a repair may fail Claim
+	abandoned *claim.Execution // set if noteAbandoned has marked Claim FAILED in memory, but not in Cosmos DB
+	unstarted *claim.Execution // set if a repair may first mark Claim FAILED; see noteUnstarted
 }
 
 // Judge sets the verdict from the message's claim, which is nil if none is stored.
@@ -52,7 +52,7 @@ func (m *Message) Judge(stored *claim.Stored, now time.Time) {
 	if stored != nil {
 		m.ClaimID, m.Claim, m.claimAge = stored.Claim.ID, &stored.Claim, stored.Age
 		if written := now.Add(-stored.Age); written.Before(m.since) {
-			m.since = written // a late duplicate is younger than its claim
+			m.since = written // the message is a late duplicate, so count its age from the claim
 		}
 		m.noteAbandoned(now)
 		m.noteUnstarted(now)
@@ -69,14 +69,14 @@ func (m *Message) Judge(stored *claim.Stored, now time.Time) {
 	default:
 		m.Verdict, m.Why = Inert, whyInert
 	}
-	if m.Verdict != PayloadConflict && !m.replaced() { // otherwise the claim is that of another payload
+	if m.Verdict != PayloadConflict && !m.replaced() { // otherwise the claim describes a different payload than this message's
 		m.Why, m.Compensation = withResolvedSteps(m.Why, m.Claim), CompensationOf(m.Claim)
 	}
 }
 
 const whyInert = "a replay fails again unless the worker's configuration has changed"
 
-// verdict assumes a worker that has the task's handler.
+// verdict predicts what a replay would do, assuming that a worker has the task's handler.
 func (m Message) verdict(now time.Time) (Verdict, string) {
 	c := m.Claim
 	switch {
@@ -139,7 +139,7 @@ func (m Message) Type() string {
 		return m.Claim.TaskType
 	}
 	messageType, stored := m.Properties[delivery.PropertyType].(string)
-	// Released workers name the type only in the description.
+	// Workers of earlier releases name the type only in the description.
 	if rest, ok := strings.CutPrefix(m.Description, "no handler for type "); ok && !stored && m.Reason == message.UnknownTaskType {
 		_, _ = fmt.Sscanf(rest, "%q", &messageType) // stays empty if the description was truncated
 	}
@@ -185,33 +185,33 @@ func (m Message) failed() bool {
 	return m.Claim != nil && m.Claim.Status == claim.StatusFailed && m.Claim.Failure != nil
 }
 
-// OfAnotherRun reports whether the claim has failed in another run than the dead letter's.
-// An interrupted replay leaves such a dead letter behind, so it accepts no assertion and
-// no new key: the operator may have meant them for the earlier failure.
+// OfAnotherRun reports whether the claim failed in a different run than the dead letter's, as after an
+// interrupted replay. Such a dead letter accepts neither ReplayOptions.Asserted nor NewKey, because the operator
+// may have checked only the earlier failure.
 func (m Message) OfAnotherRun() bool { return m.failed() && m.Run != m.Claim.Run }
 
 func (m Message) anotherRunAdvice() string {
 	return fmt.Sprintf("it belongs to run %d, but the last failure is that of run %d: use the ID of that run's dead letter or, if there is none, replay this one without --assert-not-applied and --new-key to get it", m.Run, m.Claim.Run)
 }
 
-// needsOption reports whether the task can run only with an assertion or a new key.
+// needsOption reports whether a replay needs ReplayOptions.Asserted or NewKey to run the task.
 func (m Message) needsOption() bool {
 	return m.Verdict == OutcomeUnknown || m.Verdict == HorizonExpired || m.Verdict == RejectionStored
 }
 
-// takeoverMargin is how long after its lease a claim counts as abandoned. Failing it too
-// early would only fence its holder.
+// takeoverMargin is how long after its lease has expired a claim counts as abandoned. Too short a margin is
+// still safe: failing the claim only makes Cosmos DB reject its holder's later writes.
 const takeoverMargin = 5 * time.Second
 
 func (m Message) policy() claim.Policy {
 	return claim.Policy{ChallengerMargin: takeoverMargin, Retention: time.Duration(m.Claim.TTL) * time.Second}
 }
 
-// noteAbandoned treats a claim as FAILED if its worker is gone and its call cannot be
-// repeated. FailAbandoned stores that.
+// noteAbandoned marks m.Claim FAILED in memory if its worker is gone and its call cannot be repeated.
+// FailAbandoned writes that change to Cosmos DB.
 func (m *Message) noteAbandoned(now time.Time) {
 	e := claim.Execution{ID: m.ClaimID, Run: m.Claim.Run, DeadLetter: ReasonOf(m.Dead), Now: now, NotAfter: now}
-	if m.Run < m.Claim.Run { // its reason says nothing about the current run (claim/C24)
+	if m.Run < m.Claim.Run { // an earlier run's dead-letter reason does not apply to the current run (claim/C24)
 		e.DeadLetter = defaultReason
 	}
 	failed, found, write := claim.Examine(m.Claim, m.claimAge, e, "", m.policy())

@@ -38,10 +38,10 @@ func (m Message) Replay(o ReplayOptions) (delivery.Dead, error) {
 	out := m.Resubmission(o.Reason)
 	switch {
 	case m.OfAnotherRun() && m.needsOption():
-		setRun(out, m.Claim.Run, ReplayOptions{}) // the worker dead-letters it as that run's, without a call
+		setRun(out, m.Claim.Run, ReplayOptions{}) // the worker makes no call, and dead-letters it for the current run
 	case m.failed():
 		setRun(out, m.Claim.Run+1, o)
-	case o.Asserted && m.Claim != nil: // a new run, so that a repeat cannot assert for its failure
+	case o.Asserted && m.Claim != nil: // start a new run, so that a repeated assertion cannot cover that run's failure
 		setRun(out, max(m.Run, m.Claim.Run)+1, ReplayOptions{})
 	case o.Asserted:
 		setRun(out, m.Run+1, ReplayOptions{})
@@ -54,14 +54,14 @@ func (m Message) Replay(o ReplayOptions) (delivery.Dead, error) {
 	}
 	out.OriginalEnqueuedAt = m.since
 	if o.Asserted {
-		out.OriginalEnqueuedAt = time.Time{} // its age restarts
+		out.OriginalEnqueuedAt = time.Time{} // the message's age counts from the replay
 		out.UnverifiedID = false
 	}
 	return out, nil
 }
 
-// JoinRun returns the message to send for a duplicate of a dead letter whose replay has just
-// requested a run. It starts no other run, even if that one has already failed.
+// JoinRun returns the message to send for a duplicate dead letter, after the replay of the first one has
+// requested the given run. The message joins that run. It never starts another, even if that run has already failed.
 func (m Message) JoinRun(run int, o ReplayOptions) delivery.Dead {
 	out := m.Resubmission(o.Reason)
 	setRun(out, run, o)
@@ -116,8 +116,8 @@ func setRun(out delivery.Dead, run int, o ReplayOptions) {
 	out.Properties[delivery.PropertyNewKey] = strconv.FormatBool(o.NewKey)
 }
 
-// FailAbandoned marks the claim FAILED if its worker is gone and left a call with an
-// unknown outcome. Call it before sending a replay, whose assertion needs a failed run.
+// FailAbandoned marks the claim FAILED if its worker is gone and left a call with an unknown outcome. Call it
+// before sending a replay, because ReplayOptions.Asserted applies only to a failed run.
 func (m Message) FailAbandoned(ctx context.Context, claims claim.Store, timeout time.Duration, operator string) error {
 	if m.abandoned == nil {
 		return nil
@@ -157,7 +157,7 @@ func (m Message) PlanResolve(r claim.ResolveRequest) (claim.Claim, error) {
 		return next, err
 	case next.Status == claim.StatusFailed && next.AwaitsRun() == nil:
 		return next, fmt.Errorf("step %q is already resolved with this result, and a later run has failed: to resolve a later step, name it with --step", next.Repeats(r).Step)
-	case m.Claim.Round() > 1 && m.OfAnotherRun(): // every round has a step of this name
+	case m.Claim.Round() > 1 && m.OfAnotherRun(): // step names repeat, so the operator may mean an earlier round's step
 		return next, errors.New(m.anotherRunAdvice())
 	case r.Step == "" && !r.All && m.outdatedByResolve():
 		return next, errors.New("its run is already resolved, and a later run has failed: name the step with --step")
@@ -181,7 +181,8 @@ func (m Message) Resolve(ctx context.Context, claims claim.Store, timeout time.D
 		return nil, err
 	}
 	r.Run, r.Reason = m.Claim.Run, message.Line(r.Reason)
-	if planned.Status == claim.StatusCompleted && r.WithoutNull().Value == nil { // no history records the reason
+	// An existing queue has no execution history, so store the operator's reason as the result.
+	if planned.Status == claim.StatusCompleted && r.WithoutNull().Value == nil {
 		if r.Value, err = json.Marshal(map[string]string{"resolved": r.Reason}); err != nil {
 			return nil, err
 		}
@@ -197,6 +198,6 @@ func (m Message) Resolve(ctx context.Context, claims claim.Store, timeout time.D
 	resolved := c.Repeats(r)
 	out := m.Resubmission(r.Reason)
 	setRun(out, resolved.Run+1, ReplayOptions{})
-	out.OriginalEnqueuedAt = resolved.At // that write renewed the claim's retention
+	out.OriginalEnqueuedAt = resolved.At // count the age from the resolve, which renewed the claim's retention
 	return &out, nil
 }

@@ -8,14 +8,14 @@ import (
 
 // Permits is what an operator can do with a Message, apart from a discard and a repair.
 type Permits struct {
-	Replay    bool // with some combination of the two options
-	Assertion bool // a replay accepts an assertion, and it makes a difference
+	Replay    bool // a replay is possible, perhaps only with Asserted or NewKey
+	Assertion bool // a replay accepts ReplayOptions.Asserted, and the option changes its result
 	NewKey    bool
 	Resolve   bool
 }
 
-// Permits tries the rules of Replay and PlanResolve, so that a form cannot disagree with them.
-// It ignores the delay before an assertion, whose error states how long to wait.
+// Permits finds the allowed actions by calling Replay and PlanResolve, so that a form cannot disagree with them.
+// It ignores ReplayOptions.ReplayDelay: a replay that comes too early gets an error that states how long to wait.
 func (m Message) Permits() (p Permits) {
 	m.claimAge = math.MaxInt64
 	replays := func(asserted, newKey bool) bool {

@@ -37,8 +37,8 @@ func Pages(ctx context.Context, q Queue, from int64) iter.Seq2[[]delivery.Dead, 
 	}
 }
 
-// Extent describes the matching dead letters at the start of a bulk action. Whatever lies
-// beyond it has failed since, perhaps after a replay by that same action.
+// Extent describes the dead letters that matched when a bulk action started. A dead letter outside the extent
+// has failed since then, perhaps after that same action replayed it.
 type Extent struct {
 	Count  int
 	Last   int64     // the highest sequence number
@@ -63,12 +63,12 @@ const (
 	maxPeeked   = 10_000 // dead letters
 	maxExamined = 1000   // verdicts; each costs one or two reads
 
-	selectTime = 15 * time.Second // half of a request's time in taskctl
+	selectTime = 15 * time.Second // half of taskctl's request timeout
 )
 
 // Selector picks dead letters of one kind in two stages.
 type Selector[T any] struct {
-	// Candidate checks what the message alone shows.
+	// Candidate reports whether a dead letter may match, judging by the message alone.
 	Candidate func(delivery.Dead) (bool, error)
 	// Judge reads the records of candidates, and returns those that match, in order.
 	Judge func(context.Context, []delivery.Dead) ([]T, error)

@@ -24,8 +24,8 @@ const (
 		"discard it and, only if it is a different event, send it as a new message with an unused key"
 )
 
-// Repairable returns nil if the message may run with another body (claim/C20), and otherwise
-// why not. For a payload conflict, that body may be its own.
+// Repairable returns nil if an operator may replay the message with another body (claim/C20), and otherwise the
+// reason why not. After a payload conflict, the message's own body may replace the payload of the claim.
 func (m Message) Repairable() error {
 	m = m.stopped()
 	switch c := m.Claim; {
@@ -44,7 +44,7 @@ func (m Message) Repairable() error {
 	case c == nil && m.Reason == message.InvalidMessage && strings.HasPrefix(m.MessageID, "copy/"):
 		return errors.New("it is a scheduled retry, so a worker with other settings has read it: restore those settings and replay it")
 	case c == nil:
-		return nil // it was rejected before anything could run
+		return nil // the message was rejected before anything could run
 	case m.replaced():
 		return errors.New(m.whyReplaced())
 	case c.Unstarted():
@@ -57,8 +57,8 @@ func (m Message) Repairable() error {
 	return m.Claim.Repairable()
 }
 
-// whyUnfinished is the advice for a claim that is IN_PROGRESS. Without a worker and a message,
-// it stays so.
+// whyUnfinished explains why a task whose claim is IN_PROGRESS cannot be repaired, and what to do. Such a claim
+// does not finish by itself if no worker holds it and no message is queued.
 func (m Message) whyUnfinished() string {
 	switch {
 	case !m.unheld:
@@ -76,9 +76,9 @@ func (m Message) whyRepairRejected() string {
 	return "its repair changed the key or type; " + m.OtherKeyAdvice()
 }
 
-// OtherKeyAdvice is for an operator who wants to run the message under another key or type. No
-// claim connects a new message with the original, so that needs the proof of a repair, and
-// the original's dead letters must be gone first.
+// OtherKeyAdvice advises an operator who wants to run the message under another key or type. The new message
+// would get its own claim, so nothing would prevent a second effect. It is safe only if the original is proven
+// to have had no effect, and the original's dead letters are discarded first.
 func (m Message) OtherKeyAdvice() string {
 	switch c := m.Claim; {
 	case c != nil && c.Status == claim.StatusCompleted:
@@ -90,14 +90,15 @@ func (m Message) OtherKeyAdvice() string {
 		"which discards all its dead letters, and only then send a new message", m.SourceFlags, m.ClaimID)
 }
 
-// replaced reports whether the claim's last repair has replaced the dead letter's payload. The run
-// alone does not show that: a repair by another tool names the run before it.
+// replaced reports whether an operator's repair has since replaced the payload that this dead letter carries.
+// Comparing runs is not enough: a message that was edited with another tool has the new payload, but still names
+// the run before the repair.
 func (m Message) replaced() bool {
 	return m.Claim != nil && !m.NeverRan() && !m.HasRepairedPayload && max(m.Run, m.FailedRun().Run) < m.Claim.RepairedIn()
 }
 
-// NeverRan reports whether the message was rejected for its own body, so that no failure of its
-// claim describes it.
+// NeverRan reports whether the worker rejected the message's body without running it. A failure in the claim
+// then belongs to another message.
 func (m Message) NeverRan() bool {
 	return slices.Contains([]string{message.IdempotencyKeyReused, message.RepairRejected, message.InvalidMessage}, m.Reason)
 }
@@ -124,8 +125,8 @@ func (m Message) Repairs(o ReplayOptions) bool {
 	return o.Body != nil || o.NewKey && m.Reason == message.IdempotencyKeyReused
 }
 
-// repair is Replay for a message that is to run with o.Body, or with its own body in place of
-// its claim's. The worker checks the claim again, so sending it more than once starts one run.
+// repair implements Replay when the payload changes: either o.Body or the message's own body replaces the
+// claim's payload. The worker checks the claim again, so sending the result more than once starts only one run.
 func (m Message) repair(o ReplayOptions) (delivery.Dead, error) {
 	if o.Asserted {
 		return delivery.Dead{}, errors.New("another payload needs proof that nothing was applied, and an assertion is none: omit --assert-not-applied")

@@ -9,8 +9,8 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// No worker can verify the result with which an operator resolved a step. The advice therefore names every
-// such step that a compensation has acted on, whatever its value.
+// No worker can verify the result with which an operator resolved a step. If a compensation has used such a
+// result, the advice in this file therefore always names the step.
 
 const (
 	whyNothingLeft = "its compensations have finished, so nothing is left to replay"
@@ -65,7 +65,7 @@ func WhyResolvedSteps(c *claim.Claim) string {
 	return strings.Join(advice, "; ")
 }
 
-// withResolvedSteps ends any advice with WhyResolvedSteps.
+// withResolvedSteps appends the text of WhyResolvedSteps, if any, to the advice why.
 func withResolvedSteps(why string, c *claim.Claim) string {
 	if more := WhyResolvedSteps(c); more != "" {
 		return why + "; " + more
@@ -77,7 +77,7 @@ func compensating(c *claim.Claim) bool {
 	return c != nil && c.Status == claim.StatusFailed && c.Workflow != nil && c.Workflow.Undoing != ""
 }
 
-// describeStep names a step with what identifies its effect in the downstream.
+// describeStep returns a step's name, with the details by which an operator can find its effect in the downstream.
 func describeStep(c *claim.Claim, e journal.Entry) string {
 	facts := "result reference " + e.Ref
 	if sent := wire.Describe(c.SentBy(c.ID, e)); sent != "" {

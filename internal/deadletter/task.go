@@ -32,8 +32,8 @@ type Record struct {
 	Execution       *execution.Execution // nil if none is stored
 	Claim           *claim.Claim         // nil if none is stored
 	ETag            execution.ETag
-	Effect          string        // of the execution
-	ParentCancelled bool          // it is a failed child of a cancelled parent, and never runs again
+	Effect          string        // what is known about the execution's effect
+	ParentCancelled bool          // the execution is a failed child of a cancelled parent, and never runs again
 	Delay           time.Duration // how long after the failure its last call may still take effect
 	Now             time.Time     // by the Cosmos DB clock
 }
@@ -148,7 +148,7 @@ func (r Record) replayVerdict() (Verdict, string) {
 	}
 	verdict, why := judgeClaim(c, r.Now, w)
 	switch {
-	case verdict == OutcomeUnknown && (c.Run >= e.Run || e.Status == execution.Failed): // not a failure that was already replayed
+	case verdict == OutcomeUnknown && (c.Run >= e.Run || e.Status == execution.Failed): // keep this verdict, unless the failure was already replayed
 	case e.Uncertain():
 		return OutcomeUnknown, w.outcomeUnknown
 	case c.Status == claim.StatusInProgress && c.Pending.CallStarted && (!c.Plan.Idempotent || c.Plan.NonIdempotent != ""):
@@ -168,7 +168,8 @@ func (r Record) WhyParentCancelled() string {
 	return why
 }
 
-// WhyStoredError is the advice for an execution whose claim's StoredError is true.
+// WhyStoredError is the advice for an execution whose call may have succeeded, while the downstream repeats an
+// error for its key.
 func WhyStoredError(c *claim.Claim) string {
 	return repeatsError(c) + ": check the downstream, then resolve it, or replay with assertNothingApplied and newKey"
 }

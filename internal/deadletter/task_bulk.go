@@ -18,7 +18,7 @@ const MaxBulk = 1000
 // BulkRequest is a bulk replay or discard of tasks.
 type BulkRequest struct {
 	wire.BulkRequest
-	Filter TaskFilter // of the request's own
+	Filter TaskFilter // wire.BulkRequest.Filter, converted by ForTasks
 }
 
 // ReplayAll replays the selected dead letters that Filter.Replays allows. describe turns
@@ -111,8 +111,9 @@ func Follow(request wire.BulkRequest, post func(wire.BulkRequest) (wire.BulkResp
 // countTime is how long the first request of a bulk action spends on its total.
 const countTime = 20 * time.Second
 
-// continuation returns the request for the dead letters from next on. It excludes the tasks that
-// this request replays and that fail again. total is 0 unless this is the first request.
+// continuation returns the follow-up request for the dead letters from sequence number next on. Its filter
+// excludes new dead letters, so a replayed task that fails again is not replayed twice. total is 0 unless req is
+// the first request.
 func continuation(ctx context.Context, q Queue, req BulkRequest, next int64, selected int) (_ *wire.BulkRequest, total int, err error) {
 	filter, until := req.Filter, time.Now()
 	if req.From == 0 {

@@ -13,26 +13,26 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// Source is the task queue's dead letters with their executions. Replay and Dismiss change
-// only the version of the execution that the Task's verdict applies to.
+// Source gives access to the task queue's dead letters and their executions. Replay and Dismiss change an
+// execution only if it is unchanged since the Task's verdict was computed.
 type Source interface {
 	Queue
 	Find(ctx context.Context, executionID string) (Record, error)
 	Replay(context.Context, Task, execution.Operator) error
 	// Dismiss records a discard.
 	Dismiss(context.Context, Task, execution.Operator) error
-	// RemoveAll is Queue.Remove, which it may continue after ctx has expired.
+	// RemoveAll is like Queue.Remove, but the removal may continue in the background after ctx has expired.
 	RemoveAll(context.Context, []delivery.Ref) (left []delivery.Ref, err error)
 }
 
 // TaskFilter is a Filter for the task queue.
 type TaskFilter struct {
 	Filter
-	executions []string // that Key stands for, because task messages have no key
+	executions []string // the IDs of the executions with Filter.Key, because task messages have no key
 	ids        IDs
 }
 
-// ForTasks returns an InvalidIDError if one of the filter's IDs cannot be read.
+// ForTasks converts f to a TaskFilter. It returns an InvalidIDError if one of f's IDs cannot be parsed.
 func (f Filter) ForTasks(executionsOfKey []string) (TaskFilter, error) {
 	ids := IDs{}
 	for _, text := range f.IDs {
@@ -51,7 +51,7 @@ func (f TaskFilter) matches(d delivery.Dead, t Task) (bool, error) {
 	return (named || f.IDs == nil) && f.Matches(d, t.Type) && (f.Key == "" || slices.Contains(f.executions, t.ExecutionID)), err
 }
 
-// endsBefore reports whether the filter names dead letters, all before a sequence number.
+// endsBefore reports whether the filter has IDs, and all their sequence numbers are below sequence.
 func (f TaskFilter) endsBefore(sequence int64) bool {
 	return len(f.ids) > 0 && slices.Max(slices.Collect(maps.Keys(f.ids))) < sequence
 }
@@ -100,7 +100,7 @@ func scanTasks(ctx context.Context, q Queue, f TaskFilter, from int64, limit tim
 	return true, nil
 }
 
-// taskOf returns what the message alone shows.
+// taskOf returns a Task with the fields that the message itself provides. It has no verdict yet.
 func taskOf(d delivery.Dead) Task {
 	body, err := message.ParseTask(d.Body)
 	t := Task{DeadLetter: wire.DeadLetter{

@@ -7,11 +7,12 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A message that expires leaves its claim IN_PROGRESS, so that a resend can run it. A repair needs
-// a FAILED claim, so it first fails that one, which also fences a retry that may still be queued.
+// A message that expires leaves its claim IN_PROGRESS, so that sending it again runs the task. But an operator
+// can replace the payload (a repair) only in a FAILED claim. A repair therefore first marks the claim FAILED,
+// which also stops any retry that is still queued.
 
-// noteUnstarted prepares that write, if no worker holds the claim and nothing was applied. It
-// waits for a retry that is not yet due, unless that retry is this dead letter.
+// noteUnstarted prepares to mark the claim FAILED, if no worker holds it and nothing was applied. A scheduled
+// retry prevents that until it is due, unless this dead letter is that retry.
 func (m *Message) noteUnstarted(now time.Time) {
 	if !m.Claim.Unstarted() {
 		return
@@ -22,7 +23,7 @@ func (m *Message) noteUnstarted(now time.Time) {
 	m.unstarted = &claim.Execution{ID: m.ClaimID, Run: m.Claim.Run, DeadLetter: message.MessageExpired, Now: now, NotAfter: now}
 }
 
-// stopped returns the message as a repair sees it.
+// stopped returns m with its claim marked FAILED in memory, if noteUnstarted has found that a repair may do so.
 func (m Message) stopped() Message {
 	if m.unstarted == nil {
 		return m
@@ -33,7 +34,7 @@ func (m Message) stopped() Message {
 	return m
 }
 
-// For returns the message whose FailAbandoned must precede a replay with these options.
+// For returns m as a replay with these options sees it. Call FailAbandoned on the result before sending the replay.
 func (m Message) For(o ReplayOptions) Message {
 	if m.Repairs(o) {
 		return m.stopped()

@@ -21,7 +21,7 @@ const (
 	PayloadConflict Verdict = "payload conflict" // the message differs from its record
 	AlreadyDone     Verdict = "already done"     // the execution or claim is completed
 	HorizonExpired  Verdict = "horizon expired"  // too old, out of runs, or without its claim
-	OutcomeUnknown  Verdict = "outcome unknown"  // a replay needs an assertion
+	OutcomeUnknown  Verdict = "outcome unknown"  // a replay needs the operator's assertion that nothing was applied
 	RejectionStored Verdict = "rejection stored" // a replay needs a new key to make progress
 	HandlerChanged  Verdict = "handler changed"  // a replay runs only on the previous handler
 	Safe            Verdict = "safe"             // a replay runs, and causes no second effect
@@ -96,8 +96,9 @@ func CorrectionOf(c *claim.Claim) wire.Correction {
 	return wire.Correction{Step: step, ResultRef: c.ResultOf(step).Ref, Example: c.Expects(step).JSON}
 }
 
-// rejectedInDoubt reports whether a step was rejected after a call of it that may have been
-// applied. No further rejection ends that doubt, so a workflow would never see one.
+// rejectedInDoubt reports whether a step was rejected after an earlier call of it that may have been applied.
+// Further rejections do not show whether that call was applied, so a plain replay would never pass the rejection
+// to a workflow function.
 func rejectedInDoubt(c *claim.Claim) bool {
 	return c != nil && c.Status == claim.StatusFailed && c.Failure.Reason == message.DownstreamRejected && c.InDoubt()
 }
@@ -127,7 +128,7 @@ func pendingCall(c *claim.Claim) string {
 	return "the downstream call"
 }
 
-// repeatsError starts the advice for a claim whose StoredError is true.
+// repeatsError returns the first part of the advice for a claim whose downstream repeats an error for the same key.
 func repeatsError(c *claim.Claim) string {
 	return pendingCall(c) + " may have succeeded, and the downstream repeats its error under this key"
 }

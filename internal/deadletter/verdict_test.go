@@ -12,7 +12,8 @@ import (
 	"oneeffect/internal/receipt"
 )
 
-func TestVerdict_SafeOnlyIfAPlainReplayAcquiresTheClaim(t *testing.T) { // O4
+// A dead letter's verdict predicts the result of its replay (deadletter/O4).
+func TestVerdict_SafeOnlyIfAPlainReplayAcquiresTheClaim(t *testing.T) {
 	now := time.Now()
 	for name, test := range map[string]struct {
 		idempotent bool
@@ -51,7 +52,8 @@ func TestVerdict_WarnsThatAConflictWasRecordedAsARepair(t *testing.T) {
 	}
 }
 
-func TestVerdict_AnEarlierRunsDeadLetterDoesNotFailARunThatIsHeldBack(t *testing.T) { // C24
+// A message of an earlier run must not end a later run of its claim (claim/C24).
+func TestVerdict_AnEarlierRunsDeadLetterDoesNotFailARunThatIsHeldBack(t *testing.T) {
 	now := time.Now()
 	for _, reason := range []string{message.OutcomeUnknown, message.KeyWindowPassed, message.ClaimMissing} {
 		m := Message{Dead: delivery.Dead{Reason: reason, Metadata: delivery.Metadata{OriginalEnqueuedAt: now}}, Run: 1}

@@ -12,7 +12,8 @@ const whyClaimMissing = "the workflow's claim is missing, so any of its steps ma
 
 const whyCompensated = "every applied step was compensated, so nothing is left to replay: discard it, then submit a new task to try again"
 
-// whyUncompensated is the advice for the one Inert verdict that a replay by id can change.
+// whyUncompensated is the advice for a failed workflow with an applied step that has no compensation. Unlike
+// other tasks with the verdict Inert, it can make progress if it is replayed by id.
 const whyUncompensated = "its compensations have finished, but an applied step has none: undo that step yourself if necessary, then discard it; " +
 	"a replay by id runs only compensations that were added since, for steps before the compensated ones"
 
@@ -46,7 +47,8 @@ func judgeWorkflow(c *claim.Claim) (Verdict, string) {
 	return Safe, ""
 }
 
-// workflowHandlerAdvice ends the advice for a changed workflow of which no call is in doubt.
+// workflowHandlerAdvice returns the last part of the advice for a workflow whose function has changed, and whose
+// calls all have known outcomes.
 func workflowHandlerAdvice(c *claim.Claim) string {
 	switch {
 	case c.Workflow.UndoFinished:

@@ -7,14 +7,14 @@ import (
 	"fmt"
 )
 
-// ErrRemovalUnconfirmed means that the dead letters that Remove has returned may be gone.
+// ErrRemovalUnconfirmed means that the dead letters that Remove reports as left may have been removed after all.
 var ErrRemovalUnconfirmed = errors.New("list the dead letters to find out, because Service Bus did not confirm the removal")
 
 // Ref identifies one dead letter. Its number alone does not: sequence numbers restart when a
 // queue is recreated or fails over.
 type Ref struct {
 	Sequence int64
-	Digest   [16]byte // of its enqueue time, MessageId and body
+	Digest   [16]byte // a hash of the enqueue time, MessageId and body
 }
 
 // Ref returns the identity of the dead letter.
@@ -25,13 +25,13 @@ func (d Dead) Ref() Ref {
 	return Ref{d.Sequence, [16]byte(h.Sum(nil))}
 }
 
-// DeadLetterQueue holds the dead letters of one queue or subscription. Every error wraps one of
-// package message's.
+// DeadLetterQueue holds the dead letters of one queue or subscription. Every error wraps a sentinel error of
+// package message.
 type DeadLetterQueue interface {
 	// Browse returns up to limit dead letters in sequence order, and locks none.
 	Browse(ctx context.Context, fromSequence int64, limit int) ([]Dead, error)
-	// Remove deletes dead letters. It returns those that may remain, in order, and why. It
-	// locks every message ahead of them, so two concurrent calls obstruct each other.
+	// Remove deletes dead letters. It returns those that may remain, in order, with the cause. To reach a dead
+	// letter, it locks every message ahead of it, so two concurrent calls obstruct each other.
 	Remove(ctx context.Context, refs []Ref) (left []Ref, err error)
 	// Forwarded reports whether this is an ordinary queue that dead letters are forwarded to.
 	// Browse then also returns Foreign messages.

@@ -18,8 +18,8 @@ const (
 	PropertyNotAfter           = "oneeffect-not-after"            // RFC 3339
 	PropertyClaim              = "oneeffect-claim"
 	PropertyFailedRun          = "oneeffect-failed-run"    // a FailedRun
-	PropertyType               = "oneeffect-type"          // of a dead letter without a claim
-	PropertyKey                = "oneeffect-key"           // likewise
+	PropertyType               = "oneeffect-type"          // the task type of a dead letter without a claim
+	PropertyKey                = "oneeffect-key"           // the key of a dead letter without a claim
 	PropertyUnverifiedID       = "oneeffect-unverified-id" // "true": see Metadata.UnverifiedID
 	PropertyReceipts           = "oneeffect-receipts"      // the Receipts of an event that a projection rejected
 )
@@ -32,7 +32,7 @@ const (
 	PropertyReplayReason = "oneeffect-replay-reason"
 	PropertyRepair       = "oneeffect-repair" // the id of the claim whose payload the message replaces, or NoClaim
 	PropertyRepairedBy   = "oneeffect-repaired-by"
-	PropertyReplacedBody = "oneeffect-replaced-body" // its start
+	PropertyReplacedBody = "oneeffect-replaced-body" // the start of the body that a repair replaced
 )
 
 // Metadata is what a message carries in addition to its body. A scheduled retry has
@@ -46,9 +46,11 @@ type Metadata struct {
 	OriginalID         string         // the producer's MessageId
 	OriginalIDType     string         // its AMQP type, unless that is string
 	OriginalEnqueuedAt time.Time      // when Service Bus enqueued the producer's message
-	ExpiresAt          time.Time      // the end of that message's time to live; zero if it has none, and in a replay
+	ExpiresAt          time.Time      // when the producer's message expires; zero if it never does, and in a replay
 	TypedCorrelationID bool           // the CorrelationId is an AMQP number, UUID or binary
-	UnverifiedID       bool           // another tool resubmitted it before it had PropertyOriginalID, so OriginalID may be that tool's
+	// UnverifiedID is set if another tool resubmitted the message before it had PropertyOriginalID. OriginalID may
+	// then come from that tool instead of the producer.
+	UnverifiedID bool
 }
 
 // Delivery is one delivery of a message.
@@ -59,8 +61,8 @@ type Delivery struct {
 	Body                []byte
 	Count               int           // 1 on the first delivery
 	ConsecutiveFailures int           // from the Settlement that scheduled this retry
-	Hops                int           // likewise
-	NotAfter            time.Time     // likewise; set if the message continues a workflow
+	Hops                int           // from the Settlement that scheduled this retry
+	NotAfter            time.Time     // from an earlier Settlement; set if the message continues a workflow
 	InSession           bool          // the message blocks its session until it is settled
 	InPlace             bool          // every retry keeps the message locked
 	Sequence            int64         // the Service Bus sequence number
@@ -68,7 +70,7 @@ type Delivery struct {
 	Received            time.Time     // this process's clock at that moment, or a little later
 	LockAtMost          time.Duration // LockedUntil minus EnqueuedTime, an upper limit of Lock; zero if unknown
 	Lock                time.Duration // the entity's lock duration, as the receiver has observed it
-	Retries             int           // how often this delivery has been retried in place
+	Retries             int           // how often the handler was called again while the message stayed locked
 
 	Message  Encoder           // the whole message
 	Slot     *concurrency.Slot // lets the handler free its concurrency slot; may be nil
@@ -110,7 +112,7 @@ type Dead struct {
 	Description   string
 	EnqueuedAt    time.Time // when the message was enqueued, not when it was dead-lettered
 	DeliveryCount int
-	Foreign       bool   // it is in a shared error queue, and came from another entity
+	Foreign       bool   // the message is in a shared error queue, and came from another entity
 	NewBody       []byte // if set, a replay sends it in place of Body
 	Raw           any    // the whole message, which only the Service Bus adapter reads
 }

@@ -14,7 +14,7 @@ func TestSettlement_Constructors(t *testing.T) {
 		name string
 		got  delivery.Settlement
 		want delivery.Settlement
-		text string // of the action
+		text string // the expected result of Action.String
 	}{
 		{"the zero value is no settlement", delivery.Settlement{}, delivery.Settlement{}, "undecided"},
 		{"done completes", delivery.Done(), delivery.Settlement{Action: delivery.Complete}, "complete"},
@@ -45,7 +45,8 @@ func TestAction_ZeroIsDistinct(t *testing.T) {
 	}
 }
 
-func TestBrokerNow_IgnoresClockSkew(t *testing.T) { // C6
+// A worker's clock is never compared with a server's (claim/C6).
+func TestBrokerNow_IgnoresClockSkew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		// The broker's clock is an hour behind ours.
 		lockedAt := time.Now().Add(-time.Hour)

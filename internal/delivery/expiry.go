@@ -5,7 +5,8 @@ import "time"
 // Expired reports whether the message's time to live has ended, by the broker's clock.
 func (d Delivery) Expired() bool { return !d.ExpiresAt.IsZero() && !d.BrokerNow().Before(d.ExpiresAt) }
 
-// ByExpiry brings a retry forward to the message's expiry, if that is still to come.
+// ByExpiry shortens a retry's delay so that the retry is due when the message expires, at the latest. It changes
+// nothing if the message has already expired.
 func (d Delivery) ByExpiry(s Settlement) Settlement {
 	if now := d.BrokerNow(); d.ExpiresAt.After(now) {
 		s.Delay = min(s.Delay, max(d.ExpiresAt.Sub(now), time.Second))

@@ -6,9 +6,8 @@ import (
 	"strings"
 )
 
-// FailedRun is the marker of a dead letter whose claim had failed. It lets a worker reopen
-// that run if another tool resubmits the message. It names the consumer, because a resubmit
-// to a topic reaches every subscription.
+// FailedRun is stored on a dead letter whose claim has failed. It lets a worker reopen that run if another tool
+// resubmits the message. It names the consumer, because a resubmit to a topic reaches every subscription.
 type FailedRun struct {
 	Claim    string
 	Run      int
@@ -18,7 +17,7 @@ type FailedRun struct {
 // String returns the value of PropertyFailedRun.
 func (f FailedRun) String() string { return fmt.Sprintf("%s %d %s", f.Claim, f.Run, f.Consumer) }
 
-// FailedRun returns the message's marker, or the zero value if it has no valid one.
+// FailedRun decodes the message's PropertyFailedRun. It returns the zero value if that is missing or invalid.
 func (m Metadata) FailedRun() FailedRun {
 	claim, rest, _ := strings.Cut(m.Text(PropertyFailedRun), " ")
 	number, consumer, _ := strings.Cut(rest, " ")
@@ -29,11 +28,11 @@ func (m Metadata) FailedRun() FailedRun {
 	return FailedRun{Claim: claim, Run: run, Consumer: consumer}
 }
 
-// Resubmitted reports whether another tool has sent a dead letter again. A replay removes the
-// property that names the claim.
+// Resubmitted reports whether another tool has sent a dead letter again. Such a message still has PropertyClaim,
+// which oneeffect's own replay removes.
 func (m Metadata) Resubmitted() bool { return m.Text(PropertyClaim) != "" }
 
-// RepairProperties apply to one replay, and a later one removes them.
+// RepairProperties mark a replay that replaces the payload. The next replay of the message removes them.
 var RepairProperties = []string{PropertyRepair, PropertyRepairedBy, PropertyReplacedBody}
 
 // NoClaim is the value of PropertyRepair if the repaired message never had a claim.

@@ -4,8 +4,8 @@ import "context"
 
 type backgroundKey struct{}
 
-// InBackground marks ctx as that of work that every replica does unasked. Such work gets a
-// smaller share of the namespace's credits than an operator's command.
+// InBackground marks ctx as belonging to background work, which every replica does on its own. Such work may use
+// fewer of the Service Bus namespace's throttling credits than an operator's command.
 func InBackground(ctx context.Context) context.Context {
 	return context.WithValue(ctx, backgroundKey{}, true)
 }

@@ -2,7 +2,8 @@ package delivery
 
 import "github.com/go-json-experiment/json"
 
-// ReceiptRef names the receipt that a rejected event would have had. A duplicate may write it later.
+// ReceiptRef identifies the receipt that a rejected event would have had. A duplicate of the event may still
+// create that receipt.
 type ReceiptRef struct {
 	Container string `json:"container"`
 	Entity    string `json:"entity"`
@@ -10,8 +11,8 @@ type ReceiptRef struct {
 	Digest    string `json:"digest"`
 }
 
-// Receipts refers to the event that a projection first rejected and, if that has been edited, to the
-// last rejected edit. Replays and repairs keep them.
+// Receipts decodes PropertyReceipts. The first reference is to the event as a projection first rejected it. If
+// the event was edited and rejected again, a second refers to the last edit. Replays and repairs keep the property.
 func (m Metadata) Receipts() (refs []ReceiptRef) {
 	if text := m.Text(PropertyReceipts); text == "" || json.Unmarshal([]byte(text), &refs) != nil {
 		return nil
@@ -19,8 +20,8 @@ func (m Metadata) Receipts() (refs []ReceiptRef) {
 	return refs
 }
 
-// Replaces returns the rejected original, if the message's event is an edit of it. An edit that
-// restores the original's content is still one.
+// Replaces reports whether the message's event is an edited version of a rejected event, and returns that
+// original. An event that was edited back to its original content still counts as edited.
 func (m Metadata) Replaces(event ReceiptRef) (original ReceiptRef, edited bool) {
 	refs := m.Receipts()
 	if len(refs) == 0 || refs[0].Container != event.Container { // a resubmit to a topic reaches other projections
@@ -35,6 +36,6 @@ func (m Metadata) ReceiptsWith(event ReceiptRef) string {
 	if original, edited := m.Replaces(event); edited {
 		refs = []ReceiptRef{original, event}
 	}
-	text, _ := json.Marshal(refs) // an event's entity and key are valid UTF-8
+	text, _ := json.Marshal(refs) // cannot fail: an event's entity and key are valid UTF-8
 	return string(text)
 }

@@ -2,7 +2,7 @@ package delivery
 
 import "errors"
 
-// The causes for which one message cannot be sent, although others can. Each accompanies
+// These errors explain why one message cannot be sent although others can. Each is returned together with
 // message.ErrRefused.
 var (
 	ErrTooLarge    = errors.New("the message is larger than the entity's limit")

@@ -12,23 +12,23 @@ type Settlement struct {
 	Action              Action
 	Delay               time.Duration   // ScheduleRetry: from now
 	ConsecutiveFailures int             // ScheduleRetry: passed to the next delivery, for backoff
-	Hops                int             // ScheduleRetry: passed to the next delivery; consecutive workers that lacked the handler
+	Hops                int             // ScheduleRetry: how many workers in a row lacked the handler; passed to the next delivery
 	NotAfter            time.Time       // ScheduleRetry: passed to every later delivery, if set
 	Yield               bool            // ScheduleRetry: another worker can run the task now
-	Wake                <-chan struct{} // ScheduleRetry: if set, closing it ends a wait in place
+	Wake                <-chan struct{} // ScheduleRetry: if the message waits locked, closing this channel ends the wait
 	InPlace             bool            // ScheduleRetry: keep the message locked and call the handler again
 	Claim               string          // DeadLetter: if set, stored on the message
 	Failed              FailedRun       // DeadLetter: if set, stored on the message
-	Receipts            string          // DeadLetter: likewise; from ReceiptsWith
+	Receipts            string          // DeadLetter: the result of ReceiptsWith; if set, stored on the message
 	Run                 int             // DeadLetter: if set, replaces the run that the message requests
 	Type, Key           string          // DeadLetter: if set, stored on a message that has no claim to show them
 	Reason              string          // DeadLetter: a reason code
 	Description         string          // DeadLetter: free text
 	Private             bool            // DeadLetter: the description may repeat the payload
 
-	// These two only inform the process's health.
+	// Finished and Err do not affect the message. They only feed the process's health status.
 	Finished bool  // the delivery finished a task or applied an event
-	Err      error // of Cosmos DB or Service Bus, for which the message is retried
+	Err      error // the Cosmos DB or Service Bus error that caused the retry
 }
 
 // WithResult sets Finished and Err.
@@ -95,13 +95,12 @@ func InPlace(delay time.Duration) Settlement {
 	return s
 }
 
-// holdBackoff lets the default of ten deliveries outlast a Cosmos DB outage of 45 minutes,
-// while a short one costs seconds. Max is two five-minute locks, the longest that a receiver
-// holds a message.
+// holdBackoff spreads the default of ten deliveries over a Cosmos DB outage of 45 minutes, while a short outage
+// delays a message only by seconds. Max is the longest that a receiver holds a message: two five-minute locks.
 var holdBackoff = backoff.Policy{Min: 10 * time.Second, Max: 10 * time.Minute, Early: 0.1}
 
-// Hold is RetryAfter for the count-th failed delivery from a subscription. A subscription
-// cannot schedule a retry, so the message waits and then spends one of its deliveries.
+// Hold schedules the retry of a subscription's message after its count-th failed delivery. A subscription cannot
+// schedule a message, so the message waits locked and then spends one of its deliveries.
 func Hold(count int) Settlement { return RetryAfter(holdBackoff.Delay(count - 1)) }
 
 // Reject moves the message to the dead-letter queue.
@@ -112,15 +111,16 @@ func Reject(reason, description string) Settlement {
 // LetExpire leaves the message locked until its lock expires.
 func LetExpire() Settlement { return Settlement{Action: Leave} }
 
-// Giving back a message that would wait in place spends no delivery, unless Service Bus rejects the
-// release or its link has failed. These are the last deliveries, of the default ten, that take that risk.
+// A receiver can release a message to other receivers instead of waiting with it locked. That raises the
+// delivery count only if Service Bus rejects the release or the link has failed. These are the highest delivery
+// counts, out of the default ten, at which a receiver takes that risk.
 const (
 	lastRelease = 7
 	lastOffer   = 3
 )
 
-// Releasable reports whether Settlement.Yield gives the message back if it would wait in place.
+// Releasable reports whether Settlement.Yield may release the message to another receiver instead of keeping it locked.
 func (d Delivery) Releasable() bool { return d.InSession || d.Count <= lastRelease }
 
-// Offerable is Releasable for a message that may do no better with its next receiver.
+// Offerable is like Releasable, with a lower limit. It applies if the next receiver may be no more able to run the task.
 func (d Delivery) Offerable() bool { return d.InSession || d.Count <= lastOffer }

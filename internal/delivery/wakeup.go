@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// PropertyWakeUp marks a message of an existing queue that was sent for a signal, and its retries.
+// PropertyWakeUp marks a message that was sent to an existing queue to wake a workflow for a signal. Retries of
+// that message have it too.
 const PropertyWakeUp = "oneeffect-wake-up"
 
 // NewWakeUp returns a unique value of PropertyWakeUp, for a claim that has this many signals.
