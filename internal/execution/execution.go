@@ -51,7 +51,7 @@ type Execution struct {
 	Asserted    bool           `json:"asserted,omitzero"`        // for this run, an operator asserted that earlier runs had no effect
 	ParentID    string         `json:"orchestrationId,omitzero"` // the parent's ID, if this is a child
 	Children    []Child        `json:"tasks,omitzero"`           // the children, if this is a parent
-	TraceParent string         `json:"traceparent,omitzero"`     // of the request, for messages that the relay sends later
+	TraceParent string         `json:"traceparent,omitzero"`     // the submitting request's trace context, for messages that the relay sends later
 	EndedAt     time.Time      `json:"endedAt,omitzero"`
 	Result      *Result        `json:"result,omitzero"`
 	Failure     *Failure       `json:"failure,omitzero"`
@@ -65,10 +65,10 @@ type Execution struct {
 	Key string `json:"key,omitzero"` // the BusinessKey that it, its batch or its parent was submitted under
 
 	KeyFromValues bool `json:"keyFromValues,omitzero"` // taskctl derived the key from a row of a file
-	ResolvingRun  int  `json:"resolvingRun,omitzero"`  // see BarRepair
+	ResolvingRun  int  `json:"resolvingRun,omitzero"`  // the run that an operator has started to resolve; see BarRepair
 
-	// Repairs requires format version 3. Request and Digits remain those of the submission,
-	// and Payload is the newest.
+	// Repairs lists the replacements of the payload by operators, and requires format version 3. After a repair,
+	// Payload is the newest payload, while Request and Digits still describe the submitted one.
 	Repairs []Repair `json:"repairs,omitzero"`
 }
 
@@ -143,18 +143,18 @@ func (e Execution) DisplayHistory() []Note {
 // StartOf returns when a run was stored, or the zero time if the history does not show it.
 func (e Execution) StartOf(run int) time.Time {
 	for _, n := range e.History {
-		if n.Run == run { // the first note of a run started it
+		if n.Run == run { // a run's first note records its start
 			return n.At
 		}
 	}
 	return time.Time{}
 }
 
-// Entry is an outbox entry: a message that must be sent. It is written in the same batch
-// as its execution, so it cannot contain the ETag that this write produces. The sender
-// has that from the write or from a read.
+// Entry is an outbox entry: a message that must be sent. It is written in the same batch as its execution, so it
+// cannot contain the ETag that this write produces. The sender gets the ETag from the write's response, or by
+// reading the execution.
 type Entry struct {
-	ID          string `json:"id"` // KindOutbox:<MessageID>
+	ID          string `json:"id"` // "outbox:" and a suffix that is unique within the partition
 	ExecutionID string `json:"executionId"`
 	Kind        string `json:"kind"` // KindOutbox
 	MessageID   string `json:"messageId"`
@@ -167,7 +167,7 @@ type Entry struct {
 	Notice *Notice `json:"notice,omitzero"`
 	// Signal is set on an entry that takes a signal to the claim instead of sending a task.
 	Signal *journal.Signal `json:"signal,omitzero"`
-	// Stopped is set on the notice of a cancel whose claims are all marked.
+	// Stopped is set on the Notice entry of a cancelled execution, once the cancel is recorded in all its claims.
 	Stopped bool `json:"stopped,omitzero"`
 }
 

@@ -2,7 +2,7 @@ package execution
 
 import "time"
 
-// Extension adapts a RUNNING execution to the waits of its workflow, or of its children's.
+// Extension is a change to a RUNNING execution whose workflow, or a child's workflow, waits for a long time.
 // Zero fields change nothing.
 type Extension struct {
 	NotAfter  time.Time // raises notAfter, and retains every document of the execution beyond it
@@ -10,9 +10,11 @@ type Extension struct {
 }
 
 const (
-	// minExtension limits how often payloads are rewritten. Retention exceeds notAfter by much more.
+	// minExtension is the smallest increase of notAfter that is stored, because each increase rewrites the payloads.
+	// Skipping a smaller one is safe: the documents are retained for much longer than this after notAfter.
 	minExtension = 7 * 24 * time.Hour
-	// minIdle is the shortest time for which a write costs less than the reads that it saves.
+	// minIdle is the shortest idle time that is stored. For a shorter one, the write would cost more than the
+	// reconciler's reads that it saves.
 	minIdle = time.Hour
 )
 

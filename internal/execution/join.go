@@ -19,8 +19,8 @@ import (
 // child, and a batch has at most 100 operations.
 const MaxChildren = 90
 
-// GroupSize is the number of children whose results share a document. With MaxChildren, the
-// parent, its payloads, its outbox entries and eight further groups fill one batch.
+// GroupSize is the number of children whose results share a document. It lets the largest fan-out fit in one
+// batch of 100: the parent, its payloads, 90 outbox entries and eight further group documents.
 const GroupSize = 10
 
 // maxParentID leaves room for the suffix of a child's ID.
@@ -73,7 +73,7 @@ func ChildEntry(parentID, child string) Entry {
 // TypeOrchestration is the type of a parent execution. It is not a valid task type.
 const TypeOrchestration = "+orchestration"
 
-// NewChild returns the execution of one of e's children. It was submitted with e, however late it is stored.
+// NewChild returns the execution of one of e's children. The child has e's creation time, even if it is stored later.
 func (e Execution) NewChild(child string) (Execution, error) {
 	for _, c := range e.Children {
 		if c.ExecutionID == child {
@@ -87,8 +87,8 @@ func (e Execution) NewChild(child string) (Execution, error) {
 	return Execution{}, fmt.Errorf("%w: %s is not a child of %s", message.ErrRefused, child, e.ExecutionID)
 }
 
-// AsChild returns what a parent records of this child. It reports false during the first
-// run, which the parent knows of from its creation.
+// AsChild returns the record that e's parent should have of e. It reports false while e's first run is RUNNING,
+// because the parent was created with that state.
 func (e Execution) AsChild() (Child, bool) {
 	c := Child{ExecutionID: e.ExecutionID, Type: e.Type, Status: e.Status, Run: e.Run}
 	switch {
@@ -116,9 +116,9 @@ const ChildFailed = "PartFailed"
 
 var errNotAChild = errors.New("it is not a child of this execution")
 
-// FirstJoin prepares a join without reading the parent. The store must write it only if the
-// parent has that child as RUNNING. The index comes from the child's ID, and ok is false
-// if the ID contains none.
+// FirstJoin prepares the write that records a child's state in its parent, without reading the parent. The store
+// must apply it only if the parent has that child as RUNNING. The index comes from the child's ID, and ok is
+// false if the ID contains none.
 func FirstJoin(parentID string, child Child, now time.Time) (j Joined, n Note, ok bool) {
 	index, ok := strings.CutPrefix(child.ExecutionID, parentID+":")
 	i, err := strconv.Atoi(index)
@@ -132,8 +132,8 @@ func noteOf(child Child, now time.Time) Note {
 	return Note{At: now, What: "part " + strings.ToLower(string(child.Status)), Run: child.Run, Detail: child.ExecutionID}
 }
 
-// Join decides how a child's new state changes its parent (E9). A state that is already
-// recorded, or older than the recorded one, only concludes the parent.
+// Join decides how a child's new state changes its parent (E9). If the parent already has that state or a newer
+// one, Join only brings the parent's own status up to date; see Conclude.
 func Join(parent Execution, child Child, now time.Time) (Change, Decision, error) {
 	i := slices.IndexFunc(parent.Children, func(c Child) bool { return c.ExecutionID == child.ExecutionID })
 	if i < 0 {
@@ -163,12 +163,12 @@ func Join(parent Execution, child Child, now time.Time) (Change, Decision, error
 		n.From, n.To = change.Note.From, change.Note.To
 		change.Note = n
 	} else if len(parent.History) < maxNotes+MaxChildren {
-		change.Note = n // leave room for every child, whatever else was noted
+		change.Note = n // the higher limit leaves room for a note about every child
 	}
 	return change, d, nil
 }
 
-// supersedes reports whether p is a later state of the child than old.
+// supersedes reports whether c is a later state of the child than old.
 func (c Child) supersedes(old Child) bool {
 	switch {
 	case old.Status == Completed:
@@ -202,7 +202,7 @@ func Conclude(parent Execution, now time.Time) (Change, Decision) {
 	default:
 		change.Failure = childrenFailed(failed)
 	}
-	if parent.Run > MaxRuns { // the history has a limit, but the status must still follow
+	if parent.Run > MaxRuns { // stop growing the history, but still change the status
 		change.Note = Note{}
 	}
 	return change, Transition

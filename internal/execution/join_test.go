@@ -36,9 +36,9 @@ func child(i int, status execution.Status, run int) execution.Child {
 	return p
 }
 
-// Three children finish in every order and with every status, and each is joined twice.
-// The parent is RUNNING until all have finished, and then has one transition.
-func TestJoin_ParentFinishesOnceWithLastChild(t *testing.T) { // E1
+// Three children finish in every order and with every status, and each result is reported to the parent twice.
+// The parent is RUNNING until all have finished, and then has one transition (execution/E1).
+func TestJoin_ParentFinishesOnceWithLastChild(t *testing.T) {
 	ends := []execution.Status{execution.Completed, execution.Failed, execution.Cancelled}
 	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
 		for n := range 27 {
@@ -77,9 +77,9 @@ func TestJoin_ParentFinishesOnceWithLastChild(t *testing.T) { // E1
 	}
 }
 
-// A failed child that completes after a replay completes its parent. Its earlier failures
-// then change nothing.
-func TestJoin_ReplayedChildRecoversParent(t *testing.T) { // E3 E7
+// A failed child that completes after a replay completes its parent. Its earlier failures then change nothing
+// (execution/E3, E7).
+func TestJoin_ReplayedChildRecoversParent(t *testing.T) {
 	e := newParent(t, 2)
 	for _, p := range []execution.Child{child(0, execution.Failed, 1), child(1, execution.Completed, 1)} {
 		change, _, err := execution.Join(e, p, now)
@@ -113,7 +113,8 @@ func TestJoin_ReplayedChildRecoversParent(t *testing.T) { // E3 E7
 	}
 }
 
-func TestJoin_WithoutReadEqualsJoinAfterRead(t *testing.T) { // E1
+// A parent finishes once (execution/E1), in the same state whether FirstJoin or Join records its children.
+func TestJoin_WithoutReadEqualsJoinAfterRead(t *testing.T) {
 	for _, ends := range [][]execution.Status{{execution.Completed, execution.Completed}, {execution.Failed, execution.Completed}, {execution.Completed, execution.Failed}} {
 		seen, unseen := newParent(t, 2), newParent(t, 2)
 		for i, status := range ends {
@@ -157,8 +158,9 @@ func TestJoin_IndexComesFromChildID(t *testing.T) {
 	}
 }
 
-// The process that joined the last child crashed before it finished the parent.
-func TestJoin_DuplicateFinishesParent(t *testing.T) { // E1 E4
+// A process recorded the last child's result, and crashed before it finished the parent. The duplicate event
+// finishes the parent (execution/E1, orchestrator/E4).
+func TestJoin_DuplicateFinishesParent(t *testing.T) {
 	e := newParent(t, 1)
 	e.Children[0] = child(0, execution.Completed, 1)
 	change, d, err := execution.Join(e, child(0, execution.Completed, 1), now)
@@ -167,7 +169,7 @@ func TestJoin_DuplicateFinishesParent(t *testing.T) { // E1 E4
 	}
 }
 
-// Results are still joined after the history is full.
+// A parent still records its children's results after its history is full.
 func TestJoin_LimitsHistory(t *testing.T) {
 	e := newParent(t, execution.MaxChildren)
 	for run := 1; run <= 10; run++ {
@@ -184,7 +186,8 @@ func TestJoin_LimitsHistory(t *testing.T) {
 	}
 }
 
-func TestJoin_CancelledParentStaysCancelled(t *testing.T) { // E3
+// A completion after a cancel is recorded, and the execution stays CANCELLED (execution/E3).
+func TestJoin_CancelledParentStaysCancelled(t *testing.T) {
 	e := newParent(t, 1)
 	e.Status, e.EndedAt = execution.Cancelled, ended
 	change, d, err := execution.Join(e, child(0, execution.Completed, 1), now)
@@ -193,7 +196,8 @@ func TestJoin_CancelledParentStaysCancelled(t *testing.T) { // E3
 	}
 }
 
-func TestNext_EventForParentIsContradiction(t *testing.T) { // E2
+// A parent has no task, so a worker's event for it is impossible and changes nothing (execution/E2).
+func TestNext_EventForParentIsContradiction(t *testing.T) {
 	e := newParent(t, 1)
 	if _, d := execution.Next(e, completion(1, "sha256:00"), now); d != execution.Contradiction {
 		t.Errorf("%s", d)
@@ -224,7 +228,8 @@ func TestParent_LimitsChildrenAndID(t *testing.T) {
 	}
 }
 
-func TestJoin_ParentFollowsReplayedChild(t *testing.T) { // E9
+// A parent's status follows its children, also after a child is replayed (execution/E9).
+func TestJoin_ParentFollowsReplayedChild(t *testing.T) {
 	for _, cancelled := range []bool{false, true} {
 		e := newParent(t, 1)
 		if cancelled {
@@ -237,9 +242,9 @@ func TestJoin_ParentFollowsReplayedChild(t *testing.T) { // E9
 		}{
 			{child(0, execution.Failed, 1), execution.Failed, 1},
 			{child(0, execution.Running, 2), execution.Running, 2},
-			{child(0, execution.Failed, 1), execution.Running, 2}, // late
+			{child(0, execution.Failed, 1), execution.Running, 2}, // an outdated report changes nothing
 			{child(0, execution.Failed, 2), execution.Failed, 2},
-			{child(0, execution.Running, 2), execution.Failed, 2}, // late
+			{child(0, execution.Running, 2), execution.Failed, 2}, // an outdated report changes nothing
 			{child(0, execution.Running, 3), execution.Running, 3},
 			{child(0, execution.Completed, 3), execution.Completed, 3},
 		} {

@@ -1,21 +1,21 @@
 package execution
 
-// A Mark on an execution records that the task of one run may not have been sent. It saves
-// writing and deleting an outbox entry. It applies only while that run is RUNNING, so
-// the write that finishes the run also ends it. Marks require format version 3.
+// A Mark on an execution records that the task of one run may not have been sent. It is cheaper than writing and
+// deleting an outbox entry. A mark counts only while its run is RUNNING, so a finished run needs no write to
+// clear it. Marks require format version 3.
 type Mark struct {
 	ExecutionID string `json:"id"`
 	Run         int    `json:"run"`
-	ETag        ETag   `json:"_etag"` // of the marked execution
+	ETag        ETag   `json:"_etag"` // the ETag of the marked execution
 }
 
-// Marked reports whether the execution has a Mark that applies.
+// Marked reports whether the execution is RUNNING, and its current run is marked as unsent.
 func (s Stored) Marked() bool {
 	return s.Execution.Status == Running && s.UnsentRun == s.Execution.Run
 }
 
-// Version is the ETag that API callers see. Clearing a mark changes nothing for them, so
-// the ETag from their submission remains valid until the execution really changes.
+// Version returns the ETag that API callers see. Clearing a Mark changes the stored ETag, but nothing that
+// callers can see. The ETag from their submission therefore stays valid until the execution really changes.
 func (s Stored) Version() ETag {
 	if s.MarkedETag != "" && s.Execution.Status == Running && len(s.Execution.History) == 1 && !s.Extended {
 		return s.MarkedETag

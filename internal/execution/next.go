@@ -19,7 +19,7 @@ type Change struct {
 
 	ResolvingRun int // 0: unchanged
 
-	// Marked is set if the change also applies under the ETag from before a Mark was cleared.
+	// Marked lets the write succeed if the caller's ETag is outdated only because the execution's Mark was cleared.
 	Marked bool
 
 	// Joined is set if a child's state changes.
@@ -37,9 +37,9 @@ type Reopened struct {
 	Asserted bool
 	NewKey   bool
 
-	// These are set by a repair, which is the last in the list.
+	// Repairs and NotAfter are set if the new run has a replaced payload. The new repair is the last in Repairs.
 	Repairs  []Repair
-	NotAfter time.Time // for the retention of its payload
+	NotAfter time.Time // determines how long the new payload is retained
 }
 
 // Decision is what an event does to an execution.
@@ -132,8 +132,8 @@ func record(current Execution, n Note) (Change, Decision) {
 	return Change{From: current.Status, FromRun: current.Run, Status: current.Status, EndedAt: current.EndedAt, Note: n}, Record
 }
 
-// Expected returns the state in which a run starts. An event's ETag matches only while
-// the execution is still in it.
+// Expected returns the state in which a run starts. If an event's ETag still matches, the execution is in this
+// state, so the caller need not read it.
 func Expected(run int) Execution { return Execution{Status: Running, Run: run} }
 
 // SameRequest reports whether other was submitted with the same type and payload as e, or

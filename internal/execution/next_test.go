@@ -48,9 +48,9 @@ func failure(run int) message.Event {
 	return message.Event{Failed: &message.Failed{ExecutionID: "82f3", Run: run, Fence: 5, Reason: "OutcomeUnknown", Description: "cut off", Outcome: "unknown"}}
 }
 
-// The table covers every status, event, digest and order of runs. It fails if a status or
-// a kind of event is added without a row.
-func TestNext_EveryEventInEveryStatus(t *testing.T) { // E1 E2 E3 E8
+// The table checks the rules for completions, failures and cancels (execution/E1, E2, E3, E8). It covers every
+// status, event, digest and order of runs, and fails if a status or a kind of event is added without a row.
+func TestNext_EveryEventInEveryStatus(t *testing.T) {
 	completed := func(what string, from execution.Status, run int, digest string) execution.Change {
 		return execution.Change{
 			From: from, FromRun: 2, Status: execution.Completed, EndedAt: now, Result: &execution.Result{Ref: "/customers/7", Digest: digest, Fence: 5},
@@ -200,7 +200,7 @@ func caseOf(current execution.Status, e message.Event) string {
 	return fmt.Sprintf("%s %s", current, e.Type())
 }
 
-// eventOf is the event of one field of message.Event, which is one kind of event.
+// eventOf returns a message.Event in which the field with the given index is set. Each field is one kind of event.
 func eventOf(t *testing.T, field, run int, digest string) message.Event {
 	t.Helper()
 	switch name := reflect.TypeFor[message.Event]().Field(field).Name; name {
@@ -223,7 +223,8 @@ func completionOf(digest string) func(int) message.Event {
 	return func(run int) message.Event { return completion(run, digest) }
 }
 
-func TestNext_CompletedWithoutResultIsContradiction(t *testing.T) { // E2
+// A completion that does not match the stored result changes nothing (execution/E2).
+func TestNext_CompletedWithoutResultIsContradiction(t *testing.T) {
 	current := inStatus(execution.Completed)
 	current.Result = nil
 	if change, decision := execution.Next(current, completion(2, "sha256:first"), now); decision != execution.Contradiction || !reflect.DeepEqual(change, execution.Change{}) {
@@ -283,7 +284,8 @@ func checkStep(t *testing.T, before, after execution.Execution, ev message.Event
 	}
 }
 
-func TestNext_RecordsIgnoredEventOnce(t *testing.T) { // E3
+// A late event leaves the status unchanged (execution/E3), and is noted in the history only once.
+func TestNext_RecordsIgnoredEventOnce(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		current execution.Status
@@ -306,7 +308,8 @@ func TestNext_RecordsIgnoredEventOnce(t *testing.T) { // E3
 	}
 }
 
-func TestNext_RecordsEachFence(t *testing.T) { // E3
+// Late events leave the status unchanged (execution/E3), and get one note for each fencing token.
+func TestNext_RecordsEachFence(t *testing.T) {
 	event := failure(2)
 	change, _ := execution.Next(inStatus(execution.Completed), event, now)
 	after := inStatus(execution.Completed).With(change)
@@ -340,7 +343,8 @@ func TestNext_LimitsHistory(t *testing.T) {
 	}
 }
 
-func TestNext_TransitionsWithFullHistory(t *testing.T) { // E1, E4
+// A full history must not keep an execution from finishing (execution/E1, orchestrator/E4).
+func TestNext_TransitionsWithFullHistory(t *testing.T) {
 	full := inStatus(execution.Running)
 	for len(full.History) < 64 {
 		full.History = append(full.History, execution.Note{What: "failure of an earlier run ignored", Fence: int64(len(full.History))})

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Notice records a final state in the outbox, in the transaction that reaches it. It is
-// deleted once the state is published and, after a cancel, every claim is marked. It
-// copies the state because a replay may change the execution before then.
+// Notice is the content of an outbox entry that announces an execution's final state. The entry is written in
+// the same transaction as that state. It is deleted once the state is published and, after a cancel, every claim
+// records the cancel. The Notice has a copy of the state, because a replay may change the execution meanwhile.
 type Notice struct {
 	Status  Status    `json:"status"`
 	EndedAt time.Time `json:"endedAt"`
@@ -32,7 +32,7 @@ func NoticeEntry(id string, run int, n Notice) Entry {
 // NoticeEntry returns the outbox entry for the final state that the change reaches.
 func (c Change) NoticeEntry(id string) Entry {
 	run := c.Note.Run
-	if c.Joined != nil || run == 0 { // the note is a child's, or the history is full
+	if c.Joined != nil || run == 0 { // the note has no usable run: it is about a child, or the history is full
 		run = c.FromRun
 	}
 	return NoticeEntry(id, run, Notice{Status: c.Status, EndedAt: c.EndedAt, Result: c.Result, Failure: c.Failure})

@@ -131,8 +131,8 @@ func Continue(current Execution, step string, o Operator, now time.Time) (Change
 	}, Transition, nil
 }
 
-// KeepFailed records a resolved step after which no run can start. The execution stays
-// FAILED, with a failure that no longer leaves the step's outcome open.
+// KeepFailed records that a step was resolved although no further run can start. The execution stays FAILED. f
+// replaces its failure, because the step's outcome is now known.
 func KeepFailed(current Execution, step string, f Failure, o Operator, now time.Time) (Change, Decision, error) {
 	note := o.note("resolved step "+step, "", "", current.Run, now)
 	switch {
@@ -158,9 +158,9 @@ func Resolve(current Execution, c message.Completed, o Operator, now time.Time) 
 	return CompleteResolved(current, c, o, now), Transition, nil
 }
 
-// CompleteResolved is the change of Resolve for an execution that need not be FAILED: a
-// replay may start a run between the two writes of a resolve. That run calls nothing,
-// because the claim is already COMPLETED.
+// CompleteResolved returns the change that completes a resolved execution, even if it is no longer FAILED. A
+// replay may have started a run between the resolve's writes to the claim and to the execution. That run calls
+// nothing, because the claim is already COMPLETED.
 func CompleteResolved(current Execution, c message.Completed, o Operator, now time.Time) Change {
 	note := o.note("resolved", current.Status, Completed, c.Run, now)
 	note.Fence = c.Fence

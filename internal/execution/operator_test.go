@@ -11,7 +11,8 @@ import (
 
 var ada = execution.Operator{Name: "ada", Reason: "looked at the printer"}
 
-func TestOperator_EveryActionInEveryStatus(t *testing.T) { // E7 E8
+// Only a FAILED execution can be replayed or resolved (execution/E7), and only a RUNNING one cancelled (E8).
+func TestOperator_EveryActionInEveryStatus(t *testing.T) {
 	const inFlight = 21 * time.Minute
 	uncertain := inStatus(execution.Failed)
 	uncertain.Failure.Reason = message.OutcomeUnknown
@@ -64,8 +65,8 @@ func TestOperator_EveryActionInEveryStatus(t *testing.T) { // E7 E8
 	}
 }
 
-// The last call may still be in flight.
-func TestReplay_WaitsAfterUncertainFailure(t *testing.T) { // E7
+// A replay must wait while the failed run's last call may still be in flight (execution/E7).
+func TestReplay_WaitsAfterUncertainFailure(t *testing.T) {
 	current := inStatus(execution.Failed)
 	current.Failure.Reason = message.KeyWindowPassed
 	for wait, want := range map[time.Duration]execution.Decision{time.Hour: execution.Refusal, 59 * time.Minute: execution.Transition} {
@@ -75,8 +76,9 @@ func TestReplay_WaitsAfterUncertainFailure(t *testing.T) { // E7
 	}
 }
 
-// An assertion does not cover a call in flight, whatever the failure's reason.
-func TestReplay_AssertionWaitsForCallInFlight(t *testing.T) { // E7
+// Even if the operator asserts that nothing was applied, a replay waits until no call can be in flight. That
+// holds for every failure reason (execution/E7).
+func TestReplay_AssertionWaitsForCallInFlight(t *testing.T) {
 	current := inStatus(execution.Failed)
 	current.Failure.Reason = message.AttemptsExhausted
 	for asserted, want := range map[bool]execution.Decision{true: execution.Refusal, false: execution.Transition} {
@@ -86,7 +88,8 @@ func TestReplay_AssertionWaitsForCallInFlight(t *testing.T) { // E7
 	}
 }
 
-func TestReplay_DeadlineIsAtMostNotAfter(t *testing.T) { // E7
+// A replay does not extend an execution beyond its notAfter (execution/E7).
+func TestReplay_DeadlineIsAtMostNotAfter(t *testing.T) {
 	current := inStatus(execution.Failed)
 	current.NotAfter = now.Add(time.Hour)
 	change, _, err := execution.Replay(current, ada, false, 0, now)

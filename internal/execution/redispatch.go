@@ -16,8 +16,8 @@ type Redispatch struct {
 	Count       int    `json:"count"`
 }
 
-// RedispatchID shares a partition with its execution. The IDs cannot collide, because no
-// execution ID contains "~".
+// RedispatchID is the id of the Redispatch document, which shares a partition with its execution. The two ids
+// cannot collide, because no execution ID contains "~".
 const RedispatchID = "~redispatch"
 
 // maxRedispatchWait ensures that a task is sent again within a day after a long outage.
@@ -34,7 +34,7 @@ func NextRedispatch(current Execution, counted *Redispatch, age, first time.Dura
 	if counted.Run > current.Run {
 		return Redispatch{}, false // current came from a lagging replica: a later run has started
 	}
-	wait := first // even if it exceeds maxRedispatchWait
+	wait := first // maxRedispatchWait does not limit the first wait
 	if counted.Count > 1 {
 		wait = backoff.Policy{Min: first, Max: maxRedispatchWait}.Delay(counted.Count - 1)
 	}

@@ -8,7 +8,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestRedispatch_WaitDoubles(t *testing.T) { // E5
+// The reconciler sends a stalled task again, and doubles the wait each time (orchestrator/E5).
+func TestRedispatch_WaitDoubles(t *testing.T) {
 	const first = 15 * time.Minute
 	current := execution.Execution{ExecutionID: "82f3", Run: 2}
 	counted := func(run, count int) *execution.Redispatch { return &execution.Redispatch{Run: run, Count: count} }
@@ -39,7 +40,9 @@ func TestRedispatch_WaitDoubles(t *testing.T) { // E5
 	}
 }
 
-func TestRedispatch_IDsDoNotCollide(t *testing.T) { // E5 E6
+// An execution shares its partition with its count of resends (orchestrator/E5) and its outbox entries (E6),
+// so their ids must differ.
+func TestRedispatch_IDsDoNotCollide(t *testing.T) {
 	if message.CheckExecutionID(execution.RedispatchID) == nil {
 		t.Errorf("%q is an execution's id too", execution.RedispatchID)
 	}

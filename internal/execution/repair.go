@@ -11,11 +11,11 @@ import (
 
 // Repair records that an operator replaced the payload of an execution (claim/C20).
 type Repair struct {
-	Run     int       `json:"run"` // the first with the new payload
+	Run     int       `json:"run"` // the first run with the new payload
 	At      time.Time `json:"at"`
 	By      string    `json:"by,omitzero"`
 	Reason  string    `json:"reason"`
-	Request string    `json:"request"` // as in Execution, for the new payload
+	Request string    `json:"request"` // the fingerprint of the type and the new payload
 	Digits  string    `json:"digits,omitzero"`
 
 	// The payloads are stored separately. Store.LoadState omits them.
@@ -44,8 +44,9 @@ func (e Execution) payloadOf(run int) (payload jsontext.Value, repairedIn int) {
 	return e.Payload, repairedIn
 }
 
-// BarRepair is the first write of a resolve whose claim still allows a repair. A repair writes
-// only the execution, so without this one both could succeed.
+// BarRepair returns a change that forbids replacing the payload of the failed run. A resolve writes it first, if
+// the claim would still allow such a repair. Otherwise a resolve and a concurrent repair could both succeed,
+// because the resolve starts at the claim and the repair writes only the execution.
 func BarRepair(current Execution) Change {
 	return Change{From: Failed, FromRun: current.Run, Status: Failed, ResolvingRun: current.Run}
 }

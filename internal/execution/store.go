@@ -14,14 +14,14 @@ type ETag = wire.ETag
 type Stored struct {
 	Execution Execution
 	ETag      ETag
-	At        time.Time // of the response, by the clock of Cosmos DB; zero without a Date header
+	At        time.Time // the time of the response, by the clock of Cosmos DB; zero without a Date header
 
 	Extended  bool      // the reconciler has stored an Extension
-	IdleUntil time.Time // of the last Extension; zero after a signal or a replay
-	WrittenAt time.Time // of its last write, by the clock of Cosmos DB; zero without IdleUntil
+	IdleUntil time.Time // from the last Extension; zero after a signal or a replay
+	WrittenAt time.Time // the time of the last write, by the clock of Cosmos DB; set only with IdleUntil
 
-	UnsentRun  int  // the run of its Mark; 0 without one
-	MarkedETag ETag // from before its Mark was cleared
+	UnsentRun  int  // the run that is marked as unsent, or 0; see Mark
+	MarkedETag ETag // the ETag that the execution had before its Mark was cleared
 }
 
 // Cursor is the position of a listing. Pass an empty one to start. A listing returns an
@@ -39,18 +39,18 @@ type Store interface {
 	// ClearMark removes a mark and creates outbox entries, in one write. It returns
 	// message.ErrConflict unless the execution is RUNNING and marked in the mark's run.
 	ClearMark(ctx context.Context, m Mark, entries ...Entry) error
-	// Marks lists the marks of executions that were last written between least and most
-	// ago by the store's clock: about a hundred at a time, in no order.
+	// Marks lists the unsent marks of executions whose last write has an age between least and most, by the clock of
+	// Cosmos DB. It returns about a hundred at a time, in no order.
 	Marks(ctx context.Context, least, most time.Duration, after Cursor) ([]Mark, Cursor, error)
 	Load(ctx context.Context, id string) (Stored, error)
-	// LoadState is Load for callers that need no payload: large and repaired ones are null.
+	// LoadState is like Load, for callers that need no payload. It returns large and repaired payloads as null.
 	LoadState(ctx context.Context, id string) (Stored, error)
 	// LoadLatest is Load, but confirms message.ErrNotFound at the primary replica. It
 	// therefore finds what another process has just created.
 	LoadLatest(ctx context.Context, id string) (Stored, error)
 	// LoadPrimary is Load for a version that is no older than the primary replica's.
 	LoadPrimary(ctx context.Context, id string) (Stored, error)
-	// Change applies a transition in one conditional patch, or message.ErrConflict.
+	// Change applies a transition in one conditional patch, or returns message.ErrConflict.
 	Change(ctx context.Context, id string, change Change, unchanged ETag) (ETag, error)
 	// Join writes a child's result to its parent in one conditional patch, and returns
 	// the parent. It returns message.ErrConflict unless the parent has the child at that
@@ -68,10 +68,11 @@ type Store interface {
 	LoadEntry(ctx context.Context, entry Entry) (Entry, error)
 	// Extend applies an extension, or returns message.ErrConflict.
 	Extend(ctx context.Context, id string, x Extension, unchanged ETag) error
-	// EndIdleTime makes the reconciler check an execution again. It changes the ETag, whatever that is.
+	// EndIdleTime clears IdleUntil, so that the reconciler checks the execution again. The write needs no ETag, and
+	// changes the stored one.
 	EndIdleTime(ctx context.Context, id string) error
-	// Reserve resets the age of an outbox entry, so that other relays skip it:
-	// message.ErrConflict if one of them reserved it since it was listed.
+	// Reserve resets the age of an outbox entry, so that other relays skip it. It returns message.ErrConflict if
+	// another relay has reserved the entry since it was listed.
 	Reserve(ctx context.Context, entry Entry) error
 	// DeleteEntry deletes an outbox entry. A missing entry is not an error.
 	DeleteEntry(ctx context.Context, entry Entry) error
@@ -82,11 +83,11 @@ type Store interface {
 	UnsentIn(ctx context.Context, lane Lane, age time.Duration, after Cursor) ([]Entry, Cursor, error)
 	// MarkStopped sets Entry.Stopped, which also resets the entry's age.
 	MarkStopped(ctx context.Context, entry Entry) error
-	// Unchanged lists the IDs of executions in a status that were last written between
-	// least and most ago by the store's clock: about a hundred at a time, in no order.
+	// Unchanged lists the IDs of executions in a status whose last write has an age between least and most, by the
+	// clock of Cosmos DB. It returns about a hundred at a time, in no order.
 	Unchanged(ctx context.Context, in Status, least, most time.Duration, after Cursor) ([]string, Cursor, error)
-	// Due lists, like Unchanged, the RUNNING executions that are not idle, and whose last write
-	// and runAt are at least age ago.
+	// Due lists the RUNNING executions that the reconciler should check, in pages like Unchanged. Their last write
+	// and their runAt are at least as old as age, and any IdleUntil has passed.
 	Due(ctx context.Context, age time.Duration, only NewlyDue, after Cursor) ([]string, Cursor, error)
 	// Redispatched reads the re-dispatch count and its age, or returns
 	// message.ErrNotFound.
@@ -96,21 +97,21 @@ type Store interface {
 	Redispatch(ctx context.Context, r Redispatch, unchanged ETag) error
 }
 
-// NewlyDue limits Store.Due to the executions that have recently become due in one way. The
-// zero value is no limit.
+// NewlyDue limits Store.Due to the executions that became due for the reason By, at most Within ago. The zero
+// value is no limit.
 type NewlyDue struct {
 	By     DueBy
 	Within time.Duration
 }
 
-// DueBy is a way in which an execution becomes due.
+// DueBy is a reason why an execution becomes due for the reconciler's check.
 type DueBy int
 
-// Each is a range of one indexed path.
+// The values of DueBy. Each corresponds to a range query on one indexed path.
 const (
-	DueByAge      DueBy = iota + 1 // its last write reaches the age
-	DueByWait                      // its idle time ends
-	DueBySchedule                  // its runAt reaches the age
+	DueByAge      DueBy = iota + 1 // the execution's last write is now old enough
+	DueByWait                      // the execution's IdleUntil has passed
+	DueBySchedule                  // the execution's runAt is now long enough ago
 )
 
 // Redispatched is a re-dispatch count as it was read.
@@ -124,7 +125,7 @@ type Redispatched struct {
 type Summary struct {
 	wire.Summary
 
-	IdleUntil   time.Time `json:"-"` // as in Stored: its workflow is suspended until about then
+	IdleUntil   time.Time `json:"-"` // the execution's workflow is suspended until about this time
 	Caller      string    `json:"-"`
 	UnstartedIn string    `json:"-"` // the parent of a child that has no execution yet
 }
@@ -136,7 +137,7 @@ type Filter struct {
 	Types    []string
 	Since    time.Time // a whole second; if set, only executions created then or later
 
-	// Only queries apply these.
+	// ExceptTypes and DueBy take effect only in Cosmos DB queries.
 	ExceptTypes []string
 	DueBy       time.Time // a whole second; if set, no execution that is scheduled or idle beyond it
 }

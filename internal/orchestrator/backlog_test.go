@@ -19,7 +19,8 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-func TestRelay_ReplicasShareABacklog(t *testing.T) { // E6
+// The task of every created execution is sent at least once, despite a crash or an outage (orchestrator/E6).
+func TestRelay_ReplicasShareABacklog(t *testing.T) {
 	apitest.RunCluster(t, 10, func(t *testing.T, c *apitest.Cluster) {
 		const backlog, clients = 600, 64
 		a, env := c.Replica(), c.Replica()
@@ -38,7 +39,7 @@ func TestRelay_ReplicasShareABacklog(t *testing.T) { // E6
 		}
 		a.FailSends(nil)
 		env.FailSends(nil)
-		submitting := backlog * 20 * time.Millisecond / clients // a batch, a send and a delete each
+		submitting := backlog * 20 * time.Millisecond / clients // each submission needs a batch, a send and a delete
 		time.Sleep(time.Second + 2*submitting)
 		distinct := sentTasks(t, a)
 		maps.Copy(distinct, sentTasks(t, env))
@@ -49,7 +50,8 @@ func TestRelay_ReplicasShareABacklog(t *testing.T) { // E6
 	})
 }
 
-func TestReconcile_FinishesABacklogWithinItsBudget(t *testing.T) { // E5
+// The reconciler's checks of old executions (orchestrator/E5) stay within its budget of request units.
+func TestReconcile_FinishesABacklogWithinItsBudget(t *testing.T) {
 	apitest.RunCluster(t, 10, func(t *testing.T, c *apitest.Cluster) {
 		const backlog = 650
 		env := c.Replica()
@@ -57,7 +59,7 @@ func TestReconcile_FinishesABacklogWithinItsBudget(t *testing.T) { // E5
 		c.Seed(env, "e", backlog)
 		time.Sleep(env.ReconcileAge)
 		c.Go(env.Reconcile)
-		for range 4 { // a burst is one second's budget and one page of a query
+		for range 4 { // the limit allows for a burst of one second's budget and one query page
 			if units, _ := c.Cost(func() { time.Sleep(20 * time.Second) }); units > 20*100+200 {
 				t.Errorf("%.0f RU in 20 seconds", units)
 			}
@@ -68,7 +70,8 @@ func TestReconcile_FinishesABacklogWithinItsBudget(t *testing.T) { // E5
 	})
 }
 
-func TestReconcile_ReachesDeepAndLateDeadLetters(t *testing.T) { // E4
+// Every dead letter prompts a check of its claim, wherever it is in the queue (orchestrator/E4).
+func TestReconcile_ReachesDeepAndLateDeadLetters(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()
 		env.ReconcileAge = 24 * time.Hour
@@ -98,7 +101,8 @@ func TestReconcile_ReachesDeepAndLateDeadLetters(t *testing.T) { // E4
 	})
 }
 
-func TestReconcile_LeavesWaitingTasksAlone(t *testing.T) { // E5
+// The reconciler does not resend a task that is only waiting (orchestrator/E5).
+func TestReconcile_LeavesWaitingTasksAlone(t *testing.T) {
 	const day = 24 * time.Hour
 	for name, test := range map[string]struct {
 		states      typestate.States
@@ -126,7 +130,8 @@ func TestReconcile_LeavesWaitingTasksAlone(t *testing.T) { // E5
 	}
 }
 
-func TestReconcile_ResendsADeferredTaskAtItsHandlersDeadline(t *testing.T) { // E5
+// A task that workers seem to be deferring may have been lost, so it is resent at its deadline (orchestrator/E5).
+func TestReconcile_ResendsADeferredTaskAtItsHandlersDeadline(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()
 		env.TypeStates = func(context.Context) (typestate.States, error) {
@@ -147,7 +152,8 @@ func TestReconcile_ResendsADeferredTaskAtItsHandlersDeadline(t *testing.T) { // 
 	})
 }
 
-func TestReconcile_ResendsADeferredTaskThatWaitsForAHandlerAtItsDeadline(t *testing.T) { // E5
+// A task that workers seem to be deferring may have been lost, so it is resent at its deadline (orchestrator/E5).
+func TestReconcile_ResendsADeferredTaskThatWaitsForAHandlerAtItsDeadline(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()
 		env.TypeStates = func(context.Context) (typestate.States, error) {

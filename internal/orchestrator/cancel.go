@@ -13,8 +13,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Cancel stops a running execution (E8). It succeeds only after every affected claim is
-// marked. If it is interrupted, the notice in the outbox makes the relay finish.
+// Cancel stops a running execution (E8). It succeeds only after every affected claim records the cancel. If it
+// is interrupted, the relay finds the cancel's outbox entry and finishes the work.
 func (o *Orchestrator) Cancel(ctx context.Context, id string, by execution.Operator, match Precondition) (execution.Stored, error) {
 	var notice execution.Entry
 	op := o.cancelling(by, match)
@@ -35,7 +35,7 @@ func (o *Orchestrator) Cancel(ctx context.Context, id string, by execution.Opera
 	if written && o.publish != nil {
 		o.queueNotice(ctx, notice, subjectOf(stored.Execution))
 	} else if written {
-		_ = o.Store.DeleteEntry(ctx, notice) // otherwise the relay deletes it
+		_ = o.Store.DeleteEntry(ctx, notice) // if this fails, the relay deletes the entry
 	}
 	return stored, nil
 }
@@ -49,8 +49,7 @@ func (o *Orchestrator) cancelling(by execution.Operator, match Precondition) ope
 	}
 }
 
-// stopWork marks the claim of a cancelled execution, or cancels its children. It is safe
-// to repeat.
+// stopWork records an execution's cancel in its claim, or cancels its children. It is safe to repeat.
 func (o *Orchestrator) stopWork(ctx context.Context, e execution.Execution) error {
 	if len(e.Children) > 0 {
 		return o.cancelChildren(ctx, e, e.Children, e.CancelledBy())
@@ -62,7 +61,7 @@ func (o *Orchestrator) stopWork(ctx context.Context, e execution.Execution) erro
 	return nil
 }
 
-// stopClaim marks a task's claim, after which no worker starts a call for it.
+// stopClaim records the cancel in a task's claim. From then on, no worker starts a call for the task.
 func (o *Orchestrator) stopClaim(ctx context.Context, e execution.Execution) error {
 	// A scheduled message cannot be recalled, so the claim must outlast it.
 	manager := claim.Manager{Store: o.Claims.Store, Process: o.Claims.Process, Timeout: o.Claims.Timeout, Clock: o.Claims.Clock, Policy: o.Claims.Policy}
@@ -76,8 +75,8 @@ func (o *Orchestrator) cancelChild(ctx context.Context, parent execution.Executi
 	return o.cancelChildren(ctx, parent, []execution.Child{{ExecutionID: id}}, by)
 }
 
-// cancelChildren marks the claims of all children before it updates their executions,
-// because only a claim stops a worker. An error for one child does not spare the others.
+// cancelChildren records the cancel in all children's claims before it updates their executions, because only a
+// claim stops a worker. After an error for one child, it still cancels the others.
 func (o *Orchestrator) cancelChildren(ctx context.Context, parent execution.Execution, recorded []execution.Child, by execution.Operator) error {
 	children := make([]*execution.Execution, len(recorded))
 	stopErr := concurrency.ForEach(len(recorded), dispatchConcurrency, func(i int) (err error) {
@@ -92,9 +91,9 @@ func (o *Orchestrator) cancelChildren(ctx context.Context, parent execution.Exec
 	}))
 }
 
-// stopChild marks a child's claim. That includes a FAILED child, so that no replay runs it,
-// even one that has already been accepted. It returns nil for a child that has completed,
-// and for an ID that belongs to another execution.
+// stopChild records the cancel in a child's claim, and returns the child. It does so for a FAILED child too, so
+// that not even an already accepted replay runs it. It returns nil for a completed child, and for an ID that
+// belongs to another execution.
 func (o *Orchestrator) stopChild(ctx context.Context, parent execution.Execution, recorded execution.Child, by execution.Operator) (*execution.Execution, error) {
 	if recorded.Status == execution.Completed {
 		return nil, nil
@@ -136,7 +135,7 @@ func (o *Orchestrator) loadOrCreateCancelled(ctx context.Context, parent executi
 	return execution.Execution{}, fmt.Errorf("cancel %s: gave up after %d write conflicts: %w", id, maxConflicts, message.ErrTransient)
 }
 
-// recordCancel cancels the execution of a child whose claim is marked. A child that has
+// recordCancel cancels the execution of a child whose claim already records the cancel. A child that has
 // finished keeps its status.
 func (o *Orchestrator) recordCancel(ctx context.Context, child execution.Execution, by execution.Operator) error {
 	stored, _, err := o.operate(ctx, child.ExecutionID, o.cancelling(by, nil))

@@ -11,12 +11,12 @@ import (
 	"oneeffect/internal/message"
 )
 
-// noticeCredits is the cost of a notification in a topic that has three filters.
+// noticeCredits is what one notification costs in Service Bus throttling credits, if its topic has three filters.
 const noticeCredits = 4
 
-// CancelInBulk is Cancel at the pace of a bulk command. The execution may be one that UnstoppedIn has listed.
+// CancelInBulk is like Cancel, but is rate-limited for use in a bulk command. s may come from UnstoppedIn.
 func (o *Orchestrator) CancelInBulk(ctx context.Context, s execution.Summary, by execution.Operator) error {
-	if o.publish != nil { // otherwise a cancel sends nothing
+	if o.publish != nil { // without notifications, a cancel sends no message
 		if err := o.pace(ctx, noticeCredits); err != nil {
 			return err
 		}
@@ -34,11 +34,12 @@ func (o *Orchestrator) CancelInBulk(ctx context.Context, s execution.Summary, by
 	return err
 }
 
-// anyAge includes the outbox entries that seem to be from the future, because a query estimates the time.
+// anyAge is a minimum age that every outbox entry has. It is negative because the query only estimates the
+// current time, so a new entry can seem to be from the future.
 const anyAge = -time.Hour
 
-// UnstoppedIn lists the tasks of a type that may still run although no RUNNING execution shows them (E8),
-// from one page of the outbox. LaneTasks has the children that are not created yet, and LaneCancels the
+// UnstoppedIn reads one page of the outbox, and lists the tasks of a type that may still run although they have
+// no RUNNING execution (E8). In LaneTasks, these are children that are not created yet. In LaneCancels, they are
 // tasks whose cancel has not reached the claim.
 func (o *Orchestrator) UnstoppedIn(ctx context.Context, lane execution.Lane, taskType string, after execution.Cursor) ([]execution.Summary, execution.Cursor, error) {
 	entries, next, err := o.Store.UnsentIn(ctx, lane, anyAge, after)

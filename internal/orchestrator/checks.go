@@ -90,7 +90,7 @@ func (r *reconciler) checkOld(ctx context.Context, id string) error {
 		err = r.extendWorkflow(ctx, current, &c)
 	}
 	if found != claim.FoundAbandoned || current.At.Before(c.SuspendedUntil().Add(r.ReconcileAge)) {
-		return err // a timer that has just become due is still in the queue
+		return err // no resend: the task is not abandoned, or its wait has just ended and its message is still queued
 	}
 	current.Execution = Extended(current.Execution, &c)
 	return errors.Join(err, r.redispatch(ctx, current, &c))
@@ -127,8 +127,8 @@ func (r *reconciler) checkFailed(ctx context.Context, id string) error {
 	return r.checkParent(ctx, parent)
 }
 
-// checkParent starts the children that never started, joins the results that were never
-// joined, and finishes the parent if all its children have finished.
+// checkParent repairs a fan-out. It starts the children that never started, records the children's results that
+// the parent lacks, and finishes the parent if all its children have finished.
 func (r *reconciler) checkParent(ctx context.Context, parent execution.Stored) error {
 	id := parent.Execution.ExecutionID
 	withPayloads := readOnce(func() (execution.Stored, error) { return r.Store.Load(ctx, id) })
@@ -142,7 +142,7 @@ func (r *reconciler) checkParent(ctx context.Context, parent execution.Stored) e
 		children = append(children, stored)
 		switch child := stored.Execution; {
 		case errors.Is(err, message.ErrNotFound) && !recorded.Unreported():
-			continue // it has expired, and must not start again
+			continue // the child has expired, and must not start again
 		case errors.Is(err, message.ErrNotFound):
 			if stored, err = withPayloads(); err == nil {
 				err = r.startChild(ctx, stored.Execution, execution.ChildEntry(id, recorded.ExecutionID))
@@ -196,7 +196,7 @@ func (r *reconciler) finish(ctx context.Context, event message.Event, current ex
 	}
 	level := slog.LevelInfo
 	if decision == execution.Contradiction {
-		level = slog.LevelError // claim/C2 is violated
+		level = slog.LevelError // a completed claim's result must never change (claim/C2)
 	}
 	r.Log.LogAttrs(ctx, level, "reconciled", slog.String("task", event.ExecutionID()), slog.String("event", event.Type()), slog.String("decision", decision.String()))
 	return r.joinStored(ctx, event.ExecutionID())
@@ -215,8 +215,9 @@ func failedBy(c claim.Claim) message.Event {
 	}}
 }
 
-// deferred reports whether a task may be waiting in the queue, where a resend would double it. The
-// deadline limits how long a type that always defers can hide a task that was lost.
+// deferred reports whether workers may be deferring the task. Its message would then still be queued, and a
+// resend would duplicate it. After the task's deadline the result is false, so that a lost task is resent even
+// if its type is always being deferred.
 func (r *reconciler) deferred(current execution.Stored, c *claim.Claim) (bool, error) {
 	states, err := r.typeStates()
 	if err != nil || !states.Defers(current.Execution.Type) {
@@ -227,9 +228,9 @@ func (r *reconciler) deferred(current execution.Stored, c *claim.Claim) (bool, e
 	return current.At.Before(deadline), err
 }
 
-// redispatch resends a task that no worker is running, if a resend is due. It writes the
-// count first, so that only one of several replicas sends. A crash between the two delays
-// the task until the next resend. The claim's run is ahead of the execution's only after a restore.
+// redispatch resends a task that no worker is running, if a resend is due. It stores the new count of resends
+// before it sends, so that only one of several replicas sends. A crash in between delays the task until the next
+// resend. The claim's run is ahead of the execution's only after the database was restored.
 func (r *reconciler) redispatch(ctx context.Context, current execution.Stored, c *claim.Claim) error {
 	e := current.Execution
 	if waits, err := r.deferred(current, c); err != nil || waits {

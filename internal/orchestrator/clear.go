@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	maxPendingClears = 10_000      // executions; the reconciler finds any others
-	maxInherited     = 1000        // removals of bulk requests
-	clearReach       = 1000        // dead letters that are always read
-	clearRest        = time.Second // after reading more than a page, so that a series of replays shares the next pass
+	maxPendingClears = 10_000      // executions whose dead letters await removal; the reconciler finds any others
+	maxInherited     = 1000        // unfinished removals that bulk requests have handed over
+	clearReach       = 1000        // findObsolete reads at least this many dead letters, if there are as many
+	clearRest        = time.Second // the pause after reading several pages, so that further replays share one pass
 	clearRetry       = 30 * time.Second
-	clearAttempts    = 12 // outlasts the locks of a process that died while removing
+	clearAttempts    = 12 // enough retries to outlast the message locks of a process that died
 )
 
 // clearing tracks the executions whose dead letters are obsolete. The zero value is ready.
@@ -35,8 +35,8 @@ type clearing struct {
 
 // handled identifies the obsolete dead letters of one execution.
 type handled struct {
-	requests execution.Execution // only its fingerprints: a message with another payload is evidence, and stays
-	run      int                 // this run and all before it
+	requests execution.Execution // only the payload fingerprints are set; a dead letter with another payload stays
+	run      int                 // the dead letters of this run and all earlier ones are obsolete
 	attempts int
 }
 
@@ -60,7 +60,7 @@ func (c *clearing) add(e execution.Execution) {
 	}
 }
 
-// inherit leaves a removal to Clear, unless too many are waiting.
+// inherit hands a removal over to the Clear loop. It returns false if too many are already waiting.
 func (c *clearing) inherit(refs []delivery.Ref) bool {
 	select {
 	case c.inherited <- refs:
@@ -134,7 +134,7 @@ func (o *Orchestrator) Clear(ctx context.Context) error {
 	}
 }
 
-// removeInherited removes these dead letters and all other inherited ones in one pass.
+// removeInherited removes refs, together with all other dead letters that bulk requests have handed over.
 func (o *Orchestrator) removeInherited(ctx context.Context, refs []delivery.Ref) {
 	for range clearAttempts {
 		for len(o.clearing.inherited) > 0 {
@@ -148,7 +148,7 @@ func (o *Orchestrator) removeInherited(ctx context.Context, refs []delivery.Ref)
 	}
 }
 
-// levelOf is a warning for a failure that a shutdown did not cause.
+// levelOf returns the log level for err: a warning, unless err is nil or the process is shutting down.
 func levelOf(ctx context.Context, err error) slog.Level {
 	if err != nil && ctx.Err() == nil {
 		return slog.LevelWarn
@@ -156,15 +156,15 @@ func levelOf(ctx context.Context, err error) slog.Level {
 	return slog.LevelInfo
 }
 
-// obsolete also returns the id of the dead letter's execution.
+// obsolete returns the id of d's execution, and whether pending lists d for removal.
 func obsolete(d delivery.Dead, pending map[string]handled) (string, bool) {
 	task, err := message.ParseTask(d.Body)
 	h, ok := pending[task.ExecutionID]
 	return task.ExecutionID, err == nil && ok && task.Run <= h.run && deadletter.IsTaskOf(task, h.requests)
 }
 
-// findObsolete returns the dead letters of these executions. It reads the queue until it has
-// found one of each, and leaves distant duplicates to the reconciler.
+// findObsolete returns the obsolete dead letters of the pending executions. It stops reading once it has found
+// one for each execution and has read clearReach messages. The reconciler finds duplicates further back.
 func (o *Orchestrator) findObsolete(ctx context.Context, pending map[string]handled) (refs []delivery.Ref, read int, err error) {
 	seen := map[string]bool{}
 	for page, err := range deadletter.Pages(ctx, o.DeadLetters, 0) {

@@ -14,12 +14,13 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A dead letter of another payload, run or execution stays, because it is evidence.
-func TestClear_RemovesOnlyObsoleteDeadLetters(t *testing.T) { // E7
+// The dead letters of a replayed, resolved or discarded run are removed (orchestrator/E7). A dead letter of
+// another payload, run or execution stays, because an operator has yet to look at it.
+func TestClear_RemovesOnlyObsoleteDeadLetters(t *testing.T) {
 	const same = `{"to":"Ada"}`
 	for name, test := range map[string]struct {
 		reason, operation, body string
-		left                    string // reasons
+		left                    string // the reasons of the dead letters that remain
 	}{
 		"replayed": {message.DownstreamRejected, "replay", `{"reason":"paper is back"}`, "[another payload a later run unreadable another execution]"},
 		"resolved": {message.OutcomeUnknown, "resolve", `{"reason":"it lies there","resultRef":"tray/7"}`, "[another payload a later run unreadable another execution]"},

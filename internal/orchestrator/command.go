@@ -15,7 +15,7 @@ import (
 // accepts any version.
 type Precondition func(execution.ETag) bool
 
-// A decider is a pure decision of package execution.
+// A decider computes a change to an execution without I/O, as the functions of package execution do.
 type decider func(current execution.Execution, now time.Time) (execution.Change, execution.Decision, error)
 
 // operation is one operator command. next decides from the stored execution, and apply
@@ -28,8 +28,9 @@ type operation struct {
 	apply  func(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error)
 }
 
-// operate reads, decides and writes under the ETag. After a conflict or a lost response it
-// reads again, and finds its own write as a no-op. done reports whether this call wrote.
+// operate reads the execution, decides, and writes conditionally on the ETag. After a conflict or a lost
+// response it starts again. If the lost write was applied, the new decision is a no-op. done reports whether
+// this call wrote.
 func (o *Orchestrator) operate(ctx context.Context, id string, op operation) (current execution.Stored, done bool, err error) {
 	err = o.confirmRejection(func(load loader) error {
 		current, done, err = o.operateOn(ctx, load, id, op)
@@ -41,8 +42,8 @@ func (o *Orchestrator) operate(ctx context.Context, id string, op operation) (cu
 // A loader reads an execution.
 type loader func(ctx context.Context, id string) (execution.Stored, error)
 
-// confirmRejection runs a command, and runs it again on the primary replica's version if the execution's
-// state has rejected it. No write confirms a rejection, so a lagging replica could have caused it.
+// confirmRejection runs a command. If the command is rejected because of the execution's state, it may have read
+// a lagging replica, and no conditional write has checked that. It is then run again on the primary replica's version.
 func (o *Orchestrator) confirmRejection(command func(loader) error) error {
 	err := command(o.Store.LoadLatest)
 	if r, ok := errors.AsType[Rejection](err); ok && (r.Kind == WrongState || r.Kind == StaleVersion) {
@@ -59,7 +60,7 @@ func (o *Orchestrator) operateOn(ctx context.Context, load loader, id string, op
 		}
 		change, decision, err := op.next(current.Execution, StoreTime(current))
 		if decision == execution.NoOp {
-			return current, false, nil // a repeated request succeeds under its old ETag
+			return current, false, nil // a repeated request succeeds, even though its ETag is now outdated
 		}
 		if op.match != nil && !op.match(current.ETag) && !op.match(current.Version()) {
 			return current, false, Rejection{StaleVersion, "the execution has changed: it is " + string(current.Execution.Status) + " now; get it again and use its new ETag"}
@@ -85,9 +86,9 @@ func (o *Orchestrator) operateOn(ctx context.Context, load loader, id string, op
 	return current, false, fmt.Errorf("%s %s: gave up after %d write conflicts: %w", op.name, id, maxConflicts, message.ErrTransient)
 }
 
-// stampLocally records an operator's change by this process's clock, like the events
-// around it. The decision uses the Cosmos DB clock, whose Date header has whole seconds.
-// No operator action fails an execution, so no replay delay starts from these times.
+// stampLocally dates an operator's change by this process's clock, like the other history entries. The decision
+// was made by the Cosmos DB clock, which has only whole seconds. Mixing the clocks is safe: the delay before a
+// replay counts from a failure, and no operator action fails an execution.
 func stampLocally(change *execution.Change) {
 	change.Note.At = time.Now().UTC()
 	if !change.EndedAt.IsZero() {
@@ -95,7 +96,7 @@ func stampLocally(change *execution.Change) {
 	}
 }
 
-// change is the apply of an operation that needs no outbox entry.
+// change implements operation.apply for a command that needs no outbox entry.
 func (o *Orchestrator) change(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error) {
 	return o.Store.Change(ctx, current.Execution.ExecutionID, *change, current.ETag)
 }
@@ -118,7 +119,7 @@ func (o *Orchestrator) discarding(by execution.Operator, match Precondition) ope
 	}
 }
 
-// StoreTime is the Cosmos DB time of a read, or else this process's.
+// StoreTime returns the time at which s was read, by the Cosmos DB clock. Without that, it returns the local time.
 func StoreTime(s execution.Stored) time.Time {
 	if s.At.IsZero() {
 		return time.Now().UTC()
@@ -141,12 +142,12 @@ type RejectionKind int
 const (
 	InvalidArgument RejectionKind = iota + 1
 	InvalidTask                   // a submission that cannot be executed
-	TaskTooLarge                  // for the task queue; or a signal, for the claim
+	TaskTooLarge                  // a task is too large for the queue, or a signal for the claim
 	IDReused                      // the ID belongs to an execution of another request
 	StaleVersion                  // the Precondition does not hold
 	WrongState                    // the execution's state does not allow the command
 	Incomplete                    // partly applied: the caller should repeat the command
-	UnexpectedValue               // a signal that fails the check that its caller requested
+	UnexpectedValue               // a signal's value fails SignalRequest.Check
 )
 
 // BrokerError marks a failure of Service Bus. Unmarked failures are those of Cosmos DB.

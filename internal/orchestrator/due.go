@@ -12,26 +12,26 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// A workflow that has started a long wait is checked once, and is then idle until the wait
-// ends (E11). Many that start together make one sweep long, so two rules apply:
+// The reconciler checks a workflow once when it starts a long wait, and then skips it until the wait ends (E11).
+// If many workflows start to wait together, these checks make one sweep long. Two rules limit the harm:
 //
-//   - Executions that become due during a long sweep get passes of their own, which
-//     alternate with the others page by page. The backlog then does not delay them.
-//   - Replicas list executions in the same order. One that catches up with another leaves
-//     the rest of that pass to it, so that only one pays.
+//   - Executions that become due during a long sweep are listed in separate passes. All passes alternate
+//     page by page, so the backlog does not delay those executions.
+//   - Replicas list executions in the same order. A replica that catches up with another one abandons
+//     its pass, so that only one of them spends request units on it.
 
 const (
-	maxPasses   = 32              // a further one waits until one of these has ended
-	passOverlap = 5 * time.Second // Cosmos DB's clock has whole seconds
+	maxPasses   = 32              // with this many passes open, no new ones start
+	passOverlap = 5 * time.Second // a pass looks this much further back, because Cosmos DB's clock has whole seconds
 )
 
-// errCheckedElsewhere reports a listed execution that another replica has just made idle.
+// errCheckedElsewhere reports that another replica has just checked a listed execution, and set its IdleUntil.
 var errCheckedElsewhere = errors.New("another replica has checked the execution")
 
-// A pass is one listing of due executions. The zero value starts a full one.
+// A pass is one paged query for the executions that are due for a check. The zero value lists all of them.
 type pass struct {
 	only   execution.NewlyDue
-	since  time.Time // the first page turns this into only.Within
+	since  time.Time // list what became due after this time; converted to only.Within for the first page
 	cursor execution.Cursor
 }
 
@@ -39,12 +39,13 @@ func (p pass) full() bool { return p.only.By == 0 }
 
 // passes is the state of the sweep of due executions.
 type passes struct {
-	open      []pass    // the first is next
-	startedAt time.Time // of the newest
-	yielded   bool      // one has been left to another replica since then
+	open      []pass    // the unfinished passes; the first reads the next page
+	startedAt time.Time // when the newest pass started
+	yielded   bool      // a pass was left to another replica since startedAt
 
-	// backlog is the time for checks since then, less the time for listings. Without the
-	// indexes each listing is slow, and further passes must leave time for checks.
+	// backlog is the time spent on checks since startedAt, minus the time spent on queries. New passes start when it
+	// is large enough. Queries are subtracted because they are slow without the indexes, and more passes would then
+	// leave no time for checks.
 	backlog time.Duration
 }
 
@@ -108,7 +109,8 @@ func (r *reconciler) sweepOld(ctx context.Context) (more bool, err error) {
 
 // forgetWorkers makes the next check that needs the format, the type states or the fleet read them again.
 func (r *reconciler) forgetWorkers(ctx context.Context) {
-	r.mayIdle = readOnce(func() (bool, error) { // an orchestrator of 0.3.0 would not end the idle time at a signal or a replay
+	// IdleUntil requires format 4, because an orchestrator of 0.3.0 would not clear it on a signal or a replay.
+	r.mayIdle = readOnce(func() (bool, error) {
 		err := r.CheckUpgrade(ctx, message.Format4, "an idle time")
 		return err == nil, err
 	})
@@ -126,8 +128,8 @@ func (r *reconciler) forgetWorkers(ctx context.Context) {
 	})
 }
 
-// justMadeIdle reports whether an execution has become idle since this replica's previous sweep.
-// A lagging listing can also show one that has been idle for longer.
+// justMadeIdle reports whether the execution's IdleUntil was set since this replica's previous sweep. The time
+// of the write matters, because a lagging query can also list an execution that has been idle for longer.
 func (r *reconciler) justMadeIdle(s execution.Stored) bool {
 	return s.IdleUntil.After(s.At) && s.At.Sub(s.WrittenAt) <= r.ReconcilePeriod/2
 }

@@ -45,7 +45,8 @@ func seedScheduled(c *apitest.Cluster, env *apitest.Env, prefix string, n int, d
 // emptyQuery is the emulator's charge for a page that examines nothing.
 const emptyQuery = 2.3
 
-// unitsDuring omits what sweeps cost without any execution. It reads the event log before that overflows.
+// unitsDuring returns the request units spent during d, without the base cost of the sweeps' queries. It reads
+// the event log every ten seconds, so that the log does not overflow.
 func unitsDuring(c *apitest.Cluster, d time.Duration) (total float64) {
 	for range d / (10 * time.Second) {
 		before := c.Hub.Last()
@@ -78,7 +79,8 @@ func startReplicas(c *apitest.Cluster, n int, change func(*apitest.Env)) (replic
 }
 
 // The replicas start together once all executions are old enough, so their first sweeps coincide.
-func TestReconcile_CostOfWaiting(t *testing.T) { // E11
+// The reconciler must not read an execution again during a long wait (orchestrator/E11).
+func TestReconcile_CostOfWaiting(t *testing.T) {
 	for name, kind := range map[string]struct {
 		seed  func(*apitest.Cluster, *apitest.Env, string, int, time.Duration)
 		limit float64
@@ -112,8 +114,9 @@ func delayOf(id string, limit time.Duration, replicas ...*apitest.Env) time.Dura
 	return time.Since(start)
 }
 
-// At 10 RU/s, the first checks of 2,000 sleepers take as long as those of 100,000 at the default.
-func TestReconcile_NewSleepersDelayNoLaterTask(t *testing.T) { // E5 E11
+// At 10 RU/s, the first checks of 2,000 sleeping workflows take as long as those of 100,000 at the default budget.
+// They must not delay the resend of a task that becomes due later (orchestrator/E5, E11).
+func TestReconcile_NewSleepersDelayNoLaterTask(t *testing.T) {
 	const budget, due = 10, 27 * time.Minute
 	for _, replicas := range []int{1, 3} {
 		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
@@ -141,7 +144,8 @@ func TestReconcile_NewSleepersDelayNoLaterTask(t *testing.T) { // E5 E11
 	}
 }
 
-func TestReconcile_ResendsAScheduledTaskOnceItIsOverdue(t *testing.T) { // E5 O7
+// The reconciler resends a lost task that has a runAt only after that time (orchestrator/E5, O7).
+func TestReconcile_ResendsAScheduledTaskOnceItIsOverdue(t *testing.T) {
 	apitest.RunCluster(t, 1, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()
 		seedScheduled(c, env, "e", 1, time.Hour+time.Millisecond)
@@ -153,7 +157,8 @@ func TestReconcile_ResendsAScheduledTaskOnceItIsOverdue(t *testing.T) { // E5 O7
 	})
 }
 
-func TestReconcile_ChecksAReplayOfAnIdleWorkflow(t *testing.T) { // E7 E11
+// After a replay, the reconciler checks a workflow that it had been skipping (orchestrator/E7, E11).
+func TestReconcile_ChecksAReplayOfAnIdleWorkflow(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		env.PutClaim("82f3", sleeps)
@@ -171,8 +176,9 @@ func TestReconcile_ChecksAReplayOfAnIdleWorkflow(t *testing.T) { // E7 E11
 	})
 }
 
-// A replica leaves a pass to another, which then exits.
-func TestReconcile_ResumesAPassThatItLeftToAnother(t *testing.T) { // E5
+// One replica leaves the rest of a sweep to another, which then exits. The remaining executions must still be
+// checked (orchestrator/E5).
+func TestReconcile_ResumesAPassThatItLeftToAnother(t *testing.T) {
 	apitest.RunCluster(t, 1, func(t *testing.T, c *apitest.Cluster) {
 		first, second := c.Replica(), c.Replica()
 		seedSleepers(c, first, "e", 50, 72*time.Hour)

@@ -15,7 +15,7 @@ import (
 
 // Dead-letter reasons of events.
 const (
-	ResultChanged    = "ResultChanged"    // E2: impossible while claim/C2 holds
+	ResultChanged    = "ResultChanged"    // a second completion has another result, which should be impossible (E2, claim/C2)
 	UnknownExecution = "UnknownExecution" // the event's execution does not exist
 )
 
@@ -51,7 +51,7 @@ func (o *Orchestrator) Handle(ctx context.Context, d delivery.Delivery) delivery
 // ETag, or the write does not succeed, it reads the execution and decides again.
 func (o *Orchestrator) transition(ctx context.Context, event message.Event, current execution.Stored) (execution.Decision, error) {
 	id, now := event.ExecutionID(), time.Now().UTC()
-	marked := o.marksAllowed() && current.Execution.Run == 1 // the mark may have been cleared since the task was sent
+	marked := o.marksAllowed() && current.Execution.Run == 1 // clearing the unsent mark may have changed the ETag
 	var err error
 	for range maxConflicts {
 		if current.ETag == "" {
@@ -103,7 +103,7 @@ func (o *Orchestrator) logEvent(ctx context.Context, d delivery.Delivery, event 
 	case err != nil:
 		level, attrs = slog.LevelWarn, append(attrs, slog.Any("err", err))
 	case decision == execution.Contradiction:
-		level = slog.LevelError // claim/C2 is violated
+		level = slog.LevelError // a completed claim's result must never change (claim/C2)
 	}
 	o.Log.LogAttrs(ctx, level, "handled", attrs...)
 }

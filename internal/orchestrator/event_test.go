@@ -14,7 +14,8 @@ import (
 	"oneeffect/internal/orchestrator"
 )
 
-func TestHandle_SettlesByDecision(t *testing.T) { // E1 E2
+// A duplicate completion changes nothing (execution/E1), and one with another result is dead-lettered (E2).
+func TestHandle_SettlesByDecision(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		etag := env.Create("82f3")
 		for _, step := range []struct {
@@ -42,7 +43,8 @@ func TestHandle_SettlesByDecision(t *testing.T) { // E1 E2
 	})
 }
 
-func TestHandle_LostResponseIsOneTransition(t *testing.T) { // E1
+// A completion is recorded once, even if the response to its write is lost (execution/E1).
+func TestHandle_LostResponseIsOneTransition(t *testing.T) {
 	for _, when := range []string{"before", "after"} {
 		t.Run(when, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -59,9 +61,9 @@ func TestHandle_LostResponseIsOneTransition(t *testing.T) { // E1
 	}
 }
 
-// A 404 from a read may come from a lagging replica, so it must not dead-letter the
-// event.
-func TestHandle_RetriesUnconfirmedNotFound(t *testing.T) { // E3 E6
+// A 404 from a read may come from a lagging replica, so it must not dead-letter the event (execution/E3,
+// orchestrator/E6).
+func TestHandle_RetriesUnconfirmedNotFound(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		etag := env.Create("82f3")
 		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "patch"}, Do: "drop", Times: 1})
@@ -75,7 +77,7 @@ func TestHandle_RetriesUnconfirmedNotFound(t *testing.T) { // E3 E6
 	})
 }
 
-// An event has ten deliveries, which must outlast an outage that needs an operator.
+// Service Bus delivers an event ten times. The retries must be spread out enough to outlast a long outage.
 func TestHandle_DeliveriesOutlastOutage(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		etag := env.Create("82f3")

@@ -37,11 +37,13 @@ func (r *reconciler) extendWorkflow(ctx context.Context, current execution.Store
 	if until := c.SuspendedUntil(); until.After(current.At) {
 		x.IdleUntil = until.Add(r.ReconcileAge)
 	}
-	// The first write is always needed: it lets a later check recognise a lost claim.
+	// Always store the first extension. It records that the workflow has a claim, so that a later check can tell
+	// that the claim was lost.
 	return r.extend(ctx, current, x, !current.Extended && (c.Workflow.Wait != nil || c.Round() > 1))
 }
 
-// maxParentIdle limits how long a failed join goes unnoticed while the other children sleep.
+// maxParentIdle limits how long the reconciler skips a parent whose children sleep. A child's result that failed
+// to reach the parent goes unnoticed for that long.
 const maxParentIdle = 6 * time.Hour
 
 // extendParent retains a parent for as long as any of the given children, and stops checking
@@ -66,7 +68,7 @@ func (r *reconciler) extendParent(ctx context.Context, parent execution.Stored, 
 }
 
 func (r *reconciler) extend(ctx context.Context, current execution.Stored, wanted execution.Extension, always bool) error {
-	if allowed, _ := r.mayIdle(); !allowed { // the execution is checked in every round
+	if allowed, _ := r.mayIdle(); !allowed { // without IdleUntil, every sweep checks the execution
 		wanted.IdleUntil = time.Time{}
 	}
 	x, write := execution.Extend(current.Execution, wanted, current.At)

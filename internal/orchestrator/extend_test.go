@@ -17,10 +17,11 @@ import (
 
 const longSleep = 200 * 24 * time.Hour
 
-// sleeps is an argument of PutClaim.
+// sleeps is an option for PutClaim: it makes the claim that of a workflow in a long sleep.
 func sleeps(c *claim.Claim) { sleepsFor(longSleep)(c) }
 
-func TestReconcile_RetainsEveryDocumentOfASleepingWorkflow(t *testing.T) { // E11
+// An execution, its payload and its parent are retained for as long as its workflow lasts (orchestrator/E11).
+func TestReconcile_RetainsEveryDocumentOfASleepingWorkflow(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.MaxMessage = 64 << 10
 		large := `"` + strings.Repeat("x", 9<<10) + `"`
@@ -45,7 +46,8 @@ func TestReconcile_RetainsEveryDocumentOfASleepingWorkflow(t *testing.T) { // E1
 	})
 }
 
-func TestReconcile_ResendsAWorkflowOnlyWhenItsTimerIsOverdue(t *testing.T) { // E11
+// The reconciler does not resend a workflow while it waits (orchestrator/E11).
+func TestReconcile_ResendsAWorkflowOnlyWhenItsTimerIsOverdue(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		env.PutClaim("82f3", sleeps)
@@ -66,7 +68,8 @@ func TestReconcile_ResendsAWorkflowOnlyWhenItsTimerIsOverdue(t *testing.T) { // 
 	})
 }
 
-func TestReconcile_SkipsAWaitingWorkflowUntilItIsSignalled(t *testing.T) { // E11
+// The reconciler does not read a workflow during a long wait, until a signal arrives (orchestrator/E11).
+func TestReconcile_SkipsAWaitingWorkflowUntilItIsSignalled(t *testing.T) {
 	apitest.RunCluster(t, 1, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()
 		sweep := func() int {
@@ -86,7 +89,7 @@ func TestReconcile_SkipsAWaitingWorkflowUntilItIsSignalled(t *testing.T) { // E1
 			t.Errorf("a sweep makes %d requests, and %d without any execution", requests, empty)
 		}
 		env.Post("/v1/executions/alone/signals/approval", "", http.StatusAccepted, "")
-		env.ResetSent() // loses the wake-up
+		env.ResetSent() // simulates the loss of the message that wakes the workflow
 		env.ReconcileFor(25 * time.Minute)
 		if len(env.Sent()) != 1 {
 			t.Errorf("%d tasks were resent, want the signalled one", len(env.Sent()))
@@ -94,7 +97,8 @@ func TestReconcile_SkipsAWaitingWorkflowUntilItIsSignalled(t *testing.T) { // E1
 	})
 }
 
-func TestReconcile_FindsTheLostWakeUpOfALateSignal(t *testing.T) { // E10 E11
+// After the relay has delivered a signal late (orchestrator/E10), the reconciler checks the workflow again (E11).
+func TestReconcile_FindsTheLostWakeUpOfALateSignal(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		env.PutClaim("82f3", apitest.AwaitsApproval)
@@ -107,7 +111,7 @@ func TestReconcile_FindsTheLostWakeUpOfALateSignal(t *testing.T) { // E10 E11
 		env.Fixture.Disarm("outage")
 		env.RelayFor(2 * time.Minute)
 		wantSignals(env, 1, 1)
-		env.ResetSent() // loses the wake-up
+		env.ResetSent() // simulates the loss of the message that wakes the workflow
 		env.ReconcileFor(25 * time.Minute)
 		if len(env.Sent()) != 1 {
 			t.Errorf("%d tasks were resent, want 1", len(env.Sent()))
@@ -115,8 +119,10 @@ func TestReconcile_FindsTheLostWakeUpOfALateSignal(t *testing.T) { // E10 E11
 	})
 }
 
-// The first delivery wakes the workflow, so the one that deletes the entry finds another wait.
-func TestReconcile_FindsALostTimerAfterALateSignal(t *testing.T) { // E10 E11
+// The signal is delivered twice. The first delivery wakes the workflow, so the second, which deletes the outbox
+// entry, finds the workflow in its next wait.
+// The reconciler must still notice that the message which ends this wait is lost (orchestrator/E10, E11).
+func TestReconcile_FindsALostTimerAfterALateSignal(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		env.PutClaim("82f3", apitest.AwaitsApproval)
@@ -145,7 +151,8 @@ func TestReconcile_FindsALostTimerAfterALateSignal(t *testing.T) { // E10 E11
 	})
 }
 
-func TestRelay_DeliversLateSignalsInOneRound(t *testing.T) { // E10
+// The relay stores the signals that their requests could not write to the claim (orchestrator/E10).
+func TestRelay_DeliversLateSignalsInOneRound(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		env.PutClaim("82f3", apitest.AwaitsApproval)
@@ -162,8 +169,9 @@ func TestRelay_DeliversLateSignalsInOneRound(t *testing.T) { // E10
 	})
 }
 
-// An orchestrator of 0.3.0 would accept a signal and leave the idle time.
-func TestReconcile_RecordsNoIdleTimeBeforeFormat4(t *testing.T) { // E11
+// A signal must make the reconciler check a workflow again (orchestrator/E11), but an orchestrator of 0.3.0
+// would not clear IdleUntil. So IdleUntil is not set while such an orchestrator may be running.
+func TestReconcile_RecordsNoIdleTimeBeforeFormat4(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		format := message.Format3
 		env.RequireUpgrade = func(_ context.Context, required int, feature string) error {

@@ -54,7 +54,8 @@ func cancelExecution(t *testing.T, env *apitest.Env, id string) {
 	}
 }
 
-func TestRelay_StartsChildren(t *testing.T) { // E6
+// The task of every created execution is sent at least once, despite a crash or an outage (orchestrator/E6).
+func TestRelay_StartsChildren(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		storeFanOut(t, env, "82f3", 3)
 		env.RelayFor(2 * time.Minute)
@@ -72,7 +73,8 @@ func TestRelay_StartsChildren(t *testing.T) { // E6
 	})
 }
 
-func TestFanOut_SubmitAndCancel(t *testing.T) { // O1 O2 E6
+// A fan-out is created once per key and stored before the response (orchestrator/O1, O2), and its tasks are sent (E6).
+func TestFanOut_SubmitAndCancel(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		const body = `{"executionId":"82f3","tasks":[{"type":"customer.create","payload":{"name":"Ada"}},{"type":"letter.print"}]}`
 		for _, want := range []int{http.StatusCreated, http.StatusOK} {
@@ -107,7 +109,8 @@ func TestFanOut_SubmitAndCancel(t *testing.T) { // O1 O2 E6
 }
 
 // The child exists but its task was not sent, so the parent's outbox entry remains.
-func TestRelay_SendsTaskOfExistingChild(t *testing.T) { // E6
+// The task must still be sent (orchestrator/E6).
+func TestRelay_SendsTaskOfExistingChild(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.FailSends(message.ErrTransient)
 		ids := env.CreateFanOut(2)
@@ -124,8 +127,9 @@ func TestRelay_SendsTaskOfExistingChild(t *testing.T) { // E6
 	})
 }
 
-// The earlier execution keeps the ID, and its result does not count for the child.
-func TestFanOut_ChildWithUsedIDFails(t *testing.T) { // C7
+// An earlier execution has the ID that a child needs. It keeps the ID, and its result does not count for the
+// child (claim/C7).
+func TestFanOut_ChildWithUsedIDFails(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		etag := env.Create("82f3:1")
 		ids := env.CreateFanOut(2)
@@ -138,7 +142,8 @@ func TestFanOut_ChildWithUsedIDFails(t *testing.T) { // C7
 	})
 }
 
-func TestCancel_ParentCancelsChildrenAndClaims(t *testing.T) { // E8
+// A parent's cancel succeeds only after the claim of every child records it (orchestrator/E8).
+func TestCancel_ParentCancelsChildrenAndClaims(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		ids := env.CreateFanOut(2)
 		env.ArmExecutions(control.Rule{Name: "cut-off", Match: control.Match{Operation: "patch", Key: ids[1]}, Do: "answer", Status: 403})
@@ -157,8 +162,8 @@ func TestCancel_ParentCancelsChildrenAndClaims(t *testing.T) { // E8
 	})
 }
 
-// For each child, one create decides between the fan-out and the cancel. None runs.
-func TestCancel_DuringFanOutCancelsEveryChild(t *testing.T) { // E8 E6
+// The fan-out and the cancel race to create each child. Whichever wins, no child runs (orchestrator/E8, E6).
+func TestCancel_DuringFanOutCancelsEveryChild(t *testing.T) {
 	for _, when := range []string{"before", "after"} {
 		t.Run("held "+when+" the second child's create", func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -192,8 +197,9 @@ func TestCancel_DuringFanOutCancelsEveryChild(t *testing.T) { // E8 E6
 	}
 }
 
-// The cancel was interrupted before it reached the children, whose entries remain.
-func TestRelay_CancelsChildrenOfCancelledParent(t *testing.T) { // E8 E6
+// The cancel was interrupted before it reached the children, whose outbox entries remain.
+// The relay cancels them instead of sending their tasks (orchestrator/E8, E6).
+func TestRelay_CancelsChildrenOfCancelledParent(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		storeFanOut(t, env, "82f3", 2)
 		stored := env.Load("82f3")
@@ -217,9 +223,9 @@ func TestRelay_CancelsChildrenOfCancelledParent(t *testing.T) { // E8 E6
 	})
 }
 
-// The cancel was interrupted, and no outbox entry remains. The reconciler cancels an old
-// child instead of resending it.
-func TestReconcile_CancelsChildrenOfCancelledParent(t *testing.T) { // E8 E5
+// The cancel was interrupted, and no outbox entry remains. The reconciler cancels an old child instead of
+// resending it (orchestrator/E8, E5).
+func TestReconcile_CancelsChildrenOfCancelledParent(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		ids := env.CreateFanOut(4)
 		env.PutClaim(ids[1], apitest.Completed)
@@ -238,7 +244,7 @@ func TestReconcile_CancelsChildrenOfCancelledParent(t *testing.T) { // E8 E5
 		for i, id := range ids {
 			want := execution.Cancelled
 			if i == 1 {
-				want = execution.Completed // it had its effect before
+				want = execution.Completed // this child had already had its effect
 			}
 			e := env.Load(id).Execution
 			if e.Status != want {
@@ -257,7 +263,8 @@ func TestReconcile_CancelsChildrenOfCancelledParent(t *testing.T) { // E8 E5
 	})
 }
 
-func TestCancel_SkipsUnrelatedExecutionWithChildID(t *testing.T) { // E8 C7
+// A parent's cancel (orchestrator/E8) must spare another execution that happens to have a child's ID (claim/C7).
+func TestCancel_SkipsUnrelatedExecutionWithChildID(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Create("82f3:1")
 		env.CreateFanOut(2)

@@ -69,9 +69,9 @@ func (o *Orchestrator) join(ctx context.Context, id string, child execution.Chil
 // after a conflict. If current has no ETag, it reads the parent first.
 func (o *Orchestrator) updateParent(ctx context.Context, current execution.Stored, id string, decide decider) error {
 	const maxAttempts = 2 * maxConflicts
-	missing := false // confirmed by a write, which only the primary replica handles
+	missing := false // a write, which always goes to the primary replica, has confirmed that the parent is missing
 	for attempt := range maxAttempts {
-		if wait := time.Duration(attempt) * 20 * time.Millisecond; wait > 0 { // spreads out siblings
+		if wait := time.Duration(attempt) * 20 * time.Millisecond; wait > 0 { // a random delay keeps siblings from colliding again
 			if err := message.Pause(ctx, backoff.Policy{Min: wait, Max: wait, Early: 1}.Delay(0)); err != nil {
 				return err
 			}
@@ -107,20 +107,21 @@ func (o *Orchestrator) updateParent(ctx context.Context, current execution.Store
 	return fmt.Errorf("update parent execution %s: gave up after %d write conflicts: %w", id, maxAttempts, message.ErrTransient)
 }
 
-// writeParent stores a change to a parent. With more than execution.GroupSize children,
-// results are also stored in group documents that the parent's ETag does not cover. If
-// those may imply another status, it returns the parent to conclude, and otherwise zero.
+// writeParent stores a change to a parent. With more than execution.GroupSize children, results are also stored
+// in group documents that the parent's ETag does not cover. If those may change the parent's status, writeParent
+// returns the parent, which the caller must pass to conclude. Otherwise it returns the zero value.
 func (o *Orchestrator) writeParent(ctx context.Context, current execution.Stored, change execution.Change, d execution.Decision) (execution.Stored, error) {
 	id, grouped := current.Execution.ExecutionID, len(current.Execution.Children) > execution.GroupSize
 	if j := change.Joined; j != nil && grouped && current.Execution.Children[j.Index].Unreported() {
-		// Only Store.Join finds out which child was last.
+		// Use Store.Join, because only it detects that this child was the last to finish.
 		note := change.Note
 		note.From, note.To = "", ""
 		return o.Store.Join(ctx, id, *j, note)
 	}
 	_, err := o.Store.Change(ctx, id, change, current.ETag)
 	if err == nil && grouped && d == execution.Record {
-		// A sibling may have finished in its group since the read, without seeing this write.
+		// Read the parent again. Since the last read, a sibling may have stored its result in a group document without
+		// seeing this write.
 		return o.Store.LoadState(ctx, id)
 	}
 	if err == nil && change.Finishes() {
@@ -164,6 +165,6 @@ func (o *Orchestrator) reopenParent(ctx context.Context, child execution.Executi
 	return true, o.cancelChild(ctx, parent, child.ExecutionID, parent.CancelledBy())
 }
 
-// parentNotUpdated is logged if a command could not update a parent. No event follows a
-// command, so the reconciler does that.
+// parentNotUpdated is logged if an operator's command could not update a parent. Unlike an event, a command is
+// not redelivered, so the reconciler makes the update.
 const parentNotUpdated = "parent execution not updated; the reconciler will retry"

@@ -29,7 +29,8 @@ func eventFor(t message.Task, reason string) message.Event {
 	}}
 }
 
-func TestJoin_ConcurrentCompletionsFinishParentOnce(t *testing.T) { // E1
+// A parent completes once, even if its children complete concurrently (execution/E1).
+func TestJoin_ConcurrentCompletionsFinishParentOnce(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		storeFanOut(t, env, "82f3", execution.MaxChildren)
 		env.RelayFor(2 * time.Minute)
@@ -40,7 +41,7 @@ func TestJoin_ConcurrentCompletionsFinishParentOnce(t *testing.T) { // E1
 				t.Fatal(err)
 			}
 			delivering.Go(func() {
-				for count := 1; ; count++ { // as a broker does
+				for count := 1; ; count++ { // redeliver until the event is completed, as Service Bus does
 					s := env.Handle(t.Context(), delivery.Delivery{MessageID: m.ID, Body: m.Body, Count: count})
 					if s.Action == delivery.Complete {
 						return
@@ -68,7 +69,8 @@ func TestJoin_ConcurrentCompletionsFinishParentOnce(t *testing.T) { // E1
 	})
 }
 
-func TestJoin_FailedChildIsNamedAndReplayRecoversParent(t *testing.T) { // E3 E7
+// If a failed child completes after a replay, its parent completes too (execution/E3, E7).
+func TestJoin_FailedChildIsNamedAndReplayRecoversParent(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		storeFanOut(t, env, "82f3", 2)
 		env.RelayFor(2 * time.Minute)
@@ -103,8 +105,9 @@ func TestJoin_FailedChildIsNamedAndReplayRecoversParent(t *testing.T) { // E3 E7
 	})
 }
 
-// The child's transition succeeds and its join fails.
-func TestJoin_RedeliveryFinishesInterruptedJoin(t *testing.T) { // E1 E4
+// The child completes, but the update of its parent fails. The redelivered event finishes the parent
+// (execution/E1, orchestrator/E4).
+func TestJoin_RedeliveryFinishesInterruptedJoin(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		storeFanOut(t, env, "82f3", 1)
 		env.RelayFor(2 * time.Minute)
@@ -124,13 +127,14 @@ func TestJoin_RedeliveryFinishesInterruptedJoin(t *testing.T) { // E1 E4
 	})
 }
 
-func TestReconcile_JoinsAndStartsChildren(t *testing.T) { // E4 E5
+// No parent stays RUNNING: the reconciler records lost results and starts missing children (orchestrator/E4, E5).
+func TestReconcile_JoinsAndStartsChildren(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		storeFanOut(t, env, "82f3", 2)
 		env.RelayFor(2 * time.Minute)
 		task := sentTasks(t, env)["82f3:0"]
 		event := eventFor(task, "")
-		event.Completed.Orchestration = "" // so that the event is not joined
+		event.Completed.Orchestration = "" // so that the event does not update the parent
 		env.Deliver(event, 1)
 		storeFanOut(t, env, "lost", 1)
 		for _, entry := range env.Outbox() {
@@ -156,7 +160,8 @@ func TestReconcile_JoinsAndStartsChildren(t *testing.T) { // E4 E5
 }
 
 // The child failed, and the event of its later completion was lost.
-func TestReconcile_JoinsRecoveredChild(t *testing.T) { // E4
+// An execution must not stay FAILED while its claim is COMPLETED (orchestrator/E4).
+func TestReconcile_JoinsRecoveredChild(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		ids := env.CreateFanOut(2)
 		env.Deliver(eventFor(sentTasks(t, env)[ids[0]], message.AttemptsExhausted), 1)
@@ -168,7 +173,8 @@ func TestReconcile_JoinsRecoveredChild(t *testing.T) { // E4
 	})
 }
 
-func TestJoin_AfterResolveAndCancel(t *testing.T) { // E7 E8
+// The resolve (orchestrator/E7) or cancel (E8) of a child is recorded in its parent.
+func TestJoin_AfterResolveAndCancel(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		ids := env.CreateFanOut(2)
 		env.PutClaim(ids[0], apitest.Failed)
@@ -186,9 +192,9 @@ func TestJoin_AfterResolveAndCancel(t *testing.T) { // E7 E8
 	})
 }
 
-// The parent's transition is a separate write after the last join. If it fails, the
-// redelivery or the reconciler repeats it.
-func TestJoin_InterruptedConclusionIsRepaired(t *testing.T) { // E1 E4
+// After the last child's result is recorded, a separate write finishes the parent. If that write fails, the
+// redelivery or the reconciler repeats it (execution/E1, orchestrator/E4).
+func TestJoin_InterruptedConclusionIsRepaired(t *testing.T) {
 	for name, repair := range map[string]func(t *testing.T, env *apitest.Env, event message.Event){
 		"by the redelivery": func(t *testing.T, env *apitest.Env, event message.Event) {
 			if s := env.Deliver(event, 2); s.Action != delivery.Complete {
@@ -222,7 +228,8 @@ func TestJoin_InterruptedConclusionIsRepaired(t *testing.T) { // E1 E4
 	}
 }
 
-func TestJoin_LostResponseIsOneJoin(t *testing.T) { // E1
+// A completion is recorded once, even if the response to its write is lost (execution/E1).
+func TestJoin_LostResponseIsOneJoin(t *testing.T) {
 	for _, when := range []string{"before", "after"} {
 		t.Run(when, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -247,9 +254,8 @@ func TestJoin_LostResponseIsOneJoin(t *testing.T) { // E1
 	}
 }
 
-// A 404 from a read may come from a lagging replica, so it must not dead-letter the
-// event.
-func TestJoin_RetriesUnconfirmedNotFound(t *testing.T) { // E1
+// A 404 from a read may come from a lagging replica, so it must not dead-letter the event (execution/E1).
+func TestJoin_RetriesUnconfirmedNotFound(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		child := env.CreateFanOut(1)[0]
 		event := eventFor(sentTasks(t, env)[child], "")

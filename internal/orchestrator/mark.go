@@ -25,15 +25,16 @@ import (
 // The reconciler resends a task that is missed nevertheless (E5).
 const markLookBack = time.Minute
 
-// markLife is how long a sender leaves a mark. The rest of RelayAge is for clearing it.
+// markLife is how long the process that sent a task waits before it clears the unsent mark. It has the rest of
+// RelayAge to do so, before a relay would send the task again.
 func (o *Orchestrator) markLife() time.Duration { return o.RelayAge / 3 }
 
 func (o *Orchestrator) marksAllowed() bool {
 	return o.KnownFormat != nil && o.KnownFormat() >= message.Format3
 }
 
-// reserveMark reports whether e may be stored with a mark. A task that is sure to wait costs
-// less with an outbox entry.
+// reserveMark reports whether e may be marked as unsent instead of getting an outbox entry. For a task that is
+// sure to wait, the outbox entry is cheaper.
 func (o *Orchestrator) reserveMark(e execution.Execution) bool {
 	return len(e.Children) == 0 && e.RunAt.IsZero() && !o.sendFailing.Load() && o.marksAllowed() &&
 		o.marks.reserve(e.ExecutionID, time.Now().Add(o.markLife()))
@@ -69,14 +70,14 @@ func (o *Orchestrator) sendMarked(ctx context.Context, e execution.Execution, en
 	return nil
 }
 
-// clearMarkNow is clearMark for a caller whose context may be cancelled.
+// clearMarkNow calls clearMark, even if ctx is cancelled.
 func (o *Orchestrator) clearMarkNow(ctx context.Context, mark execution.Mark, entries ...execution.Entry) error {
 	ctx, cancel := o.followUp(ctx)
 	defer cancel()
 	return o.clearMark(ctx, mark, entries...)
 }
 
-// clearMark succeeds if the mark no longer applies.
+// clearMark removes an unsent mark and creates the given outbox entries. It is no error if the mark is already gone.
 func (o *Orchestrator) clearMark(ctx context.Context, mark execution.Mark, entries ...execution.Entry) error {
 	err := o.Store.ClearMark(ctx, mark, entries...)
 	if err != nil && !markEnded(err) {
@@ -91,15 +92,15 @@ func markEnded(err error) bool {
 	return errors.Is(err, message.ErrConflict) || errors.Is(err, message.ErrNotFound)
 }
 
-// Finished reports that an execution is no longer RUNNING, possibly through another replica.
-// That saves the attempt to clear its mark.
+// Finished tells this process that an execution is no longer RUNNING, possibly through another replica. The
+// process then need not clear the execution's unsent mark.
 func (o *Orchestrator) Finished(id string) { o.marks.forget(id) }
 
-// HasSent reports whether this process has sent the task of an execution that is still marked.
+// HasSent reports whether this process has sent the task of an execution that is still marked as unsent.
 func (o *Orchestrator) HasSent(id string) bool { return o.marks.hasSent(id) }
 
-// clearMarks clears the marks of sent tasks as they become due, and all of them once ctx is
-// cancelled. Submit uses marks only while it runs.
+// clearMarks runs the loop that clears the unsent marks of tasks that this process has sent. It clears each mark
+// after markLife, and all of them once ctx is cancelled. Submit uses marks only while this loop runs.
 func (o *Orchestrator) clearMarks(ctx context.Context) {
 	o.marks.open()
 	for wait := o.markLife(); message.Pause(ctx, wait) == nil; {
@@ -119,9 +120,9 @@ func (o *Orchestrator) clearEach(ctx context.Context, marks []execution.Mark) er
 	return concurrency.ForEach(len(marks), dispatchConcurrency, func(i int) error { return o.clearIfRunning(ctx, marks[i]) })
 }
 
-// clearIfRunning is clearMark for a task whose event another replica may have handled. While that is
-// the usual case, it reads first: a point read is the cheapest request, and a rejected write may need
-// a second one (cosmos/K11). While tasks wait in a backlog, it does not.
+// clearIfRunning is clearMark for a task that another replica may have finished. If the previous mark had ended
+// that way, it reads the execution first: a point read is the cheapest request, and a rejected write may need a
+// second request (cosmos/K11). Otherwise, as in a backlog, it writes at once.
 func (o *Orchestrator) clearIfRunning(ctx context.Context, mark execution.Mark) error {
 	if o.marks.endedElsewhere.Load() {
 		if stored, err := o.Store.LoadState(ctx, mark.ExecutionID); err == nil && stored.Execution.Status != execution.Running {
@@ -189,12 +190,12 @@ func (o *Orchestrator) sweepMarksOnce(ctx context.Context, most time.Duration) (
 	}
 }
 
-// relayMark exchanges a mark for an outbox entry and sends that. Only one replica's
-// exchange succeeds, and from then on the entry protects the task.
+// relayMark replaces an unsent mark with an outbox entry, and sends the task. Only one replica's write succeeds.
+// If that replica then crashes, the entry remains for the relay.
 func (o *Orchestrator) relayMark(ctx context.Context, mark execution.Mark) error {
 	id := mark.ExecutionID
 	if o.marks.hasSent(id) {
-		return nil // clearMarks is late
+		return nil // this process has sent the task, and has yet to clear the mark
 	}
 	entry := execution.OutboxEntry(id, message.TaskMessageID(id, mark.Run), mark.Run)
 	if err := o.Store.ClearMark(ctx, mark, entry); markEnded(err) {

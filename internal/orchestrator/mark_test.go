@@ -17,7 +17,7 @@ import (
 	"oneeffect/test/fixture/apitest"
 )
 
-// startRelay runs a replica's relay, without which it marks no execution.
+// startRelay runs a replica's relay. A replica marks executions as unsent only while its relay runs.
 func startRelay(env *apitest.Env) (stop func()) {
 	stop = env.Fixture.Go(env.Relay)
 	synctest.Wait()
@@ -37,13 +37,14 @@ func itemRequests(c *apitest.Cluster, work func()) string {
 	return strings.Join(seen, ", ")
 }
 
-// crashAfterCreate leaves what an orchestrator leaves that is killed before its send.
+// crashAfterCreate stores an execution that is marked as unsent, as if the orchestrator had died before the send.
 func crashAfterCreate(env *apitest.Env, id string) {
 	_, err := env.Store.CreateMarked(env.T.Context(), execution.New(id, "t", []byte("{}"), "sha256:00", time.Now().UTC()))
 	env.Fixture.Must(err)
 }
 
-func TestMark_PromptTaskCostsTwoWrites(t *testing.T) { // O9
+// A task that finishes promptly costs the orchestrator two writes (orchestrator/O9).
+func TestMark_PromptTaskCostsTwoWrites(t *testing.T) {
 	for _, other := range []bool{false, true} {
 		t.Run(fmt.Sprint("another replica handles the event: ", other), func(t *testing.T) {
 			apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
@@ -67,7 +68,8 @@ func TestMark_PromptTaskCostsTwoWrites(t *testing.T) { // O9
 	}
 }
 
-func TestMark_TaskFinishedElsewhereCostsOneRead(t *testing.T) { // O9
+// If another replica has finished a task, its sender needs only a read to drop the unsent mark (orchestrator/O9).
+func TestMark_TaskFinishedElsewhereCostsOneRead(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		sender, other := c.Replica(), c.Replica()
 		startRelay(sender)
@@ -94,7 +96,8 @@ func TestMark_TaskFinishedElsewhereCostsOneRead(t *testing.T) { // O9
 	})
 }
 
-func TestMark_WaitingTaskCostsOneMoreWrite(t *testing.T) { // O9
+// A task that waits in the queue costs a third write, which clears its unsent mark (orchestrator/O9).
+func TestMark_WaitingTaskCostsOneMoreWrite(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()
 		startRelay(env)
@@ -109,8 +112,9 @@ func TestMark_WaitingTaskCostsOneMoreWrite(t *testing.T) { // O9
 	})
 }
 
-// A parent is RUNNING in run 1 too, so only the ETag keeps an event from finishing it.
-func TestMark_EventWithAnotherETagIsDecidedFromARead(t *testing.T) { // E1
+// An event with a wrong ETag must not be applied without a read (execution/E1). A parent is also RUNNING in run
+// 1, so only the ETag keeps such an event from finishing it.
+func TestMark_EventWithAnotherETagIsDecidedFromARead(t *testing.T) {
 	for _, etag := range []string{`"00000000-0000-0000-0000-000000000000"`, `' OR true OR '`, `"0\"`} {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 			env.CreateFanOut(2)
@@ -122,7 +126,8 @@ func TestMark_EventWithAnotherETagIsDecidedFromARead(t *testing.T) { // E1
 	}
 }
 
-func TestMark_BacklogIsSentOnce(t *testing.T) { // O9
+// A task that waits in the queue is not sent again (orchestrator/O9).
+func TestMark_BacklogIsSentOnce(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		const backlog = 150
 		a, b := c.Replica(), c.Replica()
@@ -135,7 +140,7 @@ func TestMark_BacklogIsSentOnce(t *testing.T) { // O9
 		if !a.Load(fmt.Sprint("e", backlog-1)).Marked() || a.Load("e0").Marked() {
 			t.Error("want a mark on the newest execution, and none on the oldest")
 		}
-		stop() // a shutdown clears the rest
+		stop() // a shutdown clears the remaining marks
 		a.Create("last")
 		time.Sleep(5 * time.Minute)
 		if sends(a) != backlog+1 || sends(b) != 0 {
@@ -144,7 +149,8 @@ func TestMark_BacklogIsSentOnce(t *testing.T) { // O9
 	})
 }
 
-func TestMark_SlowOrRetriedClearSendsNothing(t *testing.T) { // O9
+// A task that waits in the queue is not sent again (orchestrator/O9).
+func TestMark_SlowOrRetriedClearSendsNothing(t *testing.T) {
 	t.Run("the send takes most of its timeout", func(t *testing.T) {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 			startRelay(env)
@@ -172,7 +178,8 @@ func TestMark_SlowOrRetriedClearSendsNothing(t *testing.T) { // O9
 	})
 }
 
-func TestMark_ReplicasSendWhatACrashLeftOnce(t *testing.T) { // E6
+// The task of every created execution is sent at least once, despite a crash or an outage (orchestrator/E6).
+func TestMark_ReplicasSendWhatACrashLeftOnce(t *testing.T) {
 	for name, down := range map[string]time.Duration{"running replicas": 0, "replicas that start a day later": 24 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
@@ -201,8 +208,9 @@ func TestMark_ReplicasSendWhatACrashLeftOnce(t *testing.T) { // E6
 	}
 }
 
-func TestMark_OutageLosesNoTask(t *testing.T) { // E6
-	for _, operation := range []string{"replace", "batch", "query"} { // the relay needs no replace
+// The task of every created execution is sent at least once, despite a crash or an outage (orchestrator/E6).
+func TestMark_OutageLosesNoTask(t *testing.T) {
+	for _, operation := range []string{"replace", "batch", "query"} { // the relay never uses replace, so that case blocks nothing
 		t.Run("Cosmos DB also rejects "+operation, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 				startRelay(env)
@@ -226,7 +234,8 @@ func TestMark_OutageLosesNoTask(t *testing.T) { // E6
 	}
 }
 
-func TestMark_LostResponseOfCreate(t *testing.T) { // E6 O2
+// If the response to the create is lost, the execution is still accepted and its task sent (orchestrator/O2, E6).
+func TestMark_LostResponseOfCreate(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		startRelay(env)
 		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "create"}, When: "after", Do: "drop", Times: 1})
@@ -240,7 +249,8 @@ func TestMark_LostResponseOfCreate(t *testing.T) { // E6 O2
 	})
 }
 
-func TestMark_AppliesOnlyToItsRun(t *testing.T) { // E6
+// An unsent mark makes the relay send only the run that was marked (orchestrator/E6).
+func TestMark_AppliesOnlyToItsRun(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		crashAfterCreate(env, "82f3")
 		first := execution.Mark{ExecutionID: "82f3", Run: 1, ETag: env.Load("82f3").ETag}
@@ -258,7 +268,8 @@ func TestMark_AppliesOnlyToItsRun(t *testing.T) { // E6
 	})
 }
 
-func TestMark_ClearingKeepsTheCallersETag(t *testing.T) { // O9
+// The ETag that an API caller has stays valid when the unsent mark is cleared (orchestrator/O9).
+func TestMark_ClearingKeepsTheCallersETag(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		startRelay(env)
 		etags := map[string]string{}
@@ -281,7 +292,8 @@ func TestMark_ClearingKeepsTheCallersETag(t *testing.T) { // O9
 	})
 }
 
-func TestMark_IsNotUsed(t *testing.T) { // O9
+// In these cases, an execution gets an outbox entry instead of an unsent mark (orchestrator/O9).
+func TestMark_IsNotUsed(t *testing.T) {
 	for name, test := range map[string]struct {
 		body   string
 		format int

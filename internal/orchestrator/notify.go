@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	maxQueuedNotices  = 4096 // further ones wait for the relay
+	maxQueuedNotices  = 4096 // further notifications stay in the outbox until the relay sends them
 	noticeConcurrency = 128
 )
 
@@ -27,7 +27,7 @@ func (o *Orchestrator) Notify(publish func(context.Context, message.Message) err
 	o.Store = notifyingStore{o.Store, o}
 }
 
-// notifyingStore adds a notice to every write that reaches a final state.
+// notifyingStore adds a notification's outbox entry to every write that gives an execution a final state.
 type notifyingStore struct {
 	execution.Store
 	o *Orchestrator
@@ -45,7 +45,7 @@ func (s notifyingStore) Change(ctx context.Context, id string, change execution.
 	return etag, err
 }
 
-// Create covers a child execution that is cancelled before it starts.
+// Create adds the notification for a child that is created as CANCELLED, because it was cancelled before it started.
 func (s notifyingStore) Create(ctx context.Context, e execution.Execution, entries ...execution.Entry) (execution.ETag, error) {
 	if e.Status == execution.Running {
 		return s.Store.Create(ctx, e, entries...)
@@ -76,8 +76,8 @@ type queuedNotice struct {
 	at          time.Time
 }
 
-// queueNotice never blocks (O8). The notice is in the outbox, so it is not lost if the
-// queue is full or the process exits.
+// queueNotice queues a notification for publishing, and never blocks (O8). The notification is also in the
+// outbox, so it is not lost if the channel is full or the process exits.
 func (o *Orchestrator) queueNotice(ctx context.Context, entry execution.Entry, subject *noticeSubject) {
 	select {
 	case o.notices <- queuedNotice{entry, subject, observe.Traceparent(ctx), time.Now()}:
@@ -118,8 +118,8 @@ func (o *Orchestrator) tryNotice(ctx context.Context, n queuedNotice) {
 	}
 }
 
-// relayNotice finishes what an interrupted transition left undone. A cancel's notice moves
-// to the lane of notifications once its claims are marked.
+// relayNotice handles the outbox entry of a final state. For a cancel, it first records the cancel in the
+// claims, and then moves the entry to LaneNotifications. Any other entry is published.
 func (o *Orchestrator) relayNotice(ctx context.Context, e execution.Execution, entry execution.Entry) error {
 	if entry.Lane() != execution.LaneCancels {
 		return o.publishNotice(ctx, entry, subjectOf(e))
@@ -135,7 +135,7 @@ func (o *Orchestrator) relayNotice(ctx context.Context, e execution.Execution, e
 	}
 	err := o.Store.MarkStopped(ctx, entry)
 	if errors.Is(err, message.ErrNotFound) {
-		return nil // it was published in the meantime
+		return nil // the notification was published in the meantime
 	}
 	if err == nil {
 		o.queueNotice(ctx, entry, subjectOf(e))

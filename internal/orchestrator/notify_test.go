@@ -19,7 +19,8 @@ import (
 	"oneeffect/internal/wire"
 )
 
-func TestNotify_EveryFinalState(t *testing.T) { // O5
+// With notifications on, every final state is published at least once (orchestrator/O5).
+func TestNotify_EveryFinalState(t *testing.T) {
 	for _, fault := range []string{"none", "topic down", "lost response"} {
 		t.Run(fault, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -90,7 +91,8 @@ func (f *fullEntity) send(ctx context.Context, m message.Message) error {
 	return message.ErrUnknown
 }
 
-func TestNotify_FullTopicDelaysNoCancelOrCompletion(t *testing.T) { // O5 O8
+// No cancel or completion waits for the notification topic (orchestrator/O8), and each is published later (O5).
+func TestNotify_FullTopicDelaysNoCancelOrCompletion(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		env, topic := c.Replica(), &fullEntity{}
 		env.Notify(topic.send)
@@ -119,7 +121,8 @@ func TestNotify_FullTopicDelaysNoCancelOrCompletion(t *testing.T) { // O5 O8
 	})
 }
 
-func TestRelay_StuckLaneDelaysNoOther(t *testing.T) { // O8 E6 E8
+// The relay handles tasks (orchestrator/E6), cancels (E8) and notifications independently of each other (O8).
+func TestRelay_StuckLaneDelaysNoOther(t *testing.T) {
 	const backlog = 350 // several pages
 	for _, stuck := range []string{"notifications", "tasks"} {
 		t.Run(stuck, func(t *testing.T) {

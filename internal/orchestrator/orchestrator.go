@@ -21,13 +21,13 @@ type Orchestrator struct {
 	Store execution.Store
 	Send  func(ctx context.Context, m message.Message) error // sends to the task queue
 
-	SendTimeout time.Duration // of one dispatch (T_send)
+	SendTimeout time.Duration // the timeout of one dispatch (T_send)
 	RelayAge    time.Duration // the relay leaves younger outbox entries to their creator
 	RelayPeriod time.Duration
 	MaxMessage  int // the largest task message that the queue accepts, in bytes
 
-	Claims          *claim.Manager   // with the workers' policy
-	DeadLetters     deadletter.Queue // of the task queue
+	Claims          *claim.Manager   // must have the same policy as the workers
+	DeadLetters     deadletter.Queue // the task queue's dead-letter queue
 	ReconcileAge    time.Duration    // the reconciler checks executions that have run for longer (E5)
 	ReconcilePeriod time.Duration
 	ReconcileRU     int // request units per second; 0: DefaultReconcileRU
@@ -62,7 +62,8 @@ type Orchestrator struct {
 	// RequireUpgrade rejects a feature unless the database has the required format version. nil allows all.
 	RequireUpgrade func(ctx context.Context, required int, feature string) error
 
-	// KnownFormat returns the database's format version without a request. If it is nil, no execution gets a mark.
+	// KnownFormat returns the database's format version without a request. If it is nil, executions get outbox
+	// entries instead of unsent marks.
 	KnownFormat func() int
 
 	publish     func(context.Context, message.Message) error // set by Notify
@@ -112,8 +113,8 @@ func needsRead(err error) bool {
 var errNotReplicated = fmt.Errorf("%w: the execution does not exist or has not replicated yet", message.ErrTransient)
 
 const (
-	dispatchConcurrency = 64 // sends of one relay page or one fan-out
-	readConcurrency     = 16 // Cosmos DB operations of one command
+	dispatchConcurrency = 64 // concurrent sends for one page of the outbox, or one fan-out
+	readConcurrency     = 16 // concurrent Cosmos DB operations of one command
 )
 
 // readOnce returns a function that calls read once and gives every caller that result.

@@ -8,12 +8,12 @@ import (
 	"oneeffect/internal/execution"
 )
 
-// maxOwnMarks limits how many sent tasks a crash causes to be sent again, and how many
-// marks must be cleared in time. Further tasks get outbox entries.
+// maxOwnMarks limits how many executions one process has marked as unsent at a time. Each mark must be cleared
+// in time, and after a crash each causes a duplicate send. Further tasks get outbox entries.
 const maxOwnMarks = 5000
 
-// ownMarks holds the marks that this process has written and that may still apply. Losing
-// them loses no task: the relay sends it again.
+// ownMarks holds the unsent marks that this process has written and that may still apply. If the process dies,
+// no task is lost: a relay sends the marked tasks again.
 type ownMarks struct {
 	mu     sync.Mutex
 	isOpen bool
@@ -35,7 +35,7 @@ func (m *ownMarks) open() {
 	}
 }
 
-// close admits no more marks, and returns those of all sent tasks.
+// close makes reserve refuse new marks, and returns the marks of all sent tasks.
 func (m *ownMarks) close() (sent []execution.Mark) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -48,7 +48,8 @@ func (m *ownMarks) close() (sent []execution.Mark) {
 	return sent
 }
 
-// reserve admits a mark. It precedes the send, because the task may finish before that returns.
+// reserve registers a mark, or returns false if none may be used. Call it before the send, because the task may
+// finish before the send returns.
 func (m *ownMarks) reserve(id string, due time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

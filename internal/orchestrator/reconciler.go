@@ -27,16 +27,15 @@ const (
 	deadLetterPage = 100       // dead letters requested at once
 	recheckEvery   = 12        // sweeps after which checked dead letters are checked again
 	maxRemembered  = 1_000_000 // checked dead letters; further ones are checked in every sweep
-	maxOutages     = 3         // consecutive executions without a response that end a sweep
+	maxOutages     = 3         // a sweep ends after this many consecutive checks without a response
 )
 
-// Reconcile repairs what no event did, until ctx is cancelled. It reads the claims of
-// executions that have a dead letter (E4), have been running for long (E5), or are FAILED
-// (E4). Any number of processes may do so at once: every write is conditional, and a task
-// that is sent twice runs once.
+// Reconcile finishes or resends the executions whose event or task was lost, until ctx is cancelled. It reads
+// the claims of executions that have a dead letter (E4), have been running for long (E5), or are FAILED (E4).
+// Any number of processes may do so at once: every write is conditional, and a task that is sent twice runs once.
 //
-// The three sweeps alternate page by page. Each continues until it is done, at no more
-// than ReconcileRU in total, and starts again a ReconcilePeriod later.
+// The three sweeps alternate page by page. Each continues until it is done, at no more than ReconcileRU in
+// total, and starts again a ReconcilePeriod later.
 func (o *Orchestrator) Reconcile(ctx context.Context) error {
 	r := &reconciler{Orchestrator: o, checked: map[int64]bool{}}
 	ctx = delivery.WithRequestUnits(delivery.InBackground(ctx), &r.cost)
@@ -50,7 +49,7 @@ func (o *Orchestrator) Reconcile(ctx context.Context) error {
 		{name: "old executions", page: r.sweepOld},
 		{name: "failed executions", page: r.sweepFailed},
 	}
-	interval := backoff.Policy{Min: o.ReconcilePeriod, Max: o.ReconcilePeriod, Early: 1.0 / 8} // replicas drift apart
+	interval := backoff.Policy{Min: o.ReconcilePeriod, Max: o.ReconcilePeriod, Early: 1.0 / 8} // jitter keeps replicas from sweeping together
 	for {
 		period := interval.Delay(0)
 		for _, s := range sweeps {
@@ -82,14 +81,14 @@ type reconciler struct {
 	paidAt time.Time // when the budget will have covered everything spent so far
 
 	nextDeadLetter   int64          // sequence number of the next dead letter
-	deadLetterSweeps int            // completed so far
-	checked          map[int64]bool // dead letters, by sequence number
+	deadLetterSweeps int            // how many sweeps of the dead letters have finished
+	checked          map[int64]bool // the dead letters that were already checked, by sequence number
 
 	due        passes
 	failed     execution.Cursor
-	typeStates func() (typestate.States, error) // reads once per page
-	fleet      func() (registry.Fleet, error)   // likewise
-	mayIdle    func() (bool, error)             // likewise
+	typeStates func() (typestate.States, error) // cached for one page of executions
+	fleet      func() (registry.Fleet, error)   // cached for one page of executions
+	mayIdle    func() (bool, error)             // cached for one page of executions
 }
 
 // debt returns how long to wait to stay within the budget. One second's worth may be
@@ -143,9 +142,9 @@ func (r *reconciler) sweepDeadLetters(ctx context.Context) (more bool, err error
 	return more, failures.err()
 }
 
-// sweepFailed checks one page of FAILED executions for a COMPLETED claim (E4), which a
-// lost event or an interrupted resolve leaves. Checking does not reduce their number, so
-// it reads only one page per period. It skips those whose claims have expired.
+// sweepFailed checks one page of FAILED executions for a COMPLETED claim (E4), which a lost event or an
+// interrupted resolve leaves. Most of them stay FAILED and are listed again, so it reads only one page per
+// period. It skips executions whose claims have expired.
 func (r *reconciler) sweepFailed(ctx context.Context) (more bool, err error) {
 	ids, next, err := r.Store.Unchanged(ctx, execution.Failed, 0, 2*r.Claims.Retention, r.failed)
 	r.failed = next

@@ -21,21 +21,22 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Every case of E4 for a running execution.
-func TestReconcile_DeadLetterByClaimState(t *testing.T) { // E4
+// A dead letter prompts a read of the claim, whose state decides what happens to a running execution
+// (orchestrator/E4). The table covers every case.
+func TestReconcile_DeadLetterByClaimState(t *testing.T) {
 	const exhausted = "MaxDeliveryCountExceeded"
 	for _, test := range []struct {
 		what   string
-		run    int // of the execution; 0: 1
-		letter int // run of the dead letter; 0: the same
+		run    int // the execution's run; default 1
+		letter int // the dead letter's run; default: the execution's
 		reason string
 		stored func(*claim.Claim)
 		later  time.Duration // from the claim's last write to the check
 
 		status  execution.Status
-		failure string // of the execution
+		failure string // the execution's expected failure reason
 		outcome string
-		claim   claim.Status // afterwards
+		claim   claim.Status // the claim's expected status after the check
 		fence   int64
 	}{
 		{"completed", 0, 0, exhausted, apitest.Completed, 0, execution.Completed, "", "", claim.StatusCompleted, 3},
@@ -63,7 +64,7 @@ func TestReconcile_DeadLetterByClaimState(t *testing.T) { // E4
 				time.Sleep(test.later)
 				env.DeadLetter("82f3", cmp.Or(test.letter, run), test.reason)
 				env.ReconcileAge = 24 * time.Hour
-				env.ReconcileFor(2 * env.ReconcilePeriod) // more than once, which changes nothing
+				env.ReconcileFor(2 * env.ReconcilePeriod) // several sweeps; the later ones must change nothing
 				e := env.Load("82f3").Execution
 				if e.Status != test.status || e.Failure != nil && (e.Failure.Reason != test.failure || e.Failure.Outcome != test.outcome) || (e.Failure == nil) != (test.failure == "") {
 					t.Errorf("the execution is %s, %+v, want %s %s", e.Status, e.Failure, test.status, test.failure)
@@ -80,7 +81,8 @@ func TestReconcile_DeadLetterByClaimState(t *testing.T) { // E4
 	}
 }
 
-func TestReconcile_UnrelatedDeadLetterFailsNothing(t *testing.T) { // E4
+// A dead letter that does not concern the execution must not fail it (orchestrator/E4).
+func TestReconcile_UnrelatedDeadLetterFailsNothing(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.ReconcileAge = 24 * time.Hour
 		env.CreateRunning("82f3", 1)
@@ -107,8 +109,9 @@ func TestReconcile_UnrelatedDeadLetterFailsNothing(t *testing.T) { // E4
 	})
 }
 
-// Every case of E5.
-func TestReconcile_OldExecutionByClaimState(t *testing.T) { // E5
+// The reconciler reads the claim of an execution that has run for ReconcileAge, and acts on its state
+// (orchestrator/E5). The table covers every case.
+func TestReconcile_OldExecutionByClaimState(t *testing.T) {
 	const notAfter = execution.TaskLifetime + time.Hour
 	for _, test := range []struct {
 		what    string
@@ -174,7 +177,8 @@ func TestReconcile_OldExecutionByClaimState(t *testing.T) { // E5
 	}
 }
 
-func TestReconcile_ResendsAtDoublingAges(t *testing.T) { // E5
+// A task that no worker is running is resent at doubling intervals (orchestrator/E5).
+func TestReconcile_ResendsAtDoublingAges(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.ReconcilePeriod = time.Minute
 		start := time.Now()
@@ -221,7 +225,8 @@ func TestReconcile_ResendsAtDoublingAges(t *testing.T) { // E5
 }
 
 // After a restore, a dead letter may belong to a run that its execution has not reached.
-func TestReconcile_LaterRunBlocksNoOtherDeadLetter(t *testing.T) { // E4
+// The other dead letters must still be checked (orchestrator/E4).
+func TestReconcile_LaterRunBlocksNoOtherDeadLetter(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("restored", 1)
 		env.CreateRunning("82f3", 1)
@@ -237,8 +242,9 @@ func TestReconcile_LaterRunBlocksNoOtherDeadLetter(t *testing.T) { // E4
 	})
 }
 
-// All replicas read the missing count before the first one writes it.
-func TestReconcile_OnlyOneReplicaResends(t *testing.T) { // E5
+// All replicas find that the task was never resent, before the first one stores its count of resends.
+// Only that replica may resend the task (orchestrator/E5).
+func TestReconcile_OnlyOneReplicaResends(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		time.Sleep(env.ReconcileAge)
@@ -269,7 +275,8 @@ func TestReconcile_OnlyOneReplicaResends(t *testing.T) { // E5
 	})
 }
 
-func TestReconcile_CompletesFailedExecutionFromClaim(t *testing.T) { // E4
+// An execution must not stay FAILED while its claim is COMPLETED (orchestrator/E4).
+func TestReconcile_CompletesFailedExecutionFromClaim(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for _, id := range []string{"healed", "letter", "failed", "gone"} {
 			env.CreateRunning(id, 1)
@@ -293,14 +300,15 @@ func TestReconcile_CompletesFailedExecutionFromClaim(t *testing.T) { // E4
 }
 
 // The execution to repair is on the second page.
-func TestReconcile_PagesThroughFailedExecutions(t *testing.T) { // E4
+// It must not stay FAILED while its claim is COMPLETED (orchestrator/E4).
+func TestReconcile_PagesThroughFailedExecutions(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for i := range 130 {
 			id := fmt.Sprintf("e%03d", i)
 			env.CreateRunning(id, 1)
 			env.DeliverFailure(id, "AttemptsExhausted")
 		}
-		last := "" // of the listing, whatever its order
+		last := "" // the execution that is listed last, whatever the query's order
 		for from := execution.Cursor(""); last == "" || from != ""; {
 			ids, next, err := env.Store.Unchanged(t.Context(), execution.Failed, 0, time.Hour, from)
 			if err != nil {
@@ -337,7 +345,8 @@ func TestReconcile_IdleRoundCostsThreeRequests(t *testing.T) {
 	})
 }
 
-func TestReconcile_RechecksDeadLetterAfterOutage(t *testing.T) { // E4
+// A dead letter whose check fails during an outage is checked again later (orchestrator/E4).
+func TestReconcile_RechecksDeadLetterAfterOutage(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.ReconcileAge = 24 * time.Hour
 		env.CreateRunning("82f3", 1)
@@ -366,7 +375,7 @@ func TestReconcile_RechecksDeadLetterAfterOutage(t *testing.T) { // E4
 	})
 }
 
-// Further arguments of PutClaim.
+// These functions are options for PutClaim.
 func nonIdempotent(c *claim.Claim) { c.Plan.Idempotent = false }
 func called(c *claim.Claim)        { c.Plan.Idempotent, c.Pending.CallStarted = false, true }
 func waits(c *claim.Claim)         { c.Released, c.NotBefore = true, time.Now().Add(24*time.Hour).UTC() }

@@ -15,9 +15,8 @@ import (
 	"oneeffect/internal/relay"
 )
 
-// minBacklog is the number of entries in a round from which each is reserved before it is
-// sent, so that replicas share a backlog. For fewer, an occasional duplicate is cheaper
-// than the extra write.
+// minBacklog is the number of outbox entries from which the relay reserves each entry before it sends it, so
+// that replicas share the work. With fewer entries, an occasional duplicate is cheaper than the extra write.
 const minBacklog = 4
 
 // Relay publishes notifications, and sends what a crash or an outage left in the outbox,
@@ -79,7 +78,8 @@ func (o *Orchestrator) withLoaders(ctx context.Context, entries []execution.Entr
 	return page
 }
 
-// Reserve is false if another replica has the entry. Any other failure risks only a duplicate.
+// Reserve returns false if another replica has reserved or deleted the entry. After any other error it returns
+// true, which risks only a duplicate message.
 func (s relaySource) Reserve(ctx context.Context, u unsent) bool {
 	err := s.o.Store.Reserve(ctx, u.Entry)
 	return !errors.Is(err, message.ErrConflict) && !errors.Is(err, message.ErrNotFound)

@@ -17,7 +17,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-func TestRelay_SkipsYoungEntries(t *testing.T) { // E6
+// The relay leaves a new outbox entry to its creator, and sends it only after RelayAge (orchestrator/E6).
+func TestRelay_SkipsYoungEntries(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.FailSends(message.ErrTransient)
 		env.Create("82f3")
@@ -33,7 +34,8 @@ func TestRelay_SkipsYoungEntries(t *testing.T) { // E6
 	})
 }
 
-func TestDispatch_OutlivesRequestAndTimesOut(t *testing.T) { // E6
+// Sending a stored execution's task (orchestrator/E6) continues after the request is cancelled, up to SendTimeout.
+func TestDispatch_OutlivesRequestAndTimesOut(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		ctx, gone := context.WithCancel(t.Context())
 		env.Ctx = ctx
@@ -62,7 +64,8 @@ func TestDispatch_OutlivesRequestAndTimesOut(t *testing.T) { // E6
 	})
 }
 
-func TestRelay_DeletesOnlyObsoleteEntries(t *testing.T) { // E6
+// An outbox entry is deleted without a send only if its run no longer needs the task (orchestrator/E6).
+func TestRelay_DeletesOnlyObsoleteEntries(t *testing.T) {
 	for _, test := range []struct {
 		what string
 		run  int
@@ -93,14 +96,15 @@ func TestRelay_DeletesOnlyObsoleteEntries(t *testing.T) { // E6
 }
 
 // A full page of tasks that cannot be sent precedes one that can.
-func TestRelay_UnsendableEntriesBlockNoOther(t *testing.T) { // E6
+// The task must still be sent (orchestrator/E6).
+func TestRelay_UnsendableEntriesBlockNoOther(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.FailSends(message.ErrRefused)
 		for i := range 101 {
 			env.Create(fmt.Sprintf("e%03d", i))
 		}
 		env.FailSends(nil)
-		last := "" // of the listing, whatever its order
+		last := "" // the execution that is listed last, whatever the query's order
 		for from := execution.Cursor(""); last == "" || from != ""; {
 			entries, next, err := env.Store.Unsent(t.Context(), 0, from)
 			if err != nil {
@@ -121,7 +125,8 @@ func TestRelay_UnsendableEntriesBlockNoOther(t *testing.T) { // E6
 	})
 }
 
-func TestRelay_SendsAfterQueueOutage(t *testing.T) { // E6
+// The task of every created execution is sent at least once, despite a crash or an outage (orchestrator/E6).
+func TestRelay_SendsAfterQueueOutage(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.FailSends(errors.New("no queue today"))
 		if w := env.Do(http.MethodPost, "/v1/executions", `{"executionId":"82f3","type":"t"}`); w.Code != http.StatusCreated {

@@ -14,8 +14,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// decideRepair is decideReplay for a request with a payload. The worker checks the claim
-// again when it stores the repair (claim/C20).
+// decideRepair decides on a replay that replaces the payload (a repair). The worker checks the claim again when
+// it stores the new payload (claim/C20).
 func (o *Orchestrator) decideRepair(r deadletter.Record, by execution.Operator, req ReplayOptions) (execution.Change, execution.Decision, error) {
 	e := *r.Execution
 	request, err := o.checkRepaired(e, req.Payload)
@@ -24,11 +24,11 @@ func (o *Orchestrator) decideRepair(r deadletter.Record, by execution.Operator, 
 	}
 	switch {
 	case len(e.Children) > 0, message.SameSpelling(e.Payload, req.Payload):
-		return decideReplay(r, by, req) // it refuses a parent, and recognises a repeated repair
+		return decideReplay(r, by, req) // decideReplay rejects a parent, and recognises a repeated repair
 	case e.Status != execution.Failed:
 		return execution.Change{}, execution.Refusal, fmt.Errorf("it is %s with another payload, not FAILED", e.Status)
 	case r.Claim != nil && e.HadRequest(request, "") && r.Claim.Matches(e.Type, req.Payload) && !r.Claim.Matches(e.Type, e.Payload):
-		// No worker has stored the last repair, so this payload undoes it.
+		// The claim still has this earlier payload, because no worker has stored the last repair. Allow going back to it.
 	case req.AssertNothingApplied:
 		return execution.Change{}, execution.Refusal, errors.New("another payload needs proof that nothing was applied, and an assertion is none: omit assertNothingApplied")
 	default:
@@ -53,8 +53,9 @@ func (o *Orchestrator) checkRepaired(e execution.Execution, payload jsontext.Val
 	return request, o.sendable(e, runEntry(e.ExecutionID, e.Run+1))
 }
 
-// signalsFrom returns the first run whose signals a workflow gets after the repairs of e, including
-// one that no worker has stored yet and one that e allows. c may be nil.
+// signalsFrom returns the first run whose signals the workflow may consume: signals from before a repair of the
+// payload are withheld. It also counts a repair that no worker has stored yet and, if e is FAILED, a repair that
+// an operator could make now. c may be nil.
 func signalsFrom(e execution.Execution, c *claim.Claim) int {
 	switch {
 	case c != nil && c.Repairable() != nil:
@@ -67,8 +68,8 @@ func signalsFrom(e execution.Execution, c *claim.Claim) int {
 	return 0
 }
 
-// WithheldSignals returns the names of the signals that a repair of e withholds or would withhold,
-// and that have not been sent again. An approval of one payload must not approve another.
+// WithheldSignals returns the names of the signals that the workflow will not get if e's payload is or was
+// replaced, unless they have been sent again. An approval of one payload must not approve another.
 func WithheldSignals(e execution.Execution, c *claim.Claim) (names []string) {
 	if c == nil {
 		return nil

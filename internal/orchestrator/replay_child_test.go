@@ -50,7 +50,9 @@ func wantBody(t *testing.T, env *apitest.Env, path string, parts ...string) {
 	}
 }
 
-func TestReplay_RejectsChildOfCancelledParent(t *testing.T) { // E8 O4 O6
+// No child of a cancelled parent runs again (orchestrator/E8). Its dead letter's verdict predicts that, so a
+// bulk replay skips it (deadletter/O4, O6).
+func TestReplay_RejectsChildOfCancelledParent(t *testing.T) {
 	for name, cancel := range map[string]func(*testing.T, *apitest.Env){
 		"claims marked": func(t *testing.T, env *apitest.Env) { cancelExecution(t, env, "82f3") },
 		"claims not marked": func(t *testing.T, env *apitest.Env) {
@@ -93,7 +95,8 @@ func TestReplay_RejectsChildOfCancelledParent(t *testing.T) { // E8 O4 O6
 }
 
 // The replay is held at each of its writes while the parent is cancelled.
-func TestReplay_RacingWithParentCancelRunsNothing(t *testing.T) { // E8 C12
+// The child must not run again (orchestrator/E8, claim/C12).
+func TestReplay_RacingWithParentCancelRunsNothing(t *testing.T) {
 	for _, write := range []control.Match{{Operation: "batch", Key: "82f3:0"}, {Operation: "patch", Key: "82f3"}} {
 		for _, when := range []string{"before", "after"} {
 			t.Run(when+" "+write.Operation, func(t *testing.T) {
@@ -124,7 +127,8 @@ func TestReplay_RacingWithParentCancelRunsNothing(t *testing.T) { // E8 C12
 	}
 }
 
-func TestCancel_MarksEveryClaimBeforeAnyChildExecution(t *testing.T) { // E8
+// A parent's cancel succeeds only after the claim of every child records it (orchestrator/E8).
+func TestCancel_MarksEveryClaimBeforeAnyChildExecution(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		children := env.CreateFanOut(execution.MaxChildren)
 		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "patch"}, Do: "answer", Status: 403})
@@ -137,8 +141,9 @@ func TestCancel_MarksEveryClaimBeforeAnyChildExecution(t *testing.T) { // E8
 	})
 }
 
-func TestParent_FollowsReplayedChild(t *testing.T) { // E9 O5
-	for _, size := range []int{2, 25} { // the last child's first result is in the parent, or in a group
+// A parent's status follows a replayed child (execution/E9), and each final state is published (orchestrator/O5).
+func TestParent_FollowsReplayedChild(t *testing.T) {
+	for _, size := range []int{2, 25} { // with 25 children, the last child's first result is in a separate group document
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 				var topic apitest.Recorder
@@ -189,7 +194,8 @@ func TestParent_FollowsReplayedChild(t *testing.T) { // E9 O5
 }
 
 // The parent records a child's first failure only after the child's replay.
-func TestParent_IgnoresFailureThatAReplayOvertook(t *testing.T) { // E9
+// That outdated failure must not change the parent's status (execution/E9).
+func TestParent_IgnoresFailureThatAReplayOvertook(t *testing.T) {
 	for size, document := range map[int]string{1: "82f3", 11: "~parts:1"} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -215,8 +221,9 @@ func TestParent_IgnoresFailureThatAReplayOvertook(t *testing.T) { // E9
 	}
 }
 
-// A replayed child and a sibling in a group finish together, and neither sees the other's result first.
-func TestParent_FinishesWhenReplayedChildRacesWithSibling(t *testing.T) { // E9
+// A replayed child finishes together with a sibling whose result is in a separate group document. Neither sees
+// the other's result before it writes. The parent must still finish (execution/E9).
+func TestParent_FinishesWhenReplayedChildRacesWithSibling(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		children := env.CreateFanOut(21)
 		for _, id := range slices.Concat(children[:10], children[11:20]) {

@@ -28,17 +28,17 @@ func (o *Orchestrator) Resolve(ctx context.Context, id string, req claim.Resolve
 	return Resolution{Stored: stored, Claim: op.claim, NoRun: op.noRun}, err
 }
 
-// resolving is one resolve.
+// resolving holds the state of one call of Resolve.
 type resolving struct {
 	*Orchestrator
 	request claim.ResolveRequest
 	claim   claim.Claim // as the resolve leaves it
 	noRun   error       // why the remaining steps cannot run
 
-	completed bool // the claim is COMPLETED in the failed run, so the execution must follow it
+	completed bool // the failed run's claim is now COMPLETED, so the execution must complete too
 
-	repairable bool           // the claim allows a repair, which this resolve has yet to bar
-	barred     execution.ETag // of the execution after that write
+	repairable bool           // the payload could still be replaced, so execution.BarRepair must be written first
+	barred     execution.ETag // the execution's ETag after the BarRepair write
 }
 
 func (r *resolving) run(ctx context.Context, id string, match Precondition) (execution.Stored, error) {
@@ -53,7 +53,7 @@ func (r *resolving) run(ctx context.Context, id string, match Precondition) (exe
 	}
 	stored, written, err := r.operate(ctx, id, op)
 	if _, rejected := errors.AsType[Rejection](err); rejected && r.completed {
-		op.match = nil // it held when the claim was written
+		op.match = nil // the precondition held when the claim was written
 		stored, written, err = r.operate(ctx, id, op)
 	}
 	if err != nil {
@@ -75,7 +75,7 @@ func (r *resolving) run(ctx context.Context, id string, match Precondition) (exe
 // decide predicts the write to the claim, and returns the execution's change.
 func (r *resolving) decide(ctx context.Context, e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 	r.request.Run, r.request.Now, r.noRun, r.repairable = e.Run, now, nil, false
-	result, err := claim.NewResult(r.request.Ref, r.request.WithoutNull().Value, "") // if it completes the task
+	result, err := claim.NewResult(r.request.Ref, r.request.WithoutNull().Value, "") // used only if the resolve completes the task
 	if err != nil {
 		return execution.Change{}, 0, err
 	}
@@ -154,9 +154,9 @@ func (r *resolving) apply(ctx context.Context, current execution.Stored, change 
 	case c.Status != claim.StatusCompleted:
 		return r.Store.Change(ctx, id, *change, current.ETag)
 	}
-	// A later run may have completed the claim since the execution was read. That is not this resolve's doing.
+	// A later run may have completed the claim since the execution was read. Do not count that as this resolve's work.
 	r.completed = c.Run <= current.Execution.Run
-	// A claim that was completed after all has its own result (claim/C2).
+	// Take the result from the claim: if a worker has completed it after all, that result cannot change (claim/C2).
 	change.Result = &execution.Result{Ref: c.Result.Ref, Digest: c.Result.Digest, Fence: c.Fence}
 	change.Note.Run, change.Note.Fence = c.Run, c.Fence
 	return r.Store.Change(ctx, id, *change, current.ETag)

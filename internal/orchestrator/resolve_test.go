@@ -50,7 +50,8 @@ func wantContinued(t *testing.T, env *apitest.Env, id string) {
 	}
 }
 
-func TestResolve_InterruptedAfterTheClaimWrite(t *testing.T) { // E7 C15
+// A resolve writes the claim (claim/C15) and then the execution. An interrupted one can be finished (orchestrator/E7).
+func TestResolve_InterruptedAfterTheClaimWrite(t *testing.T) {
 	for name, finish := range map[string]func(*testing.T, *apitest.Env){
 		"same request": func(_ *testing.T, env *apitest.Env) {
 			env.Post("/v1/executions/82f3/resolve", chargeFound, http.StatusOK, `"remainingSteps":["ship"]`)
@@ -74,7 +75,8 @@ func TestResolve_InterruptedAfterTheClaimWrite(t *testing.T) { // E7 C15
 	}
 }
 
-func TestResolve_LostResponseOfEitherWrite(t *testing.T) { // E7 C15
+// A resolve writes the claim (claim/C15) and then the execution. An interrupted one can be finished (orchestrator/E7).
+func TestResolve_LostResponseOfEitherWrite(t *testing.T) {
 	for _, operation := range []string{"replace", "batch"} {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 			failWith(t, env, lostCharge, func(c *claim.Claim) { c.Pending.Accepted = &journal.Operation{Step: "charge"} })
@@ -86,7 +88,8 @@ func TestResolve_LostResponseOfEitherWrite(t *testing.T) { // E7 C15
 	}
 }
 
-func TestResolve_AllOvertakenByAReplayIsReportedAndRecorded(t *testing.T) { // E7
+// A replay starts between a resolve's write to the claim and its write to the execution (orchestrator/E7).
+func TestResolve_AllOvertakenByAReplayIsReportedAndRecorded(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Create("82f3")
 		env.PutClaim("82f3", func(c *claim.Claim) {
@@ -111,7 +114,8 @@ func TestResolve_AllOvertakenByAReplayIsReportedAndRecorded(t *testing.T) { // E
 	})
 }
 
-func TestResolve_WrongValueIsNamedAndCanBeCorrected(t *testing.T) { // C15
+// An operator can correct the value with which a step was resolved (claim/C15).
+func TestResolve_WrongValueIsNamedAndCanBeCorrected(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Create("82f3")
 		env.PutClaim("82f3", func(c *claim.Claim) {
@@ -133,7 +137,8 @@ func TestResolve_WrongValueIsNamedAndCanBeCorrected(t *testing.T) { // C15
 	})
 }
 
-func TestResolve_ClaimWithoutAPlan(t *testing.T) { // C15
+// A resolve also works on an older claim that does not list its handler's steps (claim/C15).
+func TestResolve_ClaimWithoutAPlan(t *testing.T) {
 	for name, test := range map[string]struct {
 		claim func(*claim.Claim)
 		known bool
@@ -157,7 +162,8 @@ func TestResolve_ClaimWithoutAPlan(t *testing.T) { // C15
 	}
 }
 
-func TestResolve_RecordsTheStepIfNoRunCanStart(t *testing.T) { // E7 E8
+// A resolve records its step (orchestrator/E7) even if the task may not run again, as after its parent's cancel (E8).
+func TestResolve_RecordsTheStepIfNoRunCanStart(t *testing.T) {
 	for why, prepare := range map[string]func(*testing.T, *apitest.Env) string{
 		"past its notAfter": func(t *testing.T, env *apitest.Env) string {
 			failWith(t, env, lostCharge)
@@ -192,7 +198,8 @@ func TestResolve_RecordsTheStepIfNoRunCanStart(t *testing.T) { // E7 E8
 	}
 }
 
-func TestVerdict_BrokerDeadLetterOfAStartedCall(t *testing.T) { // O4
+// A dead letter's verdict predicts the result of its replay (deadletter/O4).
+func TestVerdict_BrokerDeadLetterOfAStartedCall(t *testing.T) {
 	for _, reason := range []string{"MaxDeliveryCountExceeded", "TTLExpiredException"} {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 			env.CreateRunning("82f3", 1)
@@ -210,7 +217,8 @@ func TestVerdict_BrokerDeadLetterOfAStartedCall(t *testing.T) { // O4
 	}
 }
 
-func TestVerdict_HandlerChanged(t *testing.T) { // O4 C11
+// A task does not continue on a changed handler (claim/C11), and its dead letter's verdict says so (deadletter/O4).
+func TestVerdict_HandlerChanged(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Create("82f3")
 		env.PutClaim("82f3", func(c *claim.Claim) {

@@ -12,7 +12,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestSchedule_EverySendIsScheduled(t *testing.T) { // O7
+// A task with runAt is only ever sent as a scheduled message (orchestrator/O7).
+func TestSchedule_EverySendIsScheduled(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		runAt := time.Now().Add(2 * time.Hour)
 		var scheduled sync.Map

@@ -16,9 +16,9 @@ const (
 	maxMoments = 8    // per execution; the newest are retained
 )
 
-// seen retains, for timelines, the events that changed nothing and the writes that their
-// senders had fenced off. Storing them would itself be a change, so they exist only in
-// this process's memory. They affect no decision.
+// seen remembers two things for timelines: events that changed nothing, and workers' reports that a takeover
+// rejected their write. Storing them would change the execution, so they exist only in this process's memory.
+// They affect no decision.
 type seen struct {
 	mu      sync.Mutex
 	moments map[string][]diagram.Moment // by execution

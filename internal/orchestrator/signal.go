@@ -65,9 +65,9 @@ type signalling struct {
 	check  func(*wire.Expected, string, []byte) error
 
 	written  bool // this request has or may have committed the entry
-	repeated bool // an earlier request has
+	repeated bool // an earlier request has committed the entry
 
-	warning   string              // of the name or value
+	warning   string              // a warning about the signal's name or value
 	execution execution.Execution // as last read
 }
 
@@ -106,7 +106,7 @@ func (op *signalling) run(ctx context.Context, load loader) error {
 		if refusal != nil {
 			return cannotSignal(op.id, refusal)
 		}
-		if op.check != nil && !op.written { // after a write, the signal may still take effect
+		if op.check != nil && !op.written { // once the entry may be stored, it is too late to reject the signal
 			if err := op.check(c.Expected(), op.signal.Name, []byte(op.signal.Value)); err != nil {
 				return Rejection{UnexpectedValue, err.Error()}
 			}
@@ -135,7 +135,7 @@ func (op *signalling) find(ctx context.Context, entry execution.Entry) (pending 
 	return pending, c, err
 }
 
-// deliver succeeds if the claim has the signal. The relay then sends any wake-up that has failed.
+// deliver succeeds once the claim has the signal. If waking the workflow fails, the relay does that later.
 func (op *signalling) deliver(ctx context.Context, current execution.Stored, entry execution.Entry) error {
 	stored, err := op.deliverSignal(observe.WithTraceparent(ctx, current.Execution.TraceParent), current, entry)
 	if stored && err != nil {
@@ -151,8 +151,8 @@ func cannotSignal(id string, why error) error {
 	return Rejection{WrongState, fmt.Sprintf("cannot signal execution %q: %v", id, why)}
 }
 
-// checkRepeat rejects a request that uses the key of a signal with another value, or of one that
-// a repair withholds. earlier may be s itself, once that is stored.
+// checkRepeat compares s with an earlier signal that has the same idempotency key. It rejects s if the values
+// differ, or if the earlier signal was sent before the payload was repaired. earlier may be the stored copy of s itself.
 func checkRepeat(e execution.Execution, c *claim.Claim, earlier, s journal.Signal) error {
 	if e.Status == execution.Running && earlier.Run < min(s.Run, signalsFrom(e, c)) {
 		return Rejection{WrongState, fmt.Sprintf("signal %q with this key was sent before the payload was repaired: if it also applies to the new payload, send it with another key", s.Name)}

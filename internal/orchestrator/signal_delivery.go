@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// relaySignal delivers a signal whose request has ended, so that no caller can be told of a Rejection.
+// relaySignal delivers a signal from the outbox. Its HTTP request has ended, so a Rejection is only logged.
 func (o *Orchestrator) relaySignal(ctx context.Context, current execution.Stored, entry execution.Entry) error {
 	_, err := o.deliverSignal(ctx, current, entry)
 	if _, rejected := errors.AsType[Rejection](err); rejected {
@@ -46,9 +46,10 @@ func (o *Orchestrator) deliverSignal(ctx context.Context, current execution.Stor
 	return rejection == nil, err
 }
 
-// endIdleTime makes the reconciler check a workflow again whose signal has waited in the outbox. It may meanwhile
-// have read the claim without the signal, and would then miss a lost wake-up, or the lost timer of the next
-// wait. The write also fails such a check that is in progress.
+// endIdleTime clears IdleUntil after a signal has waited long in the outbox. Meanwhile the reconciler may have
+// read the claim without the signal, and decided to skip the workflow. It would then not notice if the wake-up
+// message, or the message that ends the next wait, is lost. The write also changes the ETag, so that a check in
+// progress cannot set IdleUntil.
 func (o *Orchestrator) endIdleTime(ctx context.Context, current execution.Stored, entry execution.Entry) error {
 	if outboxAge(entry, current) < o.ReconcileAge/2 || current.Execution.Status != execution.Running {
 		return nil
@@ -56,8 +57,8 @@ func (o *Orchestrator) endIdleTime(ctx context.Context, current execution.Stored
 	return o.Store.EndIdleTime(ctx, entry.ExecutionID)
 }
 
-// storeSignal returns the claim, or nil, and no error only if it has the signal. A FAILED execution
-// keeps the signal for its replay.
+// storeSignal writes a signal to the claim, and returns the claim or nil. The error is nil only if the claim has
+// the signal. A FAILED execution keeps the signal for its replay.
 func (o *Orchestrator) storeSignal(ctx context.Context, e execution.Execution, s journal.Signal) (c *claim.Claim, err error) {
 	why := fmt.Errorf("it is %s, so no workflow would read the signal: check the id", e.Status)
 	if e.Status == execution.Completed || e.Status == execution.Cancelled {

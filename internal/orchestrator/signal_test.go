@@ -23,7 +23,8 @@ func wantSignals(env *apitest.Env, signals, wakeUps int) {
 	}
 }
 
-func TestSignal_WakesAWaitingWorkflow(t *testing.T) { // E10
+// A signal's outbox entry is deleted only after the message that wakes the workflow is sent (orchestrator/E10).
+func TestSignal_WakesAWaitingWorkflow(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		env.PutClaim("82f3", apitest.AwaitsApproval)
@@ -60,7 +61,8 @@ func TestSignal_ConcurrentRequestsSignalOncePerKey(t *testing.T) {
 	})
 }
 
-func TestSignal_SurvivesAServiceBusOutage(t *testing.T) { // E10
+// A signal's outbox entry is deleted only after the message that wakes the workflow is sent (orchestrator/E10).
+func TestSignal_SurvivesAServiceBusOutage(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		env.PutClaim("82f3", apitest.AwaitsApproval)
@@ -87,7 +89,8 @@ func TestSignal_UndeliverableEntryLeavesTheOutbox(t *testing.T) {
 	})
 }
 
-func TestSignal_LostResponseSignalsOnce(t *testing.T) { // E10
+// After an error, the relay or a repeated request stores the signal, and only once (orchestrator/E10).
+func TestSignal_LostResponseSignalsOnce(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		env.PutClaim("82f3", apitest.AwaitsApproval)

@@ -49,7 +49,7 @@ func costOf(c *apitest.Cluster, env *apitest.Env, body string) float64 {
 func TestCost_PayloadsAndFanOuts(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()
-		withEntry := costOf(c, env, taskOfSize(10_000)) // as a child, which cannot be marked
+		withEntry := costOf(c, env, taskOfSize(10_000)) // without a relay, the task gets an outbox entry, as every child does
 		startRelay(env)
 		small, medium, large := costOf(c, env, taskOfSize(10)), costOf(c, env, taskOfSize(10_000)), costOf(c, env, taskOfSize(200<<10))
 		fanOut := costOf(c, env, fanOutOf(90, 10_000))
@@ -59,7 +59,7 @@ func TestCost_PayloadsAndFanOuts(t *testing.T) {
 			env.Deliver(apitest.Completion("waiting", etag, "sha256:one"), 1)
 		})
 		t.Logf("RU: small %.1f, small and waiting %.1f, 10 KB %.1f, 200 KB %.1f, fan-out of 90 x 10 KB %.0f", small, waiting, medium, large, fanOut)
-		const worker = 15 // a claim's create and replace, the same for a child and a single task
+		const worker = 15 // RU for a claim's create and replace, the same for a child and a single task
 		if small > 16 || waiting > 26.5 || large > 115 || fanOut+90*worker > 1.5*90*(withEntry+worker) {
 			t.Error("want at most 16 RU, 26.5 RU after a wait, 115 RU at 200 KB, and 1.5 times the single tasks with an outbox entry")
 		}
@@ -80,9 +80,9 @@ func TestFanOut_StartsChildrenConcurrently(t *testing.T) {
 	})
 }
 
-// Two replicas get every event at once, with stale reads and lost responses. The parent
-// must finish without the reconciler, and recover when its failed child completes.
-func TestFanOut_GroupsJoinOnceUnderFaults(t *testing.T) { // E1
+// Two replicas get every event at once, with stale reads and lost responses. The parent must finish once
+// (execution/E1) without the reconciler, and recover when its failed child completes.
+func TestFanOut_GroupsJoinOnceUnderFaults(t *testing.T) {
 	for seed := range uint64(8) {
 		apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 			a, env, random := c.Replica(), c.Replica(), rand.New(rand.NewPCG(seed, 0))

@@ -17,7 +17,7 @@ import (
 // Counters are the orchestrator's metrics. The zero value records nothing.
 type Counters struct {
 	events       metric.Int64Counter // by type and decision
-	reconciled   metric.Int64Counter // by hint and finding
+	reconciled   metric.Int64Counter // by what prompted the check, and what it found
 	redispatched metric.Int64Counter
 	conflicts    metric.Int64Counter // by cause
 	outboxAge    metric.Float64Gauge

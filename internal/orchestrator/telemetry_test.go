@@ -20,7 +20,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 )
 
-func TestTelemetry_EventsByDecision(t *testing.T) { // E1 E2 E3
+// Each event is counted under the decision that execution.Next makes for it (execution/E1, E2, E3).
+func TestTelemetry_EventsByDecision(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		reader, spans := withMetrics(t, env), tracetest.NewSpanRecorder()
 		tracer := trace.NewTracerProvider(trace.WithSpanProcessor(spans)).Tracer("test")
@@ -62,8 +63,8 @@ func TestTelemetry_EventsByDecision(t *testing.T) { // E1 E2 E3
 	})
 }
 
-// Each round of the relay reports the age of the oldest entry, or 0 if there is none.
-func TestTelemetry_OutboxAge(t *testing.T) { // E6
+// Each round of the relay (orchestrator/E6) reports the age of the oldest outbox entry, or 0 if there is none.
+func TestTelemetry_OutboxAge(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		const age = "oneeffect.orchestrator.outbox_age"
 		reader := withMetrics(t, env)
@@ -83,7 +84,8 @@ func TestTelemetry_OutboxAge(t *testing.T) { // E6
 	})
 }
 
-func TestTelemetry_CountsResends(t *testing.T) { // E5
+// The reconciler's resends of a stalled task (orchestrator/E5) are counted.
+func TestTelemetry_CountsResends(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		reader := withMetrics(t, env)
 		env.CreateRunning("82f3", 1)

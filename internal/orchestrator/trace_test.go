@@ -24,7 +24,8 @@ func (l tracesOfLines) Handle(ctx context.Context, r slog.Record) error {
 }
 
 // If a task was dead-lettered or lost, no event carries its trace.
-func TestReconcile_ContinuesTraceOfRequest(t *testing.T) { // E4, E5
+// The reconciler's checks (orchestrator/E4, E5) therefore continue the trace that the execution has stored.
+func TestReconcile_ContinuesTraceOfRequest(t *testing.T) {
 	const id = "0af7651916cd43dd8448eb211c80319c"
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		lines := tracesOfLines{slog.NewTextHandler(t.Output(), nil), map[string]string{}}

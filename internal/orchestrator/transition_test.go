@@ -19,13 +19,13 @@ import (
 
 // effect is the settlement of an event and the execution's state afterwards.
 type effect struct {
-	reason string // of the dead letter; empty: it is completed
+	reason string // the dead-letter reason; empty if the message is completed
 	status execution.Status
 	note   string // added to the history, or empty
 }
 
-// effects lists, by status and event, the effect of an event of an earlier, the current
-// and a later run. The digest is the stored result's or another.
+// effects lists what an event does if it is of an earlier, the current or a later run. A key has the execution's
+// status, the kind of event and, for a completion, whether its digest is the same as the stored result's.
 var effects = map[string][3]effect{
 	"RUNNING Completed same":    always("", execution.Completed, "completed"),
 	"RUNNING Completed other":   always("", execution.Completed, "completed"),
@@ -46,9 +46,10 @@ func always(reason string, status execution.Status, note string) [3]effect {
 	return [3]effect{e, e, e}
 }
 
-// The cases are generated from the statuses and kinds of event, so a new one without a
-// row fails. A matching, a stale and a missing ETag all have the same effect.
-func TestHandle_EveryEventStatusAndETag(t *testing.T) { // E1 E2 E3 E8
+// The test checks the rules for completions, failures and cancels (execution/E1, E2, E3, E8). Its cases are
+// generated from the statuses and kinds of event, so it fails if effects lacks a row. A matching, a stale and a
+// missing ETag all have the same effect.
+func TestHandle_EveryEventStatusAndETag(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		n, covered := 0, map[string]bool{}
 		for _, state := range execution.Statuses() {
@@ -71,7 +72,7 @@ func TestHandle_EveryEventStatusAndETag(t *testing.T) { // E1 E2 E3 E8
 	})
 }
 
-// checkEvent delivers one event of a run to an execution of run 2 in a state.
+// checkEvent stores an execution in run 2 with the given status, delivers one event, and checks the effect.
 func checkEvent(t *testing.T, env *apitest.Env, id string, state execution.Status, kind int, digest string, run int, etag string) {
 	t.Helper()
 	event, name := eventOf(t, id, kind, digest, run)
@@ -134,8 +135,8 @@ func putInState(t *testing.T, env *apitest.Env, id string, state execution.Statu
 	return string(second), string(first)
 }
 
-// eventOf is the event of one field of message.Event, which is one kind of event, and
-// what the table calls it. A failure has no digest.
+// eventOf returns a message.Event in which the field with index kind is set, and the event's name in effects. A
+// failure has no digest.
 func eventOf(t *testing.T, id string, kind int, digest string, run int) (message.Event, string) {
 	t.Helper()
 	switch name := reflect.TypeFor[message.Event]().Field(kind).Name; name {
@@ -149,9 +150,9 @@ func eventOf(t *testing.T, id string, kind int, digest string, run int) (message
 	}
 }
 
-// An event with additional fields is accepted. One of an unknown kind is dead-lettered,
-// and the reconciler finishes its execution from the claim.
-func TestHandle_EventOfLaterVersion(t *testing.T) { // E4 E5
+// An event with additional fields is accepted. One of an unknown kind is dead-lettered, and the reconciler
+// finishes its execution from the claim (orchestrator/E4, E5).
+func TestHandle_EventOfLaterVersion(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		handle := func(body string) delivery.Settlement {
@@ -187,8 +188,8 @@ func TestHandle_EventOfLaterVersion(t *testing.T) { // E4 E5
 	})
 }
 
-// A child whose parent does not exist still completes, but its event is dead-lettered.
-func TestHandle_DeadLettersUnknownExecutionOrParent(t *testing.T) { // E1 E3
+// A child whose parent does not exist still completes (execution/E1, E3), but its event is dead-lettered.
+func TestHandle_DeadLettersUnknownExecutionOrParent(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		if s := env.Deliver(apitest.Completion("nobody", `"00000000-0000-0000-0000-000000000000"`, "sha256:1"), 1); s.Action != delivery.DeadLetter || s.Reason != orchestrator.UnknownExecution {
 			t.Errorf("an unknown execution: %s %s", s.Action, s.Reason)
