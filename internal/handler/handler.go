@@ -22,7 +22,7 @@ type Handler struct {
 	// Deadline is how long a task may wait for its downstream. Zero selects its source's default.
 	Deadline time.Duration
 
-	Unquotes bool // given a string that holds a JSON object, it decodes the object
+	Unquotes bool // if the payload is a string that holds a JSON object, the handler decodes that object
 
 	// Workflow, if set, decides which steps run. Steps then lists those known in advance, if any.
 	Workflow Workflow
@@ -32,13 +32,13 @@ type Handler struct {
 
 // RetryPolicy limits and spaces the calls of a run.
 type RetryPolicy struct {
-	Attempts               int // counted failures after which the task fails
+	Attempts               int // the number of tries after which the task fails
 	BackoffMin, BackoffMax time.Duration
 	Implied                bool // Attempts was not declared: it is 1 because no call may be repeated
 }
 
-// ForMiddleware returns the policy for a middleware's failures. They precede the call, so a
-// retry repeats nothing.
+// ForMiddleware returns the retry policy for a failure in a middleware. Such a failure precedes the call, so it
+// may be retried even if the call itself must not be repeated.
 func (r RetryPolicy) ForMiddleware() RetryPolicy {
 	if r.Implied {
 		r.Attempts = 0
@@ -52,21 +52,21 @@ type Step struct {
 	Name       string        // unique within the task; part of the idempotency key
 	Idempotent bool          // the downstream applies each key at most once
 	KeyWindow  time.Duration // how long the downstream retains a key
-	Timeout    time.Duration // of one request
+	Timeout    time.Duration // the timeout of one request
 
-	// For a workflow's steps.
+	// These fields apply only to a workflow's steps.
 	ReadOnly   bool // the step has no effect. It is also Idempotent, without a KeyWindow
 	NeedsValue bool // the workflow cannot continue without the result's value
 
-	// For the steps of a list that runs as a workflow.
-	Listed      bool     // the Digest must stay the same after the step has finished, as in a fixed list
-	Last        bool     // the step's result is the task's
+	// These fields apply only to a declared list of steps that runs as a workflow.
+	Listed      bool     // the step is from such a list, so its Digest must not change even after it has finished
+	Last        bool     // the step's result is also the result of the task
 	Later       []string // the names of the steps after it
-	Compensates bool     // it runs only to undo another step
+	Compensates bool     // the step runs only to undo another step
 	// Skips, if set, reports whether the payload alone shows that a task skips the step.
 	Skips func(Call) bool
 
-	// Body is that of the message which the step sends, for the test kit. It is nil for any other step.
+	// Body lets the test kit see the body of the Service Bus message that the step sends. It is nil for other steps.
 	Body *[]byte
 	// Entity is the queue or topic that the step sends to, if any.
 	Entity string
@@ -85,9 +85,9 @@ type Step struct {
 
 	Call Func
 
-	// Prepare, if set, waits for what a non-idempotent call needs, such as a token. It runs before
-	// the claim records that call, so a crash during the wait leaves no doubt. Unless it is
-	// ready, its outcome has the cause NotSent.
+	// Prepare, if set, waits for what a non-idempotent call needs, such as an access token. It runs before
+	// callStarted is saved, so a crash during the wait does not make the outcome unknown. If ready is false, the
+	// outcome has the cause NotSent.
 	Prepare func(context.Context) (o Outcome, ready bool)
 
 	// Poll, if set, reads the state of an accepted operation once. It returns:
@@ -120,8 +120,8 @@ func (e *ProbeError) Error() string { return e.Description }
 // whether the lease was lost, the process is stopping or the timeout has passed.
 type Func func(ctx context.Context, c Call) Outcome
 
-// Middleware surrounds a Func. kind is claim.KindCall, KindPoll or KindLookup. Its
-// outcome counts only if it has not called next, and then only as advice on retrying.
+// Middleware surrounds a Func. kind is claim.KindCall, KindPoll or KindLookup. If the middleware calls next, its
+// own outcome is ignored. Otherwise that outcome only decides whether and when to retry.
 type Middleware func(ctx context.Context, kind string, c Call, next func(context.Context) Outcome) Outcome
 
 // Call is the input of a Func.
@@ -152,11 +152,11 @@ func (h *Handler) Polls() bool {
 // that workers of earlier versions would mishandle.
 func (h *Handler) Format() (required int, feature string) {
 	switch {
-	case h.Workflow != nil: // they would not see its journal
+	case h.Workflow != nil: // older workers would not see its journal
 		return message.Format3, "a workflow"
-	case SeveralNonIdempotent(h.Steps): // they would take all but the first for idempotent
+	case SeveralNonIdempotent(h.Steps): // older workers would treat all but the first as idempotent
 		return message.Format3, "several non-idempotent steps"
-	case h.Polls(): // they would miss the accepted operation and call again
+	case h.Polls(): // older workers would miss the accepted operation and call again
 		return message.Format2, "poll"
 	default:
 		return message.Format1, ""
@@ -172,7 +172,7 @@ func (h *Handler) Timeout() (longest time.Duration) {
 	return longest
 }
 
-// DeadlineLength returns how far away a deadline is when it restarts. h may be nil.
+// DeadlineLength returns how long a task may wait for its downstream: h.Deadline, or the default. h may be nil.
 func (h *Handler) DeadlineLength() time.Duration {
 	if h == nil || h.Deadline == 0 {
 		return message.DefaultDeadline

@@ -23,7 +23,7 @@ type Outcome struct {
 	Err   error         // a Go handler's own error, for middleware
 	Report
 
-	// Sent is what the handler has observed of its call. It takes precedence over Step.Route.
+	// Sent is the downstream and the key that the call actually used, if known. It takes precedence over Step.Route.
 	Sent Sent
 }
 
@@ -50,7 +50,7 @@ type Result struct {
 
 // Operation is what Poll needs to find an accepted operation.
 type Operation struct {
-	Ref string // such as a URL. From Poll, empty means unchanged
+	Ref string // for example a URL; if Poll returns it empty, the stored Ref stays
 
 	// Digest is stored with Ref. A handler that leaves secrets out of Ref uses it to
 	// check that it has restored them correctly.
@@ -99,13 +99,13 @@ func (r Report) Text() string {
 	return message.Outcome{Description: r.Description, Detail: r.Detail}.Words()
 }
 
-// Definite reports whether the downstream itself has finally responded that there is no effect.
+// Definite reports whether the downstream itself has responded that nothing was applied, and a retry cannot help.
 func (o Outcome) Definite() bool {
 	return o.Kind == NotApplied && o.Retry == Final && o.Cause != NotSent
 }
 
-// Storable returns the outcome of a request for step in a form that fits a claim. It
-// drops what does not fit, because an effect must not be lost over its description.
+// Storable returns the outcome in a form that fits in a claim. It drops fields that are too large instead of
+// failing, because an applied call must be recorded even if its details cannot be.
 func (o Outcome) Storable(step Step) Outcome {
 	o.Description, o.Detail, o.Warning = message.Line(o.Description), message.Line(o.Detail), message.Line(o.Warning)
 	if !fits(o.Result.Ref, message.MaxRef) {

@@ -21,7 +21,8 @@ const (
 	Hashed KeyForm = "hashed" // the MessageID of a workflow's send
 )
 
-// Write must never change its results: retries depend on them. It returns "" for an unknown form.
+// Write returns key in the form f, or "" for an unknown form. Its results must never change between releases,
+// because a retry must send the same key.
 func (f KeyForm) Write(key string) string {
 	switch f {
 	case Bare:
@@ -41,14 +42,14 @@ func (f KeyForm) Write(key string) string {
 // Sent identifies a call to its downstream.
 type Sent = wire.Sent
 
-// Route is what is known about a step's call before it is made. A claim stores it, so that an
-// operator can look for a call whose worker has died. No decision reads it.
+// Route is what is known about a step's call before it is made. The claim stores it, so that an operator can
+// look for the call if the worker dies. It does not affect how the task runs.
 type Route struct {
 	Sent         // its Key is set only if Form cannot derive it
 	Form KeyForm `json:"form,omitzero"` // how the idempotency key is written
 }
 
-// With returns the call that the route makes with a step's idempotency key.
+// With returns the description of a call that uses this route and the given idempotency key.
 func (r Route) With(key string) Sent {
 	if r.Form != "" {
 		r.Key = r.Form.Write(key)
@@ -56,7 +57,8 @@ func (r Route) With(key string) Sent {
 	return r.Sent
 }
 
-// Observed returns the call that ended with o. It is empty if nothing was sent.
+// Observed returns the downstream and key of a call, preferring those that its outcome o reports. The result is
+// zero if nothing was sent.
 func (r Route) Observed(key string, o Outcome) Sent {
 	if o.Cause == NotSent {
 		return Sent{}
@@ -74,8 +76,8 @@ const (
 	maxSentText = 160
 )
 
-// StorableSent returns s within the limits. It drops a key that does not fit, because a search
-// for its start may find nothing.
+// StorableSent shortens s to fit in a claim. It drops a key that is too long instead of truncating it, because
+// an operator who searches the downstream for a truncated key may find nothing.
 func StorableSent(s Sent) Sent {
 	if len(s.Key) > maxSentKey || message.Line(s.Key) != s.Key {
 		s.Key, s.KeyIn = "", ""

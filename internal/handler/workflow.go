@@ -22,14 +22,14 @@ type Ask func(Request) Reply
 // Request is what a workflow function asks for.
 type Request struct {
 	Kind RequestKind
-	Step Step          // for AskStep and AskCompensate. Other kinds set only its Name, and AskSignal its Expects
+	Step Step          // for AskStep and AskCompensate. Other kinds set only Step.Name; AskSignal also sets Step.Expects
 	Wait time.Duration // for AskSleep and AskSignal
 
 	// Read, if set, receives the result of a step or the value of a signal before Ask returns.
 	// An error means that the function cannot use the value. Read must not panic.
 	Read func(message.StepResult) error
 
-	Any     []Signal // for AskSignal, in place of the one signal that Step and Read describe
+	Any     []Signal // for AskSignal with several signals; replaces Step.Expects and Read
 	Payload []byte   // for AskContinue: JSON
 
 	Reason string // for AskStop: a dead-letter reason
@@ -40,10 +40,10 @@ type Request struct {
 type Signal struct {
 	Name    string
 	Expects shape.Example
-	Read    func(message.StepResult) error // as in Request
+	Read    func(message.StepResult) error // see Request.Read
 }
 
-// ReadSignal passes the value of a signal that the request lists to the function.
+// ReadSignal passes a signal's value to the Read function that the request has for that signal.
 func (r Request) ReadSignal(name, value string) error {
 	read := r.Read
 	if i := slices.IndexFunc(r.Any, func(s Signal) bool { return s.Name == name }); i >= 0 {
@@ -73,12 +73,12 @@ const (
 // Reply is the response to a Request.
 type Reply struct {
 	Rejection *Rejection // AskStep: the downstream rejected the step, and nothing was applied
-	TimedOut  bool       // AskSignal
+	TimedOut  bool       // AskSignal: no signal arrived in time
 	Signal    string     // AskSignal: the name of the signal that ended the wait
-	Patched   bool       // AskPatched
+	Patched   bool       // AskPatched: the task runs the changed code
 
-	// Err is set if the request was ignored, because it came from another goroutine or after
-	// the function was left. The task then makes no further call.
+	// Err is set if the request was ignored, because it came from another goroutine or after the workflow function
+	// had ended. The task then makes no further call.
 	Err error
 }
 
@@ -94,9 +94,8 @@ type Rejection struct {
 
 func (r *Rejection) Error() string { return "step " + r.Step + " was rejected: " + r.Description }
 
-// Group returns the part of the step's name before its first colon. The steps of a
-// workflow's loop, such as reserve:1 and reserve:2, call the same downstream. That of a
-// send is its entity, whatever the step's name.
+// Group returns a name that is shared by steps which call the same downstream. It is the step's name up to the
+// first colon, so reserve:1 and reserve:2 are one group. Steps that send a message are grouped by queue or topic.
 func (s Step) Group() string {
 	if s.Entity != "" {
 		return "send:" + s.Entity // no other group has a colon

@@ -27,9 +27,9 @@ type Call struct {
 
 	mu       sync.Mutex
 	evidence evidence
-	last     result     // of the newest request that shows the downstream's health
-	urls     []*url.URL // of the newest requests
-	span     *span      // of the newest request; it ends with the call's effect
+	last     result     // the result of the newest request that shows the downstream's health
+	urls     []*url.URL // the URLs of the newest requests, for Redact
+	span     *span      // the newest request's span, left open so that End can add the call's outcome
 	ended    bool
 	effect   handler.Sent // the newest request that may have an effect, preferring one with a key
 }
@@ -51,20 +51,20 @@ func callOf(ctx context.Context) *Call {
 	return call
 }
 
-// Correct checks a handler's outcome against the requests that the call made. It turns "not
-// applied" into unknown if they contradict it (H2), without changing whether the task is
-// retried. It adds the last status for the circuit breaker and the backoff.
+// Correct checks a handler's outcome against the requests that the call made. If they contradict "not applied",
+// the outcome becomes unknown (H2). That does not change whether the task is retried, except after a Conflict.
+// Correct also adds the last status, for the circuit breaker and the backoff.
 func (c *Call) Correct(o handler.Outcome) handler.Outcome {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if doubt := c.evidence.doubt(); doubt != "" && o.Kind == handler.NotApplied {
 		o.Kind, o.Description = handler.Unknown, "the effect is unknown, because "+doubt+": "+o.Description
 		c.report.noteOverruled()
-		if o.Cause == handler.Conflict { // possibly with the earlier request, whose result a retry then fetches
+		if o.Cause == handler.Conflict { // the conflict may be with the earlier request; a retry fetches its result
 			o.Retry = cmp.Or(o.Retry, handler.Counted)
 		}
 	}
-	// A class on a final outcome would let an open breaker retry it.
+	// Add no failure class to a final outcome: with a class, an open circuit breaker would make the task retry.
 	if o.Status = cmp.Or(o.Status, c.last.status); o.Retry != handler.Final && o.Status == c.last.status {
 		o.Class, o.After = cmp.Or(o.Class, c.last.class), max(o.After, c.last.after)
 	}
@@ -139,7 +139,8 @@ func (c *Call) start(r *request, own bool) (*record, bool) {
 	return &record{call: c, entry: c.evidence.start(r.identity, r.effectful)}, true
 }
 
-// finish adds the request's result. health is false if it may concern another downstream.
+// finish records the request's result. health is false if the request may have gone to another step's
+// downstream, so that the result must not affect this call's circuit breaker.
 func (r *record) finish(got result, health bool) {
 	r.call.mu.Lock()
 	defer r.call.mu.Unlock()

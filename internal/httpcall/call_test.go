@@ -20,7 +20,8 @@ var byPath = roundTripFunc(func(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: status, Body: http.NoBody}, nil
 })
 
-func TestCorrect_OverrulesNotApplied(t *testing.T) { // H2
+// A call is not reported as "not applied" if one of its requests may have been applied (httpcall/H2).
+func TestCorrect_OverrulesNotApplied(t *testing.T) {
 	for _, test := range []struct {
 		paths []string
 		want  handler.Kind
@@ -34,7 +35,7 @@ func TestCorrect_OverrulesNotApplied(t *testing.T) { // H2
 		for _, p := range test.paths {
 			_, _ = do(ctx, New(byPath, Options{}), "POST", "http://api/"+p, "{}", "")
 		}
-		// Neither a class nor a retry may revive a final outcome.
+		// A final outcome must stay final, and must get no failure class, which could also cause a retry.
 		if o := call.Correct(handler.Outcome{Kind: handler.NotApplied}); o.Kind != test.want || o.Retry != handler.Final || o.Class != "" {
 			t.Errorf("%v: %+v, want %v", test.paths, o, test.want)
 		}
@@ -44,7 +45,8 @@ func TestCorrect_OverrulesNotApplied(t *testing.T) { // H2
 	}
 }
 
-func TestCall_BlocksARepeatOnlyIfAtMostOnce(t *testing.T) { // H3
+// An at-most-once call does not repeat a request whose outcome is unknown (httpcall/H3).
+func TestCall_BlocksARepeatOnlyIfAtMostOnce(t *testing.T) {
 	for _, atMostOnce := range []bool{false, true} {
 		ctx, _ := Begin(t.Context(), Step{AtMostOnce: atMostOnce})
 		via := New(byPath, Options{})
@@ -67,7 +69,8 @@ func TestCall_RetainsALimitedRecord(t *testing.T) {
 	}
 }
 
-func TestRedact_LeavesOnlyOrigins(t *testing.T) { // H4
+// Recorded errors contain no path or query of a Go handler's URL (httpcall/H4).
+func TestRedact_LeavesOnlyOrigins(t *testing.T) {
 	ctx, call := Begin(t.Context(), Step{})
 	if _, err := do(ctx, New(byPath, Options{}), "POST", "https://api/s3cret/404?sig=s3cret", "", ""); err != nil {
 		t.Fatal(err)

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/net/http/httpproxy"
 )
 
-// Client serves the Go handlers of one worker. Their SDKs may drop the call's context, so
-// it tracks the running calls. A request that names none of them is evidence in all.
+// Client sends the HTTP requests of one worker's Go handlers. An SDK in a handler may drop the call's context,
+// so the Client tracks the running calls. A request whose context identifies no call is attributed to all of them.
 type Client struct {
 	transport *Transport
 
@@ -27,10 +27,10 @@ func NewClient(base http.RoundTripper) *Client {
 	return &Client{transport: New(base, Options{}), running: map[*Call]struct{}{}}
 }
 
-// SetTelemetry applies to later requests.
+// SetTelemetry sets the telemetry for requests that start from now on.
 func (c *Client) SetTelemetry(t *Telemetry) { c.transport.telemetry.Store(t) }
 
-// Begin is like the package's [Begin]. The call runs until its End.
+// Begin is like the function [Begin]. The client also tracks the call as running until [Call.End].
 func (c *Client) Begin(ctx context.Context, step Step) (context.Context, *Call) {
 	ctx, call := Begin(ctx, step)
 	call.onEnd = func() {

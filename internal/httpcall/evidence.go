@@ -5,21 +5,19 @@ import (
 	"slices"
 )
 
-// maxUnknown limits the requests with an unknown outcome that a call remembers. Beyond it,
-// any request may be a repeat.
+// maxUnknown limits how many requests with an unknown outcome a call remembers. Once it is reached, every
+// further request is treated as a possible repeat.
 const maxUnknown = 1000
 
-// evidence is what the requests of one call show about its effect.
-//
-// A handler may interpret one response: that of its last request, such as a 200 whose body
-// declines a payment. If its error can stem from another request, that response is evidence
-// too.
+// evidence is what the requests of one call show about its effect. The handler is trusted to interpret only the
+// response to its last request, such as a 200 whose body declines a payment. If the handler's error may come
+// from another request, that 200 counts as a possible effect too.
 type evidence struct {
 	started, active int           // requests of any kind
 	pending         []fingerprint // effectful requests that have no result yet
 	unknown         []fingerprint // effectful requests whose outcome is unknown
 	rejected        []fingerprint // up to two different effectful requests that failed cleanly
-	provisional     string        // becomes reason if another request starts
+	provisional     string        // a doubt about the last request; it is moved to reason if another request starts
 	reason          string        // why the call may have had an effect
 }
 
@@ -75,8 +73,8 @@ func (e *evidence) lose(n entry, reason string) {
 	e.remember(n)
 }
 
-// blockRepeat records a repeat that was not sent. The handler's error is then about that,
-// and interprets no response.
+// blockRepeat records that the transport refused to repeat a request. The handler's error then comes from that
+// refusal, and does not show that the first request had no effect.
 func (e *evidence) blockRepeat() {
 	e.reason = cmp.Or(e.reason, "the handler tried to repeat a request that may have been applied")
 }

@@ -29,7 +29,7 @@ type fingerprint struct {
 // request is a copy of an outgoing request, with what the transport knows about it.
 type request struct {
 	*http.Request
-	effectful  bool // it may have an effect
+	effectful  bool // the request may have an effect
 	resendable bool // net/http may resend it
 	identity   fingerprint
 	exact      bool // identity covers the whole body
@@ -55,7 +55,7 @@ func newRequest(ctx context.Context, r *http.Request, kind Kind) (*request, erro
 	}
 	mediaType, params, _ := mime.ParseMediaType(q.Header.Get("Content-Type")) // an invalid type has no parameters
 	q.effectful = !RequestsToken(q.URL, mediaType, body)
-	if boundary := params["boundary"]; boundary != "" { // it is random, and carries no data
+	if boundary := params["boundary"]; boundary != "" { // ignore a multipart boundary, which is random
 		body = bytes.ReplaceAll(body, []byte(boundary), nil)
 	}
 	q.identity = fingerprint{q.Method, q.URL.String(), q.ContentLength, sha256.Sum256(body)}

@@ -48,7 +48,7 @@ type unsentError struct{ error }
 
 func (e unsentError) Unwrap() error { return e.error }
 
-// Timeout lets a *url.Error report a timeout: it does not unwrap.
+// Timeout reports whether the wrapped error is a timeout. url.Error.Timeout needs it, because it does not unwrap.
 func (e unsentError) Timeout() bool {
 	network, ok := errors.AsType[net.Error](e.error)
 	return ok && network.Timeout()

@@ -18,7 +18,7 @@ import (
 // Mask stands for a secret that has no name.
 const Mask = "***"
 
-// Shorter values occur in ordinary text by chance.
+// The minimum lengths of a secret that is masked. Shorter values would match ordinary text by chance.
 const (
 	MinMasked         = 4
 	MinMaskedInResult = 8
@@ -39,7 +39,7 @@ func secretsOf(r *http.Request) (s Secrets) {
 		return s
 	}
 	s.AddQuery(r.URL)
-	if path := r.URL.EscapedPath(); len(path) >= minRedacted { // before the excerpt is cut within it
+	if path := r.URL.EscapedPath(); len(path) >= minRedacted { // mask the path now, before truncating the excerpt can split it
 		s.Suspects = append(s.Suspects, path)
 	}
 	for name := range r.Header {
@@ -87,13 +87,13 @@ func Clean(r handler.Report, redact func(string) string) handler.Report {
 // Replacement is a value to hide, and the text that stands for it.
 type Replacement struct{ Value, With string }
 
-// LongestFirst sorts values of which one may contain another.
+// LongestFirst sorts replacements by descending length, so that a value is replaced before any value that it contains.
 func LongestFirst(all []Replacement) []Replacement {
 	slices.SortStableFunc(all, func(a, b Replacement) int { return len(b.Value) - len(a.Value) })
 	return all
 }
 
-// Masks replaces each value with [Mask].
+// Masks returns a Replacement with [Mask] for each value.
 func Masks(values ...[]string) (all []Replacement) {
 	for _, value := range slices.Concat(values...) {
 		all = append(all, Replacement{value, Mask})
@@ -101,7 +101,8 @@ func Masks(values ...[]string) (all []Replacement) {
 	return all
 }
 
-// ReplaceSecrets replaces values of at least the shortest length, in their usual encodings.
+// ReplaceSecrets replaces the values in text, also in their URL and JSON encodings. It skips a value that has
+// fewer than shortest bytes.
 func ReplaceSecrets(text string, all []Replacement, shortest int) string {
 	for _, r := range LongestFirst(all) {
 		if len(r.Value) < shortest || !strings.Contains(text, longestRun(r.Value)) {
@@ -114,7 +115,7 @@ func ReplaceSecrets(text string, all []Replacement, shortest int) string {
 			strings.ReplaceAll(escaped, "/", `\/`), strings.ReplaceAll(escaped, "+", `\u002B`), // as PHP and .NET write JSON
 		} {
 			if r.With != Mask && len(r.Value) < MinMaskedInResult {
-				text = replaceWord(text, form, r.With) // a setting such as "east" is part of "least"
+				text = replaceWord(text, form, r.With) // whole words only, so that "east" does not match in "least"
 			} else {
 				text = strings.ReplaceAll(text, form, r.With)
 			}

@@ -37,7 +37,8 @@ func noTelemetry() *Telemetry {
 	return &Telemetry{tracer: notrace.Tracer{}, duration: nometric.Float64Histogram{}, propagator: propagation.TraceContext{}}
 }
 
-// NewTelemetry accepts nil for no spans, no metrics, and W3C trace context.
+// NewTelemetry returns a Telemetry. A nil tracer or meter turns spans or metrics off. A nil propagator selects
+// W3C trace context.
 func NewTelemetry(tracer trace.Tracer, meter metric.Meter, propagator propagation.TextMapPropagator) (*Telemetry, error) {
 	t := noTelemetry()
 	t.tracer, t.propagator = cmp.Or(tracer, t.tracer), cmp.Or(propagator, t.propagator)
@@ -61,7 +62,7 @@ func describeOrigin(u *url.URL) Target {
 }
 
 const (
-	keyTask   = attribute.Key("oneeffect.task") // a trace may have several tasks
+	keyTask   = attribute.Key("oneeffect.task") // identifies the span's task, because one trace may cover several
 	keyEffect = attribute.Key("oneeffect.effect")
 )
 

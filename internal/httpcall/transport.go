@@ -59,7 +59,7 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.send(r, owners{})
 }
 
-// owners are the calls that can have made a request.
+// owners are the calls that may have made a request.
 type owners struct {
 	calls   []*Call
 	certain bool // there is one call, and it made the request
@@ -120,7 +120,7 @@ func (t *Transport) send(original *http.Request, by owners) (*http.Response, err
 
 var errRepeat = errors.New("request not sent: it repeats one whose outcome is unknown, and the handler is at-most-once: turn off retries in the handler and its SDK")
 
-// admit adds r to its owners, unless one of them must not repeat it (H3).
+// admit records r in each call that may have made it. It fails if one of those calls must not repeat r (H3).
 func admit(r *request, by owners) ([]*record, error) {
 	records := make([]*record, 0, len(by.calls))
 	for _, call := range by.calls {

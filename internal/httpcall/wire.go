@@ -51,11 +51,11 @@ type wire struct {
 	standard   bool // the transport is an *http.Transport, not a wrapper
 
 	requested atomic.Bool // net/http requested a connection
-	connected atomic.Bool // it has one
+	connected atomic.Bool // net/http got a connection
 	shared    atomic.Bool // that connection uses HTTP/2
-	written   atomic.Bool // it started to write a request
-	awaiting  atomic.Bool // another try would be a resend
-	stopped   atomic.Bool // it tried to resend
+	written   atomic.Bool // net/http started to write the request
+	awaiting  atomic.Bool // a response is awaited, so another write would be a resend
+	stopped   atomic.Bool // net/http tried to resend, and was stopped
 }
 
 func (w *wire) hooks() *httptrace.ClientTrace {
@@ -70,7 +70,7 @@ func (w *wire) hooks() *httptrace.ClientTrace {
 			w.shared.Store(isHTTP2(info.Conn))
 			// HTTP/2 checks the context before it writes. HTTP/1 does not.
 			if w.stopResend() && !w.shared.Load() {
-				_ = info.Conn.Close() // an error also leaves it unusable
+				_ = info.Conn.Close() // the connection is unusable even if Close fails
 			}
 		},
 		WroteHeaderField: func(string, []string) {
@@ -105,7 +105,7 @@ func (w *wire) sent(ctx context.Context, err error) bool {
 	case w.requested.Load():
 		return false
 	}
-	return !isDialError(err) // from a transport that calls no hooks
+	return !isDialError(err) // the transport calls no httptrace hooks, so only the error can tell
 }
 
 func isHTTP2(conn net.Conn) bool {
@@ -113,7 +113,7 @@ func isHTTP2(conn net.Conn) bool {
 	return ok && secure.ConnectionState().NegotiatedProtocol == "h2"
 }
 
-// responseBody releases the context of its round trip.
+// responseBody is a response body that cancels the context of its round trip when it is closed.
 type responseBody struct {
 	io.ReadCloser
 	cancel context.CancelCauseFunc

@@ -37,7 +37,8 @@ func do(ctx context.Context, via http.RoundTripper, method, url, body, key strin
 	return resp.StatusCode, err
 }
 
-func TestTransport_DoesNotResendOnHTTP1(t *testing.T) { // H1
+// net/http must not resend a request that it has started to write, except a read without a key (httpcall/H1).
+func TestTransport_DoesNotResendOnHTTP1(t *testing.T) {
 	for name, test := range map[string]struct {
 		method, body, key string
 		kind              Kind
@@ -123,7 +124,8 @@ func resetStreams(code byte, streams *atomic.Int32) func(*http.Server, *tls.Conn
 	}
 }
 
-func TestTransport_DoesNotResendOnHTTP2(t *testing.T) { // H1
+// net/http must not resend a request that it has started to write, except a read without a key (httpcall/H1).
+func TestTransport_DoesNotResendOnHTTP2(t *testing.T) {
 	for name, code := range map[string]byte{"PROTOCOL_ERROR": 1, "REFUSED_STREAM": 7} {
 		for _, body := range []string{"", "{}"} {
 			for _, guarded := range []bool{false, true} {
@@ -132,7 +134,7 @@ func TestTransport_DoesNotResendOnHTTP2(t *testing.T) { // H1
 				server.EnableHTTP2 = true
 				server.Config.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){"h2": resetStreams(code, &streams)}
 				server.StartTLS()
-				via, want := server.Client().Transport, int32(2) // net/http alone resends
+				via, want := server.Client().Transport, int32(2) // without the Transport, net/http resends
 				if guarded {
 					via, want = New(via, Options{}), 1
 				}

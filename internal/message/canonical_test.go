@@ -7,8 +7,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Without a large integer, the form is that of RFC 8785, and an invalid text has none.
-func TestCanonical_MatchesRFC8785(t *testing.T) { // C7
+// Unless it has a large integer, a text's canonical form is that of RFC 8785, and an invalid text has none.
+// Payload fingerprints depend on this form (claim/C7).
+func TestCanonical_MatchesRFC8785(t *testing.T) {
 	for _, text := range []string{
 		`{"name":"Ada","address":{"zip":"SW1Y 4JH","city":"London"},"tags":["b","a"],"limit":2500.50,"n":7,"x":null,"y":true,"z":false}`,
 		" { \"b\" : [ ] ,\n\t\"a\" : { } ,\r\"a b\":1,\"a!\":2,\"ab\":3} ",

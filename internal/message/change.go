@@ -23,7 +23,8 @@ type Change struct {
 	Unknown   jsontext.Value `json:",embed"`
 }
 
-// maxStateDepth leaves three of the 128 levels of Cosmos DB to the batch, its operation and the item.
+// maxStateDepth limits the nesting of Change.State. Cosmos DB allows 128 levels, and the enclosing batch,
+// operation and item use three.
 const maxStateDepth = 125
 
 // ParseChange decodes and validates the body of a webhook. Its errors wrap ErrPoison.

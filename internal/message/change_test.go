@@ -10,7 +10,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-func TestParseChange_AcceptsOrNamesCause(t *testing.T) { // M1, M2, M3
+// An invalid or ambiguous body is rejected with its cause (message/M1, M3), and unknown fields are preserved (M2).
+func TestParseChange_AcceptsOrNamesCause(t *testing.T) {
 	whole := members{"requestId": `"req-4401"`, "resource": `"invoice-7"`, "version": `3`, "state": `{"paid":true}`}
 	got, err := message.ParseChange([]byte(whole.with(members{"later": "1"}).object()))
 	want := message.Change{RequestID: "req-4401", Resource: "invoice-7", Version: 3, State: jsontext.Value(`{"paid":true}`), Unknown: jsontext.Value(`{"later":1}`)}

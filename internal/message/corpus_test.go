@@ -10,7 +10,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestCanonical_MatchesCorpus(t *testing.T) { // M3
+// JSON that two parsers could interpret differently is rejected (message/M3).
+func TestCanonical_MatchesCorpus(t *testing.T) {
 	file, err := os.Open("testdata/payloads.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -47,7 +48,8 @@ func TestCanonical_MatchesCorpus(t *testing.T) { // M3
 	}
 }
 
-func TestCanonical_LimitsNesting(t *testing.T) { // M3
+// JSON that two parsers could interpret differently is rejected (message/M3).
+func TestCanonical_LimitsNesting(t *testing.T) {
 	const deep = 10_001 // one more than the reader allows
 	if _, err := message.Canonical([]byte(strings.Repeat("[", deep) + strings.Repeat("]", deep))); err == nil {
 		t.Errorf("%d nested arrays are accepted", deep)

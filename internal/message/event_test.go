@@ -38,7 +38,8 @@ func TestParseEvent_ReadsAllFields(t *testing.T) {
 	}
 }
 
-func TestParseEvent_RejectsWithCause(t *testing.T) { // M1, M3
+// An invalid or ambiguous message is rejected with ErrPoison and the cause (message/M1, M3).
+func TestParseEvent_RejectsWithCause(t *testing.T) {
 	const counts = "both must be at least 1"
 	completed := func(m members) string { return envelopeOf(message.TypeCompleted, completedData.with(m)).object() }
 	failed := func(m members) string { return envelopeOf(message.TypeFailed, failedData.with(m)).object() }
@@ -83,7 +84,7 @@ func TestEvent_RoundTrips(t *testing.T) {
 					`"data":{"taskExecutionId":"82f3","run":3,"fence":5,"resultRef":"","resultDigest":"sha256:ab","executionEtag":"","fenced":4}}`)},
 		},
 		{
-			"a failure, with what a later version adds", // M2
+			"a failure, with what a later version adds", // unknown fields are preserved (message/M2)
 			message.Event{Failed: &message.Failed{ExecutionID: "82f3", Run: 3, Fence: 5, Reason: "TooOld", Description: "past notAfter", Outcome: "none", Unknown: jsontext.Value(`{"hint":[1.0]}`)}},
 			message.Message{ID: "82f3/failed/5", CorrelationID: "82f3", Subject: "TaskFailed", Body: []byte(
 				`{"specversion":"1.0","id":"82f3/failed/5","source":"/oneeffect/worker","type":"TaskFailed","subject":"82f3","time":"2026-01-01T00:00:00Z","datacontenttype":"application/json",` +
@@ -117,7 +118,7 @@ func TestEvent_Accessors(t *testing.T) {
 	}
 }
 
-// A redelivery publishes the same event from the claim, with only another time.
+// After a redelivery, the worker publishes the event again from the claim. Only the event's time differs.
 func TestEvent_KeepsIDWhenRepublished(t *testing.T) {
 	event := message.Event{Failed: &message.Failed{ExecutionID: "82f3", Run: 1, Fence: 2, Reason: "TooOld"}}
 	first, err := event.Message(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))

@@ -42,7 +42,7 @@ var ErrNoProbe = errors.New("no health probe is declared")
 type Limits struct {
 	Concurrency int     // tasks running at once in one worker process
 	Rate        float64 // calls per second of one worker process
-	FleetRate   Rate    // of all workers together
+	FleetRate   Rate    // the limit for all workers together
 }
 
 // Rate is a number of calls per period.
@@ -67,8 +67,8 @@ func hashParts(parts []string) []byte {
 type Declaration struct {
 	Type       string
 	Keyed      bool          // every step is idempotent
-	KeyWindow  time.Duration // the shortest of the steps
-	Timeout    time.Duration // the longest of the steps
+	KeyWindow  time.Duration // the shortest key window of any step
+	Timeout    time.Duration // the longest timeout of any step
 	Attempts   int           // calls that may end with an unknown outcome before the task fails
 	BackoffMin time.Duration
 	BackoffMax time.Duration
@@ -76,7 +76,7 @@ type Declaration struct {
 	Prompt     bool   // see handler.Step.HonoursContext
 	Limits     Limits
 
-	// As in Step, for a task without steps.
+	// For a task without steps, these fields have the meaning of the same fields in Step.
 	Plan   string
 	Polls  bool
 	Lookup bool
@@ -158,16 +158,16 @@ type Call struct {
 	Type    string
 	Step    string // empty for a task that is one call
 	Payload jsontext.Value
-	Results map[string]StepResult // of the steps before this one
+	Results map[string]StepResult // the results of the earlier steps, by name
 
 	// FirstCallAt is the start of the key window, in broker time. It is the same for
 	// every attempt that follows a call which may have been applied.
 	FirstCallAt time.Time
 	Operation   string // for Poll: Outcome.Operation of the accepted call
 	OriginalKey string // standalone mode: the key found in the message
-	NewKey      string // where Key is empty: the step's key after a replay under a new key
+	NewKey      string // set only if Key is empty: the step's key after an operator's replay with a new key
 
-	OperationDigest string // for Poll: that of the accepted call; empty if an older worker stored it
+	OperationDigest string // for Poll: Outcome.OperationDigest of the accepted call; empty if an older worker stored it
 
 	Attempt int    // counts the acquisitions of the task's claim, from 1
 	Round   int    // from 1; a workflow's Continue starts the next
@@ -201,12 +201,12 @@ type StepResult struct {
 // Effect is the kind of an Outcome. Its values are those of handler.Kind.
 type Effect int
 
-// The zero value is no effect, and is treated as EffectUnknown.
+// The values of Effect. The zero value is unset, and is treated as EffectUnknown.
 const (
 	_                Effect = iota
-	EffectApplied           // by this call, or an earlier one with the same key
-	EffectNotApplied        // and this call can no longer be applied
-	EffectUnknown           // it may have been applied, or may still be
+	EffectApplied           // applied by this call, or by an earlier one with the same key
+	EffectNotApplied        // this call was not applied, and no longer can be
+	EffectUnknown           // this call may have been applied, or may still be
 	EffectAccepted          // the downstream started an operation whose result must be polled
 )
 
@@ -233,9 +233,9 @@ type Outcome struct {
 	Class           FailureClass
 	OperationDigest string
 
-	StoredRejection bool // handler.Stored
-	Conflict        bool // handler.Conflict
-	NoCall          bool // handler.NotSent
+	StoredRejection bool // see handler.Stored
+	Conflict        bool // see handler.Conflict
+	NoCall          bool // see handler.NotSent
 }
 
 // FailureClass names a failure that counts towards opening a circuit breaker.
@@ -269,7 +269,7 @@ const (
 // DefaultTimeout limits a call whose handler declares no timeout.
 const DefaultTimeout = 20 * time.Second
 
-// DefaultDeadline is how long a task may wait for a downstream at no cost in attempts.
+// DefaultDeadline is how long a task may wait for a downstream without spending tries.
 const DefaultDeadline = 24 * time.Hour
 
 // WithDefaults returns d with defaults for its unset timeouts and retry settings.

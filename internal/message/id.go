@@ -58,8 +58,8 @@ func Key(executionID, step string) string {
 	return executionID + "/" + step
 }
 
-// DeriveID returns the MessageId of a user's message from what identifies it. A repeat after a
-// deployment must have the same one: never change the result.
+// DeriveID derives the MessageId of a user's outgoing message from the parts that identify it. Never change its
+// result: a message that is sent again after a deployment must have the same id.
 func DeriveID(parts ...string) string { return hex.EncodeToString(hashParts(parts)[:16]) }
 
 func checkName(what, name string, limit int, punctuation string) error {

@@ -86,7 +86,7 @@ func TestMessageID_Formats(t *testing.T) {
 	}
 }
 
-// M4, even for ids that resemble parts of others.
+// MessageIDs never collide, even if an execution id resembles a part of another MessageID (message/M4).
 func TestMessageID_NeverCollides(t *testing.T) {
 	longest := strings.Repeat("z", message.MaxExecutionID)
 	ids := []string{"a", "b", "a:", "a:completed", "a-copy-1", "copy", "run", "failed", "completed", "run:2", "2", "1", "a.run.2", longest, longest[1:]}
@@ -122,7 +122,8 @@ func TestMessageID_NeverCollides(t *testing.T) {
 	}
 }
 
-func TestMessageID_IsStableForRun(t *testing.T) { // M4
+// Each run of an execution has its own fixed MessageID (message/M4).
+func TestMessageID_IsStableForRun(t *testing.T) {
 	if a, b := message.TaskMessageID("82f3", 3), message.TaskMessageID("82f3", 3); a != b {
 		t.Errorf("%s, then %s", a, b)
 	}

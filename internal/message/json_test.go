@@ -45,7 +45,8 @@ func TestCanonical_MatchesRFC8785Examples(t *testing.T) {
 	}
 }
 
-func TestCanonical_MatchesRFC8785Bytes(t *testing.T) { // §3.2.4
+// The expected bytes are from RFC 8785, section 3.2.4.
+func TestCanonical_MatchesRFC8785Bytes(t *testing.T) {
 	const want = "7b226c69746572616c73223a5b6e756c6c2c747275652c66616c73655d2c226e756d62657273223a5b3333333333333333332e333333333333332c31652b33302c342e352c302e3030322c31652d32375d2c22737472696e67223a22e282ac245c75303030665c6e4127425c225c5c5c5c5c222f227d"
 	got, err := message.Canonical([]byte(`{"numbers":[333333333.33333329,1E30,4.50,2e-3,0.000000000000000000000000001],"string":"\u20ac$\u000F\u000aA'\u0042\u0022\u005c\\\"\/","literals":[null,true,false]}`))
 	if err != nil || hex.EncodeToString(got) != want {
@@ -90,7 +91,8 @@ func TestCanonical_MatchesRFC8785Numbers(t *testing.T) {
 	}
 }
 
-func TestCanonical_RejectsNumbersOutOfRange(t *testing.T) { // M3
+// JSON that two parsers could interpret differently is rejected (message/M3).
+func TestCanonical_RejectsNumbersOutOfRange(t *testing.T) {
 	const outOfRange = "number out of range"
 	for _, test := range []struct{ literal, rejection string }{
 		{"999999999999999", ""}, // fifteen digits are always exact
@@ -146,7 +148,8 @@ func TestCanonical_RejectsNumbersOutOfRange(t *testing.T) { // M3
 	}
 }
 
-func TestCanonical_RejectsAmbiguousJSON(t *testing.T) { // M3
+// JSON that two parsers could interpret differently is rejected (message/M3).
+func TestCanonical_RejectsAmbiguousJSON(t *testing.T) {
 	for _, test := range []struct{ name, text, reason string }{
 		{"nothing", "", "unexpected EOF"},
 		{"only blanks", " \t\r\n", "unexpected EOF"},

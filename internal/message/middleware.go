@@ -2,7 +2,7 @@ package message
 
 import "strings"
 
-// NotPassedOn precedes the cause in the description of a request that a middleware has ended.
+// NotPassedOn starts the description of a failure in which a middleware did not call the handler. The cause follows.
 const NotPassedOn = "a middleware did not call next: "
 
 // MiddlewareRejected reports whether an InvalidPayload failure came from a middleware, so that

@@ -6,7 +6,7 @@ const (
 	OutcomeUnknown       = "OutcomeUnknown"       // a non-idempotent call may have been applied
 	DownstreamRejected   = "DownstreamRejected"   // the downstream rejected the request permanently
 	InvalidPayload       = "InvalidPayload"       // the handler could not build a request from the payload, or a middleware rejected it
-	AttemptsExhausted    = "AttemptsExhausted"    // too many starts or unknown outcomes
+	AttemptsExhausted    = "AttemptsExhausted"    // too many interruptions or unknown outcomes
 	DeadlinePassed       = "DeadlinePassed"       // the deadline passed while waiting for the downstream
 	KeyWindowPassed      = "KeyWindowPassed"      // the idempotency key may have expired at the downstream
 	TooOld               = "TooOld"               // the task's notAfter has passed
@@ -24,15 +24,15 @@ const (
 	UnknownTaskType  = "UnknownTaskType"  // the message's type has no handler
 	MessageExpired   = "MessageExpired"   // its time to live ended before anything was applied
 	RepairRejected   = "RepairRejected"   // an edited message has another key or type than its claim
-	ProjectionFailed = "ProjectionFailed" // its function returned an error or panicked
-	StateTooLarge    = "StateTooLarge"    // its new state exceeds a limit
-	UnknownItem      = "UnknownItem"      // its item was never created
+	ProjectionFailed = "ProjectionFailed" // the projection's function returned an error or panicked
+	StateTooLarge    = "StateTooLarge"    // the projection's new state exceeds a limit
+	UnknownItem      = "UnknownItem"      // the event is for an item that was never created
 	ReceiptConflict  = "ReceiptConflict"  // the event's key was recorded with other content
 )
 
 // The default Service Bus entities. A subscription is named after its consumer.
 const (
-	Tasks        = "tasks"        // queue: Task
-	TaskEvents   = "task-events"  // topic without duplicate detection: Completed, Failed
+	Tasks        = "tasks"        // the queue of Task messages
+	TaskEvents   = "task-events"  // the topic of Completed and Failed events; it has no duplicate detection
 	Orchestrator = "orchestrator" // subscription of TaskEvents
 )

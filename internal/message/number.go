@@ -133,7 +133,7 @@ func splitNumber(literal string) (sign, digits string, exponent *big.Int) {
 	}
 	var written int64
 	if i := strings.IndexAny(literal, "eE"); i >= 0 {
-		written, _ = strconv.ParseInt(literal[i+1:], 10, 64) // saturates
+		written, _ = strconv.ParseInt(literal[i+1:], 10, 64) // an exponent out of range is clamped
 		literal = literal[:i]
 	}
 	whole, fraction, _ := strings.Cut(literal, ".")

@@ -13,7 +13,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-func TestCanonical_KeepsLargeIntegers(t *testing.T) { // M3
+// A number within the float64 range keeps all its digits (message/M3).
+func TestCanonical_KeepsLargeIntegers(t *testing.T) {
 	for literal, want := range map[string]string{
 		"9007199254740993": "9007199254740993", "-9223372036854775808": "-9223372036854775808",
 		"18446744073709551615": "18446744073709551615", "1.234567890123456789e18": "1234567890123456789",
@@ -29,9 +30,9 @@ func TestCanonical_KeepsLargeIntegers(t *testing.T) { // M3
 	}
 }
 
-// math/big decides which numbers are equal, and the library's RFC 8785 form is what
-// stored fingerprints were computed from.
-func TestDigits_SeparatesDifferentNumbers(t *testing.T) { // M3
+// Different numbers must stay distinguishable (message/M3). The test has two references: math/big decides which
+// numbers are equal, and jsontext gives the RFC 8785 form from which stored fingerprints were computed.
+func TestDigits_SeparatesDifferentNumbers(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 3000 {
 		stem := fmt.Sprint(1+random.Uint64()>>random.IntN(64)/2) + []string{"", ".", ".1000000000000000000"}[random.IntN(3)]

@@ -21,7 +21,7 @@ var namedMonthLayouts = []string{
 
 // ParseTime reads a time in RFC 3339 or another common spelling. It requires a zone.
 func ParseTime(text string) (time.Time, error) {
-	spelled, _, _ := strings.Cut(strings.TrimSpace(text), " (") // a comment with the zone's name
+	spelled, _, _ := strings.Cut(strings.TrimSpace(text), " (") // drop a trailing zone name in parentheses
 	if m := isoTime.FindStringSubmatch(spelled); m != nil {
 		zone := "Z"
 		if m[8] != "" {

@@ -18,7 +18,7 @@ type Task struct {
 	Run           int            `json:"run"`           // 1, plus one for each replay
 	Type          string         `json:"type"`          // chooses the handler
 	Payload       jsontext.Value `json:"payload"`       // opaque to the worker
-	ExecutionETag string         `json:"executionEtag"` // returned in the event, where it saves a read; never decisive by itself
+	ExecutionETag string         `json:"executionEtag"` // the worker returns it in the event, which usually saves the orchestrator a read
 	Deadline      time.Time      `json:"deadline"`      // until then, waiting for a downstream spends no tries
 	NotAfter      time.Time      `json:"notAfter"`      // no worker runs the task after this time
 	Asserted      bool           `json:"asserted,omitzero"`
@@ -74,13 +74,13 @@ func (t Task) checkFields() error {
 type Completed struct {
 	ExecutionID   string         `json:"taskExecutionId"`
 	Run           int            `json:"run"`
-	Fence         int64          `json:"fence"` // of the lease that completed the claim
+	Fence         int64          `json:"fence"` // the fencing token of the attempt that completed the claim
 	ResultRef     string         `json:"resultRef"`
 	ResultDigest  string         `json:"resultDigest"`     // sha256:… over the stored canonical result
 	Warning       string         `json:"warning,omitzero"` // a defect of the result, such as a missing declared field
 	ExecutionETag string         `json:"executionEtag"`
 	Orchestration string         `json:"orchestrationId,omitzero"`
-	Fenced        int64          `json:"fenced,omitzero"` // informational: the publisher's own fence, if one of its writes was fenced
+	Fenced        int64          `json:"fenced,omitzero"` // informational: the publishing worker's fence, if a takeover rejected its write
 	Unknown       jsontext.Value `json:",embed"`
 }
 
@@ -100,7 +100,7 @@ type Failed struct {
 	Outcome       string         `json:"outcome"`
 	ExecutionETag string         `json:"executionEtag"`
 	Orchestration string         `json:"orchestrationId,omitzero"`
-	Fenced        int64          `json:"fenced,omitzero"` // as in Completed
+	Fenced        int64          `json:"fenced,omitzero"` // see Completed.Fenced
 	Unknown       jsontext.Value `json:",embed"`
 }
 

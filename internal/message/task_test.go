@@ -139,7 +139,7 @@ func envelopeRejections(eventType string, data members) []rejection {
 	}
 }
 
-// rejects checks M1: the error names the cause, and the result is zero.
+// rejects checks that parse rejects each body with a zero result and an error that names the cause (message/M1).
 func rejects[T any](t *testing.T, parse func([]byte) (T, error), tests []rejection) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -158,7 +158,8 @@ func rejects[T any](t *testing.T, parse func([]byte) (T, error), tests []rejecti
 	}
 }
 
-func TestParseTask_RejectsWithCause(t *testing.T) { // M1, M3
+// An invalid or ambiguous message is rejected with ErrPoison and the cause (message/M1, M3).
+func TestParseTask_RejectsWithCause(t *testing.T) {
 	task := func(m members) string { return envelopeOf(message.TypeTask, taskData.with(m)).object() }
 	rejects(t, message.ParseTask, append(envelopeRejections(message.TypeTask, taskData), []rejection{
 		{"another event type", envelopeOf(message.TypeCompleted, completedData).object(), `type is "TaskCompleted", want TaskRequested`},
@@ -179,7 +180,8 @@ func TestParseTask_RejectsWithCause(t *testing.T) { // M1, M3
 	}...))
 }
 
-func TestParseTask_ReportsAllErrors(t *testing.T) { // M1
+// The error for an invalid message names every cause (message/M1).
+func TestParseTask_ReportsAllErrors(t *testing.T) {
 	_, err := message.ParseTask([]byte(envelopeOf(message.TypeTask, members{"x": "1"}).object()))
 	const want = `poison message: taskExecutionId is missing: give 1 to 96 of A-Z a-z 0-9 ._:-
 task type is missing: give 1 to 64 of A-Z a-z 0-9 ._-
@@ -191,7 +193,8 @@ deadline and notAfter are required`
 	}
 }
 
-func TestTask_PreservesUnknownFields(t *testing.T) { // M2
+// Unknown fields are preserved (message/M2).
+func TestTask_PreservesUnknownFields(t *testing.T) {
 	body := envelopeOf(message.TypeTask, taskData.with(members{"priority": `{"class":["a",1.50,null]}`, "Run": "5"})).object()
 	task, err := message.ParseTask([]byte(body))
 	if err != nil {

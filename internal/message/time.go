@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// ClockStep is the resolution of Cosmos DB's clock. A replay or a resume is dated up to this much
-// before it happened, so a worker allows this much after a deadline.
+// ClockStep is the resolution of Cosmos DB's clock. The stored time of a replay or a resume can be this much too
+// early, and so can a deadline that counts from it. A worker therefore allows this much after a deadline.
 const ClockStep = time.Second
 
 // Within is context.WithTimeout, except that it creates no timer if ctx already expires within
