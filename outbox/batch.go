@@ -23,16 +23,18 @@ type Batch struct {
 	partitionKey string
 	operations   []func(*azcosmos.TransactionalBatch)
 	messages     []outgoing.Message
-	size         int   // of the operations, in bytes
+	size         int   // the size of the operations, in bytes
 	invalid      error // the first invalid argument
-	patches      bool  // a second application could change an item again
-	guarded      bool  // an ETag makes a second application fail; a create or delete does so only until it is undone
+	patches      bool  // the batch has a patch, so applying it twice could change an item twice
+	// guarded is set if an ETag keeps the batch from being applied twice. A create or delete is no such guard,
+	// because another write can undo it.
+	guarded bool
 
 	keyPath   string           // empty until Commit has built the entries
-	entries   []outgoing.Entry // the first operations of each request
-	turn      *outgoing.Turn   // of the last request, if the batch is ordered
+	entries   []outgoing.Entry // the messages' outbox entries, which come first in each request
+	turn      *outgoing.Turn   // the last request's place among the ordered commits; nil without Ordered
 	lost      bool             // a request may have been applied, or may still be
-	since     time.Time        // when the first lost request was sent, or else the last request
+	since     time.Time        // when the first request with a lost response was sent; without one, the last request
 	committed bool
 	response  azcosmos.TransactionalBatchResponse
 }
@@ -116,7 +118,7 @@ func (b *Batch) item(item []byte) []byte {
 	return encoded
 }
 
-// condition returns a copy of an operation's options.
+// condition returns a copy of an operation's options, and notes whether their ETag guards the batch.
 func (b *Batch) condition(o *azcosmos.TransactionalBatchItemOptions) *azcosmos.TransactionalBatchItemOptions {
 	if o == nil || o.IfMatchETag == nil {
 		return o

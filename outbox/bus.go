@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/outgoing"
 )
 
-// senders opens senders on the caller's client until one fails. The SDK has no call that replaces a
-// client's connection.
+// senders returns a function that opens senders on the caller's client. After a failure, it gives each new
+// sender a client from newClient, because the SDK has no call that replaces a client's connection.
 func senders(bus *azservicebus.Client, newClient func() (*azservicebus.Client, error)) func(string, bool) (outgoing.Sender, error) {
 	var abandoned atomic.Int32
 	return func(entity string, afterFailure bool) (outgoing.Sender, error) {
@@ -33,7 +33,7 @@ func senders(bus *azservicebus.Client, newClient func() (*azservicebus.Client, e
 	}
 }
 
-// ownSender is the only sender of its client.
+// ownSender is a sender with a client of its own, which is closed with it.
 type ownSender struct {
 	*azservicebus.Sender
 	client *azservicebus.Client
@@ -61,7 +61,7 @@ func (s watchedSender) NewMessageBatch(ctx context.Context, o *azservicebus.Mess
 		batch, err = s.sdk.NewMessageBatch(ctx, o)
 		return err
 	}); err != nil {
-		return nil, err // an abandoned call may still write batch
+		return nil, err // do not read batch: an abandoned call may still assign it
 	}
 	return batch, nil
 }

@@ -19,8 +19,8 @@ const (
 	maxBatchSize  = 2 << 20
 )
 
-// repeatWindow is how long a batch that depends on its tombstone is repeated. Its last request
-// then has as long again to arrive.
+// repeatWindow limits how long a batch is repeated if only its entry's tombstone keeps it from being applied
+// twice. It is half the tombstone's life, which leaves the other half for a delayed request to arrive.
 const repeatWindow = outgoing.TombstoneAge / 2
 
 // Commit writes the batch's items and messages in one transaction, and then sends the messages.
@@ -87,7 +87,7 @@ func (b *Batch) commit(ctx context.Context) error {
 	}
 	b.committed = true
 	if len(b.entries) > 0 && (b.response.Success || !b.mayBeRelayed()) {
-		b.entries[0].Keep = b.entries[0].Keep && b.lost // only a lost request can arrive late
+		b.entries[0].Keep = b.entries[0].Keep && b.lost // a tombstone is needed only if a lost request may still arrive
 		if b.turn != nil {
 			b.turn.Repeated = !b.response.Success
 		}
@@ -114,7 +114,9 @@ func (b *Batch) build(ctx context.Context) error {
 		if entries[i], err = b.box.dispatcher.NewEntry(ctx, b.partitionKey, m); err != nil {
 			return err
 		}
-		// One conflict stops the whole batch. The next commit may send an ordered entry at once (outgoing/Q5).
+		// Keep the first entry as a tombstone, so that a repeat of the batch conflicts with it. One conflict stops the
+		// whole batch. An ordered batch always needs that, because the next commit may send and delete its entries at
+		// once (outgoing/Q5).
 		entries[i].Keep = i == 0 && (!b.repeatable() || b.ordered())
 	}
 	outgoing.OrderWithinBatch(entries)
@@ -131,7 +133,7 @@ func (b *Batch) newRequest(ctx context.Context) (request azcosmos.TransactionalB
 		if err != nil {
 			return request, err
 		}
-		b.turn = turn // never nil again, or the entries would be sent out of order
+		b.turn = turn // assigned only on success: with a nil turn, the entries would be sent out of order
 	}
 	request, size := b.box.container.NewTransactionalBatch(azcosmos.NewPartitionKeyString(b.partitionKey)), b.size
 	for _, e := range b.entries {
@@ -157,7 +159,7 @@ var errCounter = errors.New("cannot update the partition's counter")
 // execute sends the request, and updates b.lost. It returns nil if this or an earlier request was applied.
 func (b *Batch) execute(ctx context.Context) error {
 	err := b.executeOnce(ctx)
-	if errors.Is(err, errCounter) { // another process may have created it first
+	if errors.Is(err, errCounter) { // another process may have created the counter first
 		err = b.executeOnce(ctx)
 	}
 	return err
@@ -198,14 +200,14 @@ func (b *Batch) rolledBack(index, status int) error {
 		}
 		return fmt.Errorf("store the message for %q: %d %s", b.entries[index].Entity, status, http.StatusText(status))
 	}
-	b.lost = b.lost || b.mayBeRelayed() // the SDK may have resent it unnoticed, after Run deleted the entries
+	b.lost = b.lost || b.mayBeRelayed() // the SDK may have resent the batch unnoticed, after Run deleted its entries
 	if index == len(b.entries)+len(b.operations) {
 		return fmt.Errorf("%w: %d %s: commit again", errCounter, status, http.StatusText(status))
 	}
 	return &OperationError{Index: index - len(b.entries), StatusCode: status}
 }
 
-// repeatable reports whether the operations alone prevent a second effect.
+// repeatable reports whether the caller's operations are safe to send twice: they have no patch, or an ETag guards them.
 func (b *Batch) repeatable() bool { return !b.patches || b.guarded }
 
 // mayBeRelayed reports whether Run may have sent the entries. It allows a second for the rounding of _ts.

@@ -75,7 +75,7 @@ func (w *world) expectCounter(n int) {
 
 func TestCommit_CostsOneBatchAndOneMoreWrite(t *testing.T) {
 	run(t, func(w *world) {
-		w.Must(w.order("first").Commit(w.ctx)) // also reads the container
+		w.Must(w.order("first").Commit(w.ctx)) // the first commit also reads the container's properties
 		one, many := w.order("one"), w.order("many")
 		for range 98 {
 			many.Send("invoices", &azservicebus.Message{})
@@ -220,7 +220,7 @@ func TestCommit_ResolvesALostResponseWhenRepeated(t *testing.T) {
 				}
 				time.Sleep(time.Minute)
 				w.expectCounter(1)
-				w.expect("orders", 2, 1) // the patch's tombstone
+				w.expect("orders", 2, 1) // the one remaining entry is the tombstone of the batch with the patch
 			})
 		})
 	}
@@ -276,7 +276,7 @@ func TestCommit_FailedRepeatIsNoRejection(t *testing.T) {
 		w.fault("cosmos", "batch", control.Rule{Do: "drop", Times: 1})
 		w.expectError(b.Commit(w.ctx), outbox.ErrOutcomeUnknown)
 		throttle := w.fault("cosmos", "batch", control.Rule{Do: "answer", Status: 429, RetryAfter: control.Duration(time.Millisecond)})
-		w.expectError(b.Commit(w.ctx), outbox.ErrOutcomeUnknown, "429") // says nothing about the first request
+		w.expectError(b.Commit(w.ctx), outbox.ErrOutcomeUnknown, "429") // a 429 does not show whether the first request was applied
 		w.expectError(w.order("o-2").Commit(w.ctx), outbox.ErrRejected, "429")
 		w.Disarm(throttle)
 		w.create("o-1")

@@ -19,9 +19,9 @@ const checkTimeout = 10 * time.Second
 
 var errUnreadable = errors.New("cannot read the container's properties")
 
-// checkContainer returns the container's partition key path. It reads the container's
-// properties until they have passed once. Nothing is written before that, because a unique
-// key would make an entry conflict, which Commit takes as proof of an earlier success.
+// checkContainer validates the container's properties, and returns its partition key path. It caches a success.
+// Nothing is written before this check: a unique key policy would make an entry conflict, and Commit takes such
+// a conflict as proof of an earlier success.
 func (o *Outbox) checkContainer(ctx context.Context) (keyPath string, err error) {
 	if o.invalid != nil {
 		return "", o.invalid
@@ -54,7 +54,7 @@ func usableKeyPath(container *azcosmos.ContainerProperties, wanted string) (stri
 	if err := errors.Join(containerkeys.Unusable(container)...); err != nil {
 		return "", err
 	}
-	path := strings.Join(container.PartitionKeyDefinition.Paths, "") // at most one
+	path := strings.Join(container.PartitionKeyDefinition.Paths, "") // there is at most one path
 	names, err := outgoing.SplitKeyPath(path)
 	if err != nil {
 		return "", fmt.Errorf("container %s: %w", container.ID, err)

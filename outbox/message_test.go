@@ -55,7 +55,7 @@ func TestSend_RelayedMessageEqualsADirectOne(t *testing.T) {
 			stop()
 
 			got, want := w.peek("orders")[i].RawAMQPMessage, w.peek("invoices")[i].RawAMQPMessage
-			for _, m := range []*azservicebus.AMQPAnnotatedMessage{got, want} { // the broker's own times
+			for _, m := range []*azservicebus.AMQPAnnotatedMessage{got, want} { // ignore the times that the broker sets
 				delete(m.MessageAnnotations, "x-opt-enqueued-time")
 				m.Properties.CreationTime, m.Properties.AbsoluteExpiryTime = nil, nil
 			}

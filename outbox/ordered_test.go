@@ -57,7 +57,8 @@ func (w *world) expectSession(session string, want ...string) {
 
 func (w *world) unsent() int { return len(w.query("IS_DEFINED(c.oneeffectOutbox.messageId)")) }
 
-func TestCommit_SendsASessionInOrder(t *testing.T) { // Q1
+// A message is sent only after Service Bus has acknowledged the earlier ones of its session (outgoing/Q1).
+func TestCommit_SendsASessionInOrder(t *testing.T) {
 	run(t, func(w *world) {
 		w.Must(inSessions(w.box, numbered("a", 100)...).Commit(w.ctx))
 		w.expectSession("a", numbered("a", 100)...)
@@ -78,7 +79,7 @@ func TestOrdered_CostsOneRequestAndNothingWhenOff(t *testing.T) {
 	for on, each := range map[bool]int{false: 2, true: 3} {
 		run(t, func(w *world) {
 			boxes := []*outbox.Outbox{w.open("shop", outbox.Options{Ordered: on}), w.open("shop", outbox.Options{Ordered: on})}
-			for _, box := range boxes { // reads the container's properties
+			for _, box := range boxes { // a first commit, which also reads the container's properties
 				b := box.NewBatch(customer)
 				b.UpsertItem(item("i"), nil)
 				w.Must(b.Commit(w.ctx))
@@ -102,12 +103,13 @@ func TestOrdered_CostsOneRequestAndNothingWhenOff(t *testing.T) {
 				t.Errorf("Ordered %t: two processes made the requests %v, and concurrent callers %v; want %v", on, alternating, concurrent, want)
 			}
 			w.Hub.EndLag("customers")
-			w.expect("orders", 4*commits, each-2) // the counter
+			w.expect("orders", 4*commits, each-2) // with Ordered, the counter item remains
 		})
 	}
 }
 
-func TestOrdered_SendsWhatAnotherProcessLeftFirst(t *testing.T) { // Q2 Q3
+// An ordered commit finds the unsent messages of earlier commits, and sends them first (outgoing/Q2, Q3).
+func TestOrdered_SendsWhatAnotherProcessLeftFirst(t *testing.T) {
 	run(t, func(w *world) {
 		w.Must(w.Hub.SetLag("customers", control.Lag{Duration: control.Duration(time.Hour)}))
 		box, other, ids := w.open("shop", ordered), w.cutOff(ordered), numbered("a", 12)
@@ -124,7 +126,8 @@ func TestOrdered_SendsWhatAnotherProcessLeftFirst(t *testing.T) { // Q2 Q3
 	})
 }
 
-func TestOrdered_ReplicasRelayABacklogInOrder(t *testing.T) { // Q1 Q2
+// Even with several relays, a session's messages are sent in the order of their commits (outgoing/Q1, Q2).
+func TestOrdered_ReplicasRelayABacklogInOrder(t *testing.T) {
 	run(t, func(w *world) {
 		box, ids := w.cutOff(ordered), numbered("a", 240)
 		for batch := range slices.Chunk(ids, 3) {
@@ -144,14 +147,15 @@ func TestOrdered_ReplicasRelayABacklogInOrder(t *testing.T) { // Q1 Q2
 	})
 }
 
-func TestOrdered_RejectedMessageBlocksOnlyItsSession(t *testing.T) { // Q1 Q3
+// A rejected message stops no other session (outgoing/Q1), although later commits keep finding its entry (Q3).
+func TestOrdered_RejectedMessageBlocksOnlyItsSession(t *testing.T) {
 	run(t, func(w *world) {
 		box, ids := w.open("shop", ordered), numbered("a", 120)
 		w.Go(box.Run)
 		b := box.NewBatch(customer)
 		b.Send("Orders", &azservicebus.Message{MessageID: new("too-large"), SessionID: new("a"), Body: make([]byte, 257<<10)})
 		w.Must(b.Commit(w.ctx))
-		for i, id := range numbered("b", 4) { // the last follows more than a page of entries
+		for i, id := range numbered("b", 4) { // the last "b" message has more than a page of blocked entries before it
 			w.Must(inSessions(box, ids[30*i:30*i+30]...).Commit(w.ctx))
 			w.Must(inSessions(box, id).Commit(w.ctx))
 		}
@@ -174,7 +178,8 @@ func TestOrdered_RejectedMessageBlocksOnlyItsSession(t *testing.T) { // Q1 Q3
 	})
 }
 
-func TestOrdered_RepeatIsRecognisedAfterALaterCommit(t *testing.T) { // Q5
+// A batch recognises its own lost request even after a later commit has sent its entries (outgoing/Q5).
+func TestOrdered_RepeatIsRecognisedAfterALaterCommit(t *testing.T) {
 	run(t, func(w *world) {
 		b := inSessions(w.open("shop", ordered), "a0")
 		b.CreateItem(item("i"), nil)
@@ -194,7 +199,8 @@ func TestOrdered_RepeatIsRecognisedAfterALaterCommit(t *testing.T) { // Q5
 	})
 }
 
-func TestOrdered_RejectedBatchIsNumberedAgain(t *testing.T) { // Q2
+// An ordered commit has a higher number than every commit that was applied before it started (outgoing/Q2).
+func TestOrdered_RejectedBatchIsNumberedAgain(t *testing.T) {
 	run(t, func(w *world) {
 		b := inSessions(w.open("shop", ordered), "a1")
 		b.DeleteItem("i", nil)
@@ -230,7 +236,8 @@ func TestOrdered_SlowCommitIsPassedAndStillSucceeds(t *testing.T) {
 	})
 }
 
-func TestOrdered_EntriesAreNeverDueForTheReleasedRelay(t *testing.T) { // Q4
+// A relay of release 0.3.0 ignores the order, so it must never send an ordered commit's entry (outgoing/Q4).
+func TestOrdered_EntriesAreNeverDueForTheReleasedRelay(t *testing.T) {
 	run(t, func(w *world) {
 		w.fault("servicebus", "send", control.Rule{Do: "answer", Condition: "amqp:not-allowed"})
 		box := w.open("shop", ordered)

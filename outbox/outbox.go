@@ -49,9 +49,10 @@ type Options struct {
 	// SendTimeout limits one attempt to send. The default is two thirds of RelayAge.
 	SendTimeout time.Duration
 
-	// NewClient creates another client like the one that New gets. Set it: the SDK keeps a connection
-	// that Service Bus has closed with some conditions, and one to a namespace that has failed over.
-	// After a failure, each new sender then has a client of its own, which the outbox closes.
+	// NewClient creates another Service Bus client like the one passed to New. Setting it is recommended, because
+	// the SDK does not always reconnect: it keeps a connection that Service Bus has closed with certain error
+	// conditions, and a connection to a namespace that has failed over. After a failure, the outbox gives each new
+	// sender a client from NewClient, and closes that client itself.
 	NewClient func() (*azservicebus.Client, error)
 
 	Logger         *slog.Logger         // default: [slog.Default], or the worker's after Worker.ShareLogs
@@ -66,7 +67,7 @@ type Outbox struct {
 	dispatcher *outgoing.Dispatcher
 	log        *slog.Logger
 	ordered    bool
-	invalid    error // of New's arguments
+	invalid    error // the error in New's arguments, if any
 
 	wantedPath string
 	checking   chan struct{}          // lets one goroutine read the container's properties

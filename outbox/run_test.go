@@ -22,7 +22,7 @@ func TestRun_SendsWhatACrashLeft(t *testing.T) {
 		w.leave("orders", 3)
 		w.Go(w.box.Run)
 		time.Sleep(14 * time.Second)
-		w.expect("orders", 0, 3) // still the committing process's
+		w.expect("orders", 0, 3) // until RelayAge, the relay leaves the entries to the process that committed them
 		time.Sleep(17 * time.Second)
 		w.expect("orders", 3, 0)
 	})
@@ -62,7 +62,7 @@ func TestRun_ContinuesAcrossAPartitionSplit(t *testing.T) {
 		time.Sleep(time.Minute)
 		hold := w.fault("cosmos", "delete", control.Rule{Do: "hold", Times: 1})
 		w.Go(w.box.Run)
-		w.WaitReached(hold) // between two pages
+		w.WaitReached(hold) // the relay is now between two pages of its query
 		w.Must(w.Cosmos.Split("shop", "customers", 8))
 		w.Release(hold, "go")
 		time.Sleep(20 * time.Second)
@@ -202,7 +202,7 @@ func TestRun_ReportsTheOldestEntry(t *testing.T) {
 			}
 		}
 		w.Go(box.Run)
-		w.leave("sessions", 1) // rejected, so it is rarely due
+		w.leave("sessions", 1) // Service Bus rejects this message, so the relay rarely retries it
 		time.Sleep(time.Minute)
 		w.leave("missing", 20)
 		time.Sleep(9 * time.Minute)

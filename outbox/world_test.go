@@ -72,7 +72,7 @@ func newWorld(t *testing.T, f *fixture.Fixture, p azcosmos.ContainerProperties) 
 	createContainer(f, p)
 	w := &world{Fixture: f, t: t, ctx: t.Context(), items: openContainer(f, f.CosmosSDK("test"))}
 	w.box = w.open("shop", outbox.Options{})
-	t.Cleanup(synctest.Wait) // for the Cosmos DB SDK, which refreshes the account in the background
+	t.Cleanup(synctest.Wait) // wait for the Cosmos DB SDK, which refreshes the account in the background
 	return w
 }
 

@@ -20,7 +20,7 @@ type counter struct {
 
 type counts struct {
 	Committed int64 `json:"committed"`
-	Sent      int64 `json:"sent"` // at least so many commits have no unsent message; too low a value costs only a query
+	Sent      int64 `json:"sent"` // at least this many commits are completely sent; too low a value costs only a query
 }
 
 // readCounter returns zero counts if the partition has no counter. It reads in a transactional
@@ -50,8 +50,9 @@ func (d *Dispatcher) readCounter(ctx context.Context, partitionKey string) (_ co
 	return c.Counts, token, nil
 }
 
-// Count adds the operation that counts the turn's commit (Q2). It has no ETag, so concurrent commits
-// do not conflict. It fails with 409 or 404 if the counter was created or deleted since it was read.
+// Count adds an operation to batch that increments the partition's commit counter (Q2). The operation has no
+// ETag, so concurrent commits do not conflict. It fails with 409 or 404 if the counter was created or deleted
+// since it was read.
 func (t *Turn) Count(batch *azcosmos.TransactionalBatch, keyPath string) error {
 	if t == nil {
 		return nil

@@ -26,7 +26,7 @@ import (
 const (
 	maxDispatches = 4096             // commits whose messages are being sent
 	dispatchWait  = time.Second      // the longest that Dispatch delays its caller
-	cosmosTimeout = 10 * time.Second // of one request
+	cosmosTimeout = 10 * time.Second // the timeout of one Cosmos DB request
 	minRelayAge   = 2 * time.Second  // _ts has whole seconds
 )
 
@@ -38,10 +38,11 @@ const scope = "oneeffect/outbox"
 
 // Config configures a [Dispatcher]. Package outbox documents the optional fields.
 type Config struct {
-	Name      string // of the container
+	Name      string // the container's name
 	Container func(context.Context) (*azcosmos.ContainerClient, error)
 
-	// NewSender does no I/O. afterFailure is true once any entity has failed, perhaps with its connection.
+	// NewSender creates a sender without I/O. afterFailure is true once sending to any entity has failed, so the
+	// existing connection may be broken.
 	NewSender func(entity string, afterFailure bool) (Sender, error)
 
 	MaxMessageSize                     int
@@ -63,7 +64,7 @@ type Dispatcher struct {
 	age        metric.Float64Gauge
 
 	mu         sync.Mutex
-	partitions map[string]*partition // that have an ordered commit in progress
+	partitions map[string]*partition // the partitions that have an ordered commit in progress
 }
 
 // New applies the defaults and validates c. It does no I/O.

@@ -38,11 +38,11 @@ type Pending struct {
 	CreatedAt    int64  `json:"createdAt"`     // Unix milliseconds, by the writer's clock
 	Wait         int64  `json:"wait,omitzero"` // seconds from the last write, by the clock of Cosmos DB, until a relay may send it
 	Rejections   int    `json:"rejections,omitzero"`
-	Error        string `json:"error,omitzero"` // of the first rejection
-	Keep         bool   `json:"keep,omitzero"`  // once sent, the entry becomes a tombstone
+	Error        string `json:"error,omitzero"` // the error of the first rejection
+	Keep         bool   `json:"keep,omitzero"`  // after the send, leave a tombstone instead of deleting the entry
 
 	Position    Position `json:"position,omitzero"`
-	OrderedWait int64    `json:"orderedWait,omitzero"` // replaces Wait in an ordered commit (Q4)
+	OrderedWait int64    `json:"orderedWait,omitzero"` // replaces Wait in an ordered commit, so that a 0.3.0 relay never sends it (Q4)
 	Reserved    bool     `json:"reserved,omitzero"`    // a relay has started to send the stream from this entry
 }
 
@@ -124,7 +124,7 @@ func document[T Entry | counter](item T, keyPath, partitionKey string) ([]byte, 
 	return slices.Concat(fields[:len(fields)-1], []byte(","), key[1:]), nil // joins the two objects
 }
 
-// Operations returns a function that adds entries to a batch, followed by their turn's [Turn.Count].
+// Operations returns a function that adds the entries to a batch. For an ordered commit, it then adds [Turn.Count].
 func Operations(entries []Entry, turn *Turn, keyPath string) func(*azcosmos.TransactionalBatch) error {
 	return func(batch *azcosmos.TransactionalBatch) error {
 		for _, e := range entries {

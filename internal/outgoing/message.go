@@ -162,7 +162,7 @@ func checkProperties(properties map[string]any) error {
 	for _, name := range slices.Sorted(maps.Keys(properties)) {
 		value, size := properties[name], len(name)
 		if v := reflect.ValueOf(value); v.Kind() == reflect.Pointer && !v.IsNil() && v.Elem().Kind() != reflect.Interface {
-			value = v.Elem().Interface() // as the SDK does
+			value = v.Elem().Interface() // dereference a pointer, as the SDK does
 		}
 		valid := utf8.ValidString(name)
 		switch v := value.(type) {

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	maxEntities       = 256 // with a link or a pause
+	maxEntities       = 256 // how many queues and topics can have a link or a pause at a time
 	maxSendsPerEntity = 1024
 	closeTimeout      = time.Second
 	// linkLife is how long a link is used. A namespace that has failed over may keep accepting
@@ -46,7 +46,7 @@ type senders struct {
 
 	mu       sync.Mutex // guards the entities and their links; never held over I/O
 	entities map[string]*entity
-	failed   bool // any entity, ever
+	failed   bool // sending to some entity has failed at least once
 }
 
 type entity struct {
@@ -62,7 +62,8 @@ type entity struct {
 
 func (e *entity) paused() bool { return time.Now().Before(e.pausedUntil) }
 
-// link is an attached sender. The last of its holders, the entity and the sends in progress, closes it.
+// link is an attached sender with a reference count. The entity and each send in progress hold a reference, and
+// releasing the last one closes the sender.
 type link struct {
 	Sender
 	holders  int
@@ -89,8 +90,8 @@ func (s *senders) reachable(ctx context.Context, name string) bool {
 	return s.use(ctx, name, func(context.Context, *entity, *link) error { return nil }) == nil
 }
 
-// use calls do with an entity's link. Any error retires the link, because the SDK would keep
-// one that has closed with a condition that it considers fatal.
+// use calls do with an entity's link. After any error the link is replaced, because the SDK would keep using a
+// link that has closed with a condition that it considers fatal.
 func (s *senders) use(ctx context.Context, name string, do func(context.Context, *entity, *link) error) error {
 	e, evicted := s.enter(name)
 	s.release(evicted)
@@ -112,7 +113,8 @@ func (s *senders) use(ctx context.Context, name string, do func(context.Context,
 	return err
 }
 
-// enter returns nil if nothing may be sent to the entity now.
+// enter registers a send to the entity, or returns a nil entity if nothing may be sent to it now. The caller
+// must release evicted.
 func (s *senders) enter(name string) (e *entity, evicted *link) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -197,7 +199,7 @@ func (s *senders) fail(ctx context.Context, e *entity, err error) {
 	}
 	s.mu.Lock()
 	s.failed = true
-	first, wait := !e.paused(), pause.Delay(e.failures) // concurrent sends fail together
+	first, wait := !e.paused(), pause.Delay(e.failures) // concurrent sends fail together; count only the first
 	if first {
 		e.failures, e.pausedUntil = e.failures+1, time.Now().Add(wait)
 	}

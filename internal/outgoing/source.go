@@ -39,7 +39,7 @@ const (
 	laneConcurrency = 64
 	maxLanes        = 16
 	maxAgeQueries   = 16
-	lateAfter       = time.Minute // the age from which the oldest entry is logged, and the time between such lines
+	lateAfter       = time.Minute // warn if the oldest entry is this old, and at most this often
 )
 
 // retryRejected is how long a message waits after Service Bus has rejected it. It has no jitter:
@@ -63,8 +63,8 @@ func (d *Dispatcher) Run(ctx context.Context) {
 	})
 }
 
-// OldestAge returns the age of the oldest entry, or 0 if there is none. It queries for older
-// entries than the oldest so far, which takes a few pages instead of the whole backlog.
+// OldestAge returns the age of the oldest entry, or 0 if there is none. It repeatedly queries for entries that
+// are older than the oldest so far. That reads a few pages instead of the whole backlog.
 func (d *Dispatcher) OldestAge(ctx context.Context) (time.Duration, error) {
 	var age time.Duration
 	oldest := float64(math.MaxInt64)
@@ -82,7 +82,7 @@ func (d *Dispatcher) OldestAge(ctx context.Context) (time.Duration, error) {
 	return age, nil
 }
 
-// source gives package relay one lane per entity.
+// source presents the outbox to package relay. Each queue or topic is a lane, which is relayed independently.
 type source struct {
 	*Dispatcher
 	visited *visited
@@ -106,7 +106,8 @@ func (s source) Survey(ctx context.Context) (survey relay.Survey[string], err er
 	return survey, nil
 }
 
-// Page is empty for an entity that cannot be reached, so that an outage costs no writes.
+// Page returns a page of an entity's due entries. It returns none if the entity cannot be reached, so that no
+// writes are spent on reserving entries during an outage.
 func (s source) Page(ctx context.Context, entity, cursor string) (entries []Entry, next string, err error) {
 	if !s.senders.reachable(ctx, entity) {
 		return nil, "", nil
@@ -123,7 +124,8 @@ func (s source) Page(ctx context.Context, entity, cursor string) (entries []Entr
 	return entries, next, err
 }
 
-// Reserve accepts one entry of each stream. Send then finds and reserves the stream's first entry.
+// Reserve reports whether this relay should send e. Of entries that must be sent in order (a stream), it accepts
+// only one, without a write. Send then finds and reserves the stream's first entry.
 func (s source) Reserve(ctx context.Context, e Entry) bool {
 	switch {
 	case s.senders.paused(e.Entity):
@@ -134,11 +136,12 @@ func (s source) Reserve(ctx context.Context, e Entry) bool {
 	return s.reserve(ctx, e)
 }
 
-// reserve is false if another replica has the entry, or if the delete would be throttled too.
-// Any other failure risks only a duplicate.
+// reserve postpones an entry, so that other relays skip it. It returns false if another replica has the entry.
+// It also does so if Cosmos DB throttles, because the delete after the send would fail too. After any other
+// error it returns true, which risks only a duplicate.
 func (s source) reserve(ctx context.Context, e Entry) bool {
 	var p azcosmos.PatchOperations
-	if e.Rejections > 0 { // it will probably be rejected again, which then needs no second write
+	if e.Rejections > 0 { // another rejection is likely, so store its backoff now and save a write
 		p = s.postponement(e)
 	} else {
 		p.AppendSet(e.waitPath(), seconds(s.RelayAge))
@@ -179,7 +182,7 @@ func (d *Dispatcher) postpone(ctx context.Context, e Entry, cause error) {
 	if e.Rejections == 0 { // otherwise Reserve has postponed it
 		p := d.postponement(e)
 		p.AppendSet("/"+Field+"/error", message.Line(cause.Error()))
-		_ = d.patch(ctx, e, p, nil) // without it, the next attempt only comes sooner
+		_ = d.patch(ctx, e, p, nil) // if this fails, the next attempt only comes sooner
 	}
 	d.Log.LogAttrs(ctx, slog.LevelError, "message rejected; it stays in the outbox", slog.String("entity", e.Entity),
 		slog.String("message_id", e.Message.ID), slog.String("entry", e.ID), slog.Bool("blocks_session", e.Position.Stream != ""),

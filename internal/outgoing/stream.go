@@ -12,12 +12,13 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// Position is the place of an entry in its stream. It is zero for an entry that is sent on its own.
+// Position is the place of an entry in its stream: the entries for one entity and session, which are sent in
+// order. It is zero for an entry that is sent on its own.
 type Position struct {
 	Stream string `json:"stream"`
-	Commit int64  `json:"commit"` // from the partition's counter, or 0 in the stream of one batch; concurrent commits may share it
+	Commit int64  `json:"commit"` // the number from the partition's counter, or 0 without Ordered; concurrent commits may share it
 	Batch  string `json:"batch"`
-	Index  int    `json:"index"` // in the batch
+	Index  int    `json:"index"` // the entry's index in its batch
 }
 
 func byPosition(a, b Entry) int {
@@ -75,13 +76,13 @@ func (d *Dispatcher) sendInOrder(ctx context.Context, stream []Entry) (sent []En
 	return stream, nil
 }
 
-// selection describes entries of one partition that have a position.
+// selection describes a query for the ordered entries of one partition.
 type selection struct {
 	partitionKey string
-	token        string   // from a read of the counter
+	token        string   // the session token from readCounter
 	first, last  int64    // commit numbers
 	streams      []string // nil selects all
-	limit        int      // of rows, or 0
+	limit        int      // the most rows to return; 0 is no limit
 }
 
 var errBacklog = errors.New("too many unsent entries")
@@ -105,7 +106,7 @@ func selectRows[Row any](ctx context.Context, d *Dispatcher, columns string, s s
 	if s.token != "" {
 		o.SessionToken = &s.token
 	}
-	if s.first > 0 { // Ordered depends on the token, which applies only at this level
+	if s.first > 0 { // ordered commits rely on the session token, which works only with session consistency
 		o.ConsistencyLevel = new(azcosmos.ConsistencyLevelSession)
 	}
 	for {

@@ -11,7 +11,7 @@ import (
 // maxVisited limits how many streams a relay remembers.
 const maxVisited = 10_000
 
-// visited has the streams that a relay has tried since its last survey. A blocked stream can fill
+// visited has the streams that a relay has tried in its current poll of the outbox. A blocked stream can fill
 // many pages, and would otherwise be read again for each of its entries.
 type visited struct {
 	mu      sync.Mutex
@@ -46,13 +46,13 @@ func (s source) relayStream(ctx context.Context, due Entry) error {
 	}
 	page := selection{
 		partitionKey: due.PartitionKey, token: token, streams: []string{due.Position.Stream},
-		first: min(due.Position.Commit, 1), last: max(due.Position.Commit, now.Committed), // the token does not cover later commits
+		first: min(due.Position.Commit, 1), last: max(due.Position.Commit, now.Committed), // the session token covers no later commit
 	}
 	commits, err := selectRows[int64](ctx, s.Dispatcher, "VALUE "+storedCommit, page)
 	if err != nil {
 		return err
 	}
-	if len(commits) == 0 { // another process has sent them
+	if len(commits) == 0 { // another process has sent the stream
 		return relay.ErrPostponed
 	}
 	slices.Sort(commits)

@@ -18,14 +18,15 @@ import (
 // TombstoneAge is how long a tombstone is stored, at least.
 const TombstoneAge = time.Hour
 
-// queryExpired selects by the sender's clock, which is indexed, and checks by that of Cosmos DB.
+// queryExpired finds expired tombstones. It narrows the search by createdAt, which is indexed but comes from the
+// sender's clock, and confirms the age by _ts.
 var queryExpired = fmt.Sprintf("SELECT * FROM c WHERE %[1]s.createdAt < 0 AND %[1]s.createdAt > @value AND c._ts + %[2]d < @now",
 	stored, seconds(TombstoneAge))
 
 var sweepPeriod = backoff.Policy{Min: time.Minute, Max: 10 * time.Minute, Early: 0.2}
 
-// tombstone replaces the [Pending] of a sent entry that has Keep set. Its id stays taken, so a
-// late request of the same batch fails.
+// tombstone replaces the [Pending] of a sent entry that has Keep set. The entry's id stays in use, so a late
+// request of the same batch fails with a conflict.
 type tombstone struct {
 	PartitionKey string `json:"partitionKey"`
 	CreatedAt    int64  `json:"createdAt"` // negated, so that one indexed path separates tombstones from unsent entries
@@ -64,7 +65,8 @@ func (d *Dispatcher) finish(ctx context.Context, sent []Entry, commits int64) er
 	return nil
 }
 
-// finishTogether is not applied if an entry is gone, because another process has sent it too.
+// finishTogether does the work of finish in one transactional batch. applied is false if an entry is already
+// gone, because another process has sent it too.
 func (d *Dispatcher) finishTogether(ctx context.Context, entries []Entry, commits int64) (applied bool, err error) {
 	err = d.onItems(ctx, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		batch := items.NewTransactionalBatch(azcosmos.NewPartitionKeyString(entries[0].PartitionKey))

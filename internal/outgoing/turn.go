@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// maxTurn is the longest that a slow commit delays the next one of its process and partition.
+// maxTurn is the longest that a slow commit delays this process's next commit to the same partition.
 const maxTurn = time.Second
 
-// partition serialises the ordered commits of one process to one partition key, and their sends.
-// That saves queries and duplicates. The order does not depend on it.
+// partition serialises one process's ordered commits to one partition key, and their sends. That only saves
+// queries and duplicates: the messages would be in order without it.
 type partition struct {
 	users      int // guarded by Dispatcher.mu
 	committing chan struct{}
@@ -24,7 +24,7 @@ type partition struct {
 // sending is the background work of a commit.
 type sending struct {
 	done chan struct{}
-	sent int64 // as in counts; valid once done is closed
+	sent int64 // how many commits are known to be completely sent; valid once done is closed
 }
 
 func (d *Dispatcher) usePartition(key string) (p *partition, release func()) {
@@ -44,17 +44,17 @@ func (d *Dispatcher) usePartition(key string) (p *partition, release func()) {
 	}
 }
 
-// Turn is one attempt at an ordered commit. A nil Turn is that of a commit without Ordered.
+// Turn is one attempt at an ordered commit. A commit without Ordered uses a nil Turn.
 type Turn struct {
-	// Repeated is set by the caller if an earlier request stored the entries. The counter may then
-	// have included the commit when it was read.
+	// Repeated is set by the caller if an earlier request, whose response was lost, has stored the entries. The
+	// counter that this Turn read may then already include the commit.
 	Repeated bool
 
 	unlock       func()
 	timeout      *time.Timer // calls unlock
 	d            *Dispatcher
 	partitionKey string
-	previous     *sending // of a commit that before includes, or nil
+	previous     *sending // the sends of this process's previous commit, which the counts in before include; may be nil
 	before       counts
 	token        string
 }
@@ -106,7 +106,7 @@ func (t *Turn) dispatch(ctx context.Context, entries []Entry) {
 	}
 }
 
-// send sends the unsent entries of earlier commits, and then own. It returns how many of the
+// send sends the unsent entries of earlier commits, and then this commit's own. It returns how many of the
 // partition's commits are now known to be sent, or 0.
 func (t *Turn) send(ctx context.Context, own []Entry) (commits int64) {
 	entries, all, err := t.earlier(ctx, own)
@@ -130,8 +130,8 @@ func (t *Turn) send(ctx context.Context, own []Entry) (commits int64) {
 	return commits
 }
 
-// earlier returns the unsent entries of earlier commits (Q3). If the partition has many, it returns
-// only those in the streams of own, and all is false.
+// earlier returns the unsent entries of earlier commits (Q3). If the partition has many, it returns only those
+// that share a stream with this commit's own entries, and all is false.
 func (t *Turn) earlier(ctx context.Context, own []Entry) (entries []Entry, all bool, err error) {
 	sent := t.before.Sent
 	if t.previous != nil {
