@@ -12,7 +12,7 @@ import (
 // backlog follows the messages in the Service Bus emulator, as its [broker.Journal]. The SDK
 // cannot do that for an entity with sessions: to peek there, it needs a lock that the worker holds.
 type backlog struct {
-	operations sync.RWMutex // shared by the broker's operations, so that a reader never sees half of one
+	operations sync.RWMutex // each broker operation holds the read lock, so that the method "of" never sees half of one
 
 	mu       sync.Mutex
 	messages map[string]map[int64]broker.Stored // by entity path and sequence number

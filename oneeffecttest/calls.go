@@ -13,8 +13,8 @@ import (
 	"oneeffect/internal/httpcall"
 )
 
-// request returns what must not change between attempts. The boundary of a multipart body
-// is random and carries no data.
+// request returns the call's method, URL and body, which must not change between attempts. It leaves out the
+// random boundary of a multipart body.
 func (c Call) request() string {
 	body := c.Body
 	if _, params, err := mime.ParseMediaType(c.Header.Get("Content-Type")); err == nil && params["boundary"] != "" {
@@ -64,7 +64,7 @@ func (c Call) requestsToken() bool {
 
 var readingPath = regexp.MustCompile(`(?i)/(\w*token|login|auth|authenticate|search|query)/?$`)
 
-// writes reports whether a request is meant to have an effect. A fake may count others too.
+// writes reports whether a request is meant to have an effect. A fake downstream may count effects for others too.
 func (c Call) writes() bool {
 	return !isRead(c.Method) && !c.requestsToken() && !readingPath.MatchString(c.URL.Path)
 }

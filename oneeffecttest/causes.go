@@ -14,8 +14,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Each function in this file looks for the requests and outcomes that show a mistake, and
-// returns "" if the run has none. The injected fault and the symptom alone are no evidence.
+// The functions in this file explain why a crash test failed. Each looks for requests and outcomes that prove a
+// particular mistake, and returns "" if it finds none. It never guesses from the injected fault or the symptom alone.
 
 const (
 	whyOwnRetry     = "an at-most-once handler retries by itself. Remove its retry loop, and turn off retries in its SDK."
@@ -128,10 +128,10 @@ func (o *observation) whyKeyReused(a, b Call) string {
 	return ""
 }
 
-// whyStray explains a request for which no step was waiting.
+// whyStray explains a request that was sent outside any running step.
 func (o *observation) whyStray(r request) string {
 	switch {
-	case r.by != nil: // it has the context of a step that has returned
+	case r.by != nil: // the request has the context of a step that has returned
 		return whyGoroutine
 	case r.byMiddleware:
 		return whyMiddleware
@@ -158,7 +158,8 @@ func (o *observation) whyLost(clean *observation) string {
 	return o.whyOtherPath()
 }
 
-// whyOtherPath looks for a call that has misjudged the request which the fault has hit.
+// whyOtherPath explains why a task ended differently after a fault. It looks for a handler that misjudged the
+// result of the request into which the fault was injected.
 func (o *observation) whyOtherPath() string {
 	for _, e := range o.endings {
 		switch last, sent := o.lastRequest(e); {

@@ -56,7 +56,7 @@ func TestCrashTest_NamesNoWrongCause(t *testing.T) {
 	ownHeader := func(_ *Scenario, api *FakeAPI) { api.KeyHeader = "X-Token" }
 	for name, test := range map[string]struct {
 		crashTest
-		cause    string // some report names it, and none names another; empty: no report names any
+		cause    string // the only cause that the reports may name, and at least one must; empty: they name none
 		observed string
 	}{
 		"API without keys": {handles(idempotent, post, func(_ *Scenario, api *FakeAPI) { api.IgnoreKeys = true }),

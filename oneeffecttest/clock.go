@@ -42,8 +42,8 @@ func withClock(t *testing.T, realTime bool, f func(*testing.T, *control.Hub)) (l
 // blockedOnSocket matches the stack of a goroutine that stops a virtual clock.
 var blockedOnSocket = regexp.MustCompile(`goroutine \d+ \[IO wait[^\]]*synctest[^\]]*\]:(\n.+)+`)
 
-// watchForSockets turns a hang into an explanation. It must panic, as the timeout of
-// "go test" does, because a bubble cannot be stopped from outside.
+// watchForSockets detects a test that hangs because a real socket has stopped virtual time, and panics with an
+// explanation. Like the timeout of "go test", it must panic: a synctest bubble cannot be stopped from outside.
 func watchForSockets(test string, hub *atomic.Pointer[control.Hub], done <-chan struct{}) {
 	ticker := time.NewTicker(2 * time.Second)
 	defer ticker.Stop()

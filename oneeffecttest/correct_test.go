@@ -39,7 +39,8 @@ func createThenRead(ctx context.Context, t task) (created, error) {
 	return discard(checked(ctx, t, http.MethodGet, "/things/"+thing.ID, ""))
 }
 
-// freeReads serves tokens and reads, which FakeAPI counts in an at-most-once step.
+// freeReads serves token requests and reads outside the FakeAPI, which would count them as effects in an
+// at-most-once step.
 func freeReads(s *Scenario, api *FakeAPI) {
 	mux := http.NewServeMux()
 	mux.Handle("POST /things", api)

@@ -31,8 +31,8 @@ type Scenario struct {
 	// Type and Payload are submitted as one execution.
 	Type    string
 	Payload any
-	// Signals are sent in order, each once, when a wait lists it. If the workflow would continue
-	// for ever, the last must end it.
+	// Signals are sent in order, each once, when the workflow waits for a signal of that name. If the workflow would
+	// otherwise continue for ever, the last signal must end it.
 	Signals []Signal
 	// Messages are sent instead of an execution, to a standalone worker or a projection.
 	Messages []Message
@@ -40,9 +40,9 @@ type Scenario struct {
 	// that none is reordered. If sessions guarantee the order, set Message.SessionID instead.
 	Ordered bool
 
-	// SecondPayload, or SecondMessages on an existing queue, is another task, which runs after the
-	// first against the same downstream. Let it share every value that two tasks can share. It must
-	// have an effect of its own, and its lookups must not find that of the first.
+	// SecondPayload, or SecondMessages on an existing queue, describes a second task. It runs after the first,
+	// against the same downstream. Make it as similar to the first as two real tasks can be. It must have an effect
+	// of its own, and its lookups must not find the first task's effect.
 	SecondPayload  any
 	SecondMessages []Message
 	// SharedKey states that the handler derives its key from the payload on purpose, so that
@@ -71,7 +71,7 @@ type Scenario struct {
 type Signal struct {
 	Name  string
 	Value any
-	After time.Duration // from when the workflow starts to wait for it; earlier timeouts and rounds pass
+	After time.Duration // the delay from when the workflow starts to wait for it; a wait may time out meanwhile
 	Key   string        // with Messages, the business key of its task; default: the first task that waits for it
 }
 
@@ -138,12 +138,12 @@ type observation struct {
 	serial   bool // the scenario's workers run one task at a time
 
 	finished     bool
-	broken       *finding // what the run itself has found
+	broken       *finding // a problem that was found during the run, before it is judged
 	goWorkflow   bool
 	unsent       []Signal
 	effects      int
-	sent         int // messages of workflows and projections
-	laterEffects int // after the work had finished
+	sent         int // how many messages the workflows and projections sent
+	laterEffects int // effects that were applied after the work had finished
 	byEndpoint   map[string]int
 	calls        []Call
 	requests     []request
@@ -179,7 +179,7 @@ func (c crashTest) run(t *testing.T) {
 func (c crashTest) trial(t *testing.T, f fault, clean *observation) (o *observation, passed bool) {
 	t.Helper()
 	o = c.perform(t, f, clean)
-	if f.yearEnd && o.judge(clean) != nil { // tell an expired key from an ignored one
+	if f.yearEnd && o.judge(clean) != nil { // run again, to tell an expired key from one that is ignored
 		o.deduplicates = c.withLostResponse(t, f, clean).effects <= clean.effects
 	}
 	shown, found := o, o.judge(clean)
@@ -195,8 +195,8 @@ func (c crashTest) trial(t *testing.T, f fault, clean *observation) (o *observat
 	return o, false
 }
 
-// repeatsGet409 reports whether the downstream itself responds 409 to a repeat of f's request.
-// That status then means that the effect exists, and the handler is right to take it so.
+// repeatsGet409 reports whether the downstream itself responds 409 when the request that fault f hits is
+// repeated. A 409 then means that the effect exists, so the handler may treat it as a success.
 func (c crashTest) repeatsGet409(t *testing.T, f fault, clean *observation) bool {
 	t.Helper()
 	return slices.ContainsFunc(c.withLostResponse(t, f, clean).calls, func(c Call) bool { return c.Status == http.StatusConflict })
@@ -227,7 +227,7 @@ func (c crashTest) perform(t *testing.T, f fault, clean *observation) (o *observ
 		serial := scenario.Config.Concurrency == 1
 		scenario.Config.Concurrency = 1 // makes the order of operations repeatable
 		if f.twin && scenario.Type == "" {
-			scenario.Config.Consumer += "twin" // the same messages then have other task IDs
+			scenario.Config.Consumer += "twin" // a second task is wanted: the same messages then get other task IDs
 		}
 		s := start(t, hub, c.realTime, Options{
 			Register: scenario.Register, Config: scenario.Config, Downstream: scenario.Downstream, Timeout: scenario.Timeout,
@@ -277,7 +277,8 @@ func (s *System) observe(scenario Scenario, f fault) *observation {
 	return o
 }
 
-// awaitStragglers stops the services, and gives the goroutines that handlers have left behind an hour.
+// awaitStragglers stops the services and waits a virtual hour, to count the effects of goroutines that handlers
+// have left running.
 func (s *System) awaitStragglers(o *observation) {
 	if s.realTime {
 		return
@@ -346,7 +347,7 @@ func (s *System) play(scenario Scenario, f fault) (finished bool) {
 		}
 		finished = s.await(func() bool { return fired() || s.drained() })
 		if pending && !fired() {
-			s.pause(time.Millisecond) // a rule on the last settlement fires after the queue is empty
+			s.pause(time.Millisecond) // a fault at the last settlement fires only after the queue is empty
 		}
 		if fired() {
 			pending = false

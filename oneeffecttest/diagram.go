@@ -33,7 +33,8 @@ func draw(o *observation, f fault) string {
 		switch {
 		case !strings.HasPrefix(e.Client, "worker-") && !isProducer(e.Client):
 			continue
-		case e.Kind == "rule-reached" && len(d.Arrows) > 0 && d.Arrows[len(d.Arrows)-1].Mark == diagram.Fault: // an outage
+		// An outage fires its rule many times. Draw only the first.
+		case e.Kind == "rule-reached" && len(d.Arrows) > 0 && d.Arrows[len(d.Arrows)-1].Mark == diagram.Fault:
 			continue
 		case e.Kind == "delivered":
 			a.From, a.To, a.Reply, a.Label = a.To, a.From, true, "deliver "+e.Key

@@ -29,9 +29,9 @@ type documents struct {
 	diverged error             // describes the first function that did not match its journal
 	items    map[string]string // projection states, by resource ID
 	entries  map[string]bool   // the outbox entries that exist, by ID
-	queued   int               // how many have been written
-	writes   map[string]int    // of other documents, by container
-	receipts int               // of applied events
+	queued   int               // how many outbox entries have been written
+	writes   map[string]int    // how often other documents were written, by container
+	receipts int               // how many events the projections have applied
 }
 
 func (d *documents) committed(container string, versions []cosmos.Version) {
@@ -121,8 +121,8 @@ func pendingWait(c claim.Claim) *journal.Timer {
 	return c.Workflow.Wait
 }
 
-// idleUntil returns the time before which no task has anything to do. It is not in the future
-// unless a workflow waits, or has left the timer of a wait behind.
+// idleUntil returns the time before which no task has anything to do. That time is in the future only if a
+// workflow waits, or if the scheduled message of a wait that ended early is still queued.
 func (d *documents) idleUntil() time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()

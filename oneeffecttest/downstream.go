@@ -52,9 +52,9 @@ func (s *System) Calls() []Call {
 type request struct {
 	Call
 	by       *invocation // nil outside any step
-	late     bool        // no step was waiting for it when it arrived
-	effects  int         // that the downstream applied for it, if counted
-	counted  bool        // it arrived while the downstream served no other request
+	late     bool        // the request arrived outside any running step
+	effects  int         // how many effects the downstream applied for it; valid if counted is set
+	counted  bool        // the request arrived while the downstream served no other
 	cutOff   bool        // a fault ended the response within its body
 	response string
 
@@ -74,7 +74,7 @@ type downstream struct {
 
 	// A crash test sets these before its first worker starts.
 	crashTest bool
-	effects   func() int // nil: they are not counted
+	effects   func() int // counts the downstream's effects; may be nil
 	breakage  breakage
 
 	mu          sync.Mutex
@@ -82,13 +82,13 @@ type downstream struct {
 	requests    []request
 	serving     int    // requests that the downstream is handling
 	lost        string // the request whose repeat gets breakage.repeatStatus
-	outsideStep error  // describes the first request of a workflow function itself
+	outsideStep error  // describes the first request that a workflow function sent outside a step
 }
 
 // breakage refines what the sender sees of a dropped connection. By default it is a reset.
 type breakage struct {
 	eof          bool // the connection ends, as when the server closes one that it took for idle
-	inBody       bool // it ends within the body of the response
+	inBody       bool // the connection ends within the body of the response
 	repeatStatus int  // the response to the first repeat of the request
 }
 
@@ -123,7 +123,7 @@ type reply struct {
 // errorStatus returns a response that did not come from the downstream.
 func errorStatus(status int) *reply {
 	body := fmt.Sprintf(`{"error":{"message":%q}}`, http.StatusText(status))
-	if status/100 == 3 { // a handler that decodes the body rightly fails
+	if status/100 == 3 { // no body, so that a handler that decodes one fails, as it should
 		body = ""
 	}
 	return &reply{response: &http.Response{
@@ -194,7 +194,8 @@ func (d *downstream) sent() (requests []request, outsideStep error) {
 // deliver sends at most one reply to request i, and none if a rule silences it.
 func (d *downstream) deliver(worker string, r *http.Request, i int, replies chan<- reply) {
 	if d.crashTest {
-		// A handler that does not wait for its request returns first, and parallel requests arrive in turn.
+		// Delay the request slightly. A handler that does not wait for it then returns first, and parallel requests
+		// arrive in a fixed order.
 		time.Sleep(time.Duration(1+i) * time.Microsecond)
 	}
 	op := control.Op{Service: "downstream", Operation: "call", Client: worker}
@@ -221,7 +222,7 @@ func (d *downstream) deliver(worker string, r *http.Request, i int, replies chan
 	}
 }
 
-// drop breaks the connection of request i, to which the downstream has given got.
+// drop returns what the sender of request i sees when its connection breaks. got is the downstream's actual reply.
 func (d *downstream) drop(i int, got reply) reply {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -238,7 +239,7 @@ func (d *downstream) drop(i int, got reply) reply {
 	return reply{err: errReset}
 }
 
-// repeatsLost reports, once, that a request repeats the lost one.
+// repeatsLost reports whether request i is the first repeat of the request whose response was dropped.
 func (d *downstream) repeatsLost(i int) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -252,7 +253,7 @@ func (d *downstream) repeatsLost(i int) bool {
 func (d *downstream) forward(worker string, r *http.Request, i int) reply {
 	var call Call
 	var position int
-	var alone bool // so that new effects are this request's
+	var alone bool // no other request is being served, so any new effect belongs to this one
 	d.update(i, func(sent *request) {
 		call, position, alone = sent.Call, len(d.calls), d.serving == 0
 		call.At, sent.late = time.Now(), !d.steps.isRunning(sent.by)

@@ -61,7 +61,8 @@ func (o *observation) severalEffects() *finding {
 	return nil
 }
 
-// intervention finds a handler that only the transport has kept safe.
+// intervention finds a handler that was safe only because the worker's HTTP client blocked a repeated request,
+// or corrected its outcome.
 func (o *observation) intervention() *finding {
 	for _, e := range o.endings {
 		if e.transport.RefusedRepeat.Load() {
@@ -74,8 +75,8 @@ func (o *observation) intervention() *finding {
 	return nil
 }
 
-// misjudged reports whether an overruled handler should have known better. It may pass on the
-// classification of its last response, even if an SDK has retried before that.
+// misjudged reports whether a handler is to blame for a "not applied" that the HTTP client had to correct. It is
+// not if it only passed on the meaning of its last response, even if an SDK had retried before that.
 func (o *observation) misjudged(e ending, last request) bool {
 	unanswered := last.Status == 0 || o.fault.breakage.inBody
 	if e.outcome.Retry != handler.Final { // an idempotent call is retried in any case

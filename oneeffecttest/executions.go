@@ -80,7 +80,7 @@ func (s *System) waitUntil(id string, reached func(claim.Claim) bool) (r Result)
 		stored, err := s.conns.Cosmos.Executions().Load(s.ctx, id)
 		c := findClaim(s.claims(), id)
 		if r = resultOf(c); errors.Is(err, message.ErrNotFound) && c.ID != "" && r.Status != Running {
-			return true // the execution has expired during another one's sleep
+			return true // the execution has expired while another workflow slept
 		}
 		s.must(err)
 		e = stored.Execution

@@ -19,7 +19,7 @@ const (
 	ruleName   = "fault"
 	crashLabel = "crashes"
 
-	// longestOutage ends before a task is too old to run.
+	// longestOutage limits a simulated outage, so that the task does not become too old to run.
 	longestOutage = 20 * 24 * time.Hour
 )
 
@@ -30,7 +30,7 @@ type fault struct {
 	rule     control.Rule
 	breakage breakage
 	read     bool // the rule hits a request that only reads
-	twin     bool // the task has another ID
+	twin     bool // run the same payload under another task ID
 	yearEnd  bool // the run starts just before the date changes
 
 	prepare func(*System)
@@ -117,7 +117,8 @@ func callFaults(clean *observation, r request) []fault {
 		f.breakage = how
 		return f
 	}
-	// These statuses deny the effect, so only a repeat can get them once it exists.
+	// A 409 or 429 means that the request was not applied. So to inject one after the effect, drop the response and
+	// give that status to the repeated request.
 	repeatGets := func(status int) fault {
 		return broken(fmt.Sprint(status, "_after"), fmt.Sprint("loses the response, and its repeat gets ", status), breakage{repeatStatus: status})
 	}
@@ -138,10 +139,11 @@ func callFaults(clean *observation, r request) []fault {
 		if r.by.inGo {
 			cases = append(cases, answer(http.StatusBadGateway, "after"), answer(http.StatusGatewayTimeout, "after"))
 		}
-		if r.response != "" && r.by.inGo { // a YAML handler has no say in this
+		if r.response != "" && r.by.inGo { // only Go code can mishandle a broken body
 			cases = append(cases, broken("broken_body", "the response breaks off", breakage{inBody: true}))
 		}
-		// Without a key, a 409 may well mean that the effect exists.
+		// Inject a 409 only if the request has an idempotency key. Without one, a 409 may well mean that the effect
+		// exists.
 		keyed, idempotent := clean.scenario.keyOf(r.Call) != "", r.by.step.Idempotent
 		if keyed {
 			cases = append(cases, answer(http.StatusConflict, "before"))
@@ -163,8 +165,8 @@ func callFaults(clean *observation, r request) []fault {
 
 func isProducer(client string) bool { return strings.HasPrefix(client, "producer-") }
 
-// operation returns the match for the operation behind an event, if a worker made that
-// operation for a message, or a producer for a request.
+// operation returns a fault rule's Match for the operation that caused an event. ok is false unless a worker
+// made the operation to process a message, or a producer to serve a request.
 func operation(e control.Event) (m control.Match, ok bool) {
 	m = control.Match{Service: e.Service, Client: e.Client}
 	switch {

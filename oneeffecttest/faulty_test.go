@@ -83,13 +83,13 @@ func send(ctx context.Context, t task, method, path, body string, header ...stri
 	return response.StatusCode, string(text), err
 }
 
-// checked is send with the usual classification.
+// checked calls send, and classifies the result with oneeffect.FromStatus.
 func checked(ctx context.Context, t task, method, path, body string, header ...string) (string, error) {
 	status, text, err := send(ctx, t, method, path, body, header...)
 	return text, oneeffect.FromStatus(status, nil, err)
 }
 
-// takes returns a handler that is correct except for one status, for which it returns as.
+// takes returns a handler that is correct, except that it returns the error "as" for the given status.
 func takes(status int, as error) handlerFunc {
 	return func(ctx context.Context, t task) (created, error) {
 		got, _, err := send(ctx, t, http.MethodPost, "/things", t.Payload)
@@ -206,7 +206,8 @@ func polls(checksStatus bool) crashTest {
 	})
 }
 
-// sharesKeyVariable returns a handler that keeps its key in a variable of the worker during a read.
+// sharesKeyVariable returns the crash test of a handler that keeps its key in a variable shared by all tasks,
+// while it makes a read request.
 func sharesKeyVariable(locks bool, options ...oneeffect.Option) crashTest {
 	return scenarioOf(func(w *oneeffect.Worker) {
 		var mu sync.Mutex

@@ -22,8 +22,8 @@ const (
 	maxHealthRequests = 1000
 )
 
-// healthCheckCase finds a health check that sends a request like one that has had an effect.
-// The count of effects would not do, because a fake also counts a harmless POST /ping.
+// healthCheckCase returns the case that detects a health check with an effect: one whose request resembles a
+// step's. Counting effects would not work, because a fake downstream also counts a harmless POST /ping.
 func healthCheckCase(clean *observation) fault {
 	return fault{name: "health_check", judge: judgeNothing, inspect: func(ctx context.Context, scenario Scenario) *finding {
 		for _, c := range healthCheckRequests(ctx, scenario, clean.requests) {
@@ -45,7 +45,8 @@ func healthCheckRequests(ctx context.Context, scenario Scenario, recorded []requ
 	var mu sync.Mutex
 	var sent []Call
 	w := oneeffect.NewWorker(oneeffect.Config{Logger: slog.New(slog.DiscardHandler)})
-	w.HTTPClient().Transport = roundTripFunc(func(r *http.Request) (*http.Response, error) { // it ignores the context
+	// This transport responds although the context is cancelled.
+	w.HTTPClient().Transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
 		r = r.Clone(r.Context())
 		body, err := buffer(&r.Body)
 		mu.Lock()
@@ -94,7 +95,8 @@ func runHealthCheck(ctx context.Context, step handler.Step) {
 // rpcPath matches an endpoint that serves both reads and writes.
 var rpcPath = regexp.MustCompile(`(?i)graphql|rpc|^/?$`)
 
-// resembles reports whether c differs from other only in its values. A further header may request a dry run.
+// resembles reports whether c differs from other only in the values of its fields and headers. An additional
+// header counts as a difference, because it may request a dry run.
 func (c Call) resembles(other Call) bool {
 	names := func(c Call) []string { return slices.Sorted(maps.Keys(c.fields())) }
 	return c.Method == other.Method && c.URL.String() == other.URL.String() && !rpcPath.MatchString(c.URL.Path) &&

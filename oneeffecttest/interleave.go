@@ -13,13 +13,13 @@ import (
 	"time"
 )
 
-// maxYields limits the wait for a task that may be blocked on the handler's mutex. Virtual time
-// stands still meanwhile, so a timer cannot.
+// maxYields limits how often to yield to a task that may be blocked on the handler's mutex. A timeout would not
+// work, because virtual time stands still while a goroutine waits for a mutex.
 const maxYields = 100_000
 
-// interleavable returns the requests of a step that another task can overtake, or nil: it reads
-// before it sends its key. A step that sleeps might hold a mutex, which would stop virtual time,
-// and the variables around a workflow's step belong to one task.
+// interleavable returns a step's requests if another task can be run in the middle of the step, and otherwise
+// nil. The step must make another request before the one with its key. A step that sleeps is excluded: it might
+// hold a mutex, which would stop virtual time. So is a workflow's step, whose variables belong to one task.
 func (o *observation) interleavable(step *invocation) []request {
 	i := slices.IndexFunc(o.endings, func(e ending) bool { return e.sameStep(step) })
 	if i < 0 || !step.inGo || step.workflow || step.serial || step.input.Key == "" || !o.realTime && o.endings[i].took >= time.Millisecond {
@@ -32,8 +32,9 @@ func (o *observation) interleavable(step *invocation) []request {
 	return sent
 }
 
-// interleavedCase runs a step for another task during each request that precedes the step's key.
-// Both tasks get the responses of the run without faults, which takes no time.
+// interleavedCase returns the case that detects a key in shared state. During each request that a step makes
+// before it sends its key, the same step runs for another task. Both tasks get the recorded responses of the run
+// without faults, so no time passes.
 func interleavedCase(clean *observation) fault {
 	return beforeEachStep("two_tasks/interleaved", func(ctx context.Context, s *System, v *invocation) *finding {
 		recorded := clean.interleavable(v)
@@ -78,7 +79,8 @@ func interleavedCase(clean *observation) fault {
 	})
 }
 
-// recordedReply repeats the response to a request like c. The other task's ID may be in its path.
+// recordedReply returns the recorded response to a request like c. If no endpoint matches, it matches by method,
+// because c's path may contain another task's ID.
 func recordedReply(recorded []request, c Call) *reply {
 	i := slices.IndexFunc(recorded, func(r request) bool { return r.endpoint() == c.endpoint() })
 	if i < 0 {

@@ -25,7 +25,7 @@ func (o *observation) judge(clean *observation) *finding {
 		return cmp.Or(o.broken, o.intervention(), o.misreport())
 	}
 	end := o.judgeEnd(clean)
-	if end != nil && o.fault.reorder != nil { // nothing else differs from the run without faults
+	if end != nil && o.fault.reorder != nil { // only the order differs from the run without faults
 		end.cause = whyOrder
 	}
 	return cmp.Or(o.broken, o.changedRequest(), o.intervention(), o.misreport(), end)
@@ -40,7 +40,8 @@ func (o *observation) diverted(clean *observation) bool {
 	})
 }
 
-// rejectedIn is rejected for any round. The claim has only the steps of the last one.
+// rejectedIn reports whether the downstream rejected a step in round r. The claim has only the last round's
+// steps, so for earlier rounds it uses the recorded outcomes.
 func (o *observation) rejectedIn(r round, step string) bool {
 	if c := findClaim(o.claims, r.task); c.Round() == r.number {
 		return rejected(c, step)
@@ -85,7 +86,7 @@ func (o *observation) judgeEnd(clean *observation) *finding {
 	for _, c := range o.claims {
 		was := findClaim(clean.claims, c.ID)
 		if stopped && o.scenario.sessions() && o.rejectedByDownstream(c) {
-			continue // a session continues after a dead letter, and this task may need that one's effect
+			continue // this task may need the effect of the session's earlier task, which was dead-lettered
 		}
 		if found := o.judgeTask(c, clean); found != nil {
 			return found
@@ -130,7 +131,9 @@ func (o *observation) judgeTask(c claim.Claim, clean *observation) *finding {
 	case c.Effect() != journal.EffectUnknown && o.mayFailUnapplied(c):
 	case c.Effect() != journal.EffectUnknown:
 		return &finding{fmt.Sprintf("the task failed as not applied, with effect %s, after %d effects: %s", c.Effect(), o.effects, describeFailure(c)), o.whyFailed(c)}
-	case !c.Repeatable(), clean.rejectedIn(round{c.ID, c.Round()}, pending.Name): // a rejection does not show what became of the earlier call
+	// The outcome may stay unknown if the call cannot be repeated, or if the downstream rejects the step anyway. A
+	// rejection does not show whether the earlier call was applied.
+	case !c.Repeatable(), clean.rejectedIn(round{c.ID, c.Round()}, pending.Name):
 	default:
 		return &finding{"an idempotent task failed after one fault: " + describeFailure(c), o.whyFailed(c)}
 	}
@@ -144,8 +147,7 @@ func (o *observation) rejectedByDownstream(c claim.Claim) bool {
 	})
 }
 
-// mayFailUnapplied reports whether the fault shows a handler that nothing was applied, and gives
-// it no way to go on.
+// mayFailUnapplied reports whether a correct handler may fail as "not applied" after this fault, because it cannot retry.
 func (o *observation) mayFailUnapplied(c claim.Claim) bool {
 	if o.fault.rule.Status == http.StatusConflict {
 		return true
@@ -164,8 +166,8 @@ func sameEnd(c, was claim.Claim) bool {
 	return c.Failure != nil && was.Failure != nil && c.Failure.Reason == was.Failure.Reason && c.Failure.Outcome == was.Failure.Outcome && at.Name == wasAt.Name
 }
 
-// compensatedByFault reports whether a workflow has started to compensate although it does
-// not without faults, or although the outcome of one of its steps is unknown.
+// compensatedByFault reports whether a workflow has wrongly started its compensations: it runs none without
+// faults, or the outcome of one of its steps is unknown. was is its claim in the run without faults.
 func compensatedByFault(c, was claim.Claim) bool {
 	if c.Workflow == nil || c.Workflow.Undoing == "" {
 		return false
@@ -195,8 +197,7 @@ func compareEndpoints(got, want map[string]int) (more, fewer string) {
 	return more, fewer
 }
 
-// unexpectedLetter returns a dead letter whose reason is not that of a task which fails
-// without faults, or nil.
+// unexpectedLetter returns a dead letter that the run without faults does not explain, or nil.
 func (o *observation) unexpectedLetter(clean *observation) *DeadLetter {
 	for _, letter := range o.dead {
 		if !slices.ContainsFunc(clean.claims, func(c claim.Claim) bool {

@@ -43,7 +43,7 @@ func (s *System) waitForKey(key string, reached func(claim.Claim) bool) Result {
 	var c claim.Claim
 	started := func() bool { return c.ID != "" && !c.AwaitsMessage() }
 	finished := s.await(func() bool {
-		drained := s.drained() // first, because the task may finish meanwhile
+		drained := s.drained() // check this before the claim, because the task may finish in between
 		c = s.claimOfKey(key)
 		return started() && (c.Status != claim.StatusInProgress || reached(c)) || !started() && drained
 	})

@@ -38,7 +38,8 @@ func (s *System) checkLookups(scenario Scenario) *finding {
 				}
 			}
 		}
-		if scenario.Config.Format == oneeffect.FormatRaw || len(leaves(e.input.Payload)) == 0 { // no other task can be derived
+		// The next check needs a different payload, and none can be derived from this one.
+		if scenario.Config.Format == oneeffect.FormatRaw || len(leaves(e.input.Payload)) == 0 {
 			continue
 		}
 		lookup := s.lookupOfStranger(e)
@@ -46,7 +47,8 @@ func (s *System) checkLookups(scenario Scenario) *finding {
 			continue
 		}
 		if o, sent := steps.dryRun(s.ctx, lookup, stranger(e.input), nil); o.Kind == handler.Applied && len(sent) > 0 {
-			// If the requests differ, it may be the test's downstream that ignores the filter.
+			// Blame the lookup only if it sends the same requests for both tasks. Otherwise the test's downstream may be
+			// ignoring the lookup's filter.
 			if _, own := steps.dryRun(s.ctx, e.step.Lookup, e.input, nil); slices.Equal(sent, own) {
 				return &finding{fmt.Sprintf("the lookup of %s found an effect for a task with another ID and payload, which has made no call: %.300s", e.name(), sent[0]), whyFalseMatch}
 			}
@@ -88,8 +90,8 @@ func roundLookupCase() fault {
 	}
 }
 
-// lookupOfStranger returns the lookup of e's step as another task has it, or nil. In a workflow it
-// may have captured the payload and earlier results.
+// lookupOfStranger returns the lookup function that e's step would have in an unrelated task, or nil. In a
+// workflow, that is another closure, because a lookup may capture the payload and earlier results.
 func (s *System) lookupOfStranger(e ending) handler.Func {
 	s.paths.mu.Lock()
 	run := s.paths.byRound[roundOf(e.input)]
@@ -108,7 +110,7 @@ func (s *System) lookupOfStranger(e ending) handler.Func {
 	return nil
 }
 
-// stranger returns the input of a task that shares no value with that of c.
+// stranger returns the input of an unrelated task: c with its ID, key, payload and results all changed.
 func stranger(c handler.Call) handler.Call {
 	id := alterText(c.Task)
 	c.Task, c.Key, c.OriginalKey = id, strings.Replace(c.Key, c.Task, id, 1), alterText(c.OriginalKey)

@@ -100,12 +100,12 @@ func (s *System) drained() bool {
 	if !empty || !s.consumed() {
 		return false
 	}
-	_, after := s.documents.outboxes() // a projection sends after it has settled
+	_, after := s.documents.outboxes() // check again, because a projection sends its messages after it has settled the event
 	return before == after
 }
 
-// consumed checks the entities in flow order. A worker sends a retry or an event before it
-// settles the original, so no message can slip between two checks.
+// consumed reports whether all entities are empty. It checks them in the order in which messages flow. A worker
+// sends a retry or an event before it settles the original, so no message can slip between two checks.
 func (s *System) consumed() bool {
 	s.t.Helper()
 	return !slices.ContainsFunc(s.entities, func(e entity) bool {

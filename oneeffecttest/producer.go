@@ -108,7 +108,7 @@ const (
 // producerFault is one case of a producer's crash test. The zero value injects nothing.
 type producerFault struct {
 	fault
-	crash  bool // when the rule fires, or at the end of the outage
+	crash  bool // the producer crashes when the rule fires, or at the end of the outage
 	outage bool
 }
 
@@ -250,7 +250,7 @@ func (r *producerRun) startInstance() (kill func()) {
 			}
 		}
 		<-ctx.Done()
-		time.Sleep(time.Minute) // a send may outlast its request
+		time.Sleep(time.Minute) // keep the clients open, because a send may continue after its request
 		return nil
 	})
 	if r.must(err); producer.Request == nil {
@@ -274,7 +274,7 @@ func (r *producerRun) requestWith(f producerFault) error {
 		r.startWorker()
 	}
 	kill := r.startInstance()
-	time.Sleep(time.Second) // the producer's own start is no part of the request
+	time.Sleep(time.Second) // let the producer start, so that its start-up is not counted as part of the request
 	r.started = r.hub.Last()
 	if f.rule.Do != "" {
 		_, err := r.hub.Arm(f.rule)
@@ -292,7 +292,7 @@ func (r *producerRun) requestWith(f producerFault) error {
 	} else {
 		reached, cancel := context.WithTimeout(r.ctx, r.scenario.Recovery)
 		defer cancel()
-		_, _ = r.hub.WaitReached(reached, ruleName) // a background operation need not recur; the crash is then a later one
+		_, _ = r.hub.WaitReached(reached, ruleName) // if a background operation does not recur, crash after the timeout
 	}
 	if !f.crash {
 		r.must(r.hub.Disarm(ruleName))

@@ -108,7 +108,7 @@ func inOrder(steps ...func(shop, context.Context) error) func(shop, context.Cont
 	}
 }
 
-// examples/shop tests a correct producer with a worker.
+// This test has no worker. examples/shop tests a correct producer together with one.
 func TestCrashTestProducer_PassesAnOutboxWithoutAWorker(t *testing.T) {
 	t.Parallel()
 	CrashTestProducer(t, producing(shop.place, true, false))

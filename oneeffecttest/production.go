@@ -11,11 +11,11 @@ import (
 
 // production is what a producer's requests have led to so far.
 type production struct {
-	err      error          // of the last request
+	err      error          // the error of the last request
 	stored   int            // writes of the producer's own documents
-	messages int            // MessageIDs that it has sent
-	effects  int            // on the downstream and on projections; without a worker, messages
-	queued   map[string]int // MessageIDs, by each of the Queues that the worker does not receive from
+	messages int            // distinct MessageIDs that the producer has sent
+	effects  int            // effects on the downstream and on projections; without a worker, equal to messages
+	queued   map[string]int // the number of MessageIDs in each queue that the worker does not receive from
 	contents contents
 	unsent   bool // an outbox still has entries
 	finished bool
@@ -23,7 +23,7 @@ type production struct {
 	events   []control.Event
 }
 
-// observe lets the producer recover and the worker finish.
+// observe lets the producer recover and the worker finish, and returns what they have done.
 func (r *producerRun) observe(err error) *production {
 	r.t.Helper()
 	time.Sleep(r.scenario.Recovery)
@@ -67,7 +67,8 @@ const (
 	whyNewID    = "a repeat is stored or sent under a new id. Take the document's id from the request, create the document in the batch of the message, " +
 		"and treat a conflict as a success. The worker's key must be the same for every copy of the message."
 	whySplit = "the request makes several writes, and its repeat stops at the first one that exists. Put them in one batch."
-	// onceOnly makes all of a batch's writes and messages happen once, so it cannot hide another of them.
+	// onceOnly is advice that fixes repeated writes and repeated messages together, so that following it for one
+	// cannot leave the other unnoticed.
 	onceOnly = "Put the writes and messages in one batch that also creates a document whose id comes from the request, " +
 		"and treat a conflict on that document, and no other, as a success. "
 	whyRewritten = "a repeat applies a write again, or skips one. " + onceOnly + "If the difference is intended, as with an audit record, set ProducerScenario.Normalize."

@@ -15,11 +15,11 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// resendDelay changes the hour, the day, the week and the month.
+// resendDelay is long enough that the hour, day, week and month all differ, which exposes a key that uses the clock.
 const resendDelay = 32*24*time.Hour + time.Hour
 
-// purity repeats the functions whose result must depend on their arguments alone: those that
-// derive a message's keys, and that of a projection.
+// purity checks the functions whose result must depend only on their arguments, by calling them again. These are
+// a projection's function, and the functions that derive a message's keys.
 type purity struct {
 	mu    sync.Mutex
 	keys  []derivedKey

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/handler"
 )
 
-// maxRefusals ends a handler's own retries in a dry run.
+// maxRefusals is how many of a step's writes a dry run refuses, so that a handler's own retry loop ends.
 const maxRefusals = 5
 
 // beforeEachStep returns a case that runs check before the first call of every step, when the
@@ -90,7 +90,7 @@ func (s *System) checkRefusals(ctx context.Context, v *invocation, clean *observ
 			continue
 		}
 		if s.repeatGets(ctx, v, status) {
-			return nil // the effect exists now
+			return nil // repeatGets has applied the step, so no further status can be tested
 		}
 		return &finding{fmt.Sprintf("%s reported a success although its request got a %d and had no effect", v.name(), status), whySuccess(status)}
 	}
@@ -114,7 +114,7 @@ func (s *System) repeatGets(ctx context.Context, v *invocation, status int) bool
 	return slices.ContainsFunc(s.Calls()[earlier:], func(c Call) bool { return c.Status == status })
 }
 
-// checkPoll runs a step that waits for a response to change, while that request fails.
+// checkPoll checks that a step which polls the downstream does not report a success when a poll fails.
 func (s *System) checkPoll(ctx context.Context, v *invocation, clean *observation) *finding {
 	polled := clean.polledBy(v)
 	if polled == "" || !v.inGo || !v.step.Idempotent {
@@ -145,7 +145,7 @@ func (o *observation) polledBy(step *invocation) string {
 	responses := map[string]string{}
 	for _, r := range o.requestsOf(step) {
 		if !isRead(r.Method) || r.effects > 0 {
-			clear(responses) // the write may be what changes them
+			clear(responses) // a response that changes after a write is no sign of polling
 			continue
 		}
 		if earlier, repeated := responses[r.request()]; repeated && earlier != r.response {

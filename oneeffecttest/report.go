@@ -13,7 +13,7 @@ import (
 // finding is what is wrong with a run.
 type finding struct {
 	problem string // what was observed
-	cause   string // with its fix; empty unless the run has evidence for it
+	cause   string // the cause and its fix; empty unless the run has evidence for it
 }
 
 func (f *finding) String() string {

@@ -16,8 +16,8 @@ import (
 const whyDiverged = "the function depends on more than its payload and its steps' results. " +
 	"Read the clock, random values and shared variables in a ReadOnly step and use its result, and sort the keys of a map. If the test changes the function, guard the change with Patched."
 
-// reruns is how often a function is run again. A range over a map of two keys changes its
-// order in one run of eight, so it escapes in about one test of 600,000.
+// reruns is how often a workflow function is run again to check that it is deterministic. A range over a map of
+// two keys changes its order in one run of eight, so about one test in 600,000 misses it.
 const reruns = 100
 
 // mismatch returns what a worker has reported if a workflow function did not match the claim's journal.
@@ -43,13 +43,13 @@ type paths struct {
 	byRound map[round]*path
 }
 
-// path is the requests of one run, and then its end if it has returned.
+// path records one run of a workflow function: its requests to the worker and, if it has returned, how it ended.
 type path struct {
 	function  handler.Workflow
 	call      handler.Call
 	exchanges []*exchange
 	result    string   // as JSON, if the function has returned one
-	results   []string // of the reruns, two at each time
+	results   []string // the results of the reruns, in pairs that ran at the same virtual time
 }
 
 type exchange struct {
@@ -91,7 +91,7 @@ func (x *exchange) answer(function *workflow.Run, e workflow.Event, change func(
 		if change != nil {
 			value.Value = change(value.Value)
 		}
-		_ = e.Read(value) // unchanged, it has decoded before
+		_ = e.Read(value) // the recorded value has decoded before, so only a changed one can fail
 	}
 	return function.Resume(x.reply)
 }
@@ -126,13 +126,14 @@ func (p *paths) begin(run *path, e workflow.Event) *exchange {
 	defer p.mu.Unlock()
 	x := &exchange{event: describe(e)}
 	run.exchanges = append(run.exchanges, x)
-	if e.Kind == handler.AskContinue { // it gets no reply
+	if e.Kind == handler.AskContinue { // Continue gets no reply, so answer would not store the run
 		p.keep(run)
 	}
 	return x
 }
 
-// answer also makes run its round's path: a run that has no claim gets no reply.
+// answer records the reply to a request, and stores run as the newest of its round. Only a run that has acquired
+// the claim gets a reply, so no other run is stored here.
 func (p *paths) answer(run *path, x *exchange, reply handler.Reply) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -140,7 +141,7 @@ func (p *paths) answer(run *path, x *exchange, reply handler.Reply) {
 	p.keep(run)
 }
 
-// keep requires p.mu.
+// keep stores run as the newest of its round. The caller holds p.mu.
 func (p *paths) keep(run *path) {
 	if p.byRound == nil {
 		p.byRound = map[round]*path{}
@@ -153,8 +154,8 @@ var requests = map[handler.RequestKind]string{
 	handler.AskSignal: "the wait for signal", handler.AskPatched: "patch",
 }
 
-// describe returns what must be the same in every run. The length of a wait need not be: only
-// the first is used, so a function may sleep until a date.
+// describe returns the part of a workflow's request that must be the same in every run. That excludes the length
+// of a wait: the worker uses only the first run's value, so a function may sleep until a date.
 func describe(e workflow.Event) string {
 	switch {
 	case e.Kind == handler.AskStop:
@@ -204,8 +205,9 @@ func (run *path) steps(c handler.Call, change func([]byte) []byte) (steps []hand
 	return steps
 }
 
-// compareResults finds a result that changes although the clock does not, or that only the
-// run which called the steps has returned. A result may hold the time, as only one is stored.
+// compareResults returns an error if two reruns at the same virtual time have different results, or if all
+// reruns agree on a result that differs from the real run's. A result that changes with the clock is allowed,
+// because only one result is stored.
 func (run *path) compareResults() error {
 	differs := func(a, b string) error {
 		return fmt.Errorf("workflow %s returned another result when it ran again:\n  %.300s\n  %.300s", run.call.Type, a, b)
@@ -247,7 +249,7 @@ func (s *System) rerunWorkflows() error {
 			}
 		}
 	}
-	if s.realTime { // no two runs see the same time
+	if s.realTime { // results cannot be compared, because no two runs see the same time
 		return nil
 	}
 	for _, run := range runs {

@@ -29,7 +29,7 @@ type Result struct {
 	Reason  string          // why it failed, such as "DownstreamRejected" or "OutcomeUnknown"
 	Error   string          // the description of the failure
 	Effect  string          // "applied", "none", "partial", "compensated" or "unknown"
-	Steps   []Step          // of a workflow or a list of steps, in the order in which they ran
+	Steps   []Step          // the steps of a workflow or a list of steps, in the order in which they ran
 	Round   int             // from 1; Continue starts the next, and empties Steps
 }
 

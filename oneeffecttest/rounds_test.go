@@ -26,7 +26,8 @@ func renews(idempotency oneeffect.Idempotency, call handlerFunc, opts ...oneeffe
 	})
 }
 
-// looksUpBy returns a scenario of renews whose calls and lookups name the effect by reference.
+// looksUpBy returns a crash test of the workflow from renews. Its calls and lookups identify the effect by the
+// string that reference returns.
 func looksUpBy(reference func(task) string) crashTest {
 	return scenarioOf(nil, func(s *Scenario, api *FakeAPI) {
 		s.Register = renews(oneeffect.AtMostOnce(),
@@ -113,14 +114,14 @@ func billsUsage(wf *flow) (string, error) {
 
 const averageMonth = (365*day + 6*time.Hour) / 12
 
-// The claim remembers the keys of its last signals. So its size is compared over the months without a
-// signal, and again once that list is full.
+// The claim must not grow with the number of rounds, except for its limited list of recent signals. The test
+// therefore compares its size over the months without a signal, and again once that list is full.
 func TestContinue_RenewsMonthlyForTenYears(t *testing.T) {
 	t.Parallel()
 	const (
 		months, quiet, signalsPerMonth = 120, 36, 5
 		full                           = quiet + journal.MaxSignals/signalsPerMonth + 2
-		digits                         = 32 // counters and timestamps vary in length
+		digits                         = 32 // the tolerance in bytes, because counters and timestamps vary in length
 	)
 	for name, config := range map[string]oneeffect.Config{"orchestrator": {}, "existing queue": onQueue} {
 		t.Run(name, func(t *testing.T) {

@@ -13,18 +13,16 @@ import (
 	"oneeffect/internal/workflow"
 )
 
-// comparisons is how often two requests must differ in the same way, so that a random choice
-// within the step is not the reason.
+// comparisons is how often two requests must differ in the same way before that is reported. This rules out a
+// random choice within the step as the cause.
 const comparisons = 16
 
-// shadows find a value that reaches a step through a variable instead of the journal.
-//
-// A shadow is a run of a workflow function that is never restarted, and whose steps make the
-// real calls. Before each call, its request is compared with that of a function which has only
-// seen the recorded results, as after a wait or a crash.
+// shadows detects a value that reaches a step through a variable instead of the journal. A shadow is a run of a
+// workflow function that is never restarted, and whose steps make the real calls. Before each call, the shadow's
+// request is compared with that of a fresh run, which has seen only the recorded results, as after a crash.
 type shadows struct {
 	steps      *invocations
-	writers    []string // the steps that send a writing request, at which a dry run ends
+	writers    []string // the steps that send a writing request; a dry run stops at that request
 	goroutines sync.WaitGroup
 
 	mu      sync.Mutex
@@ -59,7 +57,7 @@ func capturedValueCase(clean *observation) fault {
 	}
 }
 
-// attach returns a function that runs f, but calls the steps of its shadow. s may be nil.
+// attach wraps f, so that each step it requests is replaced by the same step of its shadow run. s may be nil.
 func (s *shadows) attach(f handler.Workflow) handler.Workflow {
 	if s == nil {
 		return f
@@ -73,7 +71,8 @@ func (s *shadows) attach(f handler.Workflow) handler.Workflow {
 			if next++; i >= len(requests) || describe(requests[i]) != describe(workflow.Event{Request: r}) {
 				return ask(r)
 			}
-			if body, kept := r.Step.Body, requests[i].Step.Body; body != nil && kept != nil { // only a running worker can send
+			// A message cannot be sent in a dry run, so compare the bodies directly.
+			if body, kept := r.Step.Body, requests[i].Step.Body; body != nil && kept != nil {
 				if !bytes.Equal(*kept, *body) {
 					s.report(r.Step.Name, string(*kept), string(*body))
 				}
@@ -107,7 +106,7 @@ func (s *shadows) of(f handler.Workflow, c handler.Call) *shadow {
 	return sh
 }
 
-// compared returns the call of the shadow's i-th request.
+// compared wraps the Call of the shadow's i-th step, so that it first compares its requests with a fresh run's.
 func (s *shadows) compared(sh *shadow, i int, step handler.Step) handler.Func {
 	if !slices.Contains(s.writers, step.Name) {
 		return step.Call
@@ -125,7 +124,7 @@ func (s *shadows) compared(sh *shadow, i int, step handler.Step) handler.Func {
 	}
 }
 
-// compare reports whether two functions send different requests, each always the same.
+// compare reports whether a and b send different requests, while each sends the same requests every time.
 func (s *shadows) compare(ctx context.Context, c handler.Call, a, b handler.Func) (fromA, fromB string, differ bool) {
 	requests := func(f handler.Func) string {
 		_, sent := s.steps.dryRun(ctx, f, c, func(c Call) *reply {

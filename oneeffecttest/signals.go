@@ -36,7 +36,7 @@ func (s *System) Signal(id, name string, value any) {
 	s.post("signal "+name, "/v1/executions/"+url.PathEscape(id)+"/signals/"+url.PathEscape(name), body, http.StatusAccepted)
 }
 
-// messageTypeOf returns the type of the message with a key. One that was just sent gets time to arrive.
+// messageTypeOf returns the type of the message with the given key. It waits briefly, in case that was just sent.
 func (s *System) messageTypeOf(key string) string {
 	s.t.Helper()
 	if s.options.Config.TypeFrom == standalone.NoType {

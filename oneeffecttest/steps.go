@@ -15,7 +15,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// role is the function of a step that an invocation runs.
+// role says which of a step's functions an invocation runs.
 type role int
 
 const (
@@ -31,11 +31,11 @@ type invocation struct {
 	role     role
 	step     handler.Step
 	input    handler.Call
-	inGo     bool // not in YAML
+	inGo     bool // the handler is written in Go, not YAML
 	workflow bool
 	serial   bool // a worker runs one task of its type at a time
 
-	intercept func(Call) *reply // of a dry run: a reply replaces the downstream's
+	intercept func(Call) *reply // set in a dry run; a non-nil reply replaces the downstream's
 }
 
 func (v *invocation) repeatable() bool { return v.role != roleCall || v.step.Idempotent }
@@ -141,8 +141,8 @@ func (s *invocations) run(ctx context.Context, v *invocation, f handler.Func) (o
 	return f(httpcall.WithInterventions(context.WithValue(ctx, invocationKey{}, v), &transport), v.input)
 }
 
-// sender returns the invocation that has sent a request, or nil. A request from Client.Get
-// lacks its context, and belongs to one that the worker is running.
+// sender returns the invocation that has sent a request, or nil. A request from http.Client.Get lacks the step's
+// context, and is attributed to one of the worker's running invocations.
 func (s *invocations) sender(ctx context.Context, worker string) (found *invocation) {
 	if v, ok := ctx.Value(invocationKey{}).(*invocation); ok {
 		return v
@@ -203,24 +203,24 @@ func (s *invocations) dryRun(ctx context.Context, f handler.Func, input handler.
 	return o, slices.Clone(seen)
 }
 
-// runIntercepted is dryRun for an intercept that also sees the requests for a token.
+// runIntercepted runs a step's function without the worker. Unlike in dryRun, intercept also sees token requests.
 func (s *invocations) runIntercepted(ctx context.Context, f handler.Func, input handler.Call, intercept func(Call) *reply) (o handler.Outcome) {
 	ctx, cancel := context.WithTimeout(ctx, message.DefaultTimeout)
 	defer cancel()
 	defer func() {
-		if recover() != nil { // as in a worker
+		if recover() != nil { // a worker also treats a panic as an unknown outcome
 			o = handler.Outcome{Kind: handler.Unknown}
 		}
 	}()
 	return s.run(ctx, &invocation{worker: victim, role: roleDryRun, input: input, intercept: intercept}, f)
 }
 
-// callWorkflow is on the stack of a workflow function. Steps run on other goroutines.
+// callWorkflow calls f. Its stack frame lets calledBy recognise a workflow function. Steps run on other goroutines.
 func callWorkflow(f handler.Workflow, c handler.Call, ask handler.Ask) (handler.Outcome, error) {
 	return f(ask, c)
 }
 
-// callMiddleware is on the stack of a middleware, and of the steps that it surrounds.
+// callMiddleware calls call. Its stack frame lets calledBy recognise a middleware, and the steps that it surrounds.
 func callMiddleware(call func() handler.Outcome) handler.Outcome { return call() }
 
 func markMiddleware(middleware []handler.Middleware) (marked []handler.Middleware) {

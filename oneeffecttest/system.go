@@ -63,7 +63,7 @@ type System struct {
 	services []service
 	workers  []string
 
-	types        atomic.Pointer[[]string] // of the handlers; nil until a worker has loaded them
+	types        atomic.Pointer[[]string] // the handlers' task types; nil until a worker has loaded them
 	scenarioType string                   // the type that a crash test submits, if any
 
 	hub        *control.Hub
@@ -81,14 +81,14 @@ type System struct {
 	sent       int
 
 	backlog        backlog
-	earlierLetters []DeadLetter // of the source, before it was recreated
+	earlierLetters []DeadLetter // the dead letters that the source had before it was recreated
 
-	signals   []Signal  // of a crash test, not sent yet
-	recipient string    // the task that gets the first of them at the alarm
-	endless   bool      // the last wait has reached maxRounds
-	alarm     time.Time // no time is skipped beyond it
+	signals   []Signal  // a crash test's signals that are not sent yet
+	recipient string    // the task that gets signals[0] when alarm is reached
+	endless   bool      // the last await gave up after maxRounds
+	alarm     time.Time // when the next signal is due or Advance ends; no time is skipped beyond it
 	paths     paths
-	shadows   *shadows // nil except in one case of a crash test
+	shadows   *shadows // nil except in the case workflow/captured_values
 	purity    *purity  // nil except in a crash test's run without faults
 }
 
@@ -227,7 +227,9 @@ func (s *System) newWorker(id string) (*oneeffect.Worker, process.Deps) {
 	cfg.ID, cfg.ServiceBusConnectionString, cfg.CosmosEndpoint, cfg.CosmosKey = id, at.ConnectionString, at.Endpoint, at.CosmosKey
 	cfg.ServiceBusDialer, cfg.CosmosTransport, cfg.HTTPTransport = deps.Dial, deps.CosmosTransport, s.downstream.transport(id)
 	cfg.Logger, cfg.ProbeAddress = cmp.Or(cfg.Logger, s.logger(id)), ""
-	if !s.realTime { // observe it, as in production; in real time the emulators' clock jumps
+	// Let the worker measure the lock duration, as in production. In real time it cannot, because the emulators'
+	// clock jumps.
+	if !s.realTime {
 		cfg.LockDuration = 0
 	}
 	if cfg.Topic == "" {
@@ -266,7 +268,8 @@ func (s *System) runWorker(id string) {
 	})
 }
 
-// recordTypes stops a crash test whose task would wait for a handler until the timeout.
+// recordTypes stores the handlers' task types. If none is the scenario's, it stops the crash test, which would
+// otherwise wait until its timeout.
 func (s *System) recordTypes(types []string) {
 	s.types.Store(&types)
 	if err := s.checkType(s.scenarioType); s.scenarioType != "" && err != nil {
@@ -350,7 +353,7 @@ func (s *System) stop() {
 	}
 }
 
-// must fails the test. The error of a stopped service explains the ones that follow it.
+// must fails the test if err is not nil. If a service has stopped, it reports that service's error as the cause.
 func (s *System) must(err error) {
 	s.t.Helper()
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 
 const (
 	firstID = "execution-1"
-	// twinID is as long as a UUID. It starts with firstID, so that a truncated key collides.
+	// twinID is the second task's ID. It is as long as a UUID and starts with firstID, so that a truncated key collides.
 	twinID = firstID + "-0000-0000-0000-00000002"
 
 	whySharedKey = "the key does not identify the task, so the downstream drops the second task. Send Task.IdempotencyKey. " +
@@ -28,8 +28,8 @@ func taskCases(clean *observation) (all []fault) {
 	if len(clean.claims) == 0 {
 		return nil
 	}
-	// The twin has the same payload, which is known to be valid, and a downstream of its own,
-	// which need not expect two tasks.
+	// The second task (the twin) reuses the payload, which is known to be valid. It gets a fresh downstream, so that
+	// the test's downstream need not expect two tasks.
 	if !clean.scenario.SharedKey && len(clean.requests) > 0 {
 		all = append(all, fault{name: "two_tasks/same_payload", twin: true, judge: judgeTwin})
 	}
@@ -60,7 +60,8 @@ func judgeTwin(twin, clean *observation) *finding {
 				return &finding{fmt.Sprintf("two tasks sent the same key %q with %s", key, r.endpoint()), whySharedKey}
 			}
 		}
-		// The IDs on an existing queue are random, so half of one is still unique.
+		// Detect a truncated key. Task IDs on an existing queue are random, so there half of an ID is still unique
+		// enough.
 		if id := r.by.input.Task; key != id && strings.HasPrefix(id, key) && (id == twinID || len(key) < len(id)/2) {
 			return &finding{fmt.Sprintf("task %s sent the key %q", id, key), "the key is truncated, so tasks whose IDs start alike share it. Send all of Task.IdempotencyKey, or a hash of it."}
 		}
@@ -68,8 +69,8 @@ func judgeTwin(twin, clean *observation) *finding {
 	return nil
 }
 
-// keyFromMessageID finds a key made from a message ID that the kit has chosen, and that is not
-// what identifies the task.
+// keyFromMessageID finds an idempotency key that contains the MessageID although another value identifies the
+// task. It checks only the MessageIDs that the kit has generated.
 func (o *observation) keyFromMessageID() *finding {
 	for i, m := range o.scenario.numbered() {
 		for _, r := range o.requests {
@@ -85,7 +86,8 @@ func (o *observation) keyFromMessageID() *finding {
 	return nil
 }
 
-// keyFromHost finds a key that names the host, which the workers of a test share.
+// keyFromHost finds an idempotency key that contains the host name. No crash would expose it, because all
+// workers of a test run on one host.
 func (o *observation) keyFromHost() *finding {
 	host, _ := os.Hostname() // an empty name matches nothing
 	for _, r := range o.requests {
@@ -109,7 +111,7 @@ func namesHost(key string, task handler.Call, host string, pid int) bool {
 	return added(host) && (generated || added(strconv.Itoa(pid)))
 }
 
-// keyOf also knows the header of the scenario's FakeAPI.
+// keyOf returns a request's idempotency key. Unlike Call.key, it also checks the KeyHeader of the scenario's FakeAPI.
 func (s Scenario) keyOf(c Call) string {
 	if api, ok := s.Downstream.(*FakeAPI); ok && api.KeyHeader != "" {
 		return cmp.Or(c.Header.Get(api.KeyHeader), c.key())
@@ -125,7 +127,7 @@ func requestID(c Call) string {
 	return cmp.Or(c.Header.Get("X-Request-Id"), c.Header.Get("Request-Id"))
 }
 
-// ownsKey reports whether a key that the twin shares would still be unique in production.
+// ownsKey reports whether r's key would be unique in production, even if the test's two tasks both send it.
 func ownsKey(r request, key string, earlier []request) bool {
 	input := r.by.input
 	payload := leaves(input.Payload)
@@ -133,10 +135,10 @@ func ownsKey(r request, key string, earlier []request) bool {
 	for _, e := range earlier {
 		unique = append(unique, leaves([]byte(e.response))...) // the ID of an earlier effect
 	}
-	if !r.by.step.Idempotent { // the task has no key to send
+	if !r.by.step.Idempotent { // an at-most-once step gets no key, so it may use a payload value
 		unique = append(unique, payload...)
 	}
-	// A field of the body may only look like a key.
+	// A body field may only be named like a key, while the real key is in a header or the URL.
 	lookalike := strings.Contains(r.Body, key) && findKey(url.Values(r.Header)) == "" && input.Key != "" && key != input.Key &&
 		strings.Contains(fmt.Sprint(r.Header, r.URL), input.Key)
 	return lookalike || slices.ContainsFunc(unique, func(value string) bool {
@@ -152,7 +154,7 @@ func mentions(text, word string) bool {
 	if word == "" || !strings.Contains(text, word) {
 		return false
 	}
-	found, _ := regexp.MatchString(`(^|[^\pL\pN])`+regexp.QuoteMeta(word)+`($|[^\pL\pN])`, text) // invalid UTF-8 is no word
+	found, _ := regexp.MatchString(`(^|[^\pL\pN])`+regexp.QuoteMeta(word)+`($|[^\pL\pN])`, text) // a word with invalid UTF-8 matches nothing
 	return found
 }
 

@@ -17,14 +17,16 @@ import (
 )
 
 const (
-	// shortestSkip is the idle time from which restarting the services costs less than their
-	// polling. It exceeds the time that a crashed worker takes to exit.
+	// shortestSkip is the shortest idle time for which the services are stopped. For a shorter one, letting them
+	// poll is cheaper than a restart. It exceeds the time that a crashed worker takes to exit.
 	shortestSkip = 3 * time.Minute
-	// longestSkip lets the reconciler extend the retention of an execution in time.
+	// longestSkip limits how long the services stay stopped, so that the reconciler can extend an execution's
+	// retention before it expires.
 	longestSkip = 30 * 24 * time.Hour
 	// startup is how long the services run before the next message is due.
 	startup = 2 * time.Second
-	// maxRounds is how often a workflow may continue during a wait that no alarm limits.
+	// maxRounds is how often a workflow may call Continue before await gives up. It does not apply while
+	// System.alarm is set.
 	maxRounds = 200
 )
 
@@ -39,9 +41,11 @@ func (s *System) Advance(d time.Duration) {
 	}
 }
 
-// await returns when done reports true, checking whenever a message has been settled or a
-// workflow has started to wait. It returns false after Options.Timeout, not counting the time
-// in which only workflows wait, after maxRounds, and as soon as a workflow function takes another path.
+// await waits until done reports true. It checks whenever a message has been settled or a workflow has started
+// to wait. It returns false:
+//   - after Options.Timeout, not counting the time in which only workflows wait;
+//   - after a workflow has continued maxRounds times;
+//   - as soon as a workflow function takes another path.
 func (s *System) await(done func() bool) bool {
 	s.t.Helper()
 	before := s.claims()
@@ -49,12 +53,12 @@ func (s *System) await(done func() bool) bool {
 	for left := s.options.Timeout; ; {
 		last, idleUntil := s.hub.Last(), s.documents.idleUntil()
 		var idle time.Duration
-		var counts bool // against the timeout
+		var counts bool // the idle time counts against the timeout
 		if idleUntil.After(s.hub.Now()) || !s.alarm.IsZero() {
-			s.pause(time.Millisecond) // the services finish their work, so that none is done after the checks
+			s.pause(time.Millisecond) // let the services finish their current work before the checks below
 			s.sendDueSignal()
 			idle, counts = s.idleFor()
-			counts = counts && s.alarm.IsZero() // an alarm limits the wait
+			counts = counts && s.alarm.IsZero() // with an alarm, the wait ends without the timeout
 		}
 		if s.documents.divergence() != nil {
 			return false
@@ -90,7 +94,7 @@ func keepsContinuing(c claim.Claim, earlier []claim.Claim) bool {
 	return inProgress(c) && c.Rounds.Ended > 0 && c.Rounds.Ended-findClaim(earlier, c.ID).Rounds.Ended >= maxRounds
 }
 
-// pass is pause for a crash test, whose signals must still be sent on time.
+// pass lets the services run like pause, and sends the crash test's signals that become due meanwhile.
 func (s *System) pass(d time.Duration) {
 	s.t.Helper()
 	if s.realTime {
@@ -115,7 +119,7 @@ func (s *System) jump(d time.Duration) {
 	s.hub.Jump(d)
 }
 
-// awaitChange waits for at most limit, or until the alarm.
+// awaitChange waits for an event that may end an await, for at most limit or until s.alarm.
 func (s *System) awaitChange(last uint64, idleUntil time.Time, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.beforeAlarm(limit))
 	defer cancel()
@@ -175,7 +179,7 @@ func (s *System) unfinished() bool {
 	return slices.ContainsFunc(s.claims(), inProgress)
 }
 
-// skip passes most of an idle time.
+// skip stops the services, lets most of an idle time pass, and starts them again.
 func (s *System) skip(idle time.Duration) {
 	s.t.Helper()
 	if s.api.Load() != nil {
@@ -193,7 +197,7 @@ func (s *System) skip(idle time.Duration) {
 func (s *System) giveUp(state string) {
 	s.t.Helper()
 	if s.documents.divergence() != nil {
-		s.t.FailNow() // reportWorkflows explains
+		s.t.FailNow() // reportWorkflows prints the cause
 	}
 	if s.endless {
 		s.must(fmt.Errorf("%s after %d rounds of a workflow, which may never end: let time pass with Advance, then call WaitAt or send the signal that ends it", state, maxRounds))

@@ -70,7 +70,7 @@ func TestWait_SkipsASleep(t *testing.T) {
 		first := s.Submit("t", "a")
 		s.WaitAt(first, "nap")
 		s.Advance(95 * day)
-		for _, id := range []string{s.Submit("t", "b"), first} { // the first has expired by the end of the second
+		for _, id := range []string{s.Submit("t", "b"), first} { // the first execution expires while the second sleeps
 			if r := s.Wait(id); r.Status != Completed || r.Ref != "2400h0m0s" || fmt.Sprint(r.Steps) != "[before=read nap=slept after=read]" {
 				t.Errorf("%s: %+v", id, r)
 			}
@@ -159,7 +159,7 @@ func rejectedAfterCharge(wf *flow) (string, error) {
 	return "", err
 }
 
-// examples/checkout runs every case of three scenarios. These add the other kinds of handler.
+// examples/checkout runs full crash tests of three workflow scenarios. This test adds the other kinds of handler.
 func TestCrashTest_PassesWorkflows(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
