@@ -6,9 +6,8 @@ import (
 	"testing"
 )
 
-// The record of the dependencies is held to go.mod in both directions, so that
-// it cannot grow old: what is required directly stands in it at its exact
-// version, and what stands in it is required.
+// The documented list of dependencies must match go.mod. Every direct requirement must be listed with its exact
+// version, and every listed module must be required.
 func TestTheRecordOfTheDependenciesIsTrue(t *testing.T) {
 	mod, err := os.ReadFile("../go.mod")
 	if err != nil {

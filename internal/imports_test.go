@@ -19,7 +19,7 @@ import (
 type layer struct {
 	allowed   []string // layers and packages of this module
 	forbidden []string // packages of the standard library
-	rule      string   // the reason that a failure gives
+	rule      string   // the explanation that the test prints for a violation
 }
 
 var layers = map[string]layer{

@@ -19,7 +19,7 @@ func TestLongTests_EachRunsInOneStep(t *testing.T) {
 		t.Fatal(err)
 	}
 	declared := declaredTests(t, root)
-	moved := map[string][]string{} // the packages of each name
+	moved := map[string][]string{} // for each test name in long.txt, the packages that it is listed for
 	for line := range strings.Lines(string(table)) {
 		row := strings.Fields(line)
 		if len(row) == 0 || strings.HasPrefix(line, "#") {

@@ -25,7 +25,8 @@ func TestOf_DrawsCallsAndFoldsRepeats(t *testing.T) {
 	}
 }
 
-func TestOf_ShowsALongKeyWhole(t *testing.T) { // G1
+// An idempotency key is never shortened (diagram/G1).
+func TestOf_ShowsALongKeyWhole(t *testing.T) {
 	line, key := drawn(), strings.Repeat("k", 255)
 	line.Type, line.Claim.Sent[0].Key = strings.Repeat("t", 200), key
 	d := diagram.Of(line)
@@ -36,7 +37,8 @@ func TestOf_ShowsALongKeyWhole(t *testing.T) { // G1
 	}
 }
 
-func TestOf_DrawsNoOrchestratorForAnExistingQueue(t *testing.T) { // G1
+// A diagram shows only what was recorded or can be inferred (diagram/G1).
+func TestOf_DrawsNoOrchestratorForAnExistingQueue(t *testing.T) {
 	line := drawn()
 	line.Standalone = true
 	line.Entries = []diagram.Moment{grant(1, "failed: OutcomeUnknown"), {Source: diagram.FromClaim, Fence: 2, End: claim.EndResolved}}

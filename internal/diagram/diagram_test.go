@@ -65,8 +65,9 @@ func equal(t *testing.T, got, want []string) {
 	}
 }
 
-// The diagram of the crash demo has seven lifelines and fourteen numbered arrows.
-func TestOf_DrawsTheCrashDemo(t *testing.T) { // G1
+// The diagram of the crash demo has seven lifelines and fourteen numbered arrows. Each arrow shows a recorded
+// event or is marked as inferred (diagram/G1).
+func TestOf_DrawsTheCrashDemo(t *testing.T) {
 	d := diagram.Of(drawn())
 	equal(t, said(d), []string{
 		"0 Orchestrator>Orchestrator created by anonymous · RUNNING · 82f3 to be sent",
@@ -106,8 +107,8 @@ func TestText_ListsArrowsIfLifelinesDoNotFit(t *testing.T) {
 	}
 }
 
-// Each way in which an attempt can end, and each kind of history entry, adds its own arrows.
-func TestOf_DrawsEveryAttemptOutcome(t *testing.T) { // G1
+// Each way in which an attempt can end, and each kind of history entry, adds its own arrows (diagram/G1).
+func TestOf_DrawsEveryAttemptOutcome(t *testing.T) {
 	keyless := func(c *diagram.Claim) { c.Keyed, c.Sent = false, nil }
 	for name, test := range map[string]struct {
 		claim   func(*diagram.Claim)
@@ -209,9 +210,9 @@ func waited(fence int64, end string) diagram.Moment {
 	return m
 }
 
-// Claim.LeaseSeconds is the lease of the newest attempt. If the first attempt had a different lease, its
-// arrow must show that one.
-func TestOf_ShowsLeaseOfFirstAttempt(t *testing.T) { // G1
+// Claim.LeaseSeconds is the lease of the newest attempt. If the first attempt had a different lease, its arrow
+// must show that one (diagram/G1).
+func TestOf_ShowsLeaseOfFirstAttempt(t *testing.T) {
 	for name, test := range map[string]struct {
 		leases []int // Moment.LeaseSeconds of each attempt
 		want   string
@@ -281,7 +282,8 @@ func spoiled() diagram.Timeline {
 	return line
 }
 
-func TestText_ReplacesControlCharacters(t *testing.T) { // G3
+// Untrusted input is rendered only as plain text (diagram/G3).
+func TestText_ReplacesControlCharacters(t *testing.T) {
 	for _, columns := range []int{0, 80} {
 		for _, r := range diagram.Text(diagram.Of(spoiled()), columns) {
 			if r != '\n' && !unicode.IsPrint(r) {
@@ -291,7 +293,8 @@ func TestText_ReplacesControlCharacters(t *testing.T) { // G3
 	}
 }
 
-func TestOf_OmitsMiddleOfLongHistory(t *testing.T) { // G2
+// A diagram's size is limited, and it reports what it omits (diagram/G2).
+func TestOf_OmitsMiddleOfLongHistory(t *testing.T) {
 	line := drawn()
 	for run := 2; run <= execution.MaxRuns; run++ {
 		line.Entries = append(line.Entries, diagram.Moment{At: noon, Source: diagram.FromExecution, What: "replayed", By: "eve", From: execution.Failed, To: execution.Running, Run: run})
@@ -308,8 +311,8 @@ func TestOf_OmitsMiddleOfLongHistory(t *testing.T) { // G2
 	}
 }
 
-// The SVG is well-formed XML, contains every arrow, and escapes untrusted input.
-func TestSVG_HasEveryArrowAndEscapesInput(t *testing.T) { // G3
+// The SVG is well-formed XML, contains every arrow, and escapes untrusted input (diagram/G3).
+func TestSVG_HasEveryArrowAndEscapesInput(t *testing.T) {
 	for name, line := range map[string]diagram.Timeline{"the crash demo": drawn(), "hostile": spoiled()} {
 		d := diagram.Of(line)
 		svg := diagram.SVG(d)

@@ -49,7 +49,7 @@ type step struct {
 	from, to who
 	Arrow
 	key    string // follows the label, and is never shortened
-	doubt  string // follows the key
+	doubt  string // a note after the key, such as "possibly not sent"
 	remark bool   // drawn without a number
 }
 
@@ -425,7 +425,7 @@ func times(n int) string {
 
 func seconds(n int64) string { return duration(time.Duration(n) * time.Second) }
 
-// duration writes 5 min, 90 s or 2 h.
+// duration formats d in one unit, such as "90 s", "5 min" or "2 h".
 func duration(d time.Duration) string {
 	switch {
 	case d >= 2*time.Hour:

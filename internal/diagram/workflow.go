@@ -57,7 +57,7 @@ func (s *story) suspended(w who, m Moment, newest bool) {
 	if c := s.t.Claim; newest && c.Status == claim.StatusInProgress && !c.NotBefore.IsZero() {
 		until = ", until " + c.NotBefore.UTC().Format(time.DateTime)
 	}
-	s.add(w, claims, Arrow{Label: plain("release "+s.id+" · "+m.Wait, maxLabel-len(until)-1) + until}) // the time is never cut
+	s.add(w, claims, Arrow{Label: plain("release "+s.id+" · "+m.Wait, maxLabel-len(until)-1) + until}) // shorten the label, but never the time
 }
 
 // effectOf returns the label suffix with a failed workflow's outcome, if m is the attempt that failed it.

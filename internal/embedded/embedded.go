@@ -22,7 +22,7 @@ type Emulators struct {
 	Hub        *control.Hub
 	ServiceBus *servicebus.Server
 	Cosmos     *cosmos.Server
-	Endpoint   string // of the account
+	Endpoint   string // the URL of the Cosmos DB account
 }
 
 // accounts makes endpoints unique, because the Cosmos DB SDK caches metadata by endpoint
@@ -60,7 +60,7 @@ const messageTTL = 14 * 24 * time.Hour
 // Entities builds a namespace. Adding an entity that exists has no effect.
 type Entities struct {
 	broker.Config
-	Lock time.Duration // of every queue and subscription
+	Lock time.Duration // the lock duration of every queue and subscription
 }
 
 // AddQueue adds a queue. The task queue detects duplicates; other queues usually do not.

@@ -16,9 +16,10 @@ import (
 )
 
 const (
-	// maxAhead is beyond any reservation. A schedule that far ahead was written by a wrong clock.
+	// maxAhead is further ahead than any worker reserves tokens. A later token was reserved with a wrong clock.
 	maxAhead = time.Minute
-	// maxWaiting is well below the number of tasks that can wait in one worker.
+	// maxWaiting limits how many deferred tasks Schedule.book assumes to be queuing inside a worker. It is well below
+	// the number of tasks that can wait in one worker.
 	maxWaiting = 50
 )
 
@@ -28,7 +29,7 @@ type Schedule struct {
 	Interval int64     `json:"intervalNanoseconds"`
 	Reserved []byte    `json:"reserved"` // bit i is set if the token at From + i × Interval is reserved
 
-	NextReturn time.Time `json:"nextReturn,omitzero"` // up to when deferred tasks return at the pace of the limit
+	NextReturn time.Time `json:"nextReturn,omitzero"` // tasks that the limit deferred are scheduled to return until this time, evenly spaced
 }
 
 func (s *Schedule) at(i int) time.Time { return s.From.Add(time.Duration(int64(i) * s.Interval)) }
@@ -59,9 +60,9 @@ func (s *Schedule) advance(now time.Time, interval time.Duration) {
 	}
 }
 
-// book adds the return times that a worker has given out, which end at until. Other workers have given out
-// the same ones meanwhile. Those tasks return together and then wait in their workers, so the next
-// one moves by a part of the time that they need.
+// book advances NextReturn after a worker has scheduled deferred tasks to return, up to the time until. booked
+// is the time that their calls need. Other workers may have chosen the same return times, and such tasks then
+// queue in their workers. NextReturn therefore advances by a part of booked even if it is already past until.
 func (s *Schedule) book(now, until time.Time, booked time.Duration) {
 	waiting := min(booked/2, maxWaiting*time.Duration(s.Interval))
 	s.NextReturn = message.Latest(until, message.Latest(s.NextReturn, now).Add(waiting))
@@ -72,7 +73,7 @@ type order struct {
 	count       int
 	from, until time.Time
 	gap         time.Duration // the least average time between two tokens
-	slack       time.Duration // by which one gap may be shorter, after a longer one
+	slack       time.Duration // how much shorter than gap one interval may be, after a longer one
 }
 
 // reserve takes the earliest free tokens that fit the order.

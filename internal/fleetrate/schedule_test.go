@@ -9,7 +9,7 @@ import (
 
 var epoch = time.Unix(1e9, 0)
 
-// take changes the schedule as a worker does: only if it gets tokens.
+// take reserves tokens as a worker does: it stores the changed schedule only if it gets any.
 func take(s *Schedule, interval time.Duration, o order) []time.Time {
 	next := *s
 	next.Reserved = slices.Clone(s.Reserved)

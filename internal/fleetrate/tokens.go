@@ -14,18 +14,18 @@ import (
 const (
 	// round is the least time between two writes of one worker.
 	round = time.Second
-	// lookAhead reaches past a worker's next write. It is no longer, because what a worker has
-	// reserved is lost when it stops.
+	// lookAhead is how far ahead a worker reserves tokens: just past its next write. It is kept short, because a
+	// worker's reserved tokens are lost when it stops.
 	lookAhead = round + round/4
-	// growth is how many times more a worker reserves after a round in which no token has expired.
+	// growth is the factor by which a worker enlarges its reservation if no token of the last one expired unused.
 	growth = 8
-	// minInterval keeps a schedule below 10 KB.
+	// minInterval is the shortest time between two tokens. It keeps a stored Schedule below 10 KB.
 	minInterval = 50 * time.Microsecond
-	// maxLate limits how late a token of a long period may be used.
+	// maxLate limits how long after its time a token may still be used, however long the rate's period is.
 	maxLate = 10 * time.Second
-	// maxLead limits how long before its token a task starts.
+	// maxLead limits how long a task may start before its token is due.
 	maxLead = time.Second
-	// maxDisagreement is how far the clock of Cosmos DB may seem to be from that of Service Bus.
+	// maxDisagreement is how far the estimated Service Bus time may differ from Cosmos DB's before Send corrects it.
 	maxDisagreement = 2 * time.Second
 	// clockLife is how long the best estimate of the broker's clock is preferred to later ones.
 	clockLife = 10 * time.Second
@@ -39,28 +39,29 @@ type Store interface {
 	UpdateSchedule(ctx context.Context, taskType string, change func(s *Schedule, now time.Time) bool) error
 }
 
-// Tokens are one worker's reserved calls of one task type. A task starts when it is assigned
-// a token, and takes one when it makes its request. The caller serialises all methods.
+// Tokens are one worker's reserved calls of one task type. Each token permits one call. A task starts when a
+// token is set aside for it (Assign), and uses a token when it makes its request (Take). The caller serialises
+// all methods.
 type Tokens struct {
 	interval, late time.Duration
 
-	held     []time.Time   // sorted, by this process's clock
-	assigned int           // the first of held
-	lead     time.Duration // from an assignment until the request is ready
-	callTook time.Duration // zero until the first response
+	held     []time.Time   // the times of the reserved tokens, sorted, by this process's clock
+	assigned int           // how many tokens at the start of held are assigned to tasks
+	lead     time.Duration // the average time from a task's assignment until its request is ready
+	callTook time.Duration // the average duration of a call; zero until the first response
 
-	nextReturn time.Time     // of the next task that is deferred
-	booked     time.Duration // by ScheduleReturn since the last write
+	nextReturn time.Time     // the earliest return time for the next deferred task
+	booked     time.Duration // the time that ScheduleReturn has given out since the last write
 
 	offset   time.Duration // the broker's clock minus this process's
 	offsetAt time.Time
 
-	// These size the next reservation.
-	used, expired int       // in the last round
-	last          time.Time // the latest token that it has reserved
+	// The following fields determine the size and time of the next reservation.
+	used, expired int       // tokens used and expired since the last reservation
+	last          time.Time // the latest token that this worker has reserved
 	writeTook     time.Duration
 	writtenAt     time.Time
-	free          time.Time // when the fleet's next unreserved token was last known to be
+	free          time.Time // the time of the first token that no worker had reserved, as last read
 }
 
 // New returns the tokens of a limit.
@@ -69,8 +70,8 @@ func New(rate message.Rate) *Tokens {
 	return &Tokens{interval: max(time.Duration(interval), minInterval), late: min(rate.Period/10, maxLate), free: time.Now()}
 }
 
-// ScheduleReturn returns when a task that cannot wait in this process should be back. It reserves no token.
-// ok is false if the tasks that were deferred earlier fill the time up to limit.
+// ScheduleReturn chooses when a task that cannot wait in this process should be delivered again. It reserves no
+// token. ok is false if that time is more than limit away, because too many tasks were deferred earlier.
 func (t *Tokens) ScheduleReturn(now time.Time, calls int, limit time.Duration) (at time.Time, ok bool) {
 	at = message.Latest(message.Latest(t.nextReturn, t.free), now)
 	if at.Sub(now) > limit {
@@ -81,11 +82,11 @@ func (t *Tokens) ScheduleReturn(now time.Time, calls int, limit time.Duration) (
 	return at, true
 }
 
-// Free returns when the fleet's next unreserved token was last known to be.
+// Free returns the time of the first token that no worker had reserved when the schedule was last read.
 func (t *Tokens) Free() time.Time { return t.free }
 
-// SetClock takes an estimate of the broker's time. Estimates are late by their message's transit
-// time, so the most advanced recent one counts.
+// SetClock records an estimate of the broker's time. Each estimate lags by the transit time of the message that
+// it came from, so SetClock keeps the recent estimate that is furthest ahead.
 func (t *Tokens) SetClock(broker, now time.Time) {
 	if offset := broker.Sub(now); offset > t.offset || now.Sub(t.offsetAt) > clockLife {
 		t.offset, t.offsetAt = offset, now
@@ -137,16 +138,16 @@ func (t *Tokens) Take(now time.Time) (taken bool, wait time.Duration) {
 
 // Demand counts the tasks that need a token.
 type Demand struct {
-	Waiting int           // all of them
-	Ready   int           // those that wait for nothing else
-	Claimed int           // those that have acquired their claim
+	Waiting int           // all tasks that need a token
+	Ready   int           // the tasks that wait only for a token
+	Claimed int           // the tasks that have already acquired their claim
 	Slots   int           // how many tasks of the type may run at once
 	Pace    time.Duration // the worker's own least time between two calls, if it has one
 }
 
 // Request is one attempt to reserve tokens.
 type Request struct {
-	order                          // from is by this process's clock, and until is unset
+	order                          // order.from is by this process's clock; Send computes order.until
 	interval, offset, delay, ahead time.Duration
 	nextReturn                     time.Time
 	booked                         time.Duration
@@ -158,9 +159,10 @@ type Request struct {
 
 // Plan returns the next request, or how long to wait before Plan is called again.
 func (t *Tokens) Plan(now time.Time, d Demand) (r *Request, wait time.Duration) {
-	// A round also has a read and a write, and a slow one often conflicts.
+	// Reserve further ahead if Cosmos DB is slow: the next reservation needs a read and a write, and a slow write
+	// often conflicts.
 	ahead := lookAhead + 3*t.writeTook
-	// Tasks with a claim go ahead of those that other workers have not started.
+	// A task that already holds its claim may reserve further ahead, and so overtakes other workers' unstarted tasks.
 	overtakes := d.Claimed > 0 && t.free.Sub(now) > ahead
 	if overtakes {
 		ahead += 2 * round
@@ -172,8 +174,8 @@ func (t *Tokens) Plan(now time.Time, d Demand) (r *Request, wait time.Duration) 
 	if d.Waiting <= len(t.held)-t.assigned && t.used == 0 {
 		return nil, round / 4
 	}
-	// A token that expires is lost to the fleet. So they come no faster than the worker can make
-	// calls, and it reserves more only while it uses them up and has a backlog.
+	// A token that expires unused is lost to all workers. So space the tokens no closer than this worker can make
+	// calls, and reserve more only while it uses all of them and has a backlog.
 	gap := max(d.Pace, (t.lead+t.callTook)*11/10/time.Duration(d.Slots))
 	count := max(t.used, d.Ready, 1)
 	if overtakes {
@@ -194,8 +196,8 @@ func (r *Request) Send(ctx context.Context, store Store, taskType string) {
 	r.err = store.UpdateSchedule(ctx, taskType, func(s *Schedule, stored time.Time) bool {
 		now := time.Now()
 		broker := now.Add(r.offset).UTC()
-		// The estimate is wrong by whole seconds if the receiver has misjudged the lock duration. A
-		// slow response only makes it seem ahead.
+		// Correct the estimated broker time by the clock of Cosmos DB. The estimate is off by whole seconds if the
+		// receiver has misjudged the lock duration. A slow response also makes it seem ahead, so allow for that delay.
 		if wrong := broker.Truncate(time.Second).Sub(stored); wrong < -maxDisagreement || wrong > maxDisagreement+now.Sub(sent) {
 			broker = broker.Add(-wrong)
 		}

@@ -22,7 +22,8 @@ func Traceparent(ctx context.Context) string {
 	return header["traceparent"]
 }
 
-// LinkTarget is Traceparent for a later Link. It is empty if the trace is not sampled.
+// LinkTarget returns the current span's traceparent, to be stored and later passed to Link. It returns "" if the
+// trace is not sampled.
 func LinkTarget(ctx context.Context) string {
 	if !trace.SpanContextFromContext(ctx).IsSampled() {
 		return ""

@@ -26,7 +26,7 @@ type probeTarget struct {
 	topic, subscription, database string
 	lock                          time.Duration
 	preflight                     bool
-	queue                         string // for the preflight
+	queue                         string // the queue that the preflight checks use
 }
 
 func (p *probeTarget) register(c *cobra.Command) {

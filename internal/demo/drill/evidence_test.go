@@ -34,7 +34,7 @@ func taskctl(t *testing.T, env process.Environment, args ...string) result {
 	return result{code, out.String(), errOut.String()}
 }
 
-// writeCellRun writes a run with one crash-test cell and no probes.
+// writeCellRun writes an evidence run with the record of one crash-test case, and no probes.
 func writeCellRun(t *testing.T, observed evidence.Counts) (dir, head string) {
 	t.Helper()
 	run, err := evidence.NewRun(t.TempDir(), evidence.About{Purpose: "test", Program: "test", ServiceBus: "nowhere", CosmosDB: "nowhere", Machine: "test"})

@@ -157,7 +157,7 @@ type zombieReport struct {
 	Task    string       `json:"task"`
 	Steps   []zombieStep `json:"steps"`
 	Claim   string       `json:"claim"`
-	Reason  string       `json:"reason,omitzero"` // of a FAILED claim
+	Reason  string       `json:"reason,omitzero"` // the failure reason, if the claim is FAILED
 	Effects int          `json:"effects"`
 	Fenced  bool         `json:"fenced"` // Cosmos DB rejected the write, and the worker logged it
 }

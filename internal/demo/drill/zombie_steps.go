@@ -104,7 +104,7 @@ func (z *zombie) start(ctx context.Context) error {
 				once.Do(func() { close(ready) })
 			}
 		}
-		_, _ = io.Copy(io.Discard, stdout) // after a line too long for the scanner
+		_, _ = io.Copy(io.Discard, stdout) // drain the pipe if the scanner stopped at too long a line
 		z.exited <- z.cmd.Wait()
 	}()
 	select {
@@ -133,7 +133,7 @@ func (z *zombie) workerLog() string {
 func (z *zombie) kill() {
 	_ = z.cmd.Process.Kill() // it may have exited already
 	err := <-z.exited
-	z.exited <- err // for a later call
+	z.exited <- err // put the result back, so that kill can be called again
 }
 
 // maxSubmissions limits the tasks submitted until the drill's worker claims one.
@@ -173,7 +173,7 @@ func (z *zombie) holdCall(ctx context.Context) error {
 func (z *zombie) submitUntilClaimed(ctx context.Context) (event, error) {
 	for n := range maxSubmissions {
 		id := fmt.Sprintf("%s-%d", z.id, n+1)
-		header, trace := command.NewTrace() // the only way to identify a call that has no key
+		header, trace := command.NewTrace() // only its trace ID identifies a call that has no idempotency key
 		if err := z.submitTask(ctx, id, header); err != nil {
 			return event{}, err
 		}

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-func TestAppend_RejectsIncompleteRecord(t *testing.T) { // V1
+// A record that lacks any of the ten required fields is not appended (evidence/V1).
+func TestAppend_RejectsIncompleteRecord(t *testing.T) {
 	run, err := NewRun(t.TempDir(), about("test"))
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +41,8 @@ func TestAppend_RejectsIncompleteRecord(t *testing.T) { // V1
 	}
 }
 
-func TestClass_FollowsFromStoredState(t *testing.T) { // V2
+// A record's class is computed from its observations (evidence/V2).
+func TestClass_FollowsFromStoredState(t *testing.T) {
 	c := Cases()[0]
 	opened := State{Version: 9, Stock: 100}
 	receipt := seen(c, "applied", 9, "delivery-A")

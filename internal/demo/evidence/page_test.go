@@ -38,7 +38,8 @@ func TestWritePage_ShowsObservationsAndLimits(t *testing.T) {
 	if !strings.Contains(text, `content="default-src &#39;none&#39;; base-uri &#39;none&#39;; form-action &#39;none&#39;; style-src &#39;sha256-`) {
 		t.Error("its policy allows more than its own style")
 	}
-	if late := page(t, report, beforeReview.AddDate(0, 2, 0)); strings.Count(late, `class="notice"`) != 3 || !strings.Contains(late, "6 of 6 as expected") { // V7
+	// A source that is due for review produces a notice, and does not change the result (evidence/V7).
+	if late := page(t, report, beforeReview.AddDate(0, 2, 0)); strings.Count(late, `class="notice"`) != 3 || !strings.Contains(late, "6 of 6 as expected") {
 		t.Error("past the review it should carry three notices, and be as good as before")
 	}
 }
@@ -65,8 +66,8 @@ func flown(reliance string, holds bool) Record {
 	return Record{Kind: KindPreflight, Expected: Held, Preflight: &Verdict{Reliance: reliance, Expected: "412", Seen: "sent a batch;\nseen: what was seen", Holds: holds}}
 }
 
-// A failed preflight check invalidates the run even if every probe had the expected result.
-func TestWritePage_FailedPreflightWithdrawsConclusions(t *testing.T) { // V8
+// A failed preflight check invalidates the run even if every probe had the expected result (evidence/V8).
+func TestWritePage_FailedPreflightWithdrawsConclusions(t *testing.T) {
 	const broken, unasked = "batch-rollback: a batch that is refused leaves nothing", "this run skipped the preflight"
 	dir, head := recorded(t, PurposeProbes, append([]Record{flown("etag: ETags change", true), flown(broken, false)}, records(t)...))
 	report := verified(t, dir, head)

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-func TestRun_SerialisesAppendsInItsOwnDirectory(t *testing.T) { // V5 V3
+// A run has one writer and its own directory (evidence/V5), and its records form a hash chain (V3).
+func TestRun_SerialisesAppendsInItsOwnDirectory(t *testing.T) {
 	dir := t.TempDir()
 	all := records(t)
 	var heads [2]string

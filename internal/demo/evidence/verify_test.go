@@ -16,7 +16,9 @@ import (
 	"oneeffect/test/race"
 )
 
-func TestVerify_PassesCompleteRun(t *testing.T) { // V2 V3 V6 V7
+// A run passes if its classes follow from its observations (evidence/V2), its hash chain is intact (V3) and it
+// has every probe (V6), even if a source is due for review (V7).
+func TestVerify_PassesCompleteRun(t *testing.T) {
 	dir, head := recorded(t, PurposeProbes, records(t))
 	report := verified(t, dir, head)
 	if !report.Passes() || !report.Intact() || report.Head != head || len(report.Records) != 10 {
@@ -28,13 +30,14 @@ func TestVerify_PassesCompleteRun(t *testing.T) { // V2 V3 V6 V7
 	if notices := report.Notices(time.Date(2026, 12, 31, 23, 0, 0, 0, time.UTC)); len(notices) != 0 {
 		t.Errorf("on the day of the review: %v", notices)
 	}
-	if notices := report.Notices(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)); len(notices) != 3 || !report.Passes() { // V7
+	// A source that is due for review produces a notice, and does not change the result (evidence/V7).
+	if notices := report.Notices(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)); len(notices) != 3 || !report.Passes() {
 		t.Errorf("past the review: %d notices, want 3, and no failure", len(notices))
 	}
 }
 
-// The test changes every value, one at a time, in records of every kind.
-func TestVerify_DetectsAnyChangedValue(t *testing.T) { // V3
+// Any modification is detected (evidence/V3). The test changes every value, one at a time, in records of every kind.
+func TestVerify_DetectsAnyChangedValue(t *testing.T) {
 	race.Skip(t, "one goroutine does the work")
 	probes := records(t)
 	cell := probes[0]
@@ -99,7 +102,8 @@ func flips(t *testing.T, line string) []string {
 	}
 }
 
-func TestVerify_DetectsRemovedAddedOrMovedRecord(t *testing.T) { // V3
+// The hash chain reveals any change to the sequence of records (evidence/V3).
+func TestVerify_DetectsRemovedAddedOrMovedRecord(t *testing.T) {
 	dir, head := recorded(t, PurposeProbes, records(t))
 	all := lines(t, dir)
 	s, err := compile()
@@ -168,7 +172,8 @@ func chained(t *testing.T, all []Record) []string {
 	return out
 }
 
-func TestVerify_DetectsRecomputedChainByHead(t *testing.T) { // V4
+// Anyone who can write the file can recompute its hashes, so Verify also compares the last hash (evidence/V4).
+func TestVerify_DetectsRecomputedChainByHead(t *testing.T) {
 	dir, head := recorded(t, PurposeProbes, records(t))
 	forged := verified(t, dir, "").Records
 	forged[1].ResidualRisk = []string{"none whatsoever"}
@@ -199,9 +204,9 @@ func TestVerify_DetectsRecomputedChainByHead(t *testing.T) { // V4
 	}
 }
 
-// Even with an intact chain, Verify detects a class that the observations do not imply, a changed fixture and
-// a missing case.
-func TestVerify_DetectsForgedContentInIntactChain(t *testing.T) { // V1 V2 V6
+// Even with an intact chain, Verify detects a missing field (evidence/V1), a class that the observations do not
+// imply (V2), and a changed fixture or a missing case (V6).
+func TestVerify_DetectsForgedContentInIntactChain(t *testing.T) {
 	dir, _ := recorded(t, PurposeProbes, records(t))
 	for _, c := range []struct {
 		says  string

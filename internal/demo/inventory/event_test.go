@@ -66,7 +66,8 @@ func TestParseStockEvent_AcceptsUnusualSKUs(t *testing.T) {
 	}
 }
 
-func TestParseStockEvent_RejectsInvalidEventWithCause(t *testing.T) { // M1, M3
+// An invalid or ambiguous event is rejected with ErrPoison and the cause (message/M1, M3).
+func TestParseStockEvent_RejectsInvalidEventWithCause(t *testing.T) {
 	reservation := func(m members) string {
 		return envelopeOf(inventory.TypeReservation, reservationData.with(m)).object()
 	}
@@ -108,7 +109,8 @@ func TestParseStockEvent_RejectsInvalidEventWithCause(t *testing.T) { // M1, M3
 	})
 }
 
-func TestParseStockEvent_PreservesUnknownFields(t *testing.T) { // M2
+// Unknown fields are preserved (message/M2).
+func TestParseStockEvent_PreservesUnknownFields(t *testing.T) {
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for _, e := range []inventory.StockEvent{
 		{Reservation: &inventory.Reservation{EventKey: "inventory:a:1", SKU: "a", ReservationID: "1", Version: 1, Quantity: 1, Unknown: jsontext.Value(`{"warehouse":"north"}`)}},
