@@ -23,7 +23,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus/admin"
 )
 
-// inject causes the fault of a step.
+// inject causes the fault that a step of the plan describes.
 func (pl *player) inject(s step) {
 	pl.mu.Lock()
 	r := pl.slots[s.Target]
@@ -39,7 +39,7 @@ func (pl *player) inject(s step) {
 		pl.mu.Lock()
 		id, clock := r.id, pl.clocks[r.id]
 		pl.mu.Unlock()
-		if clock != nil { // only workers and orchestrators have one
+		if clock != nil { // only workers and orchestrators have a clock that can jump
 			pl.jumpClock(id, clock, s)
 		}
 	case jumpsAtCall:
@@ -61,7 +61,9 @@ func (pl *player) inject(s step) {
 		pl.count(s.Kind)
 		pl.in(s.For, func() { pl.hub.EndLag(s.Entity) })
 	case changes, disables:
-		pl.background.Go(func() { pl.alter(s) }) // a rule may fail its requests until a later action disarms it
+		// alter runs in the background, because a fault rule may fail its requests until a later action disarms the
+		// rule.
+		pl.background.Go(func() { pl.alter(s) })
 	case purges:
 		pl.steal(s, pl.h.plan.thief(), delivery.Done())
 	case deadLettersTask:
@@ -73,7 +75,8 @@ func (pl *player) inject(s step) {
 	}
 }
 
-// armFor arms a step's rule for the step's duration.
+// armFor activates a step's fault rule for the step's duration. If slot is set, the rule affects only that
+// process.
 func (pl *player) armFor(s step, slot string) (name string) {
 	rule := *s.Rule
 	pl.mu.Lock()
@@ -88,14 +91,15 @@ func (pl *player) armFor(s step, slot string) (name string) {
 		pl.reportProblem(fmt.Sprintf("%s: %v", s.Kind, err))
 		return rule.Name
 	}
-	if !slices.Contains([]string{killsAt, killsLate, cancelsAcquired, deadLettersLeased}, s.Kind) { // these stay armed until they fire
+	// The rules of these four kinds stay armed until an operation matches them.
+	if !slices.Contains([]string{killsAt, killsLate, cancelsAcquired, deadLettersLeased}, s.Kind) {
 		pl.in(s.For, func() { _ = pl.hub.Disarm(rule.Name) })
 	}
 	return rule.Name
 }
 
-// endProcess kills or stops a process, and starts its successor after down. A killed process is
-// isolated first, so that its clean-up reaches no service.
+// endProcess kills or stops a process, and starts a replacement after the duration down. A killed process is
+// isolated first, so that its clean-up code reaches no service.
 func (pl *player) endProcess(r *running, generation int, how string, down time.Duration) {
 	pl.mu.Lock()
 	if r.down || r.generation != generation {
@@ -131,15 +135,15 @@ func (pl *player) endProcess(r *running, generation int, how string, down time.D
 	})
 }
 
-// killAt kills a process at a crash point. Its request there is lost, or is applied after its
-// successor has started.
+// killAt kills a process when one of its requests matches the step's fault rule. The request or its response is
+// lost, or the request is applied after the replacement process has started.
 func (pl *player) killAt(r *running, s step) {
 	pl.mu.Lock()
 	generation := r.generation
 	pl.mu.Unlock()
 	name := pl.armFor(s, s.Target)
 	pl.mu.Lock()
-	delete(pl.rules, name) // the kill is counted, not the rule
+	delete(pl.rules, name) // so that the statistics count this fault once, as a kill
 	pl.mu.Unlock()
 	pl.background.Go(func() {
 		if _, err := pl.hub.WaitReached(pl.ctx, name); err != nil {
@@ -154,7 +158,7 @@ func (pl *player) killAt(r *running, s step) {
 func (pl *player) jumpAtCall(r *running, s step) {
 	name := pl.armFor(s, s.Target)
 	pl.mu.Lock()
-	delete(pl.rules, name) // the jump is counted, not the rule
+	delete(pl.rules, name) // so that the statistics count this fault once, as a clock jump
 	id, clock := r.id, pl.clocks[r.id]
 	pl.mu.Unlock()
 	pl.background.Go(func() {
@@ -195,7 +199,7 @@ func (pl *player) pause(r *running, d time.Duration) {
 	})
 }
 
-// steal lets a foreign receiver settle messages for the step's duration.
+// steal runs a receiver outside the product for the step's duration. It settles every message that it gets.
 func (pl *player) steal(s step, from servicebus.Receiver, as delivery.Settlement) {
 	last := pl.hub.Last()
 	stop := pl.consume(from, as)
@@ -210,8 +214,8 @@ func (pl *player) steal(s step, from servicebus.Receiver, as delivery.Settlement
 	})
 }
 
-// outlastThrottling repeats a management request each second, for an hour. With a few credits a
-// second, one peek can overdraw the namespace for minutes.
+// outlastThrottling retries a management request each second, for an hour. A simulated namespace may get only a
+// few throttling credits a second, and one peek can then use up the credits of several minutes.
 var outlastThrottling = policy.RetryOptions{MaxRetries: 3600, RetryDelay: second, MaxRetryDelay: second}
 
 // alter updates an entity, which detaches its links, or disables it for the step's duration, so
@@ -245,7 +249,7 @@ func (pl *player) alter(s step) {
 func setStatus(client *admin.Client, entity string, status admin.EntityStatus) error {
 	if entity == message.Tasks {
 		current, err := client.GetQueue(context.Background(), entity, nil)
-		if err != nil || current == nil { // another fault has deleted it
+		if err != nil || current == nil { // current is nil if another fault has deleted the queue
 			return err
 		}
 		current.Status = &status
@@ -279,7 +283,7 @@ func (pl *player) callAPI(method, path, body, etag string) int {
 	return status
 }
 
-// exchange is callAPI with the response's body.
+// exchange is like callAPI, but also returns the response's body.
 func (pl *player) exchange(method, path, body, etag string) (status int, response []byte) {
 	header := http.Header{}
 	if etag != "" {

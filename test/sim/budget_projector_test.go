@@ -13,8 +13,8 @@ import (
 // eventBudget has the operations that one stock event may cost the projector.
 var eventBudget = map[string]int{"projector-1 read": 1, "projector-1 batch": 1, "projector-1 settled": 1}
 
-// spendOnEvents applies one event and returns the operations that the emulators counted. It calls
-// before once the connections are open.
+// spendOnEvents applies one event and returns the operations that the emulators counted. The callback before runs
+// after a warm-up event has opened the connections, and before the counting starts.
 func (w *world) spendOnEvents(before func()) map[string]int {
 	w.t.Helper()
 	w.projector("projector-1")
@@ -38,7 +38,8 @@ func (w *world) spendOnEvents(before func()) map[string]int {
 	return spent
 }
 
-func TestEventBudget_HappyPath(t *testing.T) { // R9 P1
+// An event costs one read, one batch and one settlement (receipt/R9, projector/P1).
+func TestEventBudget_HappyPath(t *testing.T) {
 	for name, run := range map[string]func(*testing.T, func(*testing.T, *world)){"message by message": inWorld, "session by session": inSessionWorld} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(t *testing.T, w *world) {
@@ -76,8 +77,8 @@ func TestEventBudget_ReportsExtraOperations(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				spent := w.spendOnEvents(func() {
 					w.Arm(test.rule)
-					// The handler outlasts the start of the next receive call. The SDK would release a
-					// redelivery that arrived before it, which counts as a settlement.
+					// Delay the handler until the next receive call has started. The SDK would release a redelivery that arrived
+					// before that call, and the release would count as a settlement.
 					w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read"}, Do: "delay", Delay: control.Duration(10 * time.Millisecond)})
 				})
 				if found := differences(spent, eventBudget); !slices.Equal(found, test.want) {

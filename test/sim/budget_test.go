@@ -21,8 +21,8 @@ func budget(replacements, calls int) map[string]int {
 	}
 }
 
-// spend runs one task, from submission to the settlement of its event, and returns the operations
-// that the emulators counted. It calls before once the connections are open.
+// spend runs one task, from submission to the settlement of its event, and returns the operations that the
+// emulators counted. The callback before runs after a warm-up task has opened the connections.
 func (w *world) spend(taskType string, before func()) map[string]int {
 	w.t.Helper()
 	w.orchestrator()
@@ -46,7 +46,7 @@ func (w *world) spentSince(from uint64) map[string]int {
 		switch {
 		case e.Service == "cosmos" && e.Kind == "request":
 			spent[e.Client+" "+e.Operation]++
-		case e.Kind == "enqueued" && e.Entity == subscription: // the subscription's copy of a counted message
+		case e.Kind == "enqueued" && e.Entity == subscription: // this message was already counted at the topic
 		case e.Kind == "enqueued" || e.Kind == "settled":
 			spent[e.Client+" "+e.Kind]++
 		case e.Kind == "call":
@@ -73,10 +73,10 @@ func TestBudget_HappyPath(t *testing.T) {
 		taskType            string
 		replacements, calls int
 	}{
-		{"customer.create", 1, 1},  // two writes
-		{"letter.print", 2, 1},     // three: callStarted is saved before the call
-		{"customer.move", 3, 3},    // one, and one for each step
-		{"customer.welcome", 3, 2}, // and one more for a non-idempotent step
+		{"customer.create", 1, 1},  // the claim is created, and replaced once with the result
+		{"letter.print", 2, 1},     // a further replace saves callStarted before the call
+		{"customer.move", 3, 3},    // one replace for each of the three steps
+		{"customer.welcome", 3, 2}, // one replace for each step, and one for callStarted
 	} {
 		t.Run(test.taskType, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -130,8 +130,8 @@ func TestBudget_ReportsExtraOperations(t *testing.T) {
 	}
 }
 
-// A child costs the same as any execution, plus its outbox entry's delete and one patch for the join.
-// The parent costs its batch and its final transition. Nothing is read.
+// A child of a fan-out costs the same as any execution, plus the delete of its outbox entry and one patch that
+// records its result in the parent. The parent costs one batch and one final patch. Nothing is read.
 func TestBudget_ChildCostsOneMorePatch(t *testing.T) {
 	const children = 3
 	inWorld(t, func(t *testing.T, w *world) {
@@ -146,7 +146,7 @@ func TestBudget_ChildCostsOneMorePatch(t *testing.T) {
 			w.until("an event is settled", onBroker("settled", subscription, fmt.Sprintf("82f3:%d/completed", i)))
 		}
 		synctest.Wait()
-		want := map[string]int{"orchestrator batch": 1, "orchestrator patch": 1} // of the parent
+		want := map[string]int{"orchestrator batch": 1, "orchestrator patch": 1} // the parent's operations
 		for what, times := range budget(1, 1) {
 			want[what] += children * times
 		}

@@ -9,11 +9,12 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The checks of a fleet have time limits, which hold until something interferes. The events show
-// when that is, so the checks also apply to the part of a history that precedes its faults.
+// The checks of a fleet of workers have time limits, which an unrelated fault may make impossible to meet. The
+// functions in this file find the first such fault in the event log, so that the checks can apply until then.
 
-// firstEvent returns the time of the first selected event in a period, or else the period's end. After a
-// jump of the servers' clock the events have other times than the vendor, so the period is empty.
+// firstEvent returns the time of the first selected event between from and until, or until if there is none. If
+// the plan makes the emulators' clock jump, event times cannot be compared with the downstream's, so it returns
+// from.
 func (s *simulation) firstEvent(from, until time.Time, selected func(*control.Event) bool) time.Time {
 	if s.clockJumped() {
 		return from
@@ -26,11 +27,11 @@ func (s *simulation) firstEvent(from, until time.Time, selected func(*control.Ev
 	return until
 }
 
-// longestFault is how long after it was reached a rule may still delay a request.
+// longestFault is the longest time for which a fault rule may delay a request.
 const longestFault = 5 * time.Minute
 
-// sharingWorks returns until when, in a period, every worker can share its outages through Cosmos
-// DB, and no rule changes the responses of the type's endpoint.
+// sharingWorks returns the time, between from and until, up to which two conditions hold. Every worker can tell
+// the others about a downstream outage through Cosmos DB, and no fault rule affects the task type's endpoint.
 func (s *simulation) sharingWorks(taskType string, from, until time.Time) time.Time {
 	if s.plan.claimsLag() {
 		return from
@@ -45,7 +46,8 @@ func (s *simulation) sharingWorks(taskType string, from, until time.Time) time.T
 	}))
 }
 
-// beforeOtherOutage returns a time, or the start of an earlier outage that another feature causes at the type's endpoint.
+// beforeOtherOutage returns until, unless another feature takes the task type's endpoint down earlier. In that
+// case it returns the start of that outage.
 func (s *simulation) beforeOtherOutage(taskType string, until time.Time) time.Time {
 	for _, o := range s.plan.Outages {
 		if o.Feature != taskType && o.Step == s.plan.Types[taskType].Steps[0].name {
@@ -55,7 +57,7 @@ func (s *simulation) beforeOtherOutage(taskType string, until time.Time) time.Ti
 	return until
 }
 
-// taskOfClaim returns the task whose claim has the id, or the id.
+// taskOfClaim maps a claim's id to its task's id. It returns an unknown id unchanged.
 func (s *simulation) taskOfClaim(id string) string {
 	for task, claim := range s.h.claimIDs {
 		if claim == id {
@@ -65,7 +67,8 @@ func (s *simulation) taskOfClaim(id string) string {
 	return id
 }
 
-// calm returns until when, in a period, no fault of Azure, other outage or pause delays the tasks of a type.
+// calm returns the time, between from and until, up to which the tasks of a type are not delayed by a fault of
+// Azure, another feature's outage or a pause.
 func (s *simulation) calm(taskType string, from, until time.Time) time.Time {
 	if slices.ContainsFunc(s.plan.Steps, func(st step) bool {
 		begun := s.start.Add(st.At).Before(until)
@@ -79,7 +82,8 @@ func (s *simulation) calm(taskType string, from, until time.Time) time.Time {
 	}))
 }
 
-// unhindered is calm, but also ends when a worker is missing, or when tasks of other types take all its slots.
+// unhindered is like calm, but the period also ends when a worker is down or is fully occupied by other task
+// types.
 func (s *simulation) unhindered(taskType string, from, until time.Time) time.Time {
 	until = s.calm(taskType, from, until)
 	for _, slot := range s.plan.processes()[:s.plan.Workers] {
@@ -95,8 +99,9 @@ func (s *simulation) unhindered(taskType string, from, until time.Time) time.Tim
 	return message.Latest(from, earliest(until, s.slotsFill(taskType, from, until)))
 }
 
-// slotsFill returns the first time in a period at which a worker holds as many messages of other
-// types as it has slots, for over a second. One is enough to block a session.
+// slotsFill returns the first time between from and until at which messages of other task types occupy all of a
+// worker's concurrent handlers for over a second. With sessions, one such message is enough, as it blocks its
+// session.
 func (s *simulation) slotsFill(taskType string, from, until time.Time) time.Time {
 	slots := s.plan.Slots
 	if s.plan.has(sessions) {

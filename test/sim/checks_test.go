@@ -10,12 +10,12 @@ import (
 
 var onlyCheck = flag.String("check", "", "report only the violations of this check")
 
-// The checks of every task.
+// The names of the checks that apply to every task.
 const (
-	checkOnce     = "ONCE"     // no effect is in the ledger twice
-	checkMessages = "MESSAGES" // a task's messages do not multiply
-	checkReleased = "RELEASED" // a receiver does not leave the messages that it requested to the SDK
-	checkEnds     = "ENDS"     // following the advice ends every task and fan-out that was not cancelled
+	checkOnce     = "ONCE"     // the downstream applies no effect twice
+	checkMessages = "MESSAGES" // the queue holds only a limited number of messages for one task
+	checkReleased = "RELEASED" // a worker handles each message that it requests, so the SDK need not release it
+	checkEnds     = "ENDS"     // every uncancelled task and fan-out finishes if the operator follows the advice
 )
 
 func init() {
@@ -50,9 +50,10 @@ func (s *simulation) expect(check string, holds bool, format string, args ...any
 	}
 }
 
-// look returns the product's report, after every feature has observed it.
+// look reads a task's or fan-out's status as an operator does, and passes the report to each feature's observe
+// hook.
 func (s *simulation) look(id string) (taskReport, bool) {
-	// The ledger is read first: the report must account for every effect that precedes it.
+	// The downstream's ledger is read first: the report must account for every effect that precedes it.
 	var ledger []ledgerEntry
 	for _, task := range s.plan.tasksOf(id) {
 		ledger = append(ledger, s.vendor.entries(task)...)
@@ -75,8 +76,9 @@ func (s *simulation) look(id string) (taskReport, bool) {
 	return r, true
 }
 
-// upToRun omits the effects of later runs from the ledger, if a lagging replica may have shown an earlier one.
-// It keeps those whose steps the report shows, because the product has then read the later run.
+// upToRun removes from the downstream's ledger the effects of runs after the reported run, because the report may
+// come from a lagging replica. An effect stays if the report lists its step, since the product has then read the
+// later run.
 func (s *simulation) upToRun(r taskReport, ledger []ledgerEntry) []ledgerEntry {
 	if !s.plan.claimsLag() {
 		return ledger
@@ -98,7 +100,7 @@ func (s *simulation) report(id string) taskReport {
 	return s.reports[id]
 }
 
-// ended reports whether a task has nothing left to run, or a fan-out has no such child.
+// ended reports whether a task, or every child of a fan-out, has nothing left to run.
 func (s *simulation) ended(r taskReport) bool {
 	switch children := s.plan.Children[r.id]; {
 	case r.status == "COMPLETED", r.status == "CANCELLED":
@@ -111,7 +113,8 @@ func (s *simulation) ended(r taskReport) bool {
 	return s.plan.formOf(r.id).ended(r)
 }
 
-// spared reports whether nothing in the plan may fail a task, so that only the product can.
+// spared reports whether the plan contains nothing that may fail a task. If such a task fails, the product has a
+// bug.
 func (s *simulation) spared(id string) bool {
 	t := s.plan.Specs[id]
 	return t != nil && !t.MayFail && !s.plan.causes(azureFails|tasksFail)
@@ -127,10 +130,10 @@ func (s *simulation) checkLedger(task string) {
 	}
 }
 
-// checkMessages limits how many messages of a task wait in the queue at once. Each run,
-// each send by the producer or operator, and each fault may add one. So may a copy from the
-// reconciler that acquires the claim before its original does, which takes a backlog or a
-// restart after the deadline, and each of a workflow's wake-ups.
+// checkMessages limits how many messages of a task wait in the queue at once. The limit grows by one for each run,
+// each send by the producer or operator, each fault and each wake-up of a workflow. It also allows for a message
+// that the reconciler has resent and that acquires the claim before the original message does. That happens only
+// with a backlog, or with a restart after the deadline.
 func (s *simulation) checkMessages(task string) {
 	limit, peak, queued := 1, 0, 0
 	if s.plan.has(orchestrated) {
@@ -140,7 +143,9 @@ func (s *simulation) checkMessages(task string) {
 		}
 	}
 	var last time.Time
-	retried := map[string]int{} // by worker: its retries whose originals it has yet to settle, which a throttling broker delays
+	// retried counts, by worker, the retry messages whose original message is not settled yet. Throttling delays
+	// that settlement.
+	retried := map[string]int{}
 	for _, e := range s.h.events {
 		if e.At.After(last) {
 			waiting := queued
@@ -155,7 +160,8 @@ func (s *simulation) checkMessages(task string) {
 		case isLoss(e):
 			queued = 0
 			limit++
-		case e.Kind == "delivered" && e.Client == "test" && e.CorrelationID == task: // the reconciler may replace it
+		// A receiver outside the product has taken the message, so the reconciler may send another.
+		case e.Kind == "delivered" && e.Client == "test" && e.CorrelationID == task:
 			limit++
 		case e.CorrelationID == task && s.plan.carriesTasks(e.Entity):
 			if e.Kind == "enqueued" && e.Client != "" && !isWorker(e.Client) && !isOrchestrator(e.Client) {
@@ -163,7 +169,7 @@ func (s *simulation) checkMessages(task string) {
 			}
 			queued += queueChange(&e)
 			switch {
-			case e.Kind == "delivered" && e.Delivery > 1: // an original was not settled
+			case e.Kind == "delivered" && e.Delivery > 1: // a redelivery shows that an original message was not settled
 				clear(retried)
 			case isWorker(e.Client):
 				retried[e.Client] = max(retried[e.Client]+queueChange(&e), 0)
@@ -176,7 +182,8 @@ func (s *simulation) checkMessages(task string) {
 // checkReleases allows the SDK to release a message only as one receive call follows another, which
 // is just after a delivery. Under throttling, a release would fail and leave the message locked.
 func (s *simulation) checkReleases() {
-	if s.plan.causes(azureFails) || s.plan.has(noRetryQueue) { // without a retry queue, the worker itself releases
+	// Without a retry queue, the worker releases messages on purpose.
+	if s.plan.causes(azureFails) || s.plan.has(noRetryQueue) {
 		return
 	}
 	delivered := map[string][2]time.Time{} // by worker and entity: the last two deliveries

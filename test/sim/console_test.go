@@ -39,7 +39,7 @@ func (c apiConsole) post(path, body string) bool {
 // detailOf returns the detail of a problem document.
 func detailOf(response []byte) string {
 	var problem struct{ Detail string }
-	_ = json.Unmarshal(response, &problem) // without one, the detail is empty
+	_ = json.Unmarshal(response, &problem) // if the response is no problem document, the detail stays empty
 	return problem.Detail
 }
 
@@ -125,7 +125,7 @@ func (c queueConsole) list(ctx context.Context, id string) (letters []deadLetter
 		page = slices.DeleteFunc(page, func(dead delivery.Dead) bool { return id != "" && dead.CorrelationID != id })
 		inspector := standalone.Inspector{Claims: c.db.Claims(), Consumer: message.Tasks}
 		if len(page) > 0 {
-			fleet, _ := c.db.Fleet(ctx) // taskctl also continues without the registrations
+			fleet, _ := c.db.Fleet(ctx) // like taskctl, continue if the workers' registrations cannot be read
 			inspector.Registered = standalone.NewRegistered(fleet, c.plan.taskEntities()[0])
 		}
 		if err := inspector.Search(ctx, c.db.Claims(), page); err != nil {
@@ -143,8 +143,9 @@ func (c queueConsole) list(ctx context.Context, id string) (letters []deadLetter
 	return letters, nil
 }
 
-// remoteness orders a task's dead letters as an operator reads them. Those that describe the task come
-// first, then another run's or one that has outlived its link to the claim, and last a rejected edit or a payload that was replaced.
+// remoteness ranks a task's dead letters in the order in which an operator considers them. Rank 0 describes the
+// task's current state. Rank 1 belongs to another run, or is too old for its claim to be found. Rank 2 is an edit
+// that was rejected, or has a payload that a repair has replaced.
 func (l deadLetter) remoteness() int {
 	switch {
 	case l.NeverRan(), l.Claim != nil && max(l.Run, l.FailedRun().Run) < l.Claim.RepairedIn():
@@ -170,7 +171,8 @@ func (c queueConsole) get(id string) (taskReport, bool) {
 		r.lackedHandler = letters[0].Reason == message.UnknownTaskType && letters[0].Verdict == deadletter.Inert
 	}
 	if current == nil {
-		// A duplicate's dead letter may not find its claim, and does not reopen a completed task.
+		// The dead letter of a duplicate may not be linked to the claim. If the claim is completed, report the task as
+		// completed anyway.
 		stored, err := c.db.Claims().Record(c.claimID(id)).Read(ctx)
 		if err == nil && (len(letters) == 0 || stored.Claim.Status == claim.StatusCompleted) {
 			current = &stored.Claim
@@ -246,7 +248,7 @@ func (c queueConsole) resubmit(ctx context.Context, m delivery.Dead) error {
 func (c queueConsole) replayWith(how replayChoice) func(context.Context, deadletter.Message) error {
 	return func(ctx context.Context, l deadletter.Message) error {
 		if l.OfAnotherRun() {
-			how = replayChoice{} // as its advice says
+			how = replayChoice{} // the product advises a plain replay for the dead letter of another run
 		}
 		m, err := l.Replay(deadletter.ReplayOptions{Reason: "advised", NewKey: how.newKey, Asserted: how.asserted, ReplayDelay: c.pace.replaySettle})
 		if err == nil {
@@ -258,7 +260,8 @@ func (c queueConsole) replayWith(how replayChoice) func(context.Context, deadlet
 		if how.asserted {
 			c.note(assertionSent, l.CorrelationID, "", 0)
 		}
-		c.operator.replayed[l.CorrelationID] = time.Now() // the command prints what it replays
+		// The operator knows of this replay, because taskctl prints each task that it replays.
+		c.operator.replayed[l.CorrelationID] = time.Now()
 		return c.resubmit(ctx, m)
 	}
 }
@@ -272,8 +275,8 @@ func (c queueConsole) replay(r taskReport, how replayChoice) bool {
 	})
 }
 
-// letterToResolve selects the dead letter of a task's last failure, as the error about another run's
-// advises. If the list shows none, it selects the first.
+// letterToResolve selects the dead letter of a task's last failure, because a resolve rejects the dead letter of
+// another run. If that dead letter is not listed, it selects the task's first one.
 func (c queueConsole) letterToResolve(id string) func(deadletter.Message) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
@@ -291,7 +294,8 @@ func (c queueConsole) resolve(r taskReport, found resolution) bool {
 		remaining, err := l.Resolve(ctx, c.db.Claims(), storeTimeout, claim.ResolveRequest{
 			Ref: found.ref, Value: found.value(), Step: found.step, All: found.all, Force: found.mistyped, By: "operator", Reason: "in the ledger", Now: time.Now(),
 		})
-		// The dead letter of the last failure is lost. A safe replay could repeat what the operator did by hand.
+		// If the dead letter of the last failure is lost, the error advises replaying this one. Do not follow that advice
+		// if the verdict is safe: the task would run, and could repeat what the operator did by hand.
 		if replayed = err != nil && strings.Contains(err.Error(), "if there is none, replay this one") && l.Verdict != deadletter.Safe; replayed {
 			return c.replayWith(replayChoice{})(ctx, l)
 		}

@@ -11,14 +11,14 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// deadLetterPages spares the operator a new link for each task that it looks at, which would be a
-// seventh of a history's cost.
+// deadLetterPages caches the dead letters of each entity. Opening a new link for each task that the operator
+// inspects would be a seventh of the cost of a simulation run.
 type deadLetterPages struct{ byEntity sync.Map }
 
 type deadLetterPage struct {
 	letters []delivery.Dead
 	at      time.Time
-	seq     uint64 // of the newest event before it was read
+	seq     uint64 // the position of the event log when the page was read
 }
 
 // browse returns an entity's dead letters. It reads them again after half a minute, or if they have changed.

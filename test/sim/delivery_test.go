@@ -27,7 +27,8 @@ func expired(e control.Event) bool { return e.Kind == "lock-expired" && e.Entity
 
 // Either the settlement is applied and its response is lost, or it is not applied and the message
 // is redelivered. The claim has the result in both cases.
-func TestSettlement_LossIsRecoveredFromClaim(t *testing.T) { // S3 C2 E1
+// The worker retries the settlement (servicebus/S3), and the task completes once (claim/C2, execution/E1).
+func TestSettlement_LossIsRecoveredFromClaim(t *testing.T) {
 	for kind, k := range kinds {
 		for when, deliveries := range map[string]int{"after": 1, "before": 2} {
 			t.Run(kind+", lost "+when+" it was applied", func(t *testing.T) {
@@ -39,7 +40,7 @@ func TestSettlement_LossIsRecoveredFromClaim(t *testing.T) { // S3 C2 E1
 					}})
 					w.submit(k.request)
 					w.until("the transition", transitionOf("82f3"))
-					time.Sleep(lock + time.Minute) // for as long as the settlement is repeated
+					time.Sleep(lock + time.Minute) // wait until the worker has stopped retrying the settlement
 					w.Must(w.hub.Disarm("settlement"))
 					time.Sleep(3 * lock)
 					synctest.Wait()
@@ -55,7 +56,8 @@ func TestSettlement_LossIsRecoveredFromClaim(t *testing.T) { // S3 C2 E1
 }
 
 // Two handlers of one process receive the same task.
-func TestDuplicate_InOneProcessRunsOnce(t *testing.T) { // C1 W3
+// Only one holds the claim (claim/C1), and the other waits without spending a delivery (worker/W3).
+func TestDuplicate_InOneProcessRunsOnce(t *testing.T) {
 	for kind, k := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -87,7 +89,8 @@ func TestDuplicate_InOneProcessRunsOnce(t *testing.T) { // C1 W3
 
 // The worker schedules a retry message and dies before it settles the original, which leaves two
 // messages for one claim.
-func TestDuplicate_RetryAndUnsettledOriginalHaveOneEffect(t *testing.T) { // S4 C2 E1
+// That order is deliberate (servicebus/S4), and the task still completes once (claim/C2, execution/E1).
+func TestDuplicate_RetryAndUnsettledOriginalHaveOneEffect(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
@@ -107,9 +110,10 @@ func TestDuplicate_RetryAndUnsettledOriginalHaveOneEffect(t *testing.T) { // S4 
 	})
 }
 
-// The relay cannot know whether its message arrived, and duplicate detection expires. The second
-// message then arrives while the first is waiting, or after it is done.
-func TestDuplicate_RelayResendAfterDetectionWindowRunsOnce(t *testing.T) { // C1 C2 E1
+// The outbox relay sends a task again after the duplicate detection window, because it cannot know whether its
+// first message arrived. The second message arrives while the first is waiting, or after it is done.
+// In both cases the task runs and completes once (claim/C1, claim/C2, execution/E1).
+func TestDuplicate_RelayResendAfterDetectionWindowRunsOnce(t *testing.T) {
 	const window = 5 * time.Minute
 	for kind, k := range kinds {
 		t.Run(kind+", while the first waits", func(t *testing.T) {
@@ -135,7 +139,7 @@ func TestDuplicate_RelayResendAfterDetectionWindowRunsOnce(t *testing.T) { // C1
 			inWorld(t, func(t *testing.T, w *world) {
 				w.orchestrator()
 				w.submit(k.request)
-				same := w.taskOf("82f3") // as the relay has read it
+				same := w.taskOf("82f3") // the relay reads the task before a worker has run it
 				w.worker("worker-1")
 				w.until("the transition", transitionOf("82f3"))
 				time.Sleep(window + time.Second)
@@ -159,9 +163,9 @@ func (w *world) resend(t message.Task) {
 	w.send(message.Tasks, m, err)
 }
 
-// Each worker is isolated during its call, as if the call had killed it. The count of starts in the
-// claim ends the task.
-func TestCrashLoop_EndsAtMaxAttempts(t *testing.T) { // C8 D1
+// Each worker is isolated during its call, as if the call had killed it.
+// The claim counts these starts, and at the limit the task fails and is dead-lettered (claim/C8, worker/D1).
+func TestCrashLoop_EndsAtMaxAttempts(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()

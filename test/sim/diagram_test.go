@@ -68,7 +68,8 @@ func (w *world) diagram() picture.Diagram {
 // unwrapped joins the lines of a diagram, whose labels are wrapped to its width.
 func unwrapped(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-// Cosmos DB and the orchestrator's memory hold enough to show every fault, as SVG and as text (G1).
+// The timeline diagram shows every fault, as SVG and as text, using only what Cosmos DB and the orchestrator's
+// memory have recorded (diagram/G1).
 func TestDiagram_ShowsEveryFault(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		runWithTakeover(w)
@@ -118,8 +119,8 @@ func runWithFencedOwner(w *world) {
 	synctest.Wait()
 }
 
-// A worker reports a rejected write in the event that it publishes anyway, so the diagram need not
-// infer it and no extra write is needed (C4).
+// The write of a worker whose claim was taken over is rejected (claim/C4). The worker reports that in the event
+// that it publishes anyway, so the diagram can show the rejection without an extra write.
 func TestDiagram_ShowsRejectedWrite(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		runWithFencedOwner(w)
@@ -147,7 +148,7 @@ func TestDiagram_ShowsRejectedWrite(t *testing.T) {
 func TestDiagram_ShowsTraceOfTheRequest(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		recorder := runWithTakeover(w)
-		traces := map[string]map[string]bool{} // of spans, by name
+		traces := map[string]map[string]bool{} // trace ids, by span name
 		for _, s := range recorder.Ended() {
 			if traces[s.Name()] == nil {
 				traces[s.Name()] = map[string]bool{}

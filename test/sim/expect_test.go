@@ -19,7 +19,7 @@ func (w *world) until(what string, match func(control.Event) bool) control.Event
 
 func (w *world) after(seq uint64, what string, match func(control.Event) bool) control.Event {
 	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.t.Context(), time.Hour) // virtual
+	ctx, cancel := context.WithTimeout(w.t.Context(), time.Hour) // an hour of virtual time
 	defer cancel()
 	e, err := w.hub.WaitEvent(ctx, seq, match)
 	if err != nil {

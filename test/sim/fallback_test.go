@@ -11,8 +11,10 @@ import (
 	"oneeffect/internal/service/orchestratorsvc"
 )
 
-// One task completes at once, one is left to the relay and one to the reconciler.
-func TestFallback_StrandsNoTask(t *testing.T) { // K11 E5 E6
+// Cosmos DB rejects some forms of request, so the product falls back to plainer ones (cosmos/K11).
+// Three tasks must still finish: one directly, one through the outbox relay (orchestrator/E6) and one through
+// the reconciler (orchestrator/E5).
+func TestFallback_StrandsNoTask(t *testing.T) {
 	t.Parallel()
 	for _, status := range rejections[:2] {
 		t.Run(strconv.Itoa(status), func(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 // kind is a type of fault rule. A seed chooses where and when it applies.
 type kind struct {
 	name     string
-	ops      []string // a seed chooses one; empty: the rule's own
+	ops      []string // the seed chooses one of these operations; if empty, rule names the operation
 	rule     control.Rule
 	minDelay time.Duration // minimum delay of the request or response
 	maxDelay time.Duration // maximum delay
@@ -127,7 +127,7 @@ var faultKinds = []kind{
 	downstreamFault("400", control.Rule{Do: "answer", Status: 400}),
 }
 
-// Faults that are not rules.
+// The kinds of fault that need more than arming a control.Rule on the emulators.
 const (
 	kills            = "a process is killed"
 	killsAt          = "a process is killed at an arrow"
@@ -152,13 +152,13 @@ const (
 // theme is the set from which a feature chooses its faults.
 type theme struct {
 	kinds  []kind
-	others []string // faults that are not rules
+	others []string // the names of further faults, such as kills and clock jumps
 	claims bool     // Cosmos DB faults apply only to writes of claims
 }
 
 var containers = []string{"claims", "executions", "executions", "inventory"}
 
-// fault chooses one. Five of eight are rules.
+// fault chooses a random fault from the theme: from its kinds five times in eight, and otherwise from its others.
 func (c *choice) fault() step {
 	s := step{At: c.time(0, faultPhase-30*second), For: c.time(10*second, 150*second), Target: c.process()}
 	if len(c.theme.others) == 0 || len(c.theme.kinds) > 0 && c.IntN(8) < 5 {
@@ -166,10 +166,10 @@ func (c *choice) fault() step {
 		s.Kind = k.name
 		s.Rule = c.rule(k)
 		if s.Rule.Match.Operation == "renew-lock" {
-			s.For = c.time(4*time.Minute, 8*time.Minute) // renewals are rare
+			s.For = c.time(4*time.Minute, 8*time.Minute) // lock renewals are rare, so the fault must last longer
 		}
 		if c.IntN(3) > 0 || s.Rule.Match.Operation == "renew-lock" {
-			s.Target = "" // any process
+			s.Target = "" // the fault affects every process
 		}
 		return s
 	}
@@ -224,7 +224,7 @@ func (c *choice) rule(k kind) *control.Rule {
 	if k.maxDelay > 0 {
 		r.Delay = control.Duration(c.time(k.minDelay, k.maxDelay))
 	}
-	switch c.IntN(3) { // once, a few times, or as long as it lasts
+	switch c.IntN(3) { // the rule fires once, a few times, or for the step's whole duration
 	case 0:
 		r.Times = 1
 	case 1:
@@ -264,7 +264,7 @@ var crashPoints = map[string][]control.Match{
 	},
 }
 
-// roleOf returns the role of a slot or process.
+// roleOf returns the role in a process's name, such as "worker" for "worker-1".
 func roleOf(process string) string {
 	role, _, _ := strings.Cut(process, "-")
 	return role
@@ -282,11 +282,11 @@ func (c *choice) crashPoint(target string, late bool) *control.Rule {
 	return &r
 }
 
-// choice draws a plan from a seed.
+// choice is the seeded random source with which a feature adds tasks and faults to a plan.
 type choice struct {
 	*rand.Rand
 	plan    *plan
-	feature string // whose generator draws
+	feature string // the name of the feature that is adding to the plan
 	theme   theme
 }
 

@@ -18,8 +18,8 @@ const (
 	callFaults   = "call-faults"
 )
 
-// closures end a link, a session or a connection with a condition after which azservicebus
-// recreates nothing.
+// closures are faults that close an AMQP link, session or connection with an error condition from which
+// azservicebus does not recover by itself.
 var closures = func() (all []kind) {
 	operations := []string{"deliver", "deliver", "send", "send", "complete", "renew-lock", "peek", "attach"}
 	for _, do := range []struct{ kind, name string }{{"detach", "a link is detached"}, {"end", "a session is ended"}, {"close", "a connection is closed"}} {
@@ -51,7 +51,7 @@ func init() {
 	register(faultFeature(crashes, 0.25, theme{others: []string{kills, killsAt, killsAt, killsAt, killsLate, pauses, pauses, terminates}}, 4, 10))
 }
 
-// faultFeature returns a feature that adds from least to most faults of a theme.
+// faultFeature returns a feature that adds random faults from the theme t. Their number is between least and most.
 func faultFeature(name string, chance float64, t theme, least, most int) feature {
 	f := feature{name: name, chance: chance, causes: azureFails, stage: stageSteps, counts: t.others, actions: map[string]func(*simulation, step){}}
 	for _, k := range t.kinds {
@@ -63,7 +63,7 @@ func faultFeature(name string, chance float64, t theme, least, most int) feature
 	f.generate = func(c *choice) {
 		c.theme = t
 		for range least + c.IntN(most-least+1) {
-			// Only the reconciler replaces a message that another receiver has taken.
+			// Faults that remove a message need the orchestrator, because only its reconciler recovers from them.
 			if s := c.boundedFault(); s.Kind != purges && s.Kind != deadLettersEvent || c.plan.has(orchestrated) {
 				c.add(s)
 			}
@@ -74,8 +74,8 @@ func faultFeature(name string, chance float64, t theme, least, most int) feature
 
 func (c *choice) boundedFault() step {
 	s := c.fault()
-	// Each failed completion after a scheduled retry leaves one more message. If all
-	// fail, messages multiply with every retry, and the history does not end.
+	// A worker that schedules a retry and fails to complete the original message leaves two messages. Limit such
+	// failures, or the messages would multiply with every retry and the simulation would never finish.
 	if s.Rule != nil && s.Rule.Match.Operation == "complete" && s.Rule.Times == 0 {
 		s.Rule.Times = 8
 	}

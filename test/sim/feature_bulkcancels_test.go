@@ -27,8 +27,8 @@ func init() {
 	})
 }
 
-// cancelType cancels the type of the step's task, and repeats that until no execution has failed
-// to be cancelled. It covers the tasks that were submitted before, and have not failed meanwhile.
+// cancelType requests a bulk cancel of the type of the step's task, and repeats it until it reports no failure. It
+// then records as cancelled each task of that type that was submitted earlier and has not finished meanwhile.
 func (s *simulation) cancelType(st step) {
 	selection := client.Cancellation{Type: s.plan.Tasks[st.Target], Until: time.Now().Add(time.Millisecond), Reason: "recalled"}
 	covered, since := slices.DeleteFunc(s.tasks(), func(t *taskSpec) bool { return t.Type != selection.Type }), s.hub.Last()

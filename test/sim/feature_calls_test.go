@@ -11,9 +11,11 @@ import (
 const keyMargin = 15 * time.Minute
 
 var (
-	briefStep = vendorStep{name: "brief", idempotent: true, items: 1, window: keyMargin + 2*time.Minute} // it expires within a history
-	longStep  = vendorStep{name: "engrave", items: 1, timeout: 2 * leaseTime}                            // it outlasts lease and lock
-	postStep  = vendorStep{name: "post", items: 1, lookup: true}
+	// briefStep has a key window that expires within one simulation run.
+	briefStep = vendorStep{name: "brief", idempotent: true, items: 1, window: keyMargin + 2*time.Minute}
+	// longStep has a call that may outlast the lease and the message lock.
+	longStep = vendorStep{name: "engrave", items: 1, timeout: 2 * leaseTime}
+	postStep = vendorStep{name: "post", items: 1, lookup: true}
 
 	// fleetingStep is briefStep for a workflow, whose key margin is at most a quarter of the window.
 	fleetingStep = vendorStep{name: "fleeting", idempotent: true, items: 1, window: 3 * time.Minute}
@@ -44,8 +46,9 @@ func init() {
 	}))
 }
 
-// stepFeature returns a feature for a step with a script. That is the only step of one task, and
-// joins one list of each form and half of the workflows.
+// stepFeature returns a feature that exercises the step s, for which script chooses the downstream's responses.
+// The feature submits a task that has only this step, and inserts the step into one step list of each form. It
+// inserts inWorkflow into half of the workflows.
 func stepFeature(name string, s, inWorkflow vendorStep, script func(*choice) []mishap) feature {
 	return feature{name: name, chance: 0.09, stage: stageTasks, generate: func(c *choice) {
 		c.plan.Types[s.name] = &taskType{Form: oneOf(c, goLists, yamlLists), Steps: []vendorStep{s}, Own: true}
@@ -73,7 +76,8 @@ func stepFeature(name string, s, inWorkflow vendorStep, script func(*choice) []m
 
 // insertStep adds a step anywhere in a list.
 func (c *choice) insertStep(t *taskType, s vendorStep) {
-	if s == briefStep && slices.Contains(t.Steps, longStep) { // a worker rejects a list whose longest call does not fit into its key window
+	// A worker rejects a list of steps whose longest call does not fit into its key window.
+	if s == briefStep && slices.Contains(t.Steps, longStep) {
 		return
 	}
 	n := c.IntN(len(t.Steps) + 1)

@@ -48,8 +48,8 @@ func (s *simulation) cancel(id string) {
 	}
 }
 
-// cancelSucceeded records from when a cancel is in force: from its success, or while Azure is
-// healthy from the first request.
+// cancelSucceeded records the time from which the checks treat a task as cancelled. That is the time of the first
+// cancel request, or of the successful response if the plan has faults of Azure.
 func (s *simulation) cancelSucceeded(id string, requested time.Time) {
 	if s.plan.causes(azureFails) {
 		requested = time.Now()
@@ -75,8 +75,8 @@ func (s *simulation) cancelledAt(id string) time.Time {
 
 func (s *simulation) cancelledWith(id string) bool { return !s.cancelledAt(id).IsZero() }
 
-// checkCancelled allows the requests of one call. While Azure is healthy, that call had
-// started before the cancel. Otherwise a worker may act on its lease until that expires.
+// checkCancelled checks that at most one call continues after a task is cancelled. While Azure is healthy, that
+// call must have started before the cancel. Otherwise a worker may start it until its lease expires.
 func (s *simulation) checkCancelled(task string) {
 	at, faults := s.cancelledAt(task), s.plan.causes(azureFails)
 	if at.IsZero() {
@@ -87,7 +87,9 @@ func (s *simulation) checkCancelled(task string) {
 		until = until.Add(leaseTime)
 	}
 	s.checked.exercise(checkCancel)
-	waited := "" // a call that was authorised before the cancel, and waited in the middleware or for its token
+	// waited is the step whose call was authorised before the cancel, and then delayed by middleware or a rate
+	// limit.
+	waited := ""
 	for _, w := range stateOf[unrulyMiddleware](s).history(task, waitsEarly) {
 		if !w.at.After(at) {
 			waited = originalName(w.step)

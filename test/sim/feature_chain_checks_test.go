@@ -9,11 +9,11 @@ import (
 	"oneeffect/outbox"
 )
 
-// The checks of a chain. ONCE also requires that no order is counted twice or has two MessageIds in
-// a queue, and ENDS that no outbox entry is left.
+// The checks of the feature "chain" (see feature_chain_test.go). That feature also uses checkOnce, for an order
+// that is counted twice or has two MessageIds in a queue, and checkEnds, for an outbox entry that is left over.
 const (
 	checkDelivered = "DELIVERED" // the message of a committed batch passes every queue
-	checkPhantom   = "PHANTOM"   // no message of another batch is sent
+	checkPhantom   = "PHANTOM"   // no message of an uncommitted batch is sent
 	checkTold      = "TOLD"      // a commit that succeeded was applied, and one that was rejected was not
 )
 
@@ -35,10 +35,10 @@ var chainCounts = []string{
 type chainState struct {
 	stored  map[string]string // by order: the request that was committed
 	totals  map[string]int    // by customer: the state of the projection
-	entries map[string]bool   // of the outboxes
+	entries map[string]bool   // the outbox entries that still exist
 }
 
-// chainState reads the commits without the product's types.
+// chainState rebuilds the state from the recorded Cosmos DB writes. It decodes them without the product's types.
 func (s *simulation) chainState() chainState {
 	state := chainState{map[string]string{}, map[string]int{}, map[string]bool{}}
 	s.h.mu.Lock()
@@ -52,7 +52,7 @@ func (s *simulation) chainState() chainState {
 				Customer, Request string
 				State             int
 			}
-			switch _ = json.Unmarshal(v.text, &document); { // a deletion has no text
+			switch _ = json.Unmarshal(v.text, &document); { // fails harmlessly for a deleted item
 			case strings.HasPrefix(v.id, "order-"):
 				state.stored[v.id] = document.Request
 			case v.id == "item":
@@ -87,7 +87,8 @@ func (s *simulation) checkChain() {
 			totals[r.Customer]++
 		}
 	}
-	for customer, want := range totals { // a failover loses the messages in the queues
+	// A total may be too low after a failover, which loses the messages in the queues.
+	for customer, want := range totals {
 		got := state.totals[customer]
 		s.expect(checkOnce, got == want || got < want && s.plan.has(failover), "the projection counts %d orders of %s, want %d", got, customer, want)
 	}
@@ -105,7 +106,8 @@ func (s *simulation) sentByStage() map[string]map[string]bool {
 			s.expect(checkEnds, false, "%s was dead-lettered in %s: %s", e.CorrelationID, e.Entity, e.Reason)
 		case e.Kind == "ended" && next[roleOf(e.Key)] != "":
 			s.count(killsStage + roleOf(e.Key))
-		case (e.Kind == "enqueued" || e.Kind == "duplicate-dropped") && e.Entity == next[role]: // a consumer's retry has a new MessageId
+		// Count only sends to the next queue. A retry in the consumer's own queue rightly has a new MessageId.
+		case (e.Kind == "enqueued" || e.Kind == "duplicate-dropped") && e.Entity == next[role]:
 			at := role + " " + e.CorrelationID
 			if sent[at] == nil {
 				sent[at] = map[string]bool{}

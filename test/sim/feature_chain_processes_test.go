@@ -23,7 +23,8 @@ const (
 	producer, counter, approver      = "producer", "counter", "approver"
 )
 
-// chainOrder is the body of a chain's messages, up to the last, which is the task For.
+// chainOrder is the body of the messages in the queues placed and counted. For is the id of the task that the last
+// stage sends to the workers.
 type chainOrder struct {
 	For      string `json:"for"`
 	Customer string `json:"customer"`
@@ -33,7 +34,7 @@ type chainOrder struct {
 const orderType = "order.placed"
 
 func (o chainOrder) message() *azservicebus.Message {
-	body, _ := json.Marshal(o) // of strings
+	body, _ := json.Marshal(o) // a struct of strings always encodes
 	return &azservicebus.Message{Subject: new(orderType), CorrelationID: &o.Request, Body: body}
 }
 
@@ -100,7 +101,7 @@ func (s *simulation) startApprover(r *running) {
 		oneeffect.HandleWorkflow(w, orderType, func(wf *oneeffect.Workflow[chainOrder]) (string, error) {
 			task := wf.Payload.For
 			m := s.plan.message(task, s.plan.payload(task))
-			m.MessageID = nil // the workflow derives it
+			m.MessageID = nil // wf.Send derives the MessageId
 			return task, wf.Send("approve", s.plan.sourceName(), m)
 		})
 	})

@@ -30,7 +30,7 @@ const (
 	losesRequest = "a request of a chain is lost"
 )
 
-// chainRun is the state of a chain in a run.
+// chainRun is the state of the feature "chain" during a simulation.
 type chainRun struct {
 	producers sync.Map // runningProducer, by slot
 	numbers   atomic.Int64
@@ -45,7 +45,7 @@ type chainRequest struct {
 	err error
 }
 
-// chainFaults lose, delay or repeat an operation. None rejects a message.
+// chainFaults are the faults that lose, delay or repeat an operation. None of them rejects a message.
 var chainFaults = slices.DeleteFunc(slices.Clone(faultKinds), func(k kind) bool {
 	return k.rule.Match.Service == "downstream" || k.rule.Do == "answer" && k.rule.Status != 503 && k.rule.Status != 408
 })
@@ -62,7 +62,8 @@ func init() {
 		name: chain, chance: 0.12, steady: true, requires: []string{existingQueue}, causes: azureFails, stage: stageTasks,
 		checks: []string{checkDelivered, checkPhantom, checkTold}, counts: chainCounts,
 		generate: (*choice).chain,
-		entities: func(_ *plan, c *brokeremulator.Config) { // without duplicate detection, which would hide a repeat
+		// The queues have no duplicate detection, which would hide a repeated send.
+		entities: func(_ *plan, c *brokeremulator.Config) {
 			c.Namespace.Queues = append(c.Namespace.Queues, engine.QueueConfig{Name: placed}, engine.QueueConfig{Name: counted})
 		},
 		start:     func(s *simulation) { s.createCustomerContainers(ordersContainer, totalsContainer) },
@@ -76,7 +77,8 @@ func init() {
 	})
 }
 
-// chain places orders and repeats them while each process has faults and may be killed.
+// chain plans rounds of orders, some of them repeated, while every process of the chain has faults and may be
+// killed.
 func (c *choice) chain() {
 	c.plan.Others = append(c.plan.Others, chainSlots...)
 	const rounds = 4
@@ -131,7 +133,8 @@ func (s *simulation) placeOrder(st step) {
 	s.markSubmitted(st.Target)
 }
 
-// attendChain replays the dead letters of the stages after the faults, and reports whether an outbox entry is stored.
+// attendChain replays the dead letters of the chain's queues once the faults have ended. It reports whether a dead
+// letter or an outbox entry is still pending.
 func (s *simulation) attendChain() (pending bool) {
 	if !s.recovered.Load() {
 		return false
@@ -143,7 +146,8 @@ func (s *simulation) attendChain() (pending bool) {
 		for _, l := range letters {
 			if l.Verdict != deadletter.AlreadyDone {
 				pending = true
-				_, _ = op.Replay(ctx, standalone.Action{Selection: standalone.Selection{IDs: []string{l.ID}}}, deadletter.ReplayOptions{Reason: "advised"}) // the next round tries again
+				// After an error, the next call of attendChain tries again.
+				_, _ = op.Replay(ctx, standalone.Action{Selection: standalone.Selection{IDs: []string{l.ID}}}, deadletter.ReplayOptions{Reason: "advised"})
 			}
 		}
 		cancel()

@@ -17,7 +17,7 @@ func init() {
 	register(faultFeature("server-clock-jumps", 0.08, theme{others: []string{jumpsAhead, jumpsBack}}, 1, 2))
 }
 
-// serverClockError returns how far the servers' clock may be from the true time, in either direction.
+// serverClockError returns how far the emulators' clock may be from the true time, in either direction.
 func (p *plan) serverClockError() (total time.Duration) {
 	for _, s := range p.Steps {
 		if s.Kind == jumpsAhead || s.Kind == jumpsBack {

@@ -11,13 +11,15 @@ const commandFaults = "command-faults"
 
 const failsCommand = "a fault meets a request to the API"
 
-// A fault at a random time rarely meets a request, which takes milliseconds. These start just before one.
+// This feature starts a fault just before a submit, cancel or signal request. A fault at a random time would
+// rarely hit such a request, which takes milliseconds.
 func init() {
 	register(feature{
 		name: commandFaults, chance: 0.35, requires: []string{orchestrated}, causes: azureFails, stage: stageFaults, counts: []string{failsCommand},
 		generate: func(c *choice) {
 			for n, command := range slices.Clone(c.plan.Steps) {
-				if command.Kind == signalsLate && c.oneIn(2) { // its time is not known yet
+				// The time of a late signal is not known yet, so its own step carries the fault.
+				if command.Kind == signalsLate && c.oneIn(2) {
 					c.plan.Steps[n].For, c.plan.Steps[n].Rule = c.time(2*second, 70*second), c.commandFault()
 				}
 				odds := map[string]int{cancels: 2, cancelsType: 2, signals: 6, submits: 12}[command.Kind]

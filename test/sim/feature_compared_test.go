@@ -5,13 +5,14 @@ import (
 	"time"
 )
 
-// The tasks of the feature "four-forms" have the same steps, and FORMS compares their first runs.
-// Other features act on them in the ways that must leave those results equal.
+// The feature "four-forms" submits the same steps as a Go list, a YAML list, a YAML list with compensations and a
+// workflow, and checks that the four first runs have the same result. The helpers in this file let other features
+// disturb these "compared" tasks in ways that keep the results equal.
 
-// harmlessHabits of the middleware spend no try.
+// harmlessHabits are the middleware behaviours that do not use up one of a call's tries.
 var harmlessHabits = []string{postponesCall, blocksLate}
 
-// comparableMishap returns a mishap that has the same result in every form.
+// comparableMishap chooses a downstream failure that has the same result for a list of steps and for a workflow.
 func (c *choice) comparableMishap(behaviours []behaviour) mishap {
 	m := mishap{Does: oneOf(c, slices.DeleteFunc(slices.Clone(behaviours), func(b behaviour) bool { return !slices.Contains(repeatable, b) })...)}
 	if m.Does == throttles {
@@ -20,7 +21,7 @@ func (c *choice) comparableMishap(behaviours []behaviour) mishap {
 	return m
 }
 
-// scriptCompared makes one change to the script that the compared tasks share.
+// scriptCompared applies the same change to the scripted downstream responses of every task that has Compared set.
 func (c *choice) scriptCompared(change func(vendorStep, []mishap) []mishap) {
 	var changed []mishap
 	c.eachTask(func(_ *choice, t *taskSpec) {
@@ -42,8 +43,9 @@ func (c *choice) scriptCompared(change func(vendorStep, []mishap) []mishap) {
 	})
 }
 
-// harmless returns an instruction that cannot change the result of a compared workflow, and its
-// first valid position. An effect before the first step would turn "none" into "partial".
+// harmless adapts an instruction so that inserting it cannot change the workflow's result, and returns the first
+// position at which it may be inserted. A call must follow the first original step, or a failure of that step
+// would report the effect "partial" instead of "none".
 func harmless(program []instruction, i instruction) (_ instruction, from int) {
 	i.Added, i.Optional, i.Undo = true, true, vendorStep{}
 	if i.Op == opCall {
@@ -52,7 +54,8 @@ func harmless(program []instruction, i instruction) (_ instruction, from int) {
 	return i, from
 }
 
-// comparedRequests returns a task's requests for the steps that every form has.
+// comparedRequests returns a task's downstream requests, except those of steps that were added only to the
+// workflow.
 func (s *simulation) comparedRequests(id string) []arrival {
 	program := s.plan.Specs[id].Program
 	return slices.DeleteFunc(s.vendor.requests(id), func(a arrival) bool { return program != nil && program[a.Item].Added })

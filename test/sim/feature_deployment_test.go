@@ -7,7 +7,9 @@ import (
 	brokeremulator "oneeffect/emulator/servicebus"
 )
 
-const shortLock = "short-lock" // calls and most faults outlast the lease that workers derive from it
+// shortLock is the feature that shortens the message lock. Workers derive their lease from the lock, so calls
+// and most faults then outlast the lease.
+const shortLock = "short-lock"
 
 const (
 	outOfCredits   = "broker: the namespace is out of credits"
@@ -15,15 +17,15 @@ const (
 	rejectsPatches = "store: rejects patch conditions"
 )
 
-// lastingThrottle is how long throttling outlasts the other faults. It must end too: a few credits
-// a second do not pay for removing a dead letter that is behind dozens of others.
+// lastingThrottle is how long Service Bus throttling continues after the other faults. Throttling must end at some
+// point: with a few credits a second, the operator cannot remove a dead letter that is behind dozens of others.
 const lastingThrottle = 30 * time.Minute
 
-// rejections are the statuses with which Cosmos DB may reject a form of request.
+// rejections are the statuses with which Cosmos DB may reject an unsupported feature, such as a conditional patch.
 var rejections = []int{http.StatusBadRequest, http.StatusInternalServerError, http.StatusPreconditionFailed, http.StatusNotImplemented}
 
 type deploymentPlan struct {
-	Credits     int // of the namespace, per second
+	Credits     int // the namespace's throttling credits per second
 	RejectForms int // the status for fixture.RejectForms
 }
 
@@ -36,9 +38,11 @@ func init() {
 		},
 	})
 	register(feature{name: shortLock, chance: 0.08, steady: true, ambient: true})
-	register(feature{ // the Standard tier throttles like this
+	// This feature throttles the namespace by credits, as the Standard tier of Service Bus does.
+	register(feature{
 		name: "credits", chance: 0.08, causes: azureFails, ambient: true, stage: stageSteps, counts: []string{outOfCredits},
-		generate: func(c *choice) { planning[deploymentPlan](c).Credits = (2 + c.IntN(5)) * max(len(c.plan.Specs), 8) / 8 }, // a task costs five
+		// One task costs five credits.
+		generate: func(c *choice) { planning[deploymentPlan](c).Credits = (2 + c.IntN(5)) * max(len(c.plan.Specs), 8) / 8 },
 		entities: func(p *plan, c *brokeremulator.Config) { c.Credits = planned[deploymentPlan](p).Credits },
 		resume:   func(s *simulation) { time.AfterFunc(lastingThrottle, s.ServiceBus.EndThrottling) },
 		check: func(s *simulation) {
@@ -76,7 +80,7 @@ func (s *simulation) split(containers ...string) {
 	}
 }
 
-// pace returns the durations of a history.
+// pace returns the lock duration, lease and other timing settings for the plan.
 func (p *plan) pace() pace {
 	pace := fastPace
 	if p.has(shortLock) {

@@ -20,12 +20,13 @@ const (
 	discards        = "an operator discards the dead letters"
 	discardsClaim   = "an operator discards an unfinished task"
 	discardsLetter  = "an operator discards the dead letter of an unfinished task"
-	checkDiscard    = "DISCARD" // discarding every selection empties the dead-letter queue
+	checkDiscard    = "DISCARD" // bulk discards with every filter leave the dead-letter queue empty
 	deadLetterSweep = "discards"
 )
 
 func init() {
-	register(feature{ // the invariants show that a discard changes no execution or claim
+	// This feature discards dead letters in bulk. The general invariants check that no execution or claim changes.
+	register(feature{
 		name: deadLetterSweep, chance: 0.2, requires: []string{orchestrated}, stage: stageSteps, checks: []string{checkDiscard}, counts: []string{discards},
 		generate: func(c *choice) { c.add(step{At: c.time(5*time.Minute, faultPhase), Kind: discards}) },
 		actions: map[string]func(*simulation, step){discards: inBackground(func(s *simulation, st step) {
@@ -38,7 +39,8 @@ func init() {
 			s.count(st.Kind)
 		})},
 		epilogue: func(s *simulation) {
-			// Locks can expire during a throttled removal. Only a failure that the API reports earns a second pass.
+			// Message locks can expire during a throttled discard. Discard a second time only if the API has reported a
+			// failure.
 			if failed := s.discardAll(); failed && s.plan.has("credits") {
 				time.Sleep(lastingThrottle)
 				s.discardAll()
@@ -47,7 +49,8 @@ func init() {
 			s.expect(checkDiscard, len(left) == 0, "%d dead letters are left after discarding all", len(left))
 		},
 	})
-	register(feature{ // a discard repeats no effect, and a resend continues the task
+	// This feature discards unfinished tasks. Resending such a task must continue it without repeating an effect.
+	register(feature{
 		name: "overdue-discards", chance: 0.25, requires: []string{existingQueue}, stage: stageSteps, counts: []string{discardsClaim, discardsLetter},
 		generate: func(c *choice) {
 			c.eachTask(func(c *choice, t *taskSpec) {
@@ -61,7 +64,8 @@ func init() {
 			})
 		},
 		actions: map[string]func(*simulation, step){discardsClaim: inBackground((*simulation).discardClaim)},
-		resume: func(s *simulation) { // a discarded task is not listed as overdue if its message is lost
+		// Resend the discarded tasks: they are not listed as overdue, so the operator would not notice a lost message.
+		resume: func(s *simulation) {
 			for _, t := range s.tasks() {
 				if c := s.h.claim(s.claimID(t.ID)); c != nil && c.doc.Waiting.Reason == "discarded" {
 					s.submitTask(step{Target: t.ID})
@@ -86,7 +90,8 @@ func (s *simulation) discard(filter string) (failed bool) {
 	return response.Failed > 0
 }
 
-// discardByVerdict also selects the dead letters that may have had an effect.
+// discardByVerdict discards with an empty filter, and then by each verdict that is not safe. The verdict filters
+// also select dead letters whose tasks may have had an effect.
 func (s *simulation) discardByVerdict() (failed bool) {
 	failed = s.discard(`{}`)
 	for _, verdict := range []string{"outcome unknown", "horizon expired", "handler changed", "inert"} {
@@ -95,10 +100,12 @@ func (s *simulation) discardByVerdict() (failed bool) {
 	return failed
 }
 
-// discardAll discards every selection once.
+// discardAll tries once to discard every dead letter, with as many filters as that takes.
 func (s *simulation) discardAll() (failed bool) {
 	failed = s.discardByVerdict()
-	for _, d := range s.deadLettersLeft() { // a safe one whose call may have succeeded must be selected by its failure
+	// A dead letter that is safe to replay, but whose call may have succeeded, must be selected by its failure
+	// reason.
+	for _, d := range s.deadLettersLeft() {
 		failed = s.discard(fmt.Sprintf(`{"verdict":"safe","reason":%q}`, d.Reason)) || failed
 	}
 	return failed
@@ -112,8 +119,8 @@ func (s *simulation) deadLettersLeft() []delivery.Dead {
 	return left
 }
 
-// discardClaim gives up an unfinished or failed claim, as if it were overdue. The write comes at once,
-// or so late that the claim has changed.
+// discardClaim marks an unfinished or failed claim as discarded, as an operator does for an overdue task. It waits
+// for st.For between its read and its write, so the claim may have changed in between.
 func (s *simulation) discardClaim(st step) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout+st.For)
 	defer cancel()
@@ -139,7 +146,7 @@ func (s *simulation) discardUnfinishedLetters() (pending bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
 	op := s.taskOperator()
-	letters, _, _ := op.Page(ctx, deadletter.Filter{}, "", 100) // the next round tries again
+	letters, _, _ := op.Page(ctx, deadletter.Filter{}, "", 100) // after an error, the next call tries again
 	for _, l := range letters {
 		// A resend has the original payload, which cannot continue a task that has an edited one.
 		if l.Claim == nil || l.Claim.Status != claim.StatusInProgress || slices.Contains(stateOf[meddler](s).edited, l.CorrelationID) {

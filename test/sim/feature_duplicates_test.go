@@ -23,7 +23,7 @@ const (
 	garbage     = "a message that nobody can read"
 )
 
-// forgedName is in a forged payload.
+// forgedName marks the payload of a forged message, which has a task's id but a different payload.
 const forgedName = "forged"
 
 func init() {
@@ -53,7 +53,8 @@ func init() {
 	})
 }
 
-// sometimes adds a step to one task in n, at most so long after the task may start.
+// sometimes adds a step of the given kind for a task, with a chance of 1 in n. The step follows the task's
+// earliest start by a random delay of up to most.
 func (c *choice) sometimes(n int, t *taskSpec, kind string, most time.Duration) {
 	if at := max(t.At, t.RunAt) + c.time(0, most); c.oneIn(n) && at < faultPhase {
 		c.add(step{At: at, Kind: kind, Target: t.ID})
@@ -84,9 +85,12 @@ func (s *simulation) repeatMessage(st step) {
 	case st.Kind == republishes:
 		s.republish(d, c)
 		return
-	case d.Repairs != nil, st.Kind == forges && c == nil: // the plan lacks a repaired payload, and a forgery would create the claim
+	// Skip a repaired task, because the plan does not know its new payload. Skip a forgery while the task has no
+	// claim, because the forgery would create the claim.
+	case d.Repairs != nil, st.Kind == forges && c == nil:
 		return
-	case d.Status == "CANCELLED" && !s.wasSent(d.ID): // a child that was created as cancelled has no message to repeat
+	// A child that was created as cancelled has no message to repeat.
+	case d.Status == "CANCELLED" && !s.wasSent(d.ID):
 		return
 	case st.Kind == forges:
 		task.Payload = fmt.Appendf(nil, `{"for":%q,"name":%q}`, d.ID, forgedName)

@@ -28,8 +28,8 @@ func init() {
 	})
 }
 
-// observeParent reads the children after their parent. Only the operator, who waits for
-// this check, can make a child run again.
+// observeParent checks a fan-out's status against its children, which it reads afterwards. No child can restart in
+// between, because only the operator replays, and the operator waits for this check.
 func (s *simulation) observeParent(r taskReport) {
 	children := s.plan.Children[r.id]
 	if children != nil && r.status != "RUNNING" && r.effect == "none" {

@@ -12,34 +12,42 @@ import (
 	"oneeffect/internal/service/workersvc"
 )
 
-// Each of these features has a type of its own name, whose endpoint no other type calls.
+// Each of these features declares a task type with the feature's name. No other type calls that type's endpoint.
 const (
 	fleet           = "fleet"            // up to 20 workers come and go during an outage
-	wrongCredential = "wrong-credential" // the vendor responds with 401 to the workers of one slot
-	retryAfter      = "retry-after"      // the vendor throttles every endpoint, and workers start meanwhile
+	wrongCredential = "wrong-credential" // the downstream responds with 401 to one worker and its replacements
+	retryAfter      = "retry-after"      // the downstream throttles every endpoint, and workers start meanwhile
 )
 
 const (
-	checkTrials     = "TRIALS"     // once its breaker is shared, an outage costs one task per trial interval, and none if the health check fails
-	checkKept       = "KEPT"       // workers that stop spend no delivery of a message that waits in place
-	checkHealth     = "HEALTH"     // a worker's first non-idempotent call follows its own successful health check
-	checkCredential = "CREDENTIAL" // a worker with a wrong credential does not stop the others
-	checkHoarded    = "HOARDED"    // nor does it keep every message from them
-	checkHeld       = "HELD"       // nor those that would wait in place
-	checkRetryAfter = "RETRYAFTER" // every worker waits for a Retry-After that one has received
+	// Once workers share an open circuit breaker, they risk one task per trial interval on the failing downstream,
+	// and no task while its health check fails.
+	checkTrials = "TRIALS"
+	// A stopping worker does not raise the delivery count of a message that it keeps locked until a retry.
+	checkKept = "KEPT"
+	// A worker's first non-idempotent call follows its own successful health check.
+	checkHealth = "HEALTH"
+	// A worker with a wrong credential does not stop the other workers.
+	checkCredential = "CREDENTIAL"
+	// A worker with a wrong credential does not receive every message while the other workers get none.
+	checkHoarded = "HOARDED"
+	// A worker with a wrong credential does not keep a message locked for long.
+	checkHeld = "HELD"
+	// Every worker obeys a Retry-After that any worker has received.
+	checkRetryAfter = "RETRYAFTER"
 )
 
 const scalesOut = "the autoscaler adds a worker"
 
-// What the manual promises.
+// Times and limits that the documentation guarantees.
 const (
-	defaultPoll  = 4 * second // -pause-poll
-	ownSuccess   = 4 * second // outweighs a shared outage for so long
-	firstTrial   = 5 * second // of a non-idempotent step; the interval then grows with the outage
+	defaultPoll  = 4 * second // the default of -pause-poll
+	ownSuccess   = 4 * second // how long a worker trusts its own successful call over a shared outage
+	firstTrial   = 5 * second // until an open breaker first tries a non-idempotent call; later intervals grow
 	longestTrial = 5 * time.Minute
-	opensAfter   = 3 // failures of a non-idempotent step; an idempotent one takes up to five
+	opensAfter   = 3 // failed non-idempotent calls that open a breaker; idempotent calls need up to five
 	maxFleet     = 20
-	maxReleases  = 7 // the last delivery that a worker spends to leave a message to the others
+	maxReleases  = 7 // the highest delivery count at which a worker passes a message to the others
 )
 
 // endpoints returns a feature's own steps: an idempotent one, and non-idempotent ones with and without a health check.
@@ -47,7 +55,7 @@ func endpoints(feature string) []vendorStep {
 	return []vendorStep{{name: feature + "-keyed", idempotent: true, items: 1}, {name: feature + "-checked", items: 1}, {name: feature + "-blind", items: 1, unchecked: true}}
 }
 
-// commonSteps are the steps of the common types.
+// commonSteps are the steps of the task types that all features share.
 var commonSteps = []vendorStep{chargeStep, shipStep, mailStep, exportStep, renderStep, refundStep, textStep, basketStep}
 
 func init() {
@@ -79,7 +87,8 @@ func init() {
 	register(feature{name: "promise-health", checks: []string{checkHealth}, check: (*simulation).checkHealth})
 }
 
-// pollByDefault gives the workers of the fault phase the default -pause-poll, on which the time limits depend.
+// pollByDefault gives workers the default -pause-poll until the faults end. The checks' time limits assume that
+// value.
 func (s *simulation) pollByDefault(w *workerSetup) {
 	if !s.recovered.Load() {
 		w.override = append(w.override, func(c *workersvc.Config) { c.PausePoll = defaultPoll })
@@ -95,7 +104,7 @@ func (c *choice) ownType(form string, s vendorStep, times ...time.Duration) *tas
 	return c.plan.Types[c.feature]
 }
 
-// every returns n times.
+// every returns n points in time that start at from and are interval apart.
 func every(interval time.Duration, n int, from time.Duration) (times []time.Duration) {
 	for i := range time.Duration(n) {
 		times = append(times, from+i*interval)
@@ -103,7 +112,7 @@ func every(interval time.Duration, n int, from time.Duration) (times []time.Dura
 	return times
 }
 
-// takeAllDown applies an outage to the feature's own step and to the common ones.
+// takeAllDown applies an outage to the endpoint of the step own, and to the endpoints of commonSteps.
 func (c *choice) takeAllDown(own vendorStep, o vendorOutage) {
 	for _, s := range append([]vendorStep{own}, commonSteps...) {
 		o.Feature, o.Step = c.feature, s.name
@@ -131,7 +140,7 @@ func (c *choice) scaleDuringOutage() {
 		at := max(from+c.time(-20*second, 80*second), 0)
 		c.add(step{At: at, For: c.time(10*second, 3*time.Minute), Kind: scalesOut, Target: fmt.Sprint("worker-", 101+n), Body: oneOf(c, terminates, terminates, kills)})
 	}
-	if s.idempotent || c.oneIn(3) { // no worker outlasts the outage
+	if s.idempotent || c.oneIn(3) { // restart the workers repeatedly, so that none sees the whole outage
 		for _, slot := range c.plan.processes()[:c.plan.Workers] {
 			for at := from + c.time(5*second, 20*second); at < o.Until; at += c.time(15*second, 30*second) {
 				c.add(step{At: at, For: second, Kind: terminates, Target: slot})
@@ -140,7 +149,8 @@ func (c *choice) scaleDuringOutage() {
 	}
 }
 
-// scaleOut starts a worker in a further slot. After the step's duration it ends as Body says, and has no successor.
+// scaleOut starts an additional worker. After st.For, the worker is stopped or killed, as st.Body specifies, and
+// is not replaced.
 func (s *simulation) scaleOut(st step) {
 	r := &running{slot: st.Target}
 	s.mu.Lock()
@@ -163,7 +173,7 @@ func (s *simulation) scaleOut(st step) {
 		s.mu.Lock()
 		generation, down := r.generation, r.down
 		s.mu.Unlock()
-		if down { // another fault has ended it, and will start a successor
+		if down { // another fault has stopped the worker and will restart it, so try again later
 			s.in(30*second, end)
 		}
 		s.endProcess(r, generation, st.Body, 2*faultPhase)
@@ -171,14 +181,15 @@ func (s *simulation) scaleOut(st step) {
 	s.in(st.For, end)
 }
 
-// workerSlots returns the slots of the plan's workers and of those that were added.
+// workerSlots returns the names of all workers, such as "worker-1", including those that scaleOut has added.
 func (s *simulation) workerSlots() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.slots)), func(slot string) bool { return !isWorker(slot) })
 }
 
-// sharedAt returns when a state of a type was first stored, or the zero time.
+// sharedAt returns when a task type's circuit breaker was first stored in Cosmos DB with the given state, or the
+// zero time if it never was.
 func (s *simulation) sharedAt(taskType, state string) time.Time {
 	for _, o := range s.h.outages {
 		if o.Type == taskType && o.State == state {
@@ -188,12 +199,13 @@ func (s *simulation) sharedAt(taskType, state string) time.Time {
 	return time.Time{}
 }
 
-// knows reports whether a worker must have read, by a time, what was stored at another.
+// knows reports whether, at the time at, a worker must be aware of an outage that was written at the time stored.
 func (s *simulation) knows(worker string, stored, at time.Time) bool {
 	return s.h.lives[worker].started.After(stored) || at.Sub(stored) > defaultPoll+ownSuccess
 }
 
-// intervalsBegun counts the trial intervals of an outage of the given age.
+// intervalsBegun returns how many trial intervals have started in an outage of the given age. An open circuit
+// breaker allows one trial call in each interval.
 func intervalsBegun(age time.Duration) (n int) {
 	for start := time.Duration(0); start <= age; start += min(max(start, firstTrial), longestTrial) {
 		n++
@@ -206,10 +218,10 @@ func (s *simulation) checkTrials() {
 	until = s.sharingWorks(fleet, from, until)
 	calls := slices.DeleteFunc(s.callsOf(fleet), func(v visit) bool { return v.did != isDown || !v.sent.Before(until) })
 	shared := s.sharedAt(fleet, "open")
-	failed := map[string]map[string]bool{} // tasks, by worker
+	failed := map[string]map[string]bool{} // by worker: the tasks whose calls have failed
 	trials := 0
 	for _, v := range calls {
-		if v.step.idempotent { // its trials dead-letter nothing
+		if v.step.idempotent { // failed trial calls of an idempotent step dead-letter no task, so no limit applies
 			break
 		}
 		if failed[v.worker] == nil {
@@ -229,7 +241,7 @@ func (s *simulation) checkTrials() {
 		}
 		s.expect(checkTrials, trials <= allowed, "%s makes call %d at %s under the breaker that was shared at %s, want at most %d", v.worker, trials, clockTime(v.sent), clockTime(shared), allowed)
 	}
-	// A worker that is killed may leave a task with an unknown outcome before its call.
+	// A task may be dead-lettered without a call only if its worker was killed just after saving callStarted.
 	until = s.calm(fleet, from, until)
 	for _, e := range s.h.events {
 		if s.plan.Tasks[e.CorrelationID] != fleet || e.At.Before(from) || !e.At.Before(until) {
@@ -250,8 +262,8 @@ func (s *simulation) checkTrials() {
 	}
 }
 
-// checkKept allows a task one abandon for each of its calls, which may outlast the link of a stopping
-// worker, and one for a stop while its claim is being written.
+// checkKept limits how often workers abandon a task's message. It allows one abandon for each call, because a call
+// may outlast the link of a stopping worker. It allows one more for a worker that stops while it writes the claim.
 func (s *simulation) checkKept() {
 	if !s.plan.has(noRetryQueue) {
 		return
@@ -303,9 +315,9 @@ func (c *choice) breakCredential() {
 	c.ownType(oneOf(c, goLists, yamlLists), s, every(interval, 14, from)...)
 }
 
-// checkCredential checks that a healthy worker calls the vendor as soon as it gets a new task. It may
-// defer the task in the first trial interval of a breaker that a broken worker has opened, and until it
-// has polled the result of the trial that follows.
+// checkCredential checks that a worker with the right credential calls the downstream as soon as it gets a new
+// task. There is one exception, after the worker with the wrong credential has opened the shared circuit breaker.
+// Tasks may then be deferred until the first trial call, and until the worker has polled that call's result.
 func (s *simulation) checkCredential() {
 	o, from, until := s.ownOutage(wrongCredential)
 	until = earliest(s.sharingWorks(wrongCredential, from, until), s.calm(wrongCredential, from, until))
@@ -316,7 +328,8 @@ func (s *simulation) checkCredential() {
 			if v.did != isDown || v.sent.After(at) {
 				continue
 			}
-			if rejected[v.worker]++; rejected[v.worker] > max(min(s.plan.Slots, 5), 2) { // its breaker is open by now
+			// After this many rejections the worker's circuit breaker is already open.
+			if rejected[v.worker]++; rejected[v.worker] > max(min(s.plan.Slots, 5), 2) {
 				continue
 			}
 			trial := slices.IndexFunc(visits[n:], func(v visit) bool { return v.kind == visitCall && v.did != isDown })
@@ -340,7 +353,8 @@ func (s *simulation) checkCredential() {
 	}
 }
 
-// checkHoarded checks that the broken worker does not receive and defer one message after another while the others get none.
+// checkHoarded checks that the worker with the wrong credential does not receive and defer one message after
+// another while the other workers get none.
 func (s *simulation) checkHoarded() {
 	const most, longest = 6, 30 * second
 	o, _, until := s.ownOutage(wrongCredential)
@@ -363,8 +377,8 @@ func (s *simulation) checkHoarded() {
 	}
 }
 
-// checkHeld checks that the broken worker holds no message of a subscription for long, even if the
-// others have nothing else with which to test the vendor.
+// checkHeld checks that the worker with the wrong credential keeps no message of a subscription locked for long.
+// That must hold even if the other workers have no task with which to find out that the downstream works.
 func (s *simulation) checkHeld() {
 	const longest, afterJoin = 2 * time.Minute, time.Minute
 	o, from, until := s.ownOutage(wrongCredential)
@@ -402,7 +416,8 @@ func (c *choice) throttleAccount() {
 	}
 }
 
-// checkRetryAfter checks the Retry-After of the type's first throttled call. Its worker must have had time to store it.
+// checkRetryAfter checks that all workers obey the Retry-After of the first throttled call. The check is skipped
+// if the worker that made the call stopped before it could store the Retry-After.
 func (s *simulation) checkRetryAfter() {
 	_, from, until := s.ownOutage(retryAfter)
 	until = s.sharingWorks(retryAfter, from, until)

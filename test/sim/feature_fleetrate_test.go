@@ -11,17 +11,19 @@ const fleetRate = "fleet-rate"
 
 const (
 	checkRate       = "RATE"       // a limit of n allows at most 1.2 n + 1 calls and polls in any period
-	checkRateUsed   = "RATEUSED"   // a backlog gets at least 0.8 n
-	checkRateWrites = "RATEWRITES" // a worker writes a type's schedule at most once a second
+	checkRateUsed   = "RATEUSED"   // with a backlog, workers use at least 80 % of the limit
+	checkRateWrites = "RATEWRITES" // a worker writes a type's rate-limit item at most once a second
 )
 
-// lastReservation is how much of the schedule a worker may leave unused when its part of a backlog ends.
+// lastReservation is how much reserved time of the shared rate limit a worker may leave unused when it runs out of
+// tasks.
 const lastReservation = 2 * second
 
-// tokenLead is how long before its token under a fleet rate a call may be authorised.
+// tokenLead is the longest time for which an authorised call may still wait for its token of the shared rate
+// limit.
 const tokenLead = 1250 * time.Millisecond
 
-// oldestToken is how long after its reservation a token may be used.
+// oldestToken is how long a rate-limit token stays usable after a worker has reserved it.
 const oldestToken = 15 * second
 
 // rate is a number of calls per period.
@@ -47,7 +49,8 @@ func init() {
 	})
 }
 
-// limitRates submits a backlog of a limited type, and gives half of the common types a limit too.
+// limitRates submits a backlog of a rate-limited task type, and gives half of the shared task types a rate limit
+// too.
 func (c *choice) limitRates() {
 	limit := oneOf(c, rate{1, time.Minute}, rate{6, time.Minute}, rate{2, 10 * second}, rate{5, 10 * second}, rate{1, second}, rate{3, second})
 	form, s := oneOf(c, goLists, yamlLists), oneOf(c, endpoints(fleetRate)...)
@@ -66,7 +69,8 @@ func (c *choice) limitRates() {
 	}
 }
 
-// checkRate leaves out what the user's code decides: several requests in one call, and a call that middleware delays.
+// checkRate checks that a task type's calls stay within its rate limit. It ignores requests whose timing the
+// user's code decides: those of a call that makes several requests, or that middleware delays.
 func (s *simulation) checkRate(taskType string) {
 	limit := s.plan.Types[taskType].FleetRate
 	if limit.Calls == 0 {
@@ -90,7 +94,8 @@ func (s *simulation) checkRate(taskType string) {
 	}
 }
 
-// jumpsBetween counts the jumps of the servers' clock in a period. Limits are by that clock, so each starts a new period.
+// jumpsBetween counts the jumps of the emulators' clock between two times. Rate limits are measured by that clock,
+// so each jump starts a new rate-limit period.
 func (s *simulation) jumpsBetween(from, until time.Time) (n int) {
 	var offset time.Duration
 	for _, e := range s.h.events {
@@ -104,7 +109,8 @@ func (s *simulation) jumpsBetween(from, until time.Time) (n int) {
 	return n
 }
 
-// checkRateUsed counts the requests from the backlog's first call for as long as a task has had none.
+// checkRateUsed checks that workers use most of the rate limit while there is a backlog. It counts the requests
+// from the first call until every task has been called.
 func (s *simulation) checkRateUsed() {
 	calls, limit := s.callsOf(fleetRate), s.plan.Types[fleetRate].FleetRate
 	if len(calls) == 0 {
@@ -131,7 +137,8 @@ func (s *simulation) checkRateUsed() {
 	s.expect(checkRateUsed, made >= least, "a backlog gets %d calls from %s to %s, under a limit of %d in %v", made, clockTime(from), clockTime(until), limit.Calls, limit.Period)
 }
 
-// checkRateWrites leaves out a write that a rule has met: it may be late, or the SDK may repeat it.
+// checkRateWrites checks that a worker writes a rate-limit item at most once a second. It ignores writes during
+// and shortly after an injected fault, because they may arrive late or be repeated by the SDK.
 func (s *simulation) checkRateWrites() {
 	written, faulted := map[string]time.Time{}, map[string]time.Time{} // by worker and item
 	for _, e := range s.h.events {

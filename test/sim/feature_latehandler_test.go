@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// lateType has no handler until its deployment, which is after the faults at the latest.
+// lateType is a task type whose handler is deployed during the simulation, at the latest when the faults end.
 const lateType = "late"
 
 const deploysHandler = "a release adds a handler"
 
-// lateHandler is whether the workers that start have the handler.
+// lateHandler records whether newly started workers have the handler of lateType.
 type lateHandler struct{ deployed atomic.Bool }
 
 func init() {
@@ -27,7 +27,8 @@ func init() {
 			}
 			at := c.time(time.Minute, 8*time.Minute)
 			c.deploy(deploysHandler, at)
-			if len(c.plan.Types) > 2 { // a worker without any handler exits
+			// Delay a second type's handler only if a third type remains, because a worker without any handler exits.
+			if len(c.plan.Types) > 2 {
 				c.shareType(at, func(t *taskType) { t.Late = true })
 			}
 		},

@@ -10,7 +10,8 @@ import (
 
 const hoardsMessage = "a receiver holds a task's message for minutes"
 
-// A message that a stuck receiver holds returns when its task has moved on, often to a later run.
+// In this feature, a stuck receiver keeps a message locked for minutes. When the message is redelivered, its task
+// has progressed, often to a later run.
 func init() {
 	register(feature{
 		name: "late-messages", chance: 0.2, causes: azureFails, stage: stageFaults, counts: []string{hoardsMessage},
@@ -30,7 +31,8 @@ func (s *simulation) hoard(st step) {
 	var held atomic.Bool
 	receiver := s.plan.thief()
 	receiver.Client, receiver.Slots, receiver.LockDuration, receiver.Log = s.bus, 1, s.pace.lock, s.log("test")
-	_ = receiver.Run(ctx, func(_ context.Context, d delivery.Delivery) delivery.Settlement { // a fault may end it early
+	// The error is ignored, because a fault may stop the receiver early.
+	_ = receiver.Run(ctx, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 		if !held.Swap(true) {
 			s.count(st.Kind)
 			s.actedOn(st.Feature, d.CorrelationID)

@@ -12,9 +12,9 @@ import (
 
 const executionList = "execution-list"
 
-// checkListed is that a list is current although the change feed is suspended between readers. Only
-// a feed that failed while it was followed may leave an older list, whose asOf shows its age.
-// A list that is old or lacks an execution has a warning.
+// checkListed checks that the execution list is current, although the orchestrator suspends the change feed while
+// the list has no readers. The list may be older only after reading the feed has failed, and asOf then shows its
+// age. A list that is old or lacks an execution must have a warning.
 const checkListed = "LISTED"
 
 const (
@@ -22,7 +22,7 @@ const (
 	failsList = "a fault meets a request for the list"
 )
 
-// listing is one successful response.
+// listing is one successful response of the API's execution list.
 type listing struct {
 	requested  time.Time
 	AsOf       time.Time
@@ -92,11 +92,13 @@ func (s *simulation) checkListAge(l listing) {
 	s.expect(checkListed, l.Warning != "" || l.requested.Sub(l.AsOf) <= 12*second, "the list of %s is as of %s, without a warning", clockTime(l.requested), clockTime(l.AsOf))
 }
 
-// checkListRows requires each execution in a state that it has had since the list's asOf. A fault may
-// delay the read that ends at asOf, or shorten the history that an orchestrator loads.
+// checkListRows checks that the list shows each execution in a state that it has had at or after the list's asOf.
+// With faults of Azure the check is looser: the read behind asOf may be slow, or older executions may not be
+// loaded.
 func (s *simulation) checkListRows(l listing) {
 	lags := slices.ContainsFunc(s.plan.Steps, func(st step) bool { return st.Entity == "executions" })
-	if lags || s.clockJumped() { // without a change feed, changes are found by their _ts
+	// Without a change feed, changes are found by their _ts, so replica lag or a clock jump may hide one.
+	if lags || s.clockJumped() {
 		return
 	}
 	since := l.AsOf.Add(-second)

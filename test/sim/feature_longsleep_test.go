@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// longSleep outlasts notAfter and the retention of claims. It passes in an epilogue, when all other work has ended.
+// longSleep is the feature in which workflows sleep for days, possibly past notAfter and the retention of claims.
+// The simulation skips that time in its epilogue, when all other work has finished.
 const longSleep = "long-sleep"
 
 type longSleepPlan struct{ Night time.Duration }
@@ -19,7 +20,8 @@ func init() {
 			c.eachProgram(func(c *choice, t *taskSpec) {
 				if !c.oneIn(3) {
 					t.Dormant = true
-					t.MayFail = t.MayFail || c.plan.has(noRetryQueue) // a sleep in place is limited to an hour
+					// Without a retry queue a sleep keeps its message locked, and is therefore limited to an hour.
+					t.MayFail = t.MayFail || c.plan.has(noRetryQueue)
 					t.Program[c.insert(t, instruction{Op: opSleep, Wait: night + c.time(0, 5*time.Minute)})].Branch = false
 				}
 			})
@@ -35,10 +37,12 @@ func init() {
 	})
 }
 
-// maxNights allows for repairs, each of which starts a workflow and its sleep again.
+// maxNights limits how many long sleeps the epilogue waits for. Each repair restarts a workflow, which sleeps
+// again.
 const maxNights = 5
 
-// sleepOneNight closes every task that is not dormant, and lets the others wake up and finish.
+// sleepOneNight lets the time of one long sleep pass, so that the sleeping workflows wake up and finish. It first
+// marks the reports of all other tasks as final, because their claims may expire meanwhile.
 func (s *simulation) sleepOneNight() {
 	for _, id := range s.executions() {
 		closed := s.isClosed(id) || !slices.ContainsFunc(s.plan.tasksOf(id), func(task string) bool { return s.dormant(s.report(task)) })
@@ -52,7 +56,7 @@ func (s *simulation) sleepOneNight() {
 	s.settle()
 }
 
-// dormant reports whether a task waits for an epilogue, or a fan-out for nothing but such tasks.
+// dormant reports whether a task is in a sleep with more than a day left, or a running fan-out has such a child.
 func (s *simulation) dormant(r taskReport) bool {
 	if children := s.plan.Children[r.id]; children != nil {
 		return r.status == "RUNNING" && slices.ContainsFunc(children, func(id string) bool { return s.dormant(s.report(id)) })

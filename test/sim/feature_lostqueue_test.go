@@ -22,7 +22,7 @@ const (
 
 const failover, recreatedQueue = "failover", "recreated-queue"
 
-// messagesLost is the note of either.
+// messagesLost is the kind of event that both faults record in the event log.
 const messagesLost = "messages lost"
 
 func init() {
@@ -83,7 +83,7 @@ func (s *simulation) failOver(step) {
 	s.noteLoss("", failsOver)
 }
 
-// losses has when the queue last lost its messages, by the kind of fault. The empty kind stands for either.
+// losses records when the queue last lost its messages, by the kind of fault. The key "" covers both kinds.
 type losses struct{ latest sync.Map }
 
 func (s *simulation) noteLoss(entity, how string) {
@@ -93,7 +93,8 @@ func (s *simulation) noteLoss(entity, how string) {
 	}
 }
 
-// lostSince reports whether the queue has lost its messages since a time, in any way if how is empty.
+// lostSince reports whether the queue has lost its messages since a time. If set, how names the only fault that
+// counts.
 func (s *simulation) lostSince(since time.Time, how string) bool {
 	stored, _ := stateOf[losses](s).latest.Load(how)
 	at, lost := stored.(time.Time)

@@ -8,7 +8,7 @@ import (
 	"oneeffect/internal/deadletter"
 )
 
-// What is done to a dead letter, whatever its age and verdict. Neither removes it.
+// Careless actions on a dead letter, which ignore its age and verdict. Both leave it in the dead-letter queue.
 const (
 	replaysBlindly = "a dead letter is replayed or repaired at random"
 	resubmitsCopy  = "another tool resubmits a dead letter"
@@ -35,12 +35,12 @@ func init() {
 	})
 }
 
-// meddle acts on up to four dead letters.
+// meddle replays, repairs or resubmits up to four random dead letters.
 func (s *simulation) meddle(c *choice) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
 	console := queueConsole{s}
-	letters, _ := console.list(ctx, "") // the next round tries again
+	letters, _ := console.list(ctx, "") // after an error, the next call tries again
 	for range min(len(letters), 4) {
 		l := oneOf(c, letters...).Message
 		task := s.plan.Specs[l.CorrelationID]
@@ -48,14 +48,15 @@ func (s *simulation) meddle(c *choice) {
 			continue
 		}
 		body := oneOf(c, nil, edited(l))
-		// The checks of a workflow follow one payload, and the producer cannot resend an edit that the queue has lost.
+		// Do not edit a workflow's payload, because its checks assume the original. Do not edit if the queue may lose its
+		// messages either, because the producer can resend only the original.
 		if task.Program != nil || s.plan.has(failover) || s.plan.has(recreatedQueue) {
 			body = nil
 		}
 		if m := stateOf[meddler](s); body != nil {
 			m.edited = append(m.edited, task.ID)
 		}
-		s.operator.replayed[task.ID] = time.Now() // so nothing is done by hand meanwhile
+		s.operator.replayed[task.ID] = time.Now() // keeps the operator from applying the task's steps by hand
 		s.actedOn(meddling, task.ID)
 		o := deadletter.ReplayOptions{NewKey: body == nil && c.oneIn(2), Body: body}
 		if m, err := l.Replay(o); err == nil && s.takesReplays() && !c.oneIn(3) {

@@ -11,7 +11,7 @@ import (
 	"oneeffect"
 )
 
-// What the middleware does to a call. Each is counted.
+// The ways in which the test's middleware interferes with a call. The statistics count each of them.
 const (
 	postponesCall  = "middleware: postpones the call"
 	failsEarly     = "middleware: fails before next"
@@ -23,8 +23,8 @@ const (
 	rejectsForGood = "middleware: rejects the call"
 )
 
-// middlewareHabits fail no task if each task meets fewer than callAttempts of them, except for
-// the last two: a wait leaves a slow call too little time.
+// middlewareHabits lists the middleware's behaviours. A task survives them if they hit it fewer than callAttempts
+// times. The last two are exceptions: waitsEarly leaves a slow call too little time, and rejectsForGood is final.
 var middlewareHabits = []string{postponesCall, failsEarly, exitsEarly, callsNextLate, blocksEarly, blocksLate, waitsEarly, rejectsForGood}
 
 const middleware = "middleware"
@@ -45,7 +45,7 @@ func init() {
 	})
 }
 
-// unrulyMiddleware surrounds the calls of all workers of a history.
+// unrulyMiddleware is the middleware of every simulated worker. It delays or fails calls at random.
 type unrulyMiddleware struct {
 	*simulation
 
@@ -70,7 +70,8 @@ func (m *unrulyMiddleware) choose(task, step string) (habit string, d time.Durat
 	case !t.MayFail:
 		habits, limit = habits[:len(habits)-2], callAttempts-1
 	case m.plan.typeOf(task).Form != goLists && m.plan.typeOf(task).Form != yamlLists:
-		habits = habits[:len(habits)-1] // the checks of compensations require the vendor's rejection
+		// Leave out rejectsForGood: the checks of compensations expect every rejection to come from the downstream.
+		habits = habits[:len(habits)-1]
 	}
 	if len(m.met[task]) >= limit || m.random.IntN(2) == 0 {
 		return "", 0
@@ -80,7 +81,7 @@ func (m *unrulyMiddleware) choose(task, step string) (habit string, d time.Durat
 	return habit, time.Duration(m.random.Int64N(int64(callTimeout)))
 }
 
-// history returns the calls of a task at which the middleware showed a habit.
+// history returns the calls of a task to which the middleware applied the given behaviour.
 func (m *unrulyMiddleware) history(task, habit string) (found []habitMet) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -94,7 +95,8 @@ func (m *unrulyMiddleware) history(task, habit string) (found []habitMet) {
 
 func (m *unrulyMiddleware) surround(ctx context.Context, c oneeffect.Call, next func(context.Context) error) error {
 	task, step := c.ID, c.Step
-	if stored := m.h.claim(c.ID); stored != nil && stored.doc != nil { // on an existing queue, the ID is the claim's
+	// On an existing queue, c.ID is the claim's id and not the task's.
+	if stored := m.h.claim(c.ID); stored != nil && stored.doc != nil {
 		if task = stored.doc.task(); stored.doc.earlier != nil {
 			step = uniqueName(m.plan.Specs[task].Program, len(stored.doc.earlier), step)
 		}
@@ -112,9 +114,10 @@ func (m *unrulyMiddleware) surround(ctx context.Context, c oneeffect.Call, next 
 	m.count(habit)
 	m.actedOn(middleware, task)
 	m.note(habit, task, step, 0)
-	// A worker abandons the middleware after 10 seconds, and its exit fails after 10 more.
+	// overstay is how long the middleware ignores its cancelled context. A worker stops waiting for it after 10
+	// seconds, and a stopping worker exits with an error after 10 more.
 	overstay := d * 3 / 4
-	if m.plan.has(shortLock) { // both times shrink with the lock
+	if m.plan.has(shortLock) { // a shorter message lock shortens both of the worker's waits
 		overstay = d / 10
 	}
 	block := func() { <-ctx.Done(); m.ignoreContext(overstay) }

@@ -6,11 +6,11 @@ import (
 )
 
 const (
-	checkOvertakes = "OVERTAKES" // no message is first enqueued before one that it must follow
+	checkOvertakes = "OVERTAKES" // the ordered messages of a session first reach the queue in commit order
 	resendsOrdered = "an ordered message is sent twice"
 )
 
-// orderedState is what Cosmos DB has committed for the authors and editors.
+// orderedState is what the processes of the feature "ordered-outbox" have committed to Cosmos DB.
 type orderedState struct {
 	applied   map[string]bool // by the id of an editCommit
 	revisions map[string]int  // by draft
@@ -31,7 +31,7 @@ func (s *simulation) orderedState() orderedState {
 				State           int
 				OneeffectOutbox struct{ MessageID string }
 			}
-			switch _ = json.Unmarshal(v.text, &document); { // a deletion has no text
+			switch _ = json.Unmarshal(v.text, &document); { // fails harmlessly for a deleted item
 			case strings.HasPrefix(v.id, "edit-"):
 				state.applied[v.id] = true
 			case v.id == "item":

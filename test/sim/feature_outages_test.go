@@ -13,12 +13,13 @@ import (
 
 const (
 	shortOutage = "outage"
-	longOutage  = "long-outage" // it outlasts the deadline or, on an existing queue, the key window
+	longOutage  = "long-outage" // an outage past the tasks' deadline or, on an existing queue, their key window
 )
 
-const checkDeadline = "DEADLINE" // a task that an outage holds back starts no step at its deadline
+const checkDeadline = "DEADLINE" // a task that an outage delays until its deadline starts no step then
 
-// heldBackType has so many tasks in a long outage that its breaker is sure to open.
+// heldBackType is a task type that gets so many tasks during a long outage that its circuit breaker is sure to
+// open.
 const heldBackType = "held-back"
 
 func init() {
@@ -26,7 +27,7 @@ func init() {
 		name: shortOutage, chance: 0.3, causes: tasksFail, stage: stageSteps, counts: []string{string(isDown)},
 		generate: func(c *choice) {
 			s, from := oneOf(c, chargeStep, shipStep, mailStep, refundStep), oneOf(c, 0, c.time(0, 5*time.Minute))
-			if !c.oneIn(4) { // one that a task is about to call
+			if !c.oneIn(4) { // usually take down an endpoint that a task is about to call
 				t := c.plan.Specs[oneOf(c, slices.Sorted(maps.Keys(c.plan.Specs))...)]
 				s, from = oneOf(c, c.plan.formOf(t.ID).effects(c.plan, t)...).step, max(t.At-c.time(0, time.Minute), 0)
 			}
@@ -58,8 +59,8 @@ func (c *choice) takeDown(s vendorStep, from, d time.Duration) {
 
 var refusedCall = regexp.MustCompile(`//(\w+)\.example[^{}]*connection refused`)
 
-// refusedBy returns the features whose outages have refused a task's connections. Only its claim
-// shows that, because no request reached the vendor.
+// refusedBy returns the features whose outages have refused a task's connections. Only its claim shows that,
+// because no request reached the downstream.
 func (s *simulation) refusedBy(task string) (features []string) {
 	c := s.h.claim(s.claimID(task))
 	if c == nil {
@@ -74,7 +75,8 @@ func (s *simulation) refusedBy(task string) (features []string) {
 	return features
 }
 
-// unstarted has the last deadline that was shown for each task before its first request. An applied step extends it.
+// unstarted records the last deadline that the product reported for each task before the task's first downstream
+// request. Later reports are of no use, because an applied step extends the deadline.
 type unstarted struct{ deadlines map[string]time.Time }
 
 func (s *simulation) observeHeldBack(r taskReport) {

@@ -2,7 +2,7 @@ package sim
 
 import "time"
 
-// The two ways in which a task reaches a worker. Each history has one.
+// The two ways in which a task reaches a worker. Each simulation has one.
 const (
 	orchestrated  = "orchestrator"
 	existingQueue = "existing-queue"

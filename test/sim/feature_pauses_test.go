@@ -8,7 +8,7 @@ import (
 
 const (
 	shortPauses = "pauses"
-	longPause   = "long-pause" // it outlasts the deadline
+	longPause   = "long-pause" // a pause that lasts past the tasks' deadline
 )
 
 const checkPaused = "PAUSED" // a pause alone fails no task
@@ -34,7 +34,8 @@ func init() {
 		generate: (*choice).pauseOverDeadline,
 		resume:   func(s *simulation) { s.resumeTypes(longPause) },
 		observe: func(s *simulation, r taskReport) {
-			if s.spared(r.id) && !s.plan.has(shortPauses) && !s.cancelledWith(r.id) { // a short pause may resume the type before the night
+			// Skip plans that also have short pauses, whose resume may end the long pause early.
+			if s.spared(r.id) && !s.plan.has(shortPauses) && !s.cancelledWith(r.id) {
 				s.expect(checkPaused, r.status != "FAILED", "%s failed with %s after nothing but a pause", r.id, r.reason)
 			}
 		},
@@ -54,7 +55,8 @@ func (c *choice) pauseOverDeadline() {
 	}
 	c.eachTask(func(c *choice, t *taskSpec) {
 		c.script(t, func(s vendorStep, script []mishap) []mishap {
-			// A throttled loop has an unknown outcome, and a pause does not extend its key window.
+			// Throttle only steps with a single request. A step that is throttled between its requests has an unknown outcome,
+			// and its key window may expire during the pause.
 			if !t.Fixed && s.idempotent && s.items == 1 && c.oneIn(2) {
 				return slices.Insert(script, 0, mishap{throttles, c.time(second, time.Minute)})
 			}

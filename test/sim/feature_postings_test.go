@@ -17,9 +17,9 @@ import (
 	"oneeffect/internal/deadletter"
 )
 
-// In the feature "postings", a projection rejects events, which are then duplicated, replayed,
-// resubmitted and moved between entities and keys, also each other's. An operator who finally
-// repairs what can be repaired ends with each event applied once.
+// In the feature "postings", a projection rejects some events. They are then duplicated, replayed, resubmitted,
+// and edited to have another entity or key, which may be that of another event. At the end an operator repairs
+// every dead letter that allows it, and each event must have been applied once.
 const (
 	bookkeeper    = "bookkeeper"
 	booksPosting  = "a posting that the projection rejects"
@@ -40,11 +40,11 @@ type postingsPlan struct {
 	Originals []posting // the amount is the event's number, negated
 }
 
-// books is the state of the postings in a run.
+// books is the state of the feature "postings" during a simulation.
 type books struct {
 	typeFrom
 	version atomic.Int64
-	started int                        // guarded by player.mu, as states is
+	started int                        // how many workers have started; player.mu guards started and states
 	states  *oneeffect.States[[]int64] // the numbers of the applied events
 	sent    [postingEvents]atomic.Bool
 }
@@ -93,7 +93,7 @@ func (c *choice) postings() {
 	}
 }
 
-// posting returns one form of an event. The projection rejects a negative amount.
+// posting returns a variant of an event, with a random key and account. The projection rejects a negative amount.
 func (c *choice) posting(amount, version int64) posting {
 	return posting{For: fmt.Sprint(max(amount, -amount), oneOf(c, "", "x")), Account: oneOf(c, postingAccounts...), Cents: amount, Version: version}
 }
@@ -132,7 +132,7 @@ func (s *simulation) postingOf(l deadletter.Message) (event int64) {
 	return max(p.Cents, -p.Cents)
 }
 
-// editPostings sends several forms of one event at once.
+// editPostings picks a dead-lettered event, and sends several copies and edits of it at once.
 func (s *simulation) editPostings(st step) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
@@ -156,13 +156,13 @@ func (s *simulation) editPostings(st step) {
 		case n == 2, l.Repairable() != nil:
 			s.tryProduce(ordersQueue.Queue, portalCopy(l, edit.message().Body))
 		default:
-			_ = s.replayPosting(ctx, l, edit.message().Body) // a fault may lose it
+			_ = s.replayPosting(ctx, l, edit.message().Body) // a fault may fail the replay
 		}
 	}
 	s.count(st.Kind)
 }
 
-// replayPosting leaves the dead letter in its queue.
+// replayPosting replays a dead letter, with a new body unless that is nil, and does not remove the dead letter.
 func (s *simulation) replayPosting(ctx context.Context, l deadletter.Message, body []byte) error {
 	m, err := l.Replay(deadletter.ReplayOptions{Body: body})
 	if err != nil {
@@ -171,11 +171,11 @@ func (s *simulation) replayPosting(ctx context.Context, l deadletter.Message, bo
 	return s.bus.Resubmit(ctx, ordersQueue.Queue, m)
 }
 
-// checkPostings repairs what can be repaired, and compares the states with the receipts.
+// checkPostings repairs every dead letter that allows it, and compares the projection's states with its receipts.
 func (s *simulation) checkPostings() {
 	b, c := stateOf[books](s), &choice{Rand: stream(s.plan.Seed, "last repairs")}
 	for _, l := range s.inspectDead(ordersQueue.Queue) {
-		var body []byte // none if Service Bus has dead-lettered it
+		var body []byte // stays nil, for a plain replay, if Service Bus itself dead-lettered the message
 		if l.Repairable() == nil {
 			p := b.form(c, s.postingOf(l))
 			p.For += " unused"

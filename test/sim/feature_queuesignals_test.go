@@ -11,7 +11,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// queueSignals is on wherever the signals go to an existing queue. signalFaults makes their requests fail.
+// The feature queueSignals is on in every plan that has both signals and an existing queue. The feature
+// signalFaults injects faults into the requests that send those signals.
 const queueSignals, signalFaults = "queue-signals", "queue-signal-faults"
 
 const (
@@ -19,7 +20,7 @@ const (
 	failsSignal  = "a fault meets a signal for an existing queue"
 )
 
-// signalClient names the connections of taskctl signal.
+// signalClient is the client id with which the simulated "taskctl signal" connects to the emulators.
 const signalClient = "taskctl"
 
 func init() {

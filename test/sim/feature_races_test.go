@@ -7,8 +7,7 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// Each of these is a race between two ordinary actions, which chance would rarely bring to the same
-// moment of one task.
+// Each of these steps forces a race between two ordinary actions on one task. Random timing would rarely cause it.
 const (
 	cancelsAcquired   = "an operator cancels while a claim is taken"
 	deadLettersLeased = "a task's message is given up while it is worked on"
@@ -54,7 +53,7 @@ func (s *simulation) deadLetterLeased(st step, op control.Op) {
 	s.mu.Unlock()
 	s.pause(r, st.For)
 	stop := s.consume(tasks, delivery.Reject("Broken", "by somebody else"))
-	for range 3 { // workers receive too
+	for range 3 { // several duplicates, because the workers compete for them
 		s.repeatMessage(step{Kind: copies, Target: op.Key})
 	}
 	time.Sleep(30 * second)

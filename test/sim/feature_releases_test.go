@@ -16,7 +16,7 @@ const (
 
 const replaysRolledBack = "operator: replays after a rollback"
 
-// releases has the code of the workers that start.
+// releases records which version of the workflow function a newly started worker runs.
 type releases struct {
 	mu     sync.Mutex
 	next   release
@@ -51,7 +51,7 @@ func init() {
 					c.insert(t, i)
 				}
 			})
-			for range 1 + c.IntN(5) { // deployments and rollbacks, each of some workers
+			for range 1 + c.IntN(5) { // each deployment or rollback reaches only some of the workers
 				c.deploy(oneOf(c, deploysPatch, deploysPatch, revertsPatch), c.time(0, 12*time.Minute))
 			}
 			planning[patchPlan](c).Canary = oneOf(c, "", "worker-1")
@@ -94,8 +94,9 @@ func (s *simulation) release(st step, change func(*release)) {
 	s.count(st.Kind)
 }
 
-// breakages changes the newest applied step of each task, whose result may not be recorded yet.
-// A change beyond it would be valid, and the rollback would then be the breaking change.
+// breakages chooses an incompatible code change for each workflow, at its newest applied step. That step's result
+// may not be recorded yet. Changing a later step would be compatible, and the rollback would then break the
+// workflow.
 func (s *simulation) breakages(st step) map[string]breakage {
 	broken := map[string]breakage{}
 	for n, t := range s.tasks() {

@@ -18,7 +18,8 @@ func init() {
 	})
 }
 
-// repair gives a task that allows it a payload with the next revision.
+// repair may replay a failed task with a corrected payload, if the product allows that. It reports whether it
+// tried.
 func (o *advisedOperator) repair(r taskReport) bool {
 	if f := o.failures[r.id]; !r.repairAllowed || r.repairs >= 2 || f != nil && f.decided != nil || o.cancelledWith(r.id) || o.random.IntN(2) == 0 {
 		return false

@@ -21,7 +21,8 @@ func init() {
 			})
 		},
 	})
-	register(feature{ // each needs a document of its own
+	// These payloads are so large that each is stored in a separate Cosmos DB document.
+	register(feature{
 		name: "large-payloads", chance: 0.15, stage: stageScripts,
 		generate: func(c *choice) {
 			c.eachTask(func(c *choice, t *taskSpec) {
@@ -32,7 +33,8 @@ func init() {
 			})
 		},
 	})
-	register(feature{ // its parent needs several documents
+	// This fan-out is so large that its parent is stored in several Cosmos DB documents.
+	register(feature{
 		name: "large-fan-outs", chance: 0.2, requires: []string{fanOuts}, stage: stageTasks,
 		generate: func(c *choice) {
 			const parent = "fan0"
@@ -44,12 +46,12 @@ func init() {
 	})
 }
 
-// runAtTime returns the time of a RunAt. Virtual time starts in the year 2000.
+// runAtTime converts a taskSpec.RunAt, an offset from the start, to a time. Virtual time starts in the year 2000.
 func runAtTime(runAt time.Duration) time.Time {
 	return time.Date(2000, time.January, 1, 0, 0, 0, 0, time.UTC).Add(runAt.Truncate(second))
 }
 
-// runAtField returns the field of a scheduled execution's request, with its comma.
+// runAtField returns the JSON field "runAt" with a trailing comma, or "" if the execution is not scheduled.
 func (p *plan) runAtField(id string) string {
 	runAt := p.Specs[p.tasksOf(id)[0]].RunAt
 	if runAt == 0 {

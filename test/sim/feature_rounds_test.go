@@ -9,14 +9,18 @@ import (
 	"time"
 )
 
-// continues divides programs into rounds. The payload of a round is the trail so far, so its length is the
-// position at which the round starts.
+// continues is the feature that inserts wf.Continue into the generated workflows. Each round's payload lists the
+// outcomes of all earlier instructions, so their number is the position at which the round starts.
 const continues = "continues"
 
-// The checks of rounds. TRAIL and ONCE show that each round's step has exactly one effect.
+// The checks of workflow rounds. checkTrail and checkOnce already show that each round's step has exactly one
+// effect.
 const (
-	checkEarlier  = "EARLIER"  // after an effect in an earlier round, a task is never none or compensated, and cannot be repaired
-	checkHandover = "HANDOVER" // Continue removes the signals that the function has received, and no others
+	// After an effect in an earlier round, a task never reports the effect "none" or "compensated", and cannot be
+	// repaired.
+	checkEarlier = "EARLIER"
+	// Continue removes the signals that the function has received, and no others.
+	checkHandover = "HANDOVER"
 )
 
 const (
@@ -65,8 +69,9 @@ func roundStart(program []instruction, n int) int {
 	return n
 }
 
-// journalName returns the function's name for the step or compensation at position n. Rounds share
-// their names: the second charge of every round has the stepName of the earliest such charge.
+// journalName returns the name that the workflow function gives to the step or compensation at position n. Rounds
+// reuse names on purpose. For example, the second charge of each round is named after the program's first position
+// that is the second charge of a round.
 func journalName(program []instruction, s vendorStep, n int) string {
 	uses := func(until int) (count int) {
 		for _, i := range program[roundStart(program, until) : until+1] {
@@ -83,7 +88,8 @@ func journalName(program []instruction, s vendorStep, n int) string {
 	return stepName(s, first)
 }
 
-// uniqueName returns the stepName for a journalName of the round that starts at a position. Other names stay.
+// uniqueName reverses journalName for the round that begins at the position start: it returns a name that is
+// unique across rounds. It returns an unknown name unchanged.
 func uniqueName(program []instruction, start int, name string) string {
 	for n := start; start > 0 && n < len(program) && program[n].Op != opContinue; n++ {
 		for _, s := range []vendorStep{program[n].Step, program[n].Undo} {
@@ -118,7 +124,7 @@ func (d *document) appliedEarlier(step string) bool {
 	return err == nil && n < len(d.earlier) && d.earlier[n] == sawApplied
 }
 
-// earlierTrail returns the trail of the rounds before the one in which a run is, or has ended.
+// earlierTrail returns the outcomes that a workflow saw in all rounds before the latest round of the given run.
 func (s *simulation) earlierTrail(task string, run int) trail {
 	for _, v := range slices.Backward(s.claimsOf(task)) {
 		if v.Run <= run {

@@ -23,7 +23,7 @@ var sendStep = vendorStep{name: "send", idempotent: true, items: 1}
 
 const interruptsSend = "a send loses its response, and the entity then refuses"
 
-// refusals keep a sender from its entity.
+// refusals are the faults with which Service Bus rejects a send or the sender's link.
 var refusals = []kind{
 	brokerFault("a send is not allowed", "send", control.Rule{Do: "answer", Condition: "amqp:not-allowed"}),
 	brokerFault("a send is unauthorised", "send", control.Rule{Do: "answer", Condition: "amqp:unauthorized-access"}),
@@ -92,13 +92,14 @@ func (s *simulation) interruptSend(st step) {
 	_ = s.hub.Release(name, control.Release{Action: "drop"}) // the sender may have gone
 }
 
-// sendFrom sends what a request of the step would carry. The event log has the Subject, but not the body.
+// sendFrom calls wf.Send with the data that an HTTP step would put in its request. The data goes into the Subject,
+// because the event log does not record bodies.
 func sendFrom(wf *goWorkflow, name string, n int, seen trail) error {
 	subject := fmt.Sprintf("%d|%d|%s", n, wf.Payload.Rev, strings.Join(seen, " "))
 	return wf.Send(name, outgoingQueue, &azservicebus.Message{CorrelationID: &wf.Payload.For, Subject: &subject, Body: []byte("{}")})
 }
 
-// readOutgoing adds each new MessageId of outgoingQueue to the ledger. The caller holds v.mu.
+// readOutgoing adds each new MessageId of outgoingQueue to the downstream's ledger. The caller holds v.mu.
 func (v *vendor) readOutgoing() {
 	if v.sent == nil {
 		return
@@ -110,7 +111,7 @@ func (v *vendor) readOutgoing() {
 			v.jumped += by
 		case e.Entity != outgoingQueue:
 		case e.Kind == "rule-reached" && !v.sent[e.Key]:
-			v.sent[e.Key] = false // it may arrive long after it was sent
+			v.sent[e.Key] = false // a fault has hit the send, so the message may arrive much later
 		case e.Kind == "enqueued" && !v.sent[e.Key]:
 			did := succeeds
 			if _, disturbed := v.sent[e.Key]; disturbed {
@@ -127,7 +128,7 @@ func (v *vendor) readOutgoing() {
 	}
 }
 
-// delayedSend reports whether the broker may have held a request since its step started.
+// delayedSend reports whether the request is a wf.Send that a fault may have delayed in Service Bus.
 func (a arrival) delayedSend() bool {
 	return a.did == landsLate && a.step == stepName(sendStep, a.Item)
 }

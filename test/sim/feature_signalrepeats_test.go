@@ -2,10 +2,12 @@ package sim
 
 import "slices"
 
-// signalRepeats sends accepted signals again, as a webhook's sender does that has missed the response.
+// signalRepeats is the feature that sends accepted signals again, like a webhook sender that has missed the
+// response.
 const signalRepeats = "signal-repeats"
 
-// checkRepeat is that a repeat with the key of an accepted signal succeeds. SIGNAL checks that it is not stored again.
+// checkRepeat checks that repeating an accepted signal with the same key succeeds. checkSignal checks that the
+// repeat is not stored again.
 const checkRepeat = "REPEAT"
 
 const (
@@ -13,7 +15,8 @@ const (
 	repeatsAfterEnd  = "a signal is repeated after its task has ended"
 )
 
-// signalRepeater has the latest occasion on which each signal was repeated. It is used by the operator's goroutine.
+// signalRepeater records, by signal, whether it was last repeated in a later round or after its task ended. Only
+// the operator's goroutine uses it.
 type signalRepeater struct{ done map[int]string }
 
 func init() {
@@ -49,7 +52,9 @@ func (s *simulation) repeatSignal(n int, sent sentSignal) {
 	s.count(occasion)
 	succeeded := s.signal(n)
 	refusal := stateOf[signalSender](s).all()[n].refusal
-	unavailable := refusal == "" && (s.plan.causes(azureFails) || !s.recovered.Load()) // its worker may be restarting
-	stale := s.plan.claimsLag() && !s.recovered.Load()                                 // a replica may show a failure from before the signal
+	// The repeat may fail without a rejection if Azure has faults, or if the worker that sends it is restarting.
+	unavailable := refusal == "" && (s.plan.causes(azureFails) || !s.recovered.Load())
+	// A lagging replica may still show a failure from before the signal.
+	stale := s.plan.claimsLag() && !s.recovered.Load()
 	s.expect(checkRepeat, succeeded || unavailable || stale, "%s: %s of %s fails: %s", occasion, sent.Value, sent.Task, refusal)
 }

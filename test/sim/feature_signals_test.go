@@ -18,7 +18,7 @@ const (
 	repeatsSignal = "a signal is recognised by its key"
 )
 
-// endlessWait outlasts a history, so only its signal and the wake-up end it.
+// endlessWait is a timeout that no simulation reaches, so such a wait ends only if its signal wakes the workflow.
 const endlessWait = 100 * 24 * time.Hour
 
 // signalPlan is one signal. Value is also its Idempotency-Key.
@@ -33,14 +33,14 @@ type signalsPlan struct{ Signals []signalPlan }
 type sentSignal struct {
 	signalPlan
 	requests   int
-	first      time.Time // of the first request
+	first      time.Time // when the first request was sent
 	accepted   time.Time // when a request first succeeded
 	refusal    string    // the detail of the latest response, if that was a 409
-	rev        int       // of the payload that it is meant for
+	rev        int       // the revision of the task's payload for which the signal is meant
 	superseded bool      // the payload was repaired after it was sent
 }
 
-// signalSender is the system that sends the signals of a history.
+// signalSender is the system that sends the signals of a simulation.
 type signalSender struct {
 	mu   sync.Mutex
 	sent []sentSignal
@@ -91,7 +91,9 @@ func init() {
 
 func (c *choice) await(t *taskSpec, n int) {
 	i := instruction{Op: opAwait, Optional: !c.oneIn(3), Signal: "reply", Wait: oneOf(c, 0, c.time(0, time.Minute), c.time(0, 3*time.Minute), c.time(0, 10*time.Minute))}
-	if c.oneIn(3) { // its timer is left over, and arrives after a night if at all
+	// The signal ends this long wait. The message that is scheduled for its timeout stays behind, and is delivered
+	// only if the simulation skips many hours.
+	if c.oneIn(3) {
 		i.Signal, i.Wait = fmt.Sprint("approval-", n), oneOf(c, endlessWait, c.time(4*time.Hour, 23*time.Hour))
 		if c.plan.waitsInPlace() {
 			i.Wait = 55 * time.Minute
@@ -135,7 +137,8 @@ func (s *simulation) sendSignal(st step) {
 	}
 }
 
-// signalNearEnd sends a signal at the step's Jump from the timeout of the next wait, under the step's rule if it has one.
+// signalNearEnd sends a signal close to the timeout of the task's next wait, offset by st.Jump. If the step has a
+// fault rule, it arms the rule first.
 func (s *simulation) signalNearEnd(st step) {
 	for ; s.ctx.Err() == nil; time.Sleep(3 * second) {
 		c := s.h.claim(s.claimID(st.Target))

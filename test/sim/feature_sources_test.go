@@ -24,8 +24,8 @@ import (
 // Where and how the tasks of an existing queue arrive. By default they are JSON in the queue "tasks".
 const (
 	sessions       = "sessions"
-	subscriptions  = "subscription"   // "tasks" is its retry queue
-	noRetryQueue   = "no-retry-queue" // it gets one after the faults, as a rejected replay advises
+	subscriptions  = "subscription"   // workers read a subscription, and use "tasks" as its retry queue
+	noRetryQueue   = "no-retry-queue" // the subscription gets its retry queue only after the faults, for replays
 	envelopes      = "envelopes"
 	adoptsTypeFrom = "type-from"
 )
@@ -34,13 +34,14 @@ var envelopeFormats = []string{standalone.FormatCloudEvents, standalone.FormatEv
 
 type sourcePlan struct{ Format string }
 
-// typeFrom is the workers' -type-from.
+// typeFrom records whether newly started workers get the flag -type-from.
 type typeFrom struct{ adopted atomic.Bool }
 
 func init() {
 	onQueue := []string{existingQueue}
 	register(feature{
-		name: sessions, chance: 0.25, steady: true, requires: onQueue, excludes: []string{longSleep}, ambient: true, // a sleep in place is limited to an hour
+		// With sessions a sleep keeps its message locked, and is therefore limited to an hour.
+		name: sessions, chance: 0.25, steady: true, requires: onQueue, excludes: []string{longSleep}, ambient: true,
 		entities: func(p *plan, c *brokeremulator.Config) { c.Namespace.Queues[0].RequiresSession = !p.has(subscriptions) },
 	})
 	register(feature{
@@ -57,7 +58,8 @@ func init() {
 		generate: func(c *choice) { planning[sourcePlan](c).Format = oneOf(c, envelopeFormats...) },
 		start:    func(s *simulation) { s.count(s.plan.format()) },
 	})
-	register(feature{ // it changes every claim id
+	// This feature restarts the workers with -type-from, which changes the claim id of every message.
+	register(feature{
 		name: adoptsTypeFrom, chance: 0.25, requires: onQueue, causes: azureFails, ambient: true, stage: stageSteps, counts: []string{adoptsTypeFrom},
 		generate: func(c *choice) { c.add(step{At: c.time(time.Minute, 10*time.Minute), Kind: adoptsTypeFrom}) },
 		actions:  map[string]func(*simulation, step){adoptsTypeFrom: (*simulation).adoptTypeFrom},
@@ -73,7 +75,7 @@ func (s *simulation) adoptTypeFromIn(slots []string, flag *typeFrom, st step) {
 	for _, slot := range slots {
 		s.mu.Lock()
 		r := s.slots[slot]
-		s.hub.Isolate(r.id) // it may be draining
+		s.hub.Isolate(r.id) // a worker that is already stopping may still be finishing its tasks
 		s.mu.Unlock()
 		s.endProcess(r, r.generation, kills, second)
 	}
@@ -95,7 +97,7 @@ func (s *simulation) consumeSource(w *workerSetup) {
 	}
 }
 
-// takesReplays reports whether the workers read the queue "tasks".
+// takesReplays reports whether the workers read the queue "tasks", to which replays are sent.
 func (s *simulation) takesReplays() bool { return !s.plan.has(noRetryQueue) || s.recovered.Load() }
 
 func (p *plan) format() string { return cmp.Or(planned[sourcePlan](p).Format, standalone.FormatJSON) }
@@ -120,7 +122,7 @@ func (p *plan) carriesTasks(entity string) bool {
 	return entity == message.Tasks || entity == shipping.Entity()
 }
 
-// thief returns a foreign receiver of the tasks.
+// thief returns a receiver that competes with the workers for their messages.
 func (p *plan) thief() servicebus.Receiver {
 	r := servicebus.Receiver{Queue: message.Tasks, Sessions: p.has(sessions), AnyBody: p.has(existingQueue)}
 	if p.has(subscriptions) {
@@ -140,8 +142,8 @@ func (p *plan) message(id, payload string) *azservicebus.Message {
 	return m
 }
 
-// sdkClient returns a user's client. It has the product's filter, without which the SDK spins after
-// one of the closures and stops virtual time.
+// sdkClient returns a Service Bus client such as a user would create, but wrapped in amqpfilter. Without the
+// filter, the SDK loops without blocking after a fault from the list closures, and virtual time cannot advance.
 func (s *simulation) sdkClient(id string) *azservicebus.Client {
 	client, err := azservicebus.NewClientFromConnectionString(fixture.ConnectionString, &azservicebus.ClientOptions{
 		ApplicationID: id,
@@ -179,7 +181,7 @@ func (s *simulation) tryProduce(entity string, m *azservicebus.Message) bool {
 	return s.produce(ctx, entity, m) == nil
 }
 
-// queueOperator returns what "taskctl standalone" acts with.
+// queueOperator returns the Operator that "taskctl standalone" would use for a source.
 func (s *simulation) queueOperator(source standalone.Source) *standalone.Operator {
 	return &standalone.Operator{Source: source, Name: "operator", Bus: s.bus, Claims: s.db.Claims(), Records: s.db.Finder(), Timeout: storeTimeout}
 }

@@ -20,15 +20,15 @@ const (
 )
 
 const (
-	maxHops    = 5 // of a second each; a backoff follows
+	maxHops    = 5 // how often a task is passed to another worker, a second apart, before it backs off
 	handOnTime = 10 * second
-	missedTime = 45 * second // for a task that misses its worker in every hop, or finds it busy
+	missedTime = 45 * second // the limit if the worker with the handler is busy, or never gets the message
 	noticeTime = 15 * second // until the API knows of a new worker
 )
 
 type splitPlan struct {
-	Only map[string]string // the only one of the plan's slots whose workers have a type, by type
-	Busy bool              // the feature's tasks are slow, and five times as many as the slots
+	Only map[string]string // by task type: the only worker of the plan that has its handler
+	Busy bool              // the feature's tasks are slow, and five times as many as a worker runs at once
 }
 
 func (p *plan) isSplit(taskType string) bool { return planned[splitPlan](p).Only[taskType] != "" }
@@ -88,7 +88,8 @@ func (c *choice) splitTypes() {
 			c.script(c.plan.Specs[fmt.Sprint(splitTypes, n)], func(vendorStep, []mishap) []mishap { return []mishap{{Does: succeedsSlowly, Takes: 4 * second}} })
 		}
 	}
-	only[splitTypes], c.plan.Types["everywhere"] = owner, &shared // a worker without any handler exits
+	// Every worker gets the type "everywhere", because a worker without any handler exits.
+	only[splitTypes], c.plan.Types["everywhere"] = owner, &shared
 }
 
 func (s *simulation) checkHandOn() {
@@ -112,7 +113,8 @@ func (s *simulation) checkHandOn() {
 				}
 			}
 		}
-		// A worker cannot choose the next receiver. Among several, other messages may always take the turn of the right one.
+		// Allow more time if the worker with the handler is busy, or has missed the task each time it was passed on.
+		// Service Bus chooses the receiver, and among several workers it may keep giving that worker other messages.
 		if planned[splitPlan](s.plan).Busy || hops > maxHops && crowded && s.plan.Workers > 2 {
 			due = e.At.Add(missedTime)
 		}
@@ -124,7 +126,8 @@ func (s *simulation) checkHandOn() {
 	}
 }
 
-// checkDeploy applies while Cosmos DB has served the registrations without a fault.
+// checkDeploy checks that the API does not advise deploying a handler that a running worker has. It skips a report
+// if a fault of Cosmos DB may have hidden the workers' registrations.
 func (s *simulation) checkDeploy() {
 	for _, r := range stateOf[missingHandlers](s).reports {
 		from := r.at.Add(-noticeTime)

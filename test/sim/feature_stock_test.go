@@ -17,7 +17,7 @@ type stockPlan struct {
 	SKU       string
 	Key       string
 	Version   int64
-	Quantity  int64 // or stock, of a count
+	Quantity  int64 // the reserved quantity, or the whole stock if Count is set
 	Count     bool
 }
 

@@ -24,13 +24,14 @@ func init() {
 	})
 }
 
-// stopDuringCalls slows the calls of a task that nothing else fails, and stops a worker meanwhile.
+// stopDuringCalls slows a task's calls, and stops a worker meanwhile. It prefers tasks that have no other reason
+// to fail.
 func (c *choice) stopDuringCalls(t *taskSpec) {
 	if t.MayFail && !c.oneIn(4) || t.Fixed || t.Compared {
 		return
 	}
 	c.script(t, func(s vendorStep, script []mishap) []mishap {
-		if s.items > 1 { // several slow items exceed the timeout
+		if s.items > 1 { // this step makes several requests, which would exceed its timeout if they were slow
 			return script
 		}
 		return append(script, mishap{succeedsSlowly, c.time(15*second, callTimeout-second)})
@@ -42,7 +43,8 @@ func (c *choice) stopWorker(at time.Duration) {
 	c.add(step{At: at, For: c.time(second, 20*second), Kind: terminates, Target: c.anyWorker()})
 }
 
-// disturbProcess injects a fault that acts on the tasks of the step's process.
+// disturbProcess injects a fault into the step's process, and records that it affects the tasks which that process
+// holds.
 func (s *simulation) disturbProcess(st step) {
 	s.mu.Lock()
 	process := s.slots[st.Target].id

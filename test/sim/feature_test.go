@@ -20,7 +20,7 @@ var (
 	healthy = flag.Bool("healthy", false, "leave out the features that fail Azure or kill a process, except those of -with")
 )
 
-// stage orders the generators. Within a stage they run by name.
+// stage orders the features' generate functions. Within a stage they run in the order of the features' names.
 type stage int
 
 const (
@@ -28,12 +28,13 @@ const (
 	stageForms                   // task types, and a few tasks of each
 	stageTasks                   // further tasks
 	stagePrograms                // instructions of workflows; positions are final afterwards
-	stageScripts                 // what the vendor does with each request
+	stageScripts                 // what the downstream does with each request
 	stageSteps                   // requests of clients and operators, and faults
 	stageFaults                  // faults that depend on the other steps
 )
 
-// trouble is what a feature may do to any task of its history. A strict check applies in its absence.
+// trouble is a set of ways in which a feature may disturb any task. Some checks apply only to plans without
+// trouble.
 type trouble uint
 
 const (
@@ -41,37 +42,38 @@ const (
 	tasksFail                      // a task may fail although its taskSpec.MayFail is false
 )
 
-// feature is one thing that a seed may switch on: a part of the product, a fault, or a group of
-// checks. Only name is required. A hook runs only in histories that have the feature.
+// feature is one thing that a seed may switch on: a part of the product, a fault, or a group of checks. Only name
+// is required. A hook runs only in simulations that have the feature.
 type feature struct {
 	name     string
-	chance   float64 // at the usual density; 0 for a group of checks, which is on wherever its requirements are
-	steady   bool    // its chance does not depend on the seed's density
+	chance   float64 // how likely a seed is to enable it, before scaling; 0: always, if requires is met
+	steady   bool    // chance is not scaled by one of the densities
 	requires []string
-	excludes []string // only what the product makes impossible
+	excludes []string // features that the product cannot combine with this one
 	causes   trouble
-	taskless bool // it has work of its own and no task, so it is in no pair
-	ambient  bool // it acts on every task; other features report with simulation.actedOn
+	taskless bool // it acts on no task, so the statistics of feature pairs omit it
+	ambient  bool // it affects every task; other features name their tasks with simulation.actedOn
 
 	stage    stage
 	generate func(*choice)
 	actions  map[string]func(*simulation, step) // by step kind; an action must not block. Other kinds go to player.inject
-	form     *taskForm                          // if it declares task types
+	form     *taskForm                          // set if the feature declares task types
 
 	entities     func(*plan, *brokeremulator.Config)
-	start        func(*simulation)               // before the first process
-	worker       func(*simulation, *workerSetup) // called with player.mu held, as the next two are
+	start        func(*simulation)               // called before the first process starts
+	worker       func(*simulation, *workerSetup) // player.mu is held for this hook and the next two
 	orchestrator func(*simulation, *orchestratorsvc.Config)
-	processes    map[string]func(*simulation, *running) // by role, for plan.Others; it sets running.stop
+	processes    map[string]func(*simulation, *running) // by role: starts one of plan.Others, and sets running.stop
 	recover      func(*simulation)                      // after the faults, while no process runs
 	resume       func(*simulation)                      // after the faults, once the orchestrators run again
-	round        func(*simulation) (pending bool)       // each minute, on the operator's goroutine; the history lasts while work is pending
-	atRest       func(*simulation)                      // when all work has ended and the processes still run
-	epilogue     func(*simulation)                      // after every atRest
+	// round is called each minute on the operator's goroutine. The simulation continues while work is pending.
+	round    func(*simulation) (pending bool)
+	atRest   func(*simulation) // when all work has ended and the processes still run
+	epilogue func(*simulation) // after every atRest
 
-	attend  func(*advisedOperator, taskReport) (handled bool) // a task, before the operator acts on it
-	observe func(*simulation, taskReport)                     // each report that the operator reads
-	check   func(*simulation)                                 // after the world has closed, with every event
+	attend  func(*advisedOperator, taskReport) (handled bool) // may handle a task in place of the operator
+	observe func(*simulation, taskReport)                     // called for each report that the operator reads
+	check   func(*simulation)                                 // called at the end, when the event log is complete
 
 	checks []string // the names that it passes to simulation.expect
 	counts []string // the names that it passes to player.count
@@ -104,7 +106,8 @@ func stream(seed uint64, purpose string) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, hash.Sum64()))
 }
 
-// densities scale the chances. Sparse seeds permit the strict checks, and dense ones bring rare features together.
+// densities are the factors, one chosen per seed, that scale the features' chances. With few features the
+// strictest checks apply, and with many, rare features occur together.
 var densities = []float64{0.3, 0.6, 1, 1, 1.5}
 
 // featuresOf returns the names of a seed's features. At least one declares task types.
@@ -168,7 +171,8 @@ func (p *plan) active() []*feature {
 // causes reports whether the plan has any of the given kinds of trouble.
 func (p *plan) causes(t trouble) bool { return p.Trouble&t != 0 }
 
-// planned returns a feature's own part of a plan, or a zero T. Only a generator may change it.
+// planned returns the data of type T that a feature has stored in a plan, or a zero T. Only a feature's generate
+// function may change it.
 func planned[T any](p *plan) *T {
 	if part, ok := p.Parts[reflect.TypeFor[T]().Name()].(*T); ok {
 		return part
@@ -176,7 +180,7 @@ func planned[T any](p *plan) *T {
 	return new(T)
 }
 
-// planning is planned for a generator: it adds the part to the plan.
+// planning is like planned, but also stores the part in the plan, so that a generate function can fill it in.
 func planning[T any](c *choice) *T {
 	part := planned[T](c.plan)
 	c.plan.Parts[reflect.TypeFor[T]().Name()] = part

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The features that script the vendor's responses. Each spares some tasks.
+// The features that make the downstream fail. Each leaves some tasks undisturbed.
 const (
 	unreliableVendor = "unreliable-vendor"
 	vendorGateway    = "gateway"
@@ -28,7 +28,8 @@ func init() {
 		name: vendorGateway, chance: 0.35, stage: stageScripts, counts: behaviourNames(gatewayErrors),
 		generate: func(c *choice) { c.misbehave(gatewayErrors, 0, 0, 1, 2) },
 	})
-	register(feature{ // a step fails for several runs, so that the messages of one run arrive in another
+	// This feature fails a step for several runs, so that the messages of one run arrive during a later run.
+	register(feature{
 		name: "stubborn-vendor", chance: 0.25, stage: stageScripts,
 		generate: func(c *choice) {
 			c.eachTask((*choice).failForRuns)
@@ -40,7 +41,8 @@ func init() {
 			})
 		},
 	})
-	register(feature{ // the run that follows a resolve fails too
+	// In this feature, a task fails again after the operator has resolved its first failure.
+	register(feature{
 		name: "second-failure", chance: 0.3, stage: stageTasks,
 		generate: func(c *choice) {
 			c.plan.Types["twice"] = c.listIn(oneOf(c, goLists, yamlLists, conditionalLists), listTypes["invite"])
@@ -72,7 +74,8 @@ func behaviourNames(all []behaviour) (names []string) {
 	return names
 }
 
-// misbehave inserts one of the given numbers of mishaps into each script of three tasks in four.
+// misbehave adds random downstream failures to three tasks in four. For each effect of such a task, it picks the
+// number of failures from numbers.
 func (c *choice) misbehave(behaviours []behaviour, numbers ...int) {
 	c.eachTask(func(c *choice, t *taskSpec) {
 		if t.Fixed || t.Compared || t.Slow || c.oneIn(4) {
@@ -95,7 +98,8 @@ func (c *choice) misbehave(behaviours []behaviour, numbers ...int) {
 	})
 }
 
-// mishap takes less time than an operator waits before an assertion.
+// mishap chooses a downstream failure. The failure is over before the operator may assert that nothing was
+// applied.
 func (c *choice) mishap(s vendorStep, behaviours []behaviour) mishap {
 	m := mishap{oneOf(c, behaviours...), c.time(2*second, oneOf(c, 20*second, 20*second, 2*time.Minute))}
 	if s.polled && c.oneIn(3) {
@@ -104,8 +108,8 @@ func (c *choice) mishap(s vendorStep, behaviours []behaviour) mishap {
 	return m
 }
 
-// failForRuns fails the last idempotent step of a task for about three runs. Another kind of step
-// would take an assertion for each mishap, and so most of a history's time.
+// failForRuns fails the last idempotent step of a task for about three runs. With a non-idempotent step, the
+// operator would have to wait and investigate after every failure, which would take most of the simulated time.
 func (c *choice) failForRuns(t *taskSpec) {
 	effects := slices.DeleteFunc(c.plan.formOf(t.ID).effects(c.plan, t), func(e plannedEffect) bool { return !e.step.idempotent || e.step.retried })
 	if t.Fixed || t.Compared || t.Slow || len(effects) == 0 || c.oneIn(2) {

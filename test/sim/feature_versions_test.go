@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// renamed ends the name that the next version of a handler gives to its first step. A handler with
-// one call has that step instead. Both changes alter the idempotency key.
+// renamed is the suffix that the next version of a handler adds to the name of its first step. A handler without
+// steps becomes one with a single step of that name. Both changes alter the idempotency key.
 const renamed = "-v2"
 
-// rollout is which workers run the next version.
+// rollout records which workers run the next version of the handlers.
 type rollout struct {
-	rounds atomic.Int32 // 0: the first worker; odd: all; even: none
+	rounds atomic.Int32 // at 0 only the first worker runs it; after that, all if odd and none if even
 	last   time.Time
 }
 
@@ -68,7 +68,8 @@ func (t *taskType) inVersion(file string) string {
 	return strings.NewReplacer("name: "+first.name, "name: "+first.name+renamed, ".steps."+first.name, fmt.Sprintf(".steps[%q]", first.name+renamed)).Replace(file)
 }
 
-// renamedInWorkflow returns the next version's name for a workflow's step. A colon would make its key a hash.
+// renamedInWorkflow returns the next version's name for a workflow's step. It replaces the colon, because a name
+// with a colon appears in the idempotency key only as a hash.
 func renamedInWorkflow(name string) string { return strings.Replace(name, ":", ".", 1) + renamed }
 
 // originalName returns the name that the first version has for a step.
@@ -94,7 +95,8 @@ func (s *simulation) rollOut() (pending bool) {
 	waiting := slices.ContainsFunc(s.tasks(), func(t *taskSpec) bool {
 		return s.plan.typeOf(t.ID).Versioned && !s.ended(s.report(t.ID)) && !s.dormant(s.report(t.ID)) && !s.cancelledWith(t.ID)
 	})
-	if waiting && s.recovered.Load() && time.Since(r.last) > 8*time.Minute { // longer than any retry delay
+	// Eight minutes are longer than any retry delay.
+	if waiting && s.recovered.Load() && time.Since(r.last) > 8*time.Minute {
 		r.rounds.Add(1)
 		s.stopAll()
 		s.restart(s.plan.processes())

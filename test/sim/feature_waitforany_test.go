@@ -8,7 +8,7 @@ import (
 	"oneeffect"
 )
 
-// This feature gives some waits further names. It runs after "signals", which adds the waits.
+// This feature turns some waits for a signal into a WaitForAny. It runs after "signals", which adds the waits.
 func init() {
 	register(feature{
 		name: "wait-for-any", chance: 0.55, requires: []string{signalling}, stage: stagePrograms,
@@ -25,7 +25,8 @@ func init() {
 	})
 }
 
-// signalNames returns a wait's own name and up to two that other waits share, and may send a signal for each of those.
+// signalNames returns the signal names for a WaitForAny: own, and up to two names that other waits also use. It
+// may plan a signal for each added name.
 func (c *choice) signalNames(t *taskSpec, own string) []string {
 	names := []string{own}
 	for range 2 {
@@ -45,8 +46,8 @@ func (i instruction) awaits(name string) bool {
 	return i.Signal == name || slices.Contains(i.AnyOf, name)
 }
 
-// await returns the value of the signal that ends a wait. If WaitForAny reports another name than the
-// signal has, or sets another name's variable, it returns a value that was never sent.
+// await waits for a signal and returns its value. If WaitForAny reports the wrong name or sets the wrong variable,
+// await returns a value that was never sent, so that a check fails.
 func (in interpreter) await(wf *goWorkflow, i instruction, n int) (string, error) {
 	if i.AnyOf == nil {
 		return oneeffect.WaitForSignal[string](wf, i.Signal, i.Wait)
@@ -61,7 +62,7 @@ func (in interpreter) await(wf *goWorkflow, i instruction, n int) (string, error
 		return "", err
 	}
 	value := strings.Join(values, "")
-	original, _, _ := strings.Cut(value, "r") // see signalSender.repaired
+	original, _, _ := strings.Cut(value, "r") // remove the suffix that signalSender.repaired adds
 	sent := slices.Contains(planned[signalsPlan](in.plan).Signals, signalPlan{Task: wf.Payload.For, Name: name, Value: original})
 	if k := slices.Index(i.AnyOf, name); !sent || k < 0 || values[k] != value {
 		return name + "=" + strings.Join(values, ","), nil
@@ -71,7 +72,7 @@ func (in interpreter) await(wf *goWorkflow, i instruction, n int) (string, error
 
 func anyWaitName(n int) string { return fmt.Sprint("any:", n) }
 
-// waitReads reports whether the wait with a name in the journal reads signals of another name.
+// waitReads reports whether a wait, given by its name in the journal, accepts signals with the name signal.
 func waitReads(program []instruction, wait, signal string) bool {
 	for n, i := range program {
 		if wait == anyWaitName(n) {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// conditionalLists are YAML lists with when or compensate.
+// conditionalLists is the feature for YAML handlers whose steps use the keys "when" or "compensate".
 const conditionalLists = "yaml-compensations"
 
 const undoPrefix = "undo-"
@@ -50,7 +50,7 @@ func (c *choice) conditional(steps []vendorStep) *taskType {
 	return t
 }
 
-// listIn returns a type with the steps in a form of list, for the tasks of one feature.
+// listIn returns a task type that only the current feature uses. form is goLists, yamlLists or conditionalLists.
 func (c *choice) listIn(form string, steps []vendorStep) *taskType {
 	t := &taskType{Form: form, Steps: steps}
 	if form == conditionalLists {
@@ -60,7 +60,8 @@ func (c *choice) listIn(form string, steps []vendorStep) *taskType {
 	return t
 }
 
-// conditionalEffects has the position of its step as the item of a compensation.
+// conditionalEffects returns the possible effects of a task's steps and compensations. A compensation's item
+// number is the position of the step that it undoes.
 func conditionalEffects(p *plan, t *taskSpec) []plannedEffect {
 	all := listEffects(p, t)
 	for n, undo := range p.typeOf(t.ID).Undo {
@@ -71,7 +72,8 @@ func conditionalEffects(p *plan, t *taskSpec) []plannedEffect {
 	return all
 }
 
-// yamlConditional is yamlList with a true condition on each step, its compensation, and a step whose condition is false.
+// yamlConditional is like yamlList, but adds the compensations and gives each step a "when" that is true. It may
+// also insert a step whose "when" is false.
 func yamlConditional(name string, t *taskType) string {
 	var file strings.Builder
 	fmt.Fprintf(&file, "- type: %s\n%s  retry: { attempts: %d, backoff: 2s..1m }\n  steps:\n", name, t.yamlLimits(), callAttempts)

@@ -14,26 +14,27 @@ import (
 	"oneeffect"
 )
 
-// vendorStep is one step of a task type, and the vendor's endpoint of the same name.
+// vendorStep is one step of a task type, and the downstream's endpoint of the same name.
 type vendorStep struct {
 	name            string
 	idempotent      bool
-	polled          bool          // the vendor responds with 202 and an operation to poll
+	polled          bool          // the downstream responds with 202 and an operation to poll
 	retried         bool          // the handler repeats a failed request, as an SDK does
 	items           int           // the handler makes one request, with one effect, per item
 	unchecked       bool          // the handler of a non-idempotent step declares no health check
 	lookup          bool          // the handler looks the effect up
-	window, timeout time.Duration // 0: keyWindow and callTimeout
-	condition       string        // of a YAML handler's response; it is right for the vendor's own responses
+	window, timeout time.Duration // if zero, the constants keyWindow and callTimeout apply
+	condition       string        // the "success" or "rejected" condition for a YAML handler's response
 }
 
-// Ordinary conditions, which a gateway's responses also satisfy.
+// Response conditions such as a user would write. An error from a gateway can satisfy them by accident.
 const (
 	succeedsWithoutError = `success: '.body.error == null'`
 	rejectedWithError    = `rejected: '.body.error != null'`
 )
 
-// reportsError reports whether the vendor's own response has an error field, so that the step's condition is right.
+// reportsError reports whether the downstream's response with this status has the field "error". The field is set
+// so that the step's YAML condition classifies the response correctly.
 func (s vendorStep) reportsError(status int) bool {
 	if s.condition == rejectedWithError {
 		return status == http.StatusPaymentRequired || status == http.StatusForbidden
@@ -54,7 +55,7 @@ var (
 
 var vendorSteps = []vendorStep{chargeStep, shipStep, mailStep, exportStep, renderStep, refundStep, textStep, basketStep}
 
-// listTypes are the steps of each list.
+// listTypes has the steps of each task type that is a fixed list of steps.
 var listTypes = map[string][]vendorStep{
 	"payment": {chargeStep},
 	"letter":  {mailStep},
@@ -87,7 +88,7 @@ func (s vendorStep) checked() bool { return !s.idempotent && !s.unchecked }
 
 func (s vendorStep) url() string { return "http://" + s.name + ".example/" }
 
-// The forms that are a fixed list of steps.
+// The features whose task types are a fixed list of steps, declared in Go or in YAML.
 const (
 	goLists   = "go-lists"
 	yamlLists = "yaml-lists"
@@ -180,7 +181,7 @@ type vendorRequest struct {
 	After string `json:"after,omitzero"`
 	Item  int    `json:"item,omitzero"`
 	Rev   int    `json:"rev,omitzero"`  // how often the payload was repaired
-	Name  string `json:"name,omitzero"` // of a workflow's step
+	Name  string `json:"name,omitzero"` // the step's name, in a workflow or a compensation
 }
 
 type vendorResult struct {
@@ -191,7 +192,7 @@ type vendorResult struct {
 
 type goTask = oneeffect.Task[vendorRequest]
 
-// options are those of a Go handler.
+// options returns the options with which a Go handler of the type is registered.
 func (t *taskType) options() []oneeffect.Option {
 	options := []oneeffect.Option{oneeffect.WithTimeout(callTimeout), oneeffect.WithAttempts(callAttempts), oneeffect.WithBackoff(2*time.Second, time.Minute)}
 	if t.Deadline > 0 {
@@ -203,7 +204,7 @@ func (t *taskType) options() []oneeffect.Option {
 	return options
 }
 
-// registerGoList is yamlList for the Go API.
+// registerGoList declares a task type through the Go API, as yamlList does in YAML.
 func registerGoList(w *oneeffect.Worker, name string, list *taskType) {
 	if len(list.Steps) == 1 && !list.Renamed {
 		idempotency, options := list.Steps[0].declaration(w, 0)
@@ -230,7 +231,8 @@ func registerGoList(w *oneeffect.Worker, name string, list *taskType) {
 	}
 }
 
-// declaration returns how a Go handler declares the step whose effect has the given item.
+// declaration returns the idempotency and options of the step in a Go handler. item identifies the effect for a
+// lookup.
 func (s vendorStep) declaration(w *oneeffect.Worker, item int) (_ oneeffect.Idempotency, options []oneeffect.Option) {
 	if s.timeout > 0 {
 		options = append(options, oneeffect.WithTimeout(s.timeout))
@@ -257,7 +259,7 @@ func (s vendorStep) declaration(w *oneeffect.Worker, item int) (_ oneeffect.Idem
 	}))
 }
 
-// call returns the first error of its items, as a user's loop would.
+// call makes one request for each of the step's items, and stops at the first error, as a user's loop would.
 func (s vendorStep) call(ctx context.Context, t goTask) (result vendorResult, err error) {
 	if s.retried {
 		return s.callLikeAnSDK(ctx, t)

@@ -10,7 +10,7 @@ import (
 	"oneeffect"
 )
 
-// workflows are generated programs, which one function interprets.
+// workflows is the feature that generates random lists of instructions, which one workflow function interprets.
 const workflows = "workflows"
 
 const workflowType = "workflow"
@@ -58,7 +58,7 @@ func init() {
 	})
 }
 
-// program gives a task its steps and reads. Other features insert further instructions.
+// program generates a workflow's calls and read-only steps. Other features insert further instructions.
 func (c *choice) program(t *taskSpec) {
 	for n := range 1 + c.IntN(4) {
 		i := c.call()
@@ -71,7 +71,8 @@ func (c *choice) program(t *taskSpec) {
 	if c.oneIn(3) {
 		t.Program, t.MayFail = append(t.Program, instruction{Op: opFail, Branch: c.oneIn(2)}), true
 	}
-	t.Program = append(t.Program, instruction{Step: shipStep}) // reports the trail
+	// The request of this last call tells the checks the outcomes of all earlier instructions.
+	t.Program = append(t.Program, instruction{Step: shipStep})
 }
 
 func (c *choice) call() instruction {
@@ -81,7 +82,7 @@ func (c *choice) call() instruction {
 	}
 }
 
-// eachProgram is eachTask for the workflows that a feature may extend.
+// eachProgram calls f for every workflow task to which a feature may add instructions.
 func (c *choice) eachProgram(f func(*choice, *taskSpec)) {
 	c.eachTask(func(c *choice, t *taskSpec) {
 		if t.Program != nil && !t.Fixed {
@@ -106,7 +107,8 @@ func (c *choice) insert(t *taskSpec, i instruction) int {
 	return n
 }
 
-// insertAt adds an instruction at a position. The scripts of later instructions move with them.
+// insertAt adds an instruction at position n, and renumbers the planned downstream responses of later
+// instructions.
 func (c *choice) insertAt(t *taskSpec, n int, i instruction) {
 	for _, e := range slices.Backward(programEffects(c.plan, t)) {
 		id := effectID(t.ID, e.step.name, e.item)
@@ -130,13 +132,14 @@ func programEffects(_ *plan, t *taskSpec) (all []plannedEffect) {
 	return all
 }
 
-// workflowEnded is for a FAILED report. If the message of a later replay is dead-lettered, the
-// reason is the dead letter's, and only the verdict shows the end.
+// workflowEnded reports whether a FAILED workflow has nothing left to run. If the message of a later replay was
+// dead-lettered, the report has that dead letter's reason, and only the verdict "inert" shows that nothing is
+// left.
 func workflowEnded(r taskReport) bool {
 	return r.effect == "compensated" || r.failedStep == "" && (r.reason == "WorkflowFailed" || r.reason == "DownstreamRejected" || r.verdict == "inert")
 }
 
-// investigateWorkflow looks up the failed step or compensation in the vendor's ledger.
+// investigateWorkflow looks up the failed step or compensation in the downstream's ledger.
 func (o *advisedOperator) investigateWorkflow(r taskReport, f *failureSeen) {
 	name := uniqueName(o.plan.Specs[r.id].Program, len(o.earlierTrail(r.id, r.run)), r.failedStep)
 	step, position, _ := strings.Cut(originalName(name), ":")
@@ -145,7 +148,7 @@ func (o *advisedOperator) investigateWorkflow(r taskReport, f *failureSeen) {
 }
 
 func (o *advisedOperator) investigateCall(r taskReport, f *failureSeen, step string, n int) {
-	f.since = time.Now() // a lagging replica may show this failure again
+	f.since = time.Now() // restart the operator's wait, because a lagging replica may show this failure again
 	program := o.plan.Specs[r.id].Program
 	found := resolution{ref: effectID(r.id, step, n), blank: program != nil && program[n].Blank && program[n].Step.name == step}
 	if o.random.IntN(2) == 0 {

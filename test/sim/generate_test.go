@@ -14,30 +14,30 @@ import (
 
 // taskType is one handler.
 type taskType struct {
-	Form        string        // the feature whose taskForm it has
-	Steps       []vendorStep  // of a list
-	Undo        []vendorStep  // of a conditional list, by step; zero: no compensation
-	SkipsBefore int           // of a conditional list: the position of a further step whose condition is false
-	Deadline    time.Duration // of a Go handler; 0: the default
+	Form        string        // goLists, yamlLists, conditionalLists or workflows
+	Steps       []vendorStep  // nil for a workflow
+	Undo        []vendorStep  // for conditionalLists: each step's compensation, or a zero value for none
+	SkipsBefore int           // for conditionalLists: where to insert a step whose condition is false
+	Deadline    time.Duration // the deadline of a Go handler; 0: the default
 	FleetRate   rate          // zero: no limit
-	Late        bool          // workers lack it until its deployment
-	Versioned   bool          // it has two versions
+	Late        bool          // the handler is deployed only during the simulation
+	Versioned   bool          // workers run two different versions of the handler
 	Renamed     bool          // it is the next version, whose first step has another name
 	Own         bool          // only the feature that declared it creates its tasks
 }
 
-// taskSpec is one task. A fan-out's parent has none.
+// taskSpec describes one planned task. The parent of a fan-out has no taskSpec.
 type taskSpec struct {
 	ID, Type, Parent string
-	At               time.Duration // of its submission
-	RunAt            time.Duration // if it is scheduled
-	Program          []instruction // of a workflow
-	MayFail          bool          // its script, program or middleware may fail it
-	Fixed            bool          // other features leave its program and scripts alone
-	Compared         bool          // its first run must end like that of the same steps in the other forms
-	Slow             bool          // the vendor takes some seconds for each request, and fails none
-	Dormant          bool          // it finishes only in an epilogue
-	Features         []string      // those that have shaped it, and so act on it
+	At               time.Duration // when the task is submitted
+	RunAt            time.Duration // when the task is scheduled to run; 0: at once
+	Program          []instruction // nil unless the task is a workflow
+	MayFail          bool          // the plan has a downstream response, instruction or middleware that may fail it
+	Fixed            bool          // other features must not change its instructions or downstream responses
+	Compared         bool          // its first run must match the other tasks of the feature "four-forms"
+	Slow             bool          // the downstream takes some seconds for each request, and fails none
+	Dormant          bool          // it sleeps for days, and finishes only after all other work
+	Features         []string      // the features that have created or changed the task
 }
 
 // execution returns the id under which a task is submitted, and whether it is the first task of that request.
@@ -45,16 +45,17 @@ func (t *taskSpec) execution() (id string, first bool) {
 	return cmp.Or(t.Parent, t.ID), t.Parent == "" || t.ID == t.Parent+":0"
 }
 
-// taskForm is how a kind of task type is declared, operated and checked.
+// taskForm has the functions that differ between the forms of handler: Go lists, YAML lists with and without
+// compensations, and workflows.
 type taskForm struct {
-	draw        func(*choice, *taskSpec) // optional: completes a new task
+	draw        func(*choice, *taskSpec) // optional: generates the random details of a new task
 	effects     func(*plan, *taskSpec) []plannedEffect
 	declare     func(s *simulation, w *workerSetup, name string, t *taskType)
 	ended       func(taskReport) bool // no step or compensation is left to run
 	investigate func(*advisedOperator, taskReport, *failureSeen)
 }
 
-// plannedEffect is an entry that a task may cause in the vendor's ledger.
+// plannedEffect is an entry that a task may cause in the downstream's ledger.
 type plannedEffect struct {
 	step vendorStep
 	item int
@@ -95,7 +96,7 @@ func (c *choice) eachTask(f func(*choice, *taskSpec)) {
 	}
 }
 
-// commonTypes returns, by form, the types that any feature may create tasks of.
+// commonTypes returns the task types that any feature may use, grouped by the form of their handler.
 func (p *plan) commonTypes() map[string][]string {
 	byForm := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(p.Types)) {
@@ -106,14 +107,14 @@ func (p *plan) commonTypes() map[string][]string {
 	return byForm
 }
 
-// anyType chooses a form, and then one of its common types.
+// anyType chooses a random task type that any feature may use. Each form of handler is equally likely.
 func (c *choice) anyType() string {
 	byForm := c.plan.commonTypes()
 	return oneOf(c, byForm[oneOf(c, slices.Sorted(maps.Keys(byForm))...)]...)
 }
 
-// shareType applies a feature to a common type, whose tasks other features have created. Any of
-// them may then fail, and the feature acts on those that are submitted before a time.
+// shareType changes a random task type that other features also use, and marks all its tasks as allowed to fail.
+// The current feature counts as acting on those tasks that are submitted earlier than before.
 func (c *choice) shareType(before time.Duration, change func(*taskType)) {
 	name := c.anyType()
 	change(c.plan.Types[name])
@@ -142,10 +143,10 @@ func (c *choice) addTask(id, taskType string, at time.Duration) *taskSpec {
 	return t
 }
 
-// shapes records that the generator's feature acts on a task.
+// shapes records that the current feature affects a task, for the statistics of feature pairs.
 func (c *choice) shapes(t *taskSpec) { t.Features = append(t.Features, c.feature) }
 
-// script calls change with the vendor's script for each effect of a task, and stores what it returns.
+// script lets the function change edit the planned downstream responses for each effect of a task.
 func (c *choice) script(t *taskSpec, change func(vendorStep, []mishap) []mishap) {
 	for _, e := range c.plan.formOf(t.ID).effects(c.plan, t) {
 		id := effectID(t.ID, e.step.name, e.item)
@@ -185,7 +186,7 @@ func (p *plan) submission(id string) string {
 	return fmt.Sprintf(`{"executionId":%q,%s"tasks":[%s]}`, id, p.runAtField(id), strings.Join(children, ","))
 }
 
-// describe returns what a reader of a failed history needs to know about each task.
+// describe returns what a reader of a failed simulation needs to know about each task.
 func (p *plan) describe() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "features: %s\nmorning: %v, outages: %+v\n", strings.Join(p.Features, ","), p.Morning, p.Outages)
@@ -205,7 +206,7 @@ func (p *plan) describe() string {
 	return fmt.Sprintf("%sparts: %s\n", text.String(), parts)
 }
 
-// A failed history must be reproducible from its seed.
+// A failed simulation must be reproducible from its seed.
 func TestPlan_IsFixedByItsSeed(t *testing.T) {
 	for n := range uint64(200) {
 		p := planOf(n)
@@ -218,8 +219,9 @@ func TestPlan_IsFixedByItsSeed(t *testing.T) {
 	}
 }
 
-// A .NET message of type go.invite goes to the handler "invite" while it has none of its own. A
-// later release would then change its handler, and no history rolls that release back.
+// A .NET message of type "go.invite" falls back to a handler named "invite" while "go.invite" has no handler.
+// Deploying that handler later would switch the task's handler, and no simulation rolls that deployment back. So
+// no plan may have two such type names.
 func TestPlan_NoTypeIsTheClassNameOfAnother(t *testing.T) {
 	for n := range uint64(2000) {
 		types := planOf(n).Types

@@ -22,16 +22,16 @@ type history struct {
 	*witness
 	events   []control.Event
 	logLines []logLine // for counts and reports; no invariant is checked against a log
-	leaked   bool      // by azservicebus
-	bubble   string    // the end of the first line of each goroutine's stack
+	leaked   bool      // goroutines were left running at the end; see tolerateSDKLeak
+	bubble   string    // identifies this run's synctest bubble in goroutine stack dumps
 	lasted   time.Duration
 	faults   map[string]int
-	gone     map[string]uint64 // by process: the newest event when it was stopped or killed
+	gone     map[string]uint64 // by process: the position of the event log when it was stopped or killed
 	lives    map[string]*life  // by worker process; player.mu guards it
 	problems []string          // errors of the simulation itself, or of a process that exited
 }
 
-// life is when a worker ran, and with which handlers.
+// life records when a worker process ran, and with which handlers.
 type life struct {
 	started, ended time.Time // ended: when it was stopped or killed; zero until then
 	types          map[string]*taskType
@@ -58,7 +58,7 @@ func newHistory(p plan) *history {
 	return &history{plan: p, witness: newWitness(), faults: map[string]int{}, gone: map[string]uint64{}, lives: map[string]*life{}}
 }
 
-// inBubble calls f in virtual time, with a player in a new world.
+// inBubble starts new emulators in a synctest bubble, where time is virtual, and calls f with a player for them.
 func (h *history) inBubble(t *testing.T, f func(*player), change ...func(*brokeremulator.Config)) {
 	defer h.tolerateSDKLeak()
 	defer failIfStalled(h.plan.Seed, h.plan.repeatCommand())()

@@ -13,10 +13,10 @@ import (
 // acquisition is a write that acquired a claim. Its writer may not know that it succeeded.
 type acquisition struct {
 	by       string
-	until    time.Time // a later read belongs to another attempt, such as a retry in place
-	readBack bool      // its owner has read it back
+	until    time.Time // a read after this time belongs to a later attempt, and confirms nothing
+	readBack bool      // the writer has read the claim since, and so knows that it succeeded
 	used     bool
-	excused  bool // a fault may have kept its owner from using it
+	excused  bool // a fault may have kept the writer from working on the task
 }
 
 // used records that the owner has called or written.
@@ -29,7 +29,8 @@ func (i *inspection) used(id, by string) {
 	}
 }
 
-// claimRead records a read of a claim, which confirms an acquisition by the same client.
+// claimRead records a read of a claim. If the reader has just acquired the claim, the read tells it that its write
+// succeeded.
 func (i *inspection) claimRead(e *control.Event) {
 	s := i.claims[e.Key]
 	if s == nil || s.acquisition == nil || s.acquisition.by != e.Client || s.acquisition.readBack {
@@ -43,8 +44,8 @@ func (i *inspection) claimRead(e *control.Event) {
 	g.readBack = true
 }
 
-// disturbed records a fault of a client, which excuses its unused acquisitions. A write fault
-// before the read-back does not: it may be the reason for that read.
+// disturbed records that a fault has hit a client, which then need not use the claims that it has acquired. A
+// write fault before the client has read the claim back is no excuse, because it may be the reason for that read.
 func (i *inspection) disturbed(client, operation string) {
 	for _, s := range i.claims {
 		if g := s.acquisition; g != nil && (client == "" || g.by == client) && (g.readBack || !slices.Contains(claiming, operation)) {
@@ -53,16 +54,16 @@ func (i *inspection) disturbed(client, operation string) {
 	}
 }
 
-// deliveredAgain excuses an unconfirmed acquisition, because the next read may belong to the new
-// delivery.
+// deliveredAgain handles another delivery of a task to the worker that has acquired its claim but not read it
+// back. The worker's next read may belong to the new delivery, so checkUsed must skip that acquisition.
 func (i *inspection) deliveredAgain(e *control.Event, id string) {
 	if s := i.claimOfTask(id); s.acquisition != nil && s.acquisition.by == e.Client && !s.acquisition.readBack {
 		s.acquisition.excused = true
 	}
 }
 
-// writeAbandoned records that a process has stopped waiting for a held write. Its next acquisition
-// may be that write, whose delivery has ended, so a later read by the process confirms nothing.
+// writeAbandoned records that a process has stopped waiting for a claim write that a fault delays. The write may
+// still acquire the claim after its delivery has ended, so a later read by that process confirms nothing.
 func (i *inspection) writeAbandoned(e *control.Event) {
 	if e.Service == "cosmos" && e.Entity == "claims" && slices.Contains(claiming, e.Operation) {
 		s := i.claimOf(e.Key)
@@ -70,8 +71,8 @@ func (i *inspection) writeAbandoned(e *control.Event) {
 	}
 }
 
-// checkUsed checks, when an expired lease is taken over, that an owner that had confirmed its
-// acquisition also used it.
+// checkUsed runs when an expired lease is taken over. If the previous owner had confirmed its acquisition by
+// reading the claim back, it must also have made a call or a write.
 func (i *inspection) checkUsed(id string, old *document) {
 	g := i.claimOf(id).acquisition
 	if g == nil || old.Status != "IN_PROGRESS" || old.Released || !g.readBack || g.by != pod(old.Owner) {
@@ -88,7 +89,7 @@ func (i *inspection) checkUsed(id string, old *document) {
 	}
 }
 
-// playerAction handles an action of the player.
+// playerAction handles an event that the simulation itself has recorded, such as a cancel or a clock jump.
 func (i *inspection) playerAction(e *control.Event) {
 	switch e.Kind {
 	case "peace":
@@ -107,7 +108,7 @@ func (i *inspection) playerAction(e *control.Event) {
 		i.disturbed(e.Key, "")
 	case signals:
 		if g := i.claimOfTask(e.Key).acquisition; g != nil && i.h.plan.has(workerSignals) {
-			g.excused = true // the read of Worker.Signal looks like a read-back
+			g.excused = true // Worker.Signal reads the claim, which looks like the owner confirming its write
 		}
 	case "forged":
 		i.events.forged[e.Key] = true
@@ -116,9 +117,9 @@ func (i *inspection) playerAction(e *control.Event) {
 	}
 }
 
-// An owner that confirms its acquisition and then does nothing violates C9, unless the acquisition
-// may be an abandoned write.
-func TestInspection_LateAbandonedAcquisitionHasNoOwner(t *testing.T) { // C9
+// An owner that confirms its acquisition by a read and then does nothing violates claim/C9. The inspection must
+// not report that if the acquisition may be a late write for which the owner had stopped waiting.
+func TestInspection_LateAbandonedAcquisitionHasNoOwner(t *testing.T) {
 	for _, abandoned := range []bool{false, true} {
 		i := newInspection(&history{witness: &witness{}})
 		event := control.Event{Service: "cosmos", Entity: "claims", Client: "worker-1", Key: "82f3"}
@@ -139,8 +140,9 @@ func TestInspection_LateAbandonedAcquisitionHasNoOwner(t *testing.T) { // C9
 	}
 }
 
-// An owner cannot use a lease that has expired before its next read.
-func TestInspection_ReadAfterTheLeaseConfirmsNothing(t *testing.T) { // C9
+// An owner cannot use a lease that has expired before it reads the claim back, so that is no violation of
+// claim/C9.
+func TestInspection_ReadAfterTheLeaseConfirmsNothing(t *testing.T) {
 	for after, want := range map[time.Duration]int{8 * second: 1, 10 * second: 0} {
 		i := newInspection(&history{witness: &witness{}})
 		next := &document{Status: "IN_PROGRESS", Owner: "worker-1/5e/a0", Fence: 1, Starts: 1, Lease: 9}

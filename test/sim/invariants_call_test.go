@@ -16,12 +16,12 @@ func (c *call) name() string { return cmp.Or(c.Name, c.step.name) }
 // oneRequest reports whether a call of the step makes a single request.
 func (s vendorStep) oneRequest() bool { return !s.retried && s.items == 1 }
 
-// ownerMargin is how long before its end a worker stops trusting a lease.
+// ownerMargin returns how long before a lease expires its holder stops trusting it.
 func ownerMargin(lease time.Duration) time.Duration { return min(lease/6, 10*second) }
 
-// latestCall returns how long after the holder's last write a request may start. A call starts only
-// if it fits into the trusted lease, or while half of that remains. A request that a handler or
-// middleware makes later only has to precede the end of the trusted lease.
+// latestCall returns how long after the holder's last write a request may start. A worker trusts its lease minus
+// ownerMargin. It starts a call only if the call's timeout, or half of the trusted time, still remains. A request
+// that a handler or middleware delays only has to start within the trusted time.
 func (i *inspection) latestCall(c *call, d *document) time.Duration {
 	lease := time.Duration(d.Lease) * second
 	trusted := lease - ownerMargin(lease)
@@ -46,7 +46,8 @@ func (i *inspection) checkCall(c *call) {
 	if c.Name == forgedName {
 		i.violate("C7", "%s calls for %s with another payload", c.client, c.For)
 	}
-	excused := i.jumped(2*leaseTime, true) // a jump of Cosmos DB's clock has shortened the lease: C6
+	// Leases expire by Cosmos DB's clock (claim/C6), so a forward jump of that clock ends a lease early.
+	excused := i.jumped(2*leaseTime, true)
 	switch {
 	case !d.held() || pod(d.Owner) != c.client:
 		if !excused {
@@ -81,12 +82,14 @@ func (i *inspection) checkAtMostOnceCall(c *call, s *claimSeen, excused bool) {
 	if s.calls[id]++; s.calls[id] > 1 {
 		i.violate("W1", "%s makes non-idempotent call %d of %s for %s", c.client, s.calls[id], id, c.For)
 	}
-	if c.refused && c.step.retried { // the client lets a handler's SDK repeat a request that was not applied
+	// The worker's HTTP client lets a handler repeat a request that was rejected before it was applied.
+	if c.refused && c.step.retried {
 		s.calls[id]--
 	}
 }
 
-// checkIdempotentCall checks that a key is the claim's id, the step, the round and the run that chose new keys, and that it is used within its window.
+// checkIdempotentCall checks that a call's idempotency key is used within its key window. The key must consist of
+// the claim's id, the step, the workflow's round, and the run in which a replay last requested new keys.
 func (i *inspection) checkIdempotentCall(c *call, s *claimSeen) {
 	i.exercise("W2")
 	d, key := s.doc, c.key
@@ -101,7 +104,8 @@ func (i *inspection) checkIdempotentCall(c *call, s *claimSeen) {
 		key, hasRound = strings.CutSuffix(key, fmt.Sprint("/round/", d.Rounds.Ended+1))
 	}
 	id, step, _ := strings.Cut(key, "/")
-	if strings.HasSuffix(step, renamed) { // C11 and ONE check a change of the handler
+	// A renamed step has another key. The check for repeated effects covers changed handlers (claim/C11).
+	if strings.HasSuffix(step, renamed) {
 		step = s.keys[c.name()]
 	} else if _, known := s.keys[c.name()]; !known {
 		s.keys[c.name()] = step
@@ -110,7 +114,7 @@ func (i *inspection) checkIdempotentCall(c *call, s *claimSeen) {
 		i.violate("W2", "%s calls %s for %s with the key %q", c.client, c.name(), c.For, c.key)
 	}
 	remains := c.step.callTimeout()
-	if i.h.plan.has(middleware) { // the timeout includes its wait
+	if i.h.plan.has(middleware) { // middleware may have used up the call's timeout before the request
 		remains = 0
 	}
 	if c.step.window > 0 && !i.jumped(time.Hour, false) && c.at.Sub(s.firstAt) > c.step.window-c.step.keyMargin(i.h.plan.typeOf(c.For).Form)-remains+2*second {
@@ -126,7 +130,7 @@ func (i *inspection) checkStepOrder(c *call, d *document) {
 			i.violate("C16", "%s makes step %s of %s, and the claim has %v pending", c.client, c.name(), c.For, d.Plan)
 		}
 	}
-	if c.Name != "" { // of a workflow, or a compensation
+	if c.Name != "" { // a workflow's step or a compensation has no fixed list of earlier steps
 		return
 	}
 	for _, earlier := range i.h.plan.typeOf(c.For).Steps {
@@ -140,7 +144,8 @@ func (i *inspection) checkStepOrder(c *call, d *document) {
 	}
 }
 
-// invariant returns the one that governs the step's calls.
+// invariant returns the ID of the invariant for the step's calls: worker/W2 (only within the key window) or
+// worker/W1 (at most once).
 func (s vendorStep) invariant() string {
 	if s.idempotent {
 		return "W2"
@@ -148,7 +153,7 @@ func (s vendorStep) invariant() string {
 	return "W1"
 }
 
-// checkSchedule checks that no call precedes its task's runAt by the servers' clock.
+// checkSchedule checks that no call precedes its task's runAt by the emulators' clock.
 func (i *inspection) checkSchedule(c *call) {
 	runAt := i.h.plan.Specs[c.For].RunAt
 	if runAt == 0 {
@@ -164,7 +169,8 @@ func (i *inspection) checkSchedule(c *call) {
 	}
 }
 
-// vendorResponded counts polls and lookups. W1 and ONE check that no call follows them.
+// vendorResponded only counts polls and lookups. A repeated call after them would already fail the checks for at
+// most one call (W1) and at most one effect (ONE).
 func (i *inspection) vendorResponded(e *control.Event) {
 	switch {
 	case strings.Contains(e.Path, "/operations/"):
@@ -174,8 +180,8 @@ func (i *inspection) vendorResponded(e *control.Event) {
 	}
 }
 
-// clockJumped checks that a process whose clock jumps past the end of its lease cancels its call
-// within half its margin, unless a jump back has undone that.
+// clockJumped checks that a worker cancels its call when its clock jumps past the end of its lease. It must do so
+// within half of ownerMargin. The check is skipped if the clock also jumps back.
 func (i *inspection) clockJumped(e *control.Event) {
 	undoes := func(other control.Event) bool {
 		return other.Kind == e.Kind && other.Key == e.Key && strings.HasPrefix(other.Reason, "-") && other.At.Sub(e.At).Abs() <= leaseTime+i.h.plan.serverClockError()

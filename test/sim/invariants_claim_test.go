@@ -7,29 +7,29 @@ import (
 	"time"
 )
 
-// claimSeen is the state of one claim so far in the history.
+// claimSeen is the state of one claim so far in the simulation.
 type claimSeen struct {
 	doc         *document
-	at          time.Time // of the newest version
-	leased      time.Time // of the newest version that is no annotation
-	stamp       int64     // of that version, by Cosmos DB's clock
-	changed     uint64    // the event of the newest version
+	at          time.Time // when the newest version was written
+	leased      time.Time // like at, but ignoring writes that do not extend the lease, such as a signal
+	stamp       int64     // the _ts of the write at the time leased
+	changed     uint64    // the position of the newest version in the event log
 	firstAt     time.Time // when firstCallAt last changed
 	alive       time.Time // since when it has been leased, or waiting for its retry
 	completed   bool
-	failed      map[string]bool    // reasons
-	fences      map[int64][]string // of FAILED versions: the reasons; a resolve adds one
+	failed      map[string]bool    // every reason for which the claim has failed
+	fences      map[int64][]string // failure reasons, by fence; a resolve may add a second reason
 	calls       map[string]int     // non-idempotent calls, by run and step
-	keys        map[string]string  // by step and the run that chose them
+	keys        map[string]string  // by step name: the step's part of the idempotency key
 	resting     uint64             // the last event at which a workflow was waiting or had failed
 	digest      string
 	acquisition *acquisition
-	stopped     bool     // a cancel has returned
-	authorised  bool     // the holder has not written since the cancel request
-	lastCall    string   // the step that was called since then
-	mustRun     int      // the run of a safe replay
-	acquiredIn  int      // the newest run
-	calledIn    []int    // runs
+	stopped     bool     // a request to cancel the task has succeeded
+	authorised  bool     // one call is still allowed: the holder has not written since the cancel
+	lastCall    string   // the step that was called after the cancel request
+	mustRun     int      // the run that a safe replay has started, which must make progress
+	acquiredIn  int      // the newest run in which the claim was acquired
+	calledIn    []int    // the runs in which a call was made
 	abandonedBy []string // clients that have abandoned a write since the newest version
 }
 
@@ -42,7 +42,7 @@ func (i *inspection) claimOf(id string) *claimSeen {
 	return s
 }
 
-// claimOfTask is claimOf for the id of a task.
+// claimOfTask returns the state of a task's claim, whose id may differ from the task's.
 func (i *inspection) claimOfTask(task string) *claimSeen {
 	return i.claimOf(cmp.Or(i.claimIDs[task], task))
 }
@@ -56,9 +56,9 @@ func (i *inspection) checkClaim(v version) {
 	s := i.claimOf(v.id)
 	old, next := s.doc, v.doc
 	by := i.wrote[next.ETag].Client
-	// After -type-from, the create of a killed worker can land beside the task's claim, under its former id.
-	// The manual rules that out with "taskctl workers wait", which the simulation omits. Such a leftover
-	// is not the task's claim, so it reports nothing about the task until a process writes to it.
+	// -type-from changes claim ids. A killed worker's delayed create can then add a second claim for a task, under the
+	// former id. In production "taskctl workers wait" prevents that, but the simulation omits it. So ignore such a
+	// leftover claim until a process writes to it.
 	if leftover := old == nil && i.gone(pod(next.Owner)) && i.claimIDs[next.task()] != ""; !leftover && !next.awaitsMessage() {
 		i.claimIDs[next.task()] = v.id
 		i.reportedEffect(old)
@@ -72,7 +72,7 @@ func (i *inspection) checkClaim(v version) {
 		s.resting = i.now.seq
 	}
 	switch {
-	case old == nil && next.Owner == "": // for a signal, or a task that has no handler
+	case old == nil && next.Owner == "": // the claim was created for a signal, or for a task without a handler
 		if next.Fence != 0 || next.held() {
 			i.violate("C3", "claim %s begins without an owner: %s", v.id, next.short())
 		}
@@ -117,7 +117,8 @@ func (i *inspection) checkClaim(v version) {
 	case "FAILED":
 		s.failed[next.Failure.Reason] = true
 		s.fences[next.Fence] = append(s.fences[next.Fence], next.Failure.Reason)
-		if isOrchestrator(pod(next.Owner)) { // the reconciler fails the execution itself, and needs no event
+		// The reconciler fails the execution directly, so no TaskFailed event is expected.
+		if isOrchestrator(pod(next.Owner)) {
 			i.events.failures[fmt.Sprint(v.id, "/failed/", next.Fence)] = true
 		}
 		i.exercise("C10")
@@ -128,8 +129,8 @@ func (i *inspection) checkClaim(v version) {
 	s.doc, s.at, s.changed, s.abandonedBy = next, i.now.at, i.now.seq, nil
 }
 
-// active reports whether a claim is leased or waiting for its retry. It assumes that the servers'
-// clock has not jumped.
+// active reports whether a claim is leased or waiting for its retry. It assumes that the emulators' clock has not
+// jumped.
 func (s *claimSeen) active(now time.Time) bool {
 	switch {
 	case s.doc == nil || s.doc.Status != "IN_PROGRESS":
@@ -149,10 +150,11 @@ const (
 // runsTasks reports whether a process may hold claims.
 func runsTasks(client string) bool { return isWorker(client) || roleOf(client) == approver }
 
-// signalCount grows only with the write of a signal, which a worker's process may make for Worker.Signal.
+// signalCount returns how many signals the claim has ever stored. An increase identifies the write of a signal,
+// even if a worker's process has made it through Worker.Signal.
 func (d *document) signalCount() int { return d.Rounds.Removed + len(d.Signals) }
 
-// rests reports whether a claim is that of a workflow that waits or has failed.
+// rests reports whether the claim belongs to a workflow that is waiting or has failed.
 func (d *document) rests() bool {
 	return d != nil && d.Workflow.Carrier != "" && (d.Released || d.Status == "FAILED")
 }
@@ -160,7 +162,9 @@ func (d *document) rests() bool {
 // annotation checks a write that adds a signal, a discard or a longer retention, and leaves the holder in place.
 func (i *inspection) annotation(id string, old, next *document, by string) {
 	if old.Status == "FAILED" && next.Status == "FAILED" && next.Run == old.Run && next.Fence == old.Fence {
-		return // a resolve stores the result of the failed step, and C13 checks what the claim reports then
+		// This is a resolve, which stores the failed step's result. reportedEffect checks the claim afterwards
+		// (claim/C13).
+		return
 	}
 	if next.short() != old.short() || len(next.Steps) != len(old.Steps) || len(next.Workflow.Entries) != len(old.Workflow.Entries) {
 		i.violate("C4", "%s writes claim %s, which is %s's: %s, was %s", by, id, old.Owner, next.short(), old.short())
@@ -218,7 +222,8 @@ func (i *inspection) ownWrite(id string, old, next *document, by string) {
 	if by != pod(old.Owner) {
 		i.violate("C4", "%s writes claim %s, which is %s's", by, id, old.Owner)
 	}
-	progressed := next.Starts == 0 && (len(next.Workflow.Entries) > 0 || next.Workflow.Wait.Kind != "" || next.Rounds.Ended > 0) // a workflow counts its starts for each step
+	// A workflow resets its count of starts whenever it makes progress.
+	progressed := next.Starts == 0 && (len(next.Workflow.Entries) > 0 || next.Workflow.Wait.Kind != "" || next.Rounds.Ended > 0)
 	if next.Released && next.Starts != old.Starts-1 && !progressed {
 		i.violate("C8", "%s releases claim %s without refunding its start: %s, was %s", by, id, next.short(), old.short())
 	}
@@ -234,7 +239,8 @@ func (i *inspection) overWrite(id string, old, next *document, by string) {
 		i.violate("C3", "claim %s passes from fence %d to %d", id, old.Fence, next.Fence)
 	}
 	if next.Released {
-		i.exercise("C11") // left to a worker with another plan; ONE checks the effects
+		// The claim is left to a worker whose handler has matching steps. Another check would report a repeated effect.
+		i.exercise("C11")
 	}
 	if next.Status == "IN_PROGRESS" && !next.Released {
 		i.acquired(id, old, next, by)
@@ -251,7 +257,8 @@ func (i *inspection) overWrite(id string, old, next *document, by string) {
 			i.violate("W1", "claim %s is acquired again although a non-idempotent call may have been made", id)
 		}
 	case old.Status == "IN_PROGRESS":
-		early := old.NotBefore.Sub(time.Unix(next.Stamp, 0)) // a worker estimates the broker's time with the help of its own clock
+		// Allow a few seconds of error, because a worker estimates the broker's time with its own clock.
+		early := old.NotBefore.Sub(time.Unix(next.Stamp, 0))
 		if next.Status == "IN_PROGRESS" && early >= 4*second+i.h.plan.serverClockError() && old.Workflow.Wait.Kind != "signal" && !old.awaitsMessage() {
 			i.violate("W3", "claim %s is acquired at %d, before its notBefore %d", id, next.Stamp, old.NotBefore.Unix())
 		}

@@ -11,9 +11,9 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// eventsSeen is the state of the messages so far in the history.
+// eventsSeen is the state of the messages so far in the simulation.
 type eventsSeen struct {
-	delivered   map[string]uint64            // client, entity and number → first delivery
+	delivered   map[string]uint64            // client, entity and sequence number → event of the first delivery
 	seen        map[string]time.Time         // entity and key → first delivery to any client
 	lastSent    map[string]map[string]uint64 // execution → client → its newest event or task message
 	failures    map[string]bool              // keys of TaskFailed events, and of the reconciler's failures
@@ -22,12 +22,12 @@ type eventsSeen struct {
 	scheduled   map[string]bool
 	resent      map[string]bool            // keys of the reconciler's re-dispatches
 	forged      map[string]bool            // keys of messages with another payload than their execution's
-	asserted    map[string]bool            // tasks of an existing queue
-	duringPause map[string]bool            // task and worker: it knew of the pause at the first delivery
+	asserted    map[string]bool            // tasks of an existing queue replayed with "nothing was applied"
+	duringPause map[string]bool            // task and worker → whether it knew of a pause at the first delivery
 	run         map[string]int             // by key: the earliest run that the message can have
 	held        map[string]map[string]bool // execution and client → keys of its unsettled deliveries
 	lastRetry   map[string]uint64          // execution and client → its newest task message
-	count       map[string]int             // by handle: the delivery count of its last delivery
+	count       map[string]int             // client, entity and sequence number → latest delivery count
 	unreleased  map[string]bool            // client and key: the broker has rejected the release of this delivery
 }
 
@@ -50,7 +50,8 @@ func isProjector(client string) bool    { return strings.HasPrefix(client, "proj
 // messageOnlyReasons reject a message without failing its execution.
 var messageOnlyReasons = []string{"IdempotencyKeyReused", "TooOld", "InvalidMessage"}
 
-// queueOnlyReasons do so on an existing queue.
+// queueOnlyReasons are further reasons that reject a message without failing its task, but only on an existing
+// queue.
 var queueOnlyReasons = []string{"MessageExpired", "UnknownTaskType", "ClaimMissing", "RepairRejected"}
 
 // message checks one Service Bus event.
@@ -77,7 +78,8 @@ func (i *inspection) message(e *control.Event) {
 	case "dead-lettered":
 		i.deadLettered(e, id)
 	case "duplicate-dropped":
-		// Dropping a retry that was sent twice is harmless. One that has its original's id is lost.
+		// Duplicate detection may drop a retry message that was sent twice. But if it drops a retry because that has the
+		// original message's id, the task is lost.
 		if e.Entity == "tasks" && e.Client == "" && i.events.sent[e.Key] {
 			i.violate("S4", "the retry %s of %s is dropped as a duplicate of its original", e.Key, id)
 		}
@@ -86,7 +88,7 @@ func (i *inspection) message(e *control.Event) {
 	}
 }
 
-// requestFailed notes a failed release, after which the receiver abandons the message (S1).
+// requestFailed records a failed release of a message, after which the receiver abandons it (servicebus/S1).
 func (i *inspection) requestFailed(e *control.Event) {
 	if e.Operation == "release" {
 		i.events.unreleased[e.Client+" "+e.Key] = true
@@ -107,7 +109,8 @@ func (i *inspection) taskDelivered(e *control.Event, id string) {
 	i.events.held[at][e.Key] = true
 }
 
-// earliestRun returns the earliest run that a new message can have. A retry has that of a message that its worker holds.
+// earliestRun returns the earliest run to which a new message can belong. A retry message belongs to the same run
+// as one of the messages that its worker has received and not settled.
 func (i *inspection) earliestRun(e *control.Event, id string) int {
 	if _, number, ok := strings.Cut(e.Key, "/run/"); ok {
 		run, _ := strconv.Atoi(number)
@@ -179,7 +182,7 @@ func (i *inspection) deadLettered(e *control.Event, id string) {
 		if !s.failed[e.Reason] {
 			i.violate("D1", "%s dead-letters %s for %s, but the claim has no such failure", e.Client, e.Key, e.Reason)
 		}
-		if i.h.plan.has(existingQueue) { // it has no events
+		if i.h.plan.has(existingQueue) { // the workers of an existing queue publish no events here
 			return
 		}
 		for fence, reasons := range s.fences {
@@ -226,8 +229,8 @@ func (i *inspection) settled(e *control.Event, id string) {
 	}
 }
 
-// mayRelease reports whether a worker may abandon a message, which would wait in place, so that another gets it.
-// A request of its own must have failed.
+// mayRelease reports whether a worker may abandon a message so that another worker gets it. That is allowed only
+// without a retry queue, and only after one of the worker's own requests has failed.
 func (i *inspection) mayRelease(e *control.Event) bool {
 	if !i.h.plan.has(noRetryQueue) || i.h.plan.has(sessions) || i.events.count[handle(e)] > maxReleases {
 		return false
@@ -235,7 +238,8 @@ func (i *inspection) mayRelease(e *control.Event) bool {
 	failed := slices.ContainsFunc(i.h.events, func(v control.Event) bool {
 		return v.Seq < e.Seq && v.Client == e.Client && (v.Service == "vendor" && v.Kind != string(succeeds) || v.Kind == "rule-reached" && v.Service == "servicebus")
 	})
-	refused := slices.ContainsFunc(i.h.plan.Outages, func(o vendorOutage) bool { // the vendor records no refused connection
+	// The event log has no refused connections, so look for such an outage in the plan.
+	refused := slices.ContainsFunc(i.h.plan.Outages, func(o vendorOutage) bool {
 		return o.Status == 0 && !i.now.at.Before(i.h.events[0].At.Add(o.From))
 	})
 	return failed || refused
@@ -246,19 +250,20 @@ func (i *inspection) mayDrop(e *control.Event, s *claimSeen) bool {
 	d, delivered := s.doc, i.events.delivered[handle(e)]
 	switch {
 	case i.events.resent[e.Key] && (d == nil || d.Status == "IN_PROGRESS" || s.changed > delivered):
-		return true // the reconciler's copy of a task that is leased or waiting (W3)
+		return true // the reconciler has resent a task that is leased or waiting (worker/W3)
 	case d == nil:
 		return false
 	case d.Status == "CANCELLED", d.Status == "COMPLETED" && i.h.plan.has(existingQueue):
 		return true
 	case d.Repairs != nil && i.events.run[e.Key] < d.Repairs[len(d.Repairs)-1].Run:
-		return true // its payload was replaced (C21)
+		return true // a repair has replaced the message's payload (claim/C21)
 	case i.h.plan.has(orchestrated) && i.events.run[e.Key] < d.Run:
-		return true // the claim outranks a message of an earlier run
+		return true // the message belongs to an earlier run than the claim
 	case d.Carrier != nil, i.h.plan.has(existingQueue) && d.signalCount() > 0 && (d.Status == "FAILED" || d.Run > 1):
-		return true // a wake-up has replaced it, or it is a wake-up for a run that has ended (C27)
+		// A signal's wake-up message has replaced this one, or this is a wake-up for a run that has ended (claim/C27).
+		return true
 	case d.rests() && d.Workflow.Carrier != e.Key, s.resting >= delivered:
-		i.exercise("C18") // another message carries the workflow
+		i.exercise("C18") // another message will continue the workflow
 		return true
 	}
 	return false
@@ -280,8 +285,9 @@ func (i *inspection) request(e *control.Event) {
 	}
 }
 
-// Histories rarely have a failed release, because the message must arrive between two receive calls.
-func TestAbandon_IsAllowedOnlyAfterAFailedRelease(t *testing.T) { // W3
+// A running worker must not spend a delivery by abandoning a message (worker/W3), unless a release has failed.
+// Random simulations rarely reach that exception, because the message must arrive between two receive calls.
+func TestAbandon_IsAllowedOnlyAfterAFailedRelease(t *testing.T) {
 	for events, want := range map[string]int{
 		"delivered settled":                             1,
 		"delivered throttled:release settled":           0,

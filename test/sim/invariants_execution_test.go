@@ -9,11 +9,11 @@ import (
 	"oneeffect/internal/message"
 )
 
-// executionSeen is the state of one execution so far in the history.
+// executionSeen is the state of one execution so far in the simulation.
 type executionSeen struct {
 	doc         *document
-	at          time.Time // of the newest version
-	transitions int       // to COMPLETED
+	at          time.Time // when the newest version was written
+	transitions int       // how often the execution has become COMPLETED
 	settledOnce bool
 }
 
@@ -30,7 +30,8 @@ func (i *inspection) transition(v version, c *commit) {
 	parent := len(next.Tasks) > 0
 	outbox := slices.ContainsFunc(c.versions, func(o version) bool { return o.doc != nil && o.doc.Kind == "outbox" })
 	if old == nil {
-		owner := i.runs[next.Orchestration] // a child that is created after its parent's or its type's cancel starts as CANCELLED
+		// A child starts as CANCELLED if its parent or its task type was cancelled before the child was created.
+		owner := i.runs[next.Orchestration]
 		cancelled := owner != nil && (owner.doc.Status == "CANCELLED" || i.h.plan.has(bulkCancels))
 		if next.Run != 1 || next.Status != "RUNNING" && (next.Status != "CANCELLED" || !cancelled) {
 			i.violate("E1", "execution %s begins as %s of run %d", v.id, next.Status, next.Run)
@@ -93,7 +94,8 @@ func (i *inspection) transition(v version, c *commit) {
 	}
 }
 
-// markChanged checks that a mark is cleared only in its run, and only once its task is in the queue or the outbox.
+// markChanged checks a change of an execution's "unsent" mark. The mark may only be cleared, in the run that set
+// it, and once the task is in the queue or the outbox.
 func (i *inspection) markChanged(id string, old, next *document, outbox bool) {
 	i.exercise("O9")
 	if next.UnsentRun != 0 || old.Status != "RUNNING" || old.Run != old.UnsentRun {
@@ -126,7 +128,8 @@ func (i *inspection) outboxDeleted(v version) {
 	x := i.runs[task]
 	another := false
 	for _, other := range i.outbox {
-		another = another || other.MessageID == e.MessageID // a child's own entry, in its own partition
+		// A fan-out's child may have a second entry for the same message, in its own partition.
+		another = another || other.MessageID == e.MessageID
 	}
 	if x != nil && x.doc.Status == "RUNNING" && x.doc.Run == e.Run && !another {
 		i.violate("E6", "the outbox entry of %s is deleted, but its message was never in the queue", e.MessageID)
@@ -140,7 +143,7 @@ func (i *inspection) redispatched(v version) {
 	if s == nil || len(i.jumps) > 0 || i.h.plan.claimsLag() {
 		return
 	}
-	// A slow Cosmos DB response may be half a minute old.
+	// The reconciler may act on a slow Cosmos DB response that is half a minute old, so allow for that.
 	if s.active(i.now.at.Add(30*second)) && i.now.at.Sub(s.alive) > time.Minute {
 		i.violate("E5", "the task of %s is sent again, and its claim is %s", v.doc.ExecutionID, s.doc.short())
 	}

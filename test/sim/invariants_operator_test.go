@@ -11,7 +11,7 @@ import (
 
 // These checks compare what an operator is told with the downstream's ledger.
 
-// cancelRequested is the write that marks a leased claim.
+// cancelRequested checks the write that sets cancelRequested in a leased claim.
 func (i *inspection) cancelRequested(id string, old, next *document, by string) {
 	i.exercise("C12")
 	i.claimOf(id).authorised, i.claimOf(id).lastCall = true, ""
@@ -56,7 +56,8 @@ func (i *inspection) effectsSoFar(task string) (steps []string) {
 	return steps
 }
 
-// reportedEffect checks the effect that a claim reports against its task's ledger.
+// reportedEffect compares the effect that a claim reports, "none" or "partial", with what the downstream has
+// applied.
 func (i *inspection) reportedEffect(d *document) {
 	if d == nil || d.effect != "none" && d.effect != "partial" {
 		return
@@ -68,22 +69,23 @@ func (i *inspection) reportedEffect(d *document) {
 	}
 }
 
-// hasResult reports whether a claim has the result of a step, under either of its names.
+// hasResult reports whether a claim has the result of a step, under its original name or with the suffix renamed.
 func (d *document) hasResult(step string) bool {
 	return d.Steps[step] != nil || d.Steps[step+renamed] != nil || claimVersion{document: d}.finished(step)
 }
 
-// assertionSent notes a replay on an existing queue that asserts that nothing was applied.
+// assertionSent is the event for a replay on an existing queue in which the operator asserts that nothing was
+// applied.
 const assertionSent = "an assertion is sent"
 
-// replayed notes a safe replay that no fault can keep from running.
+// replayed records that a run must make progress, if a safe replay has started it after the faults have ended.
 func (i *inspection) replayed(s *claimSeen, run int) {
 	if d := s.doc; !i.faultsEnded.IsZero() && d != nil && d.Status == "FAILED" && d.Run == run-1 && d.replay(i.serverTime()) == claim.ReplaySafe {
 		s.mustRun = run
 	}
 }
 
-// serverTime returns the present by the servers' clock.
+// serverTime returns the current time by the emulators' clock, including its jumps.
 func (i *inspection) serverTime() time.Time {
 	now := i.now.at
 	for _, j := range i.jumps {
@@ -92,18 +94,18 @@ func (i *inspection) serverTime() time.Time {
 	return now
 }
 
-// replayRan checks, at the end, that such a replay acquired the claim and called, completed the task, or
-// failed because the handler had changed.
+// replayRan checks, at the end, the safe replay that replayed has recorded. It must have made a call, completed
+// the task, or failed because the handler had changed.
 func (i *inspection) replayRan(task string, s *claimSeen) {
 	if s.mustRun == 0 || s.stopped {
 		return
 	}
 	i.exercise("C14")
-	// A workflow may have no step left. A refused connection and a middleware keep a call from the vendor.
+	// The downstream may see no call if a workflow has no step left, a connection is refused or middleware intervenes.
 	p := &i.h.plan
 	callless := p.Specs[task].Program != nil || p.typeOf(task).Undo != nil || p.Outages != nil || p.has(middleware)
 	ran := slices.Contains(s.calledIn, s.mustRun) || callless && s.acquiredIn >= s.mustRun
-	if !ran && !s.completed && !s.failed["HandlerChanged"] { // C11 forbids the call
+	if !ran && !s.completed && !s.failed["HandlerChanged"] { // a changed handler must not call (claim/C11)
 		i.violate("C14", "the safe replay of %s made no call: %s", task, s.doc.short())
 	}
 }
@@ -121,7 +123,7 @@ func (i *inspection) pauseChanged(e *control.Event) {
 	i.pauses[e.Key].over = i.pauses[e.Key].over || e.Kind != "pause"
 }
 
-// pauseKnown is how many reads count as having read a pause.
+// pauseKnown is the number of consecutive successful polls after which a worker must know that a type is paused.
 const pauseKnown = 3
 
 func (i *inspection) pauseRead(client string) {
@@ -144,7 +146,7 @@ func (i *inspection) knowsPause(worker, taskType string) bool {
 	return p != nil && !p.over && p.reads[worker] >= pauseKnown && !i.h.plan.claimsLag()
 }
 
-// startedDuringPause checks the first acquisition of a claim.
+// startedDuringPause checks that a worker does not start a new task of a type that it knows to be paused.
 func (i *inspection) startedDuringPause(d *document, by string) {
 	if i.events.duringPause[d.task()+" "+by] && i.knowsPause(by, d.TaskType) && d.held() {
 		i.violate("PAUSE", "%s starts %s while its type is paused", by, d.ID)

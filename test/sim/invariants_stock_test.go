@@ -2,7 +2,7 @@ package sim
 
 import "oneeffect/emulator/control"
 
-// stockSeen is the state of one SKU so far in the history.
+// stockSeen is the state of one SKU so far in the simulation.
 type stockSeen struct {
 	item     *document
 	receipts map[string]*document // by key

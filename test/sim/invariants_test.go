@@ -10,7 +10,7 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// violation is an invariant that a history breaks, and where.
+// violation is an invariant that a simulation breaks, and where.
 type violation struct {
 	Invariant string
 	Seq       uint64 // the event at which it shows
@@ -20,31 +20,31 @@ type violation struct {
 // moment is one event, commit or call.
 type moment struct {
 	seq    uint64
-	at     time.Time // by a correct clock
+	at     time.Time // the true time, without the injected clock jumps
 	event  *control.Event
 	commit *commit
 	call   *call
 }
 
-// jump is a change of the servers' clock.
+// jump is a change of the emulators' clock.
 type jump struct {
 	at time.Time
 	by time.Duration
 }
 
-// inspection checks a history against the invariants in one pass. It knows the fields of documents
-// and events, and none of the code that writes them.
+// inspection checks a simulation against the invariants in one pass. It knows the fields of documents and events,
+// and none of the code that writes them.
 type inspection struct {
 	h          *history
 	exercised  map[string]int // how often each invariant was exercised
 	violations []violation
-	pairs      []string // of features that acted on the same task
+	pairs      []string // the pairs of features that acted on the same task
 
 	now         moment
 	jumps       []jump
 	faultsEnded time.Time                // the end of the fault phase
 	wrote       map[string]control.Event // requests, by the ETag that they produced
-	ledger      map[string][]ledgerEntry // the vendor's, by task
+	ledger      map[string][]ledgerEntry // the effects that the downstream has applied, by task
 	claims      map[string]*claimSeen
 	claimIDs    map[string]string     // by task: the claim that was written last
 	pauses      map[string]*pauseSeen // by type
@@ -172,7 +172,8 @@ func (i *inspection) gone(process string) bool {
 	return stopped && seq <= i.now.seq
 }
 
-// jumped reports whether the servers' clock has jumped in a direction within ago.
+// jumped reports whether the emulators' clock has jumped forward (or back, if ahead is false) in the last duration
+// ago.
 func (i *inspection) jumped(ago time.Duration, ahead bool) bool {
 	return slices.ContainsFunc(i.jumps, func(j jump) bool {
 		return (j.by > 0) == ahead && i.now.at.Sub(j.at) <= ago

@@ -9,7 +9,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestWorker_DeadLettersInvalidBodyAtOnce(t *testing.T) { // M1
+// A message that cannot be parsed is never retried (message/M1).
+func TestWorker_DeadLettersInvalidBodyAtOnce(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.worker("worker-1")
 		w.send(message.Tasks, message.Message{ID: "junk", CorrelationID: "junk", Body: []byte(`{"specversion":"1.0"`)}, nil)
@@ -25,7 +26,8 @@ func TestWorker_DeadLettersInvalidBodyAtOnce(t *testing.T) { // M1
 }
 
 // During a rolling deployment, another worker may have a handler for the type.
-func TestWorker_DefersUnknownTaskType(t *testing.T) { // W3
+// So the task waits, without raising its delivery count (worker/W3).
+func TestWorker_DefersUnknownTaskType(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
@@ -40,7 +42,8 @@ func TestWorker_DefersUnknownTaskType(t *testing.T) { // W3
 	})
 }
 
-func TestWorker_RejectsReusedIDWithoutFailingTheExecution(t *testing.T) { // C7 D1
+// A second payload under the same id is rejected (claim/C7), and only its message is dead-lettered (worker/D1).
+func TestWorker_RejectsReusedIDWithoutFailingTheExecution(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
@@ -82,7 +85,8 @@ func TestWorker_DeadLettersTaskPastNotAfter(t *testing.T) {
 }
 
 // The downstream is unavailable for an hour. The task is neither dead-lettered nor redelivered.
-func TestOutage_IdempotentTaskWaits(t *testing.T) { // W3 C8
+// Waiting spends neither deliveries (worker/W3) nor the claim's limited starts (claim/C8).
+func TestOutage_IdempotentTaskWaits(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
@@ -100,8 +104,9 @@ func TestOutage_IdempotentTaskWaits(t *testing.T) { // W3 C8
 	})
 }
 
-// A non-idempotent call is never repeated, so its first failure is final.
-func TestOutage_NonIdempotentTaskFailsAtOnce(t *testing.T) { // D1 W1
+// A non-idempotent call is never repeated (worker/W1), so its first failure is final.
+// The failure is published before the message is dead-lettered (worker/D1).
+func TestOutage_NonIdempotentTaskFailsAtOnce(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")

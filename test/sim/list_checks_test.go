@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// The checks of lists.
+// The checks of task types that are a fixed list of steps.
 const (
-	checkNone  = "NONE"  // with the effect none or partial, the ledger has only the reported steps
-	checkSteps = "STEPS" // the ledger has every step of what is reported COMPLETED
+	checkNone  = "NONE"  // if the reported effect is "none" or "partial", only the reported steps were applied
+	checkSteps = "STEPS" // the downstream has applied every step of a task that is reported as COMPLETED
 )
 
 func init() {
@@ -50,7 +50,7 @@ func (p *plan) stepOf(task string, e ledgerEntry) string {
 	return e.step
 }
 
-// lagHides reports whether a step is in the claim, which a report may have read from a lagging replica.
+// lagHides reports whether replica lag can explain why a report lacks a step whose result the claim has.
 func (s *simulation) lagHides(task, step string) bool {
 	c := s.h.claim(s.claimID(task))
 	return s.plan.claimsLag() && c != nil && c.doc.hasResult(step)

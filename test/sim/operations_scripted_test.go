@@ -25,7 +25,8 @@ func (w *world) operate(path, body, want string) {
 	}
 }
 
-func TestSchedule_OutlastsRetentionAndCanBeCancelled(t *testing.T) { // O7
+// A task with runAt is sent as a scheduled message, and can be cancelled until it runs (orchestrator/O7).
+func TestSchedule_OutlastsRetentionAndCanBeCancelled(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const delay = 100 * 24 * time.Hour // longer than claims and executions are retained
 		stop := w.orchestratorAs("orchestrator", true)
@@ -45,7 +46,8 @@ func TestSchedule_OutlastsRetentionAndCanBeCancelled(t *testing.T) { // O7
 	})
 }
 
-func TestIncident_PauseRepairReplayDiscard(t *testing.T) { // O6
+// An operator works through an incident. A bulk replay runs only the tasks that are safe (deadletter/O6).
+func TestIncident_PauseRepairReplayDiscard(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(t *testing.T, w *world) {
 		pauses := func(c *workersvc.Config) { c.PausePoll = admission.DefaultPoll }

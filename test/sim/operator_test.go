@@ -14,24 +14,24 @@ type taskReport struct {
 	id                       string
 	status, effect           string
 	run                      int
-	steps                    []string // those with a stored result
-	reason, verdict          string   // of a failure
+	steps                    []string // the steps that have a stored result
+	reason, verdict          string   // why the task failed, and whether it is safe to replay
 	failedStep               string   // empty for a handler without steps
 	newKeyAllowed            bool
 	newKeyIfAsserted         bool
-	notBefore                time.Time // of an assertion
+	notBefore                time.Time // from when an operator may assert that nothing was applied
 	deadline, finishedAt     time.Time
 	why                      string // explains the verdict
 	waiting                  string // why it is RUNNING
-	waitingText              string // describes that
+	waitingText              string // the explanation of waiting that an operator reads
 	warnings                 []string
 	repairAllowed, discarded bool
-	lackedHandler            bool // its dead letter is inert until the handler is deployed
+	lackedHandler            bool // a replay is useless until the task's handler is deployed
 	journal                  []client.WorkflowEntry
 	repairs                  int
 
-	at     time.Time     // when it was requested
-	ledger []ledgerEntry // the vendor's, just before
+	at     time.Time     // when the report was requested
+	ledger []ledgerEntry // the downstream's effects just before that request
 }
 
 // applied returns the steps that the product had applied before the report.
@@ -44,27 +44,28 @@ func (r taskReport) applied() (steps []string) {
 	return steps
 }
 
-// replayChoice is how an operator replays.
+// replayChoice has the options of a replay: use a new idempotency key, or assert that nothing was applied.
 type replayChoice struct{ newKey, asserted bool }
 
-// resolution is an operator's finding in the vendor's ledger.
+// resolution is the result with which an operator resolves a failed step, after finding its effect in the
+// downstream.
 type resolution struct {
 	ref      string
 	step     string // optional
 	all      bool   // the remaining steps were done by hand
 	mistyped bool   // its value lacks the id, and the operator forces it
-	blank    bool   // its value sets nothing
+	blank    bool   // its value is an empty JSON object
 }
 
 // listedLetter is a dead letter in a list.
 type listedLetter struct {
 	run             int
-	current         bool // it is that of the task's last run
-	unidentified    bool // Service Bus has moved a duplicate, so only a replay finds its claim
+	current         bool // the dead letter belongs to the task's last run
+	unidentified    bool // a duplicate that Service Bus dead-lettered; only a replay finds its claim
 	reason, verdict string
 }
 
-// value is what the next step reads.
+// value returns the JSON that the resolve stores as the step's result, which the next step reads.
 func (r resolution) value() []byte {
 	if r.mistyped {
 		return fmt.Appendf(nil, `{"idd":%q,"status":7}`, r.ref)
@@ -75,7 +76,7 @@ func (r resolution) value() []byte {
 	return fmt.Appendf(nil, `{"id":%q}`, r.ref)
 }
 
-// console is the product as an operator sees it. A method fails if it gets no success.
+// console is the product as an operator sees it. Each method reports whether its request succeeded.
 type console interface {
 	submit(id string) (ok bool)
 	get(id string) (r taskReport, ok bool)
@@ -85,7 +86,7 @@ type console interface {
 	deadLetters(id string) (letters []listedLetter, ok bool)
 }
 
-// What the operator does. Each is counted.
+// The simulated operator's actions. The statistics count each of them.
 const (
 	replaysSafe    = "operator: replays what is safe"
 	replaysAll     = "operator: replays in bulk"
@@ -97,20 +98,20 @@ const (
 	replaysEnded   = "operator: replays a workflow that has ended in failure"
 )
 
-// advisedOperator follows the runbook. It decides from the product's reports, and reads
-// the vendor's ledger only before it resolves or asserts.
+// advisedOperator follows the runbook. It decides from the product's reports, and reads the downstream's ledger
+// only before it resolves or asserts.
 type advisedOperator struct {
 	*simulation
 	random    *rand.Rand
 	failures  map[string]*failureSeen
 	confirmed map[string]resolution // the latest resolve of each task
 	replayed  map[string]time.Time  // when a replay of each task was last requested
-	doubted   time.Time             // an action failed then, and may still take effect
+	doubted   time.Time             // when an action last failed in a way that may still take effect
 
 	resolved      map[string]bool // by task
-	asserted      map[string]bool // by effectID
+	asserted      map[string]bool // by effectID: the operator has asserted that it was not applied
 	replayedEnded map[string]bool // by task
-	leaves        map[string]bool // the failed tasks that it has left alone in this round
+	leaves        map[string]bool // the failed tasks that the operator has left alone in this round
 	bulkReplays   int
 	refusal       string // why the product refused the latest replay or resolve
 }
@@ -126,11 +127,12 @@ func newOperator(s *simulation) *advisedOperator {
 type failureSeen struct {
 	run     int
 	since   time.Time
-	decided *resolution // not confirmed yet
+	decided *resolution // a resolve that was requested, but has not succeeded yet
 }
 
-// maxBulkReplays lets the traffic end. A workflow that always fails is "safe", and while its type has
-// traffic, an open breaker keeps the type's lost tasks from being overdue for 24 hours.
+// maxBulkReplays limits the bulk replays, so that the simulation can finish. A workflow that always fails stays
+// safe to replay, and would produce traffic for ever. While a type has traffic and an open circuit breaker, its
+// lost tasks are not listed as overdue for 24 hours.
 const maxBulkReplays = 12
 
 // round looks at every task once, and reports whether any is unfinished.
@@ -160,7 +162,7 @@ func (o *advisedOperator) attend(id string) (unfinished bool) {
 	case r.status == "FAILED" && o.ended(r):
 		if !o.replayedEnded[id] {
 			o.replayedEnded[id] = true
-			o.replay(replaysEnded, r, replayChoice{}) // against any advice: it must change nothing
+			o.replay(replaysEnded, r, replayChoice{}) // the product does not advise this, but it must be harmless
 			return true
 		}
 	case r.verdict == "handler changed" && stateOf[releases](o.simulation).of("").broken == nil:
@@ -171,7 +173,8 @@ func (o *advisedOperator) attend(id string) (unfinished bool) {
 	return !o.ended(r) && !o.dormant(r) && (r.status == "RUNNING" || !o.cancelledWith(id))
 }
 
-// resolving reports whether a replay could repeat what the operator did by hand.
+// resolving reports whether a resolve is still unconfirmed. A replay could then repeat what the operator did by
+// hand.
 func (o *advisedOperator) resolving() bool {
 	for _, f := range o.failures {
 		if f.decided != nil {
@@ -194,7 +197,7 @@ func (o *advisedOperator) did(action, id string, ok bool) {
 	o.count(action)
 }
 
-// maxPlainReplays is how many runs the operator tries before it looks into a safe task.
+// maxPlainReplays is how many runs of a task that is safe to replay may fail before the operator investigates.
 const maxPlainReplays = 4
 
 // follow acts on the verdict of a failed task.
@@ -210,7 +213,8 @@ func (o *advisedOperator) follow(r taskReport) {
 		f = &failureSeen{run: r.run, since: time.Now()}
 		o.failures[r.id] = f
 		if earlier, ok := o.confirmed[r.id]; ok {
-			o.did(resolvesAgain, r.id, o.console.resolve(r, earlier)) // as a script does that missed the response
+			// Repeat the earlier resolve, like a script that has missed the response.
+			o.did(resolvesAgain, r.id, o.console.resolve(r, earlier))
 			return
 		}
 	}
@@ -231,7 +235,8 @@ func (o *advisedOperator) replay(action string, r taskReport, how replayChoice) 
 	return o.act(action, r, func() bool { return o.console.replay(r, how) })
 }
 
-// act requests another run. Unless that is against the advice, the product must not refuse it.
+// act sends a replay or repair request. The product must accept it, unless the action goes against the product's
+// advice.
 func (o *advisedOperator) act(action string, r taskReport, request func() bool) bool {
 	o.replayed[r.id], o.refusal = time.Now(), ""
 	ok := request()
@@ -242,7 +247,7 @@ func (o *advisedOperator) act(action string, r taskReport, request func() bool) 
 	return ok
 }
 
-// investigateList looks up the failed step in the vendor's ledger.
+// investigateList looks up the failed step in the downstream's ledger.
 func (o *advisedOperator) investigateList(r taskReport, f *failureSeen) {
 	steps := o.plan.typeOf(r.id).Steps
 	steps = steps[max(slices.IndexFunc(steps, func(s vendorStep) bool { return s.name == r.failedStep }), 0):]
@@ -251,7 +256,7 @@ func (o *advisedOperator) investigateList(r taskReport, f *failureSeen) {
 	if o.random.IntN(4) == 0 {
 		found.step = r.failedStep
 	}
-	// Nothing is done by hand while a replay may be on its way.
+	// The operator applies steps by hand only when no earlier replay can still run.
 	idle := time.Since(o.replayed[r.id]) >= 2*o.pace.replaySettle && time.Since(o.doubted) >= o.pace.replaySettle
 	switch {
 	case idle && o.random.IntN(6) == 0:
@@ -283,7 +288,8 @@ func (o *advisedOperator) resolve(r taskReport, f *failureSeen, found resolution
 	if f.decided = &found; ok {
 		f.decided, o.confirmed[r.id] = nil, found
 	} else if !found.all && found.step == "" {
-		f.decided.step = r.failedStep // as the error advises if the dead letter is an earlier run's
+		// Name the step in the next try. The error advises that if the dead letter belongs to an earlier run.
+		f.decided.step = r.failedStep
 	}
 	o.did(action, r.id, ok)
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// actedOn records that a feature has acted on tasks. It ignores other ids. A step acts on its
-// Target, and a fault rule on the task whose operation it meets, without this call.
+// actedOn records that a feature has affected tasks, and ignores ids that are not tasks. A feature need not call
+// it for the Target of its step, or for a task that its fault rule hits: both are recorded automatically.
 func (s *simulation) actedOn(feature string, tasks ...string) {
 	s.records.Lock()
 	defer s.records.Unlock()
@@ -71,7 +71,8 @@ func (s *simulation) pairs() (pairs []string) {
 	return slices.Compact(pairs)
 }
 
-// possiblePairs returns the pairs of features that can act on the same task. A task has one form.
+// possiblePairs returns the pairs of features that can act on the same task. That excludes two forms of handler,
+// such as goLists and workflows.
 func possiblePairs() (pairs []string) {
 	for _, a := range features {
 		for _, b := range features {
@@ -91,8 +92,8 @@ func canMeet(a, b *feature) bool {
 	return !conflict(both) && len(forms) <= 1 && !keepsOut(a, b) && !keepsOut(b, a)
 }
 
-// keepsOut reports whether a is four-forms, and b creates or redefines tasks. The product allows
-// these pairs, but FORMS needs four tasks that differ in nothing but their form.
+// keepsOut reports whether a is the feature "four-forms", and b creates or redefines tasks. They never share a
+// task, because "four-forms" compares four tasks that must differ only in how their handler is declared.
 func keepsOut(a, b *feature) bool {
 	return a.name == "four-forms" && b.stage == stageTasks && b.name != holdBack
 }

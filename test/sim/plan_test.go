@@ -13,15 +13,15 @@ const (
 	drainTimeout = 3 * time.Hour
 )
 
-// fastPace keeps the constraints between the diagram's durations, but fits more of them into the
-// fault phase.
+// fastPace has shorter durations than diagramPace, so that more locks and leases expire during the fault phase.
+// The durations satisfy the same configuration constraints.
 var fastPace = pace{
 	lock: time.Minute, lease: time.Minute, publish: 15 * time.Second, grace: 40 * time.Second,
 	reconcileAge: 3 * time.Minute, reconcilePeriod: time.Minute, relayAge: 25 * time.Second, relayPeriod: 30 * time.Second,
 	replaySettle: 3 * time.Minute,
 }
 
-// Steps that several features have.
+// The kinds of step that several features use.
 const (
 	submits     = "a request"
 	cancels     = "an operator cancels"
@@ -29,14 +29,14 @@ const (
 	resumesType = "an operator resumes a type"
 )
 
-// step is one action or fault. Shortening a failed history removes only droppable steps.
+// step is one planned action or fault. When a failing plan is minimised, only Droppable steps are removed.
 type step struct {
 	At        time.Duration
 	For       time.Duration `json:",omitempty"`
 	Kind      string
-	Feature   string        `json:",omitempty"` // that added it
+	Feature   string        `json:",omitempty"` // the feature that added the step
 	Droppable bool          `json:",omitempty"`
-	Target    string        `json:",omitempty"` // a process, an execution
+	Target    string        `json:",omitempty"` // the process, execution or task type that the step acts on
 	Body      string        `json:",omitempty"`
 	Rule      *control.Rule `json:",omitempty"`
 	Jump      time.Duration `json:",omitempty"`
@@ -62,16 +62,16 @@ type plan struct {
 	Payloads                           map[string]string // as submitted, by task
 
 	Features    []string
-	Trouble     trouble  // what they cause
-	Others      []string // the slots of further processes, such as "producer-1"
+	Trouble     trouble  // the union of the features' causes
+	Others      []string // the names of further processes, such as "producer-1"
 	Types       map[string]*taskType
 	Specs       map[string]*taskSpec
-	Children    map[string][]string // of fan-outs
-	Scripts     map[string][]mishap // by effectID
+	Children    map[string][]string // the children of each fan-out, by parent
+	Scripts     map[string][]mishap // the downstream's planned responses, by effectID
 	Outages     []vendorOutage
 	Morning     time.Duration  // if set, no process runs from the end of the faults until then
 	ResumeFirst bool           // the resume hooks run before the workers return
-	Parts       map[string]any // see planned
+	Parts       map[string]any // each feature's own data; see the function planned
 }
 
 func (p *plan) processes() (all []string) {

@@ -17,7 +17,8 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// running is a slot for a process, and the process that currently fills it.
+// running is a position in the deployment, such as "worker-1", called a slot, and the process that currently fills
+// it.
 type running struct {
 	slot       string
 	id         string
@@ -28,19 +29,19 @@ type running struct {
 	api        http.Handler
 }
 
-// player plays a plan in a bubble.
+// player performs the steps of a plan in virtual time.
 type player struct {
 	*world
 	h            *history
 	start        time.Time
 	background   sync.WaitGroup
-	ctx          context.Context // ends with the faults
+	ctx          context.Context // cancelled when the fault phase ends
 	cancelFaults context.CancelFunc
 
 	mu           sync.Mutex
 	slots        map[string]*running
-	rules        map[string]string        // name → kind
-	ruleFeatures map[string]string        // name → the feature of its step
+	rules        map[string]string        // the kind of fault, by rule name
+	ruleFeatures map[string]string        // the feature that armed the rule, by rule name
 	clocks       map[string]*atomic.Int64 // the wall clock error of each process
 	agenda       []due
 	armed        int
@@ -61,17 +62,20 @@ func (pl *player) reportProblem(text string) {
 	pl.h.problems = append(pl.h.problems, text)
 }
 
-// exited checks the error with which a process has stopped. A worker must report middleware that outlives it.
+// exited reports a process's exit error as a problem. The only expected error is that of a worker whose middleware
+// was still running at shutdown.
 func (pl *player) exited(err error) {
 	const abandoned = "middleware or handlers are still running: context deadline exceeded"
-	const lastWrites = 4 * time.Second // after the worker has given up: its breakers and its exit
+	// After it stops waiting for middleware, a worker may take this long to record its circuit breakers and its
+	// exit.
+	const lastWrites = 4 * time.Second
 	ended := pl.overstayedAt.Load()
 	if err.Error() != abandoned || pl.overstaying.Load() == 0 && (ended == nil || time.Since(*ended) > lastWrites) {
 		pl.reportProblem("a process exited: " + err.Error())
 	}
 }
 
-// count records a fault that is not a fault rule.
+// count adds a fault or action to the statistics. Fault rules are counted separately, from the event log.
 func (pl *player) count(kind string) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
@@ -97,13 +101,13 @@ func (pl *player) clockOf(id string) claim.Clock {
 	}
 }
 
-// slotOf returns the slot of a process, which its successors share.
+// slotOf returns a process's name without its restart number: "worker-1" for "worker-1.3".
 func slotOf(id string) string {
 	slot, _, _ := strings.Cut(id, ".")
 	return slot
 }
 
-// startNext starts the next process in a slot. The caller holds pl.mu.
+// startNext starts the first or a replacement process for r. The caller holds pl.mu.
 func (pl *player) startNext(r *running) {
 	r.generation++
 	r.id, r.down, r.paused = r.slot, false, false
@@ -193,7 +197,8 @@ func (pl *player) endFaults() {
 	pl.note("peace", "", "", 0)
 }
 
-// keepEvents copies the new events to the history. The hub retains fewer than a throttled drain can log.
+// keepEvents copies new events from the emulators' log to the history. That log has a size limit, which a long,
+// throttled simulation can exceed.
 func (pl *player) keepEvents() {
 	pl.h.events = append(pl.h.events, pl.hub.Events(uint64(len(pl.h.events)))...)
 }

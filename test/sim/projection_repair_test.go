@@ -17,8 +17,8 @@ func (w *world) repairTo(l deadletter.Message, p posting) {
 	w.resubmit(ordersQueue, l, deadletter.ReplayOptions{Body: p.message().Body})
 }
 
-// receiptsOf returns "entity outcome" of each receipt that taskctl find shows for an original's key,
-// except those of other events' repairs.
+// receiptsOf returns the entity and outcome of each receipt that "taskctl find" shows for an event's key. It omits
+// receipts that belong to the repair of another event.
 func (w *world) receiptsOf(key string) string {
 	fleet, err := w.db.Fleet(w.t.Context())
 	w.Must(err)
@@ -37,7 +37,8 @@ func (w *world) receiptsOf(key string) string {
 	return strings.Join(rows, ", ")
 }
 
-func TestProjectRepair_LeftoverOfTheOriginalIsAlreadyDone(t *testing.T) { // R13
+// Once an edit of an event is applied, a remaining copy of the original is not applied too (receipt/R13).
+func TestProjectRepair_LeftoverOfTheOriginalIsAlreadyDone(t *testing.T) {
 	overdraft := posting{For: "1", Account: "a", Cents: -5}
 	for name, move := range map[string]func(*world, deadletter.Message){
 		"repair": func(w *world, l deadletter.Message) { w.repairTo(l, posting{For: "2", Account: "b", Cents: 5}) },
@@ -67,7 +68,8 @@ func TestProjectRepair_LeftoverOfTheOriginalIsAlreadyDone(t *testing.T) { // R13
 	}
 }
 
-func TestProjectRepair_RejectedOneCanReturnToTheOriginal(t *testing.T) { // R13
+// A rejected repair can be repaired again, back to the original's entity and key (receipt/R13).
+func TestProjectRepair_RejectedOneCanReturnToTheOriginal(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		states := w.project("worker-1", postings)
 		overdraft := posting{For: "1", Account: "a", Cents: -5}
@@ -85,7 +87,8 @@ func TestProjectRepair_RejectedOneCanReturnToTheOriginal(t *testing.T) { // R13
 	})
 }
 
-func TestProjectRepair_AnotherEventTakesItsPlace(t *testing.T) { // R13
+// A rejected repair can be repaired again, even if another event has taken its key (receipt/R13).
+func TestProjectRepair_AnotherEventTakesItsPlace(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		service := w.libraryWorker("worker-1", oneeffect.Config{})
 		states := oneeffect.Project(service, postings, applyPosting)
@@ -113,7 +116,9 @@ func TestProjectRepair_AnotherEventTakesItsPlace(t *testing.T) { // R13
 	})
 }
 
-func TestProjectRepair_RefusedAfterTheProducersCorrection(t *testing.T) { // R13
+// A repair is rejected once the producer's own correction is applied, so the event is applied once
+// (receipt/R13).
+func TestProjectRepair_RefusedAfterTheProducersCorrection(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		w.project("worker-1", postings)
 		w.book(posting{For: "1", Account: "a", Cents: -5}, posting{For: "1", Account: "a", Cents: 5})
@@ -123,7 +128,8 @@ func TestProjectRepair_RefusedAfterTheProducersCorrection(t *testing.T) { // R13
 	})
 }
 
-func TestProjectRepair_DuplicatesWithoutAnEntityAreAppliedOnce(t *testing.T) { // R13
+// Two copies of an event without an entity are both repaired, and only one is applied (receipt/R13).
+func TestProjectRepair_DuplicatesWithoutAnEntityAreAppliedOnce(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		states := w.project("worker-1", postings)
 		w.book(posting{For: "1", Cents: 5}, posting{For: "1", Cents: 5})
@@ -136,7 +142,9 @@ func TestProjectRepair_DuplicatesWithoutAnEntityAreAppliedOnce(t *testing.T) { /
 	})
 }
 
-func TestProjectRepair_StaysWhereTheOriginalIsGuarded(t *testing.T) { // R13
+// A repair cannot move an event to another container, where the original's receipt could not prevent a second
+// effect (receipt/R13).
+func TestProjectRepair_StaysWhereTheOriginalIsGuarded(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		service := w.libraryWorker("worker-1", oneeffect.Config{})
 		for _, name := range []string{"cash", "points"} {
@@ -154,7 +162,7 @@ func TestProjectRepair_StaysWhereTheOriginalIsGuarded(t *testing.T) { // R13
 		if rejected := w.newestDead(ordersQueue); rejected.Reason != message.RepairRejected {
 			t.Errorf("a resubmit to another container: the last dead letter is %s", rejected.Reason)
 		}
-		delete(l.Properties, delivery.PropertyReceipts) // as release 0.2.0 dead-lettered it
+		delete(l.Properties, delivery.PropertyReceipts) // the dead letters of release 0.2.0 lack this property
 		if l.Repairable() == nil {
 			t.Error("a dead letter that names no receipt can be repaired")
 		}

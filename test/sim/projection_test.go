@@ -102,7 +102,7 @@ func TestProject_EveryFormatCostsOneReadAndOneBatch(t *testing.T) {
 			w.run(service, nil)
 			w.produce(ordersQueue, foreign(format, "Credit", "1"), foreign(format, "Debit", "1"), foreign(format, "Credit", "1"))
 			w.drain(ordersQueue)
-			time.Sleep(5 * time.Second) // the worker records a new message type once
+			time.Sleep(5 * time.Second) // let the worker's one-time write for a new message type finish
 			from := w.hub.Last()
 			w.produce(ordersQueue, foreign(format, "Credit", "2"))
 			w.drain(ordersQueue)
@@ -132,7 +132,8 @@ func TestProject_FailureWritesNothing(t *testing.T) {
 			}
 		}
 		w.book(posting{"4", "a", 2, 0})
-		w.resubmit(ordersQueue, letters[0], deadletter.ReplayOptions{}) // no receipt suppresses it
+		// The rejected event left no receipt, so its replay is applied.
+		w.resubmit(ordersQueue, letters[0], deadletter.ReplayOptions{})
 		w.drain(ordersQueue)
 		wantBalance(t, states, 1)
 	})
@@ -209,7 +210,8 @@ func TestStandalone_KeyFuncAndRawBytes(t *testing.T) {
 	})
 }
 
-func TestProjector_WaitingEventsBlockNoOthers(t *testing.T) { // P3
+// An event that waits for a missing item does not occupy a concurrent handler (projector/P3).
+func TestProjector_WaitingEventsBlockNoOthers(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
 		for version := range int64(20) {

@@ -12,8 +12,10 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// An event is rejected twice, and then its workers get -type-from. The letters have its former key.
-func TestTypeFrom_AppliesOneFormOfARejectedEvent(t *testing.T) { // R12 R13
+// An event is rejected twice, and then its workers get -type-from, so its dead letters have the event's former
+// key.
+// Of the event, its duplicates and its repairs, only one is applied (receipt/R12, receipt/R13).
+func TestTypeFrom_AppliesOneFormOfARejectedEvent(t *testing.T) { // R12, R13: the event is applied once
 	overdraft, deposit := posting{For: "1", Account: "a", Cents: -5}, posting{For: "9", Account: "a", Cents: 20}
 	for name, edit := range map[string]posting{"in place": {For: "1", Account: "a", Cents: -4}, "moved": {For: "2", Account: "a", Cents: -4}} {
 		for order, test := range map[string]struct {
@@ -80,13 +82,15 @@ func TestTypeFrom_AppliesOneFormOfARejectedEvent(t *testing.T) { // R12 R13
 	}
 }
 
-// A worker derives the present key of the original from the repair, which is wrong if the type differs.
-func TestTypeFrom_RepairWithAnotherTypeAppliesOneForm(t *testing.T) { // R13
+// After -type-from, a worker derives the original event's new key from the repaired body. That key is wrong if the
+// repair changes the event's type.
+// Even so, only one of the event and its repair may be applied (receipt/R13).
+func TestTypeFrom_RepairWithAnotherTypeAppliesOneForm(t *testing.T) { // R13: the event is applied once
 	overdraft, deposit, edit := posting{For: "1", Account: "a", Cents: -5}, posting{For: "9", Account: "a", Cents: 20}, posting{For: "1", Account: "a", Cents: 4}
 	for name, test := range map[string]struct {
 		since  []posting
 		repair posting
-		advice bool // the repair is refused, and the advice is followed
+		advice bool // the repair is rejected, and the test does what the error advises
 		want   int64
 	}{
 		"a resend was applied":      {[]posting{deposit, overdraft}, edit, true, 15},

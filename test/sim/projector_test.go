@@ -17,7 +17,6 @@ import (
 
 const reservations = inventory.Topic + "/subscriptions/" + inventory.Subscription
 
-// projector starts a projector.
 func (w *world) projector(id string) (stop func()) {
 	cfg := projectorsvc.Defaults()
 	deps := w.connect(&cfg.Settings, id)
@@ -55,8 +54,9 @@ func (w *world) wantStock(stock, version int64) {
 
 var opening = inventory.StockCount{EventKey: "inventory:sku-42:count:1", SKU: "sku-42", Version: 9, Stock: 100}
 
-// The same cases as the evidence probes.
-func TestProjector_AppliesReservationOnceInVersionOrder(t *testing.T) { // R1 R3 R4 P1 P4
+// An event is applied once under any message id (receipt/R1, receipt/R4, projector/P4), and an older version
+// changes nothing (receipt/R3). A message is completed only after its receipt is stored (projector/P1).
+func TestProjector_AppliesReservationOnceInVersionOrder(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
 		w.publish("opening", opening)
@@ -79,7 +79,9 @@ func TestProjector_AppliesReservationOnceInVersionOrder(t *testing.T) { // R1 R3
 }
 
 // The projector crashes at each point between sending its batch and settling the message.
-func TestProjector_CrashAroundBatchHasOneEffect(t *testing.T) { // R2 R4 R6 P1
+// The receipt and the item are written atomically and before the settlement, so the event is applied once
+// (receipt/R2, receipt/R4, receipt/R6, projector/P1).
+func TestProjector_CrashAroundBatchHasOneEffect(t *testing.T) {
 	for name, rule := range map[string]control.Rule{
 		"before it was applied": {Match: control.Match{Service: "cosmos", Operation: "batch", Client: "projector-1"}, Do: "hold", Nth: 1},
 		"response lost":         {Match: control.Match{Service: "cosmos", Operation: "batch", Client: "projector-1"}, When: "after", Do: "hold", Nth: 1},
@@ -112,7 +114,9 @@ func TestProjector_CrashAroundBatchHasOneEffect(t *testing.T) { // R2 R4 R6 P1
 	}
 }
 
-func TestProjector_UnknownSKUWaitsForOpeningCount(t *testing.T) { // P2 P3
+// An event waits for its missing item (projector/P3), and is dead-lettered if it cannot be applied
+// (projector/P2).
+func TestProjector_UnknownSKUWaitsForOpeningCount(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
 		w.publish("early", reserve(10, 3))
@@ -127,9 +131,9 @@ func TestProjector_UnknownSKUWaitsForOpeningCount(t *testing.T) { // P2 P3
 	})
 }
 
-// After a Cosmos DB outage, a SKU's opening count may arrive after its reservation, by as long as
-// its backoff. The reservation waits that long.
-func TestProjector_WaitsForOpeningCountDelayedByOutage(t *testing.T) { // P2 P3
+// After a Cosmos DB outage, a SKU's first stock count may still be backing off when its reservation is delivered.
+// The reservation must wait as long as that backoff, and not be dead-lettered (projector/P2, projector/P3).
+func TestProjector_WaitsForOpeningCountDelayedByOutage(t *testing.T) { // P2, P3: an event waits for its item
 	inWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
 		w.Arm(control.Rule{Name: "outage", Match: control.Match{Service: "cosmos", Client: "projector-1"}, Do: "answer", Status: http.StatusServiceUnavailable})
@@ -149,7 +153,7 @@ func TestProjector_WaitsForOpeningCountDelayedByOutage(t *testing.T) { // P2 P3
 	})
 }
 
-// outage rejects the receipt of R-1001 for every try of one delivery.
+// outage returns a rule that fails the batch of reserve(10, 3) with 503, for every try of one delivery.
 func outage(client string) control.Rule {
 	key := map[string]any{"/*/resourceBody/key": reserve(10, 3).EventKey}
 	return control.Rule{
@@ -159,7 +163,8 @@ func outage(client string) control.Rule {
 }
 
 // Without sessions, later events overtake one whose delivery fails.
-func TestProjector_RetriedEventIsOvertaken(t *testing.T) { // R3 R8
+// The overtaken event is then stale (receipt/R3), and the later event's receipt records the gap (receipt/R8).
+func TestProjector_RetriedEventIsOvertaken(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
 		w.publish("opening", opening)
@@ -169,7 +174,7 @@ func TestProjector_RetriedEventIsOvertaken(t *testing.T) { // R3 R8
 		w.until("it is delivered", onBroker("delivered", reservations, "ten"))
 		w.publish("eleven", reserve(11, 5))
 		w.settledAs("ten", "completed")
-		w.wantStock(95, 11) // too high by 3, as the receipts show
+		w.wantStock(95, 11) // the stale reservation of 3 was not subtracted
 		for version, want := range map[int64]receipt.Receipt{10: {Outcome: receipt.OutcomeStale, Delta: -3}, 11: {Outcome: receipt.OutcomeApplied, Delta: -5, Gap: 1}} {
 			r, err := w.db.Receipts(inventory.Layout).Receipt(t.Context(), "sku-42", reserve(version, 0).EventKey)
 			if err != nil || r.Outcome != want.Outcome || r.Delta != want.Delta || r.Gap != want.Gap {

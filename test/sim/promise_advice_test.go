@@ -9,19 +9,19 @@ import (
 	"oneeffect/client"
 )
 
-const checkAdvice = "ADVICE" // advice that is followed has the result that it promises
+const checkAdvice = "ADVICE" // following the product's advice has the result that the advice states
 
 const (
 	typos          = "mistyped-resolves"
 	correctsValue  = "operator: corrects a resolved value"
 	signalsAgain   = "operator: replays and sends a signal again"
-	replayThenSend = "then send the signal again" // in the detail of a 409
+	replayThenSend = "then send the signal again" // the advice in the API's 409 response to a signal
 )
 
-// adviceWatch is used by the operator's goroutine.
+// adviceWatch is the state of checkAdvice. Only the operator's goroutine uses it.
 type adviceWatch struct {
 	mistyped map[string]resolution // by task: the right form of a resolve that had a wrong value
-	stranded map[string]taskReport // by task: the first in which it needs a handler that no longer exists
+	stranded map[string]taskReport // by task: the report since which it has needed a handler that no worker has
 	followed map[int]taskReport    // by signal: the failure that was replayed for it
 }
 
@@ -52,7 +52,7 @@ func (o *advisedOperator) checkAccepted(action string, r taskReport) (violated b
 	return violated
 }
 
-// mistypes may give a resolve a value that the next step cannot use.
+// mistypes decides at random whether the operator resolves a step with a value that the next step cannot use.
 func (o *advisedOperator) mistypes(r taskReport, found resolution) bool {
 	t, w := o.plan.typeOf(r.id), stateOf[adviceWatch](o.simulation)
 	position := slices.IndexFunc(t.Steps, func(s vendorStep) bool { return s.name == r.failedStep })
@@ -92,7 +92,8 @@ func (o *advisedOperator) correctValue(r taskReport) bool {
 	}
 	violated := o.checkAccepted(correctsValue, r)
 	o.did(correctsValue, r.id, ok)
-	if violated && o.plan.typeOf(r.id).Steps != nil { // so that the task ends, and only this check reports it
+	// Finish the task by hand, so that other checks do not report the same violation.
+	if violated && o.plan.typeOf(r.id).Steps != nil {
 		for _, s := range o.plan.typeOf(r.id).Steps {
 			o.vendor.finishByHand(r.id, s)
 		}
@@ -101,8 +102,9 @@ func (o *advisedOperator) correctValue(r taskReport) bool {
 	return true
 }
 
-// signalAgain follows the detail of a signal's 409 for a workflow that has ended. Without a new
-// cause of failure, the signal must then be consumed.
+// signalAgain handles a signal that a failed workflow has rejected with 409. As that response advises, it replays
+// the workflow and sends the signal again. The workflow must then consume the signal, unless it fails for a new
+// reason.
 func (o *advisedOperator) signalAgain(r taskReport) bool {
 	w := stateOf[adviceWatch](o.simulation)
 	for n, sent := range stateOf[signalSender](o.simulation).all() {
@@ -133,9 +135,10 @@ func (o *advisedOperator) signalAgain(r taskReport) bool {
 func (s *simulation) observeStranded(r taskReport) {
 	t, w := s.plan.Specs[r.id], stateOf[adviceWatch](s)
 	if t == nil || !s.recovered.Load() || !slices.ContainsFunc(t.Program, func(i instruction) bool { return i.Patch }) || s.plan.typeOf(r.id).Versioned {
-		return // the next version's change is not guarded
+		return // a Versioned type renames a step without Patched, so its tasks may have to wait
 	}
-	// The operator replays a workflow that has ended only once, possibly on other code.
+	// Restart the time limit unless the task needs another handler. A workflow that has ended is exempt, because the
+	// operator replays it only once, possibly while workers still run other code.
 	if r.waiting != "handler-changed" && r.reason != "HandlerChanged" || s.ended(r) || w.stranded[r.id].at.IsZero() {
 		w.stranded[r.id] = r
 	}
@@ -143,6 +146,7 @@ func (s *simulation) observeStranded(r taskReport) {
 		w.stranded[r.id] = r
 	}
 	first := w.stranded[r.id]
-	tried := r.waiting == "handler-changed" || r.status == "FAILED" && r.run > first.run // a failure may await its replay
+	// A failed task counts only once it has been replayed and has failed again.
+	tried := r.waiting == "handler-changed" || r.status == "FAILED" && r.run > first.run
 	s.expect(checkAdvice, !tried || r.at.Sub(first.at) < 20*time.Minute || r.status == "CANCELLED" || s.cancelledWith(r.id), "%s cannot continue on any worker, although every change is guarded with Patched", r.id)
 }

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// A signal that was accepted before its wait ended is consumed, the oldest first. One that is never consumed leaves a warning.
+// checkConsumed checks that a wait consumes the oldest signal that was accepted before the wait ended. A signal
+// that is never consumed must leave a warning.
 const checkConsumed = "CONSUMED"
 
 func init() {
@@ -30,11 +31,12 @@ func (s *simulation) checkConsumed(task string, waiting []sentSignal) {
 	r, versions := s.report(task), s.claimsOf(task)
 	s.checkIgnoredEarlier(r, versions)
 	waiting = slices.DeleteFunc(waiting, func(sent sentSignal) bool {
-		removed := sent.superseded && len(versions) > 0 && versions[len(versions)-1].earlier != nil // Continue removes what a repair withholds
+		// A signal from before a repair is withheld from the workflow, and Continue then removes it.
+		removed := sent.superseded && len(versions) > 0 && versions[len(versions)-1].earlier != nil
 		return removed || s.receivedEarlier(versions, sent)
 	})
 	for n, e := range r.journal {
-		var before time.Time // no signal that was accepted earlier may be left
+		var before time.Time // the wait must not have skipped a signal that was accepted before this time
 		switch consumed := slices.IndexFunc(waiting, func(sent sentSignal) bool { return strconv.Quote(sent.Value) == string(e.Value) }); {
 		case e.Outcome == "received" && consumed >= 0:
 			before = waiting[consumed].first
@@ -67,7 +69,7 @@ func (s *simulation) checkIgnoredEarlier(r taskReport, versions []claimVersion) 
 	s.expect(checkConsumed, warned || !ignored || r.status == "RUNNING", "%s is %s without a warning about the signal that an earlier round has ignored", r.id, r.status)
 }
 
-// waitEnd returns when the wait with entry n of the last journal timed out.
+// waitEnd returns when a wait timed out. n is the wait's position in the journal of the claim's last version.
 func waitEnd(versions []claimVersion, n int) time.Time {
 	entry := versions[len(versions)-1].Workflow.Entries[n]
 	end := time.Unix(entry.At, 0)
@@ -87,7 +89,7 @@ func waitEnd(versions []claimVersion, n int) time.Time {
 
 func isNotIgnored(e journalEntry) bool { return e.Kind != "ignored" }
 
-// clockJumped reports whether the servers' clock has jumped, so that its times and the test's differ.
+// clockJumped reports whether the emulators' clock has jumped, so that its times and the test's differ.
 func (s *simulation) clockJumped() bool {
 	return slices.ContainsFunc(s.plan.Steps, func(st step) bool { return st.Kind == jumpsAhead || st.Kind == jumpsBack })
 }

@@ -8,11 +8,13 @@ import (
 	"oneeffect/emulator/control"
 )
 
-const checkFinishes = "FINISHES" // once the faults stop, every task ends, or is listed as overdue if its only message was lost
+// checkFinishes checks that, once the faults stop, every task finishes, or is listed as overdue if its only
+// message was lost.
+const checkFinishes = "FINISHES"
 
 const resendsOverdue = "operator: has an overdue task sent again"
 
-// overdueWatch follows the runbook for the lost messages of an existing queue.
+// overdueWatch records when the operator next searches an existing queue for tasks whose messages were lost.
 type overdueWatch struct{ next time.Time }
 
 func init() {
@@ -37,7 +39,8 @@ func (s *simulation) resendLost(w *overdueWatch) (sent bool) {
 		return false
 	}
 	w.next = time.Now().Add(5 * time.Minute)
-	for _, t := range s.tasks() { // nothing can list a task without a claim
+	// A lost task that has no claim cannot be listed as overdue, so the producer resends it.
+	for _, t := range s.tasks() {
 		if c := s.h.claim(s.claimID(t.ID)); s.isClosed(t.ID) || c != nil && !c.doc.awaitsMessage() {
 			continue
 		}

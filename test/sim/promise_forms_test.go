@@ -8,12 +8,13 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// The same steps give the same result in every form, except where the manual says why not.
+// checkForms checks that the same steps give the same result in each of allForms, apart from documented
+// differences.
 const checkForms = "FORMS"
 
 var allForms = []string{goLists, yamlLists, conditionalLists, workflows}
 
-// repeatable behaviours do not depend on the jitter of a backoff.
+// repeatable lists the downstream behaviours whose result does not depend on the jitter of a backoff.
 var repeatable = []behaviour{
 	breaksBefore, throttles, unavailable, forbids, unauthorised, breaksAfter, failsBefore, failsAfter, storesFailure, storesDecline,
 	gatewayFails, gatewayUnavailable, gatewayThrottles, gatewayTimesOut,
@@ -43,15 +44,15 @@ func init() {
 	})
 }
 
-// anyList declares steps in one of the forms that knows them in advance.
+// anyList returns a task type with the given steps, as a Go list, a YAML list or a YAML list with compensations.
 func (c *choice) anyList(steps []vendorStep) *taskType {
 	t := oneOf(c, c.conditional(steps), c.conditional(steps), &taskType{Form: goLists, Steps: steps}, &taskType{Form: yamlLists, Steps: steps})
 	t.Own = true
 	return t
 }
 
-// sameSteps submits one list in each form. Only one step has mishaps, because a list counts its
-// attempts for the task, and a workflow for each step.
+// sameSteps submits the same steps in each of allForms. The downstream fails only one of the steps, because a list
+// limits the tries of the whole task, but a workflow limits those of each step.
 func (c *choice) sameSteps() {
 	steps := listTypes[oneOf(c, "order", "parcel", "invite")]
 	at, troubled := c.time(0, 8*time.Minute), c.IntN(len(steps))
@@ -79,7 +80,8 @@ func (c *choice) sameSteps() {
 	}
 }
 
-// compareForms compares the first runs, if the vendor's script alone has decided them.
+// compareForms checks that the tasks of sameSteps have the same result in their first run. It does nothing if
+// faults other than the scripted downstream responses may have affected them.
 func (s *simulation) compareForms() {
 	if s.plan.causes(azureFails) || len(s.plan.Outages) > 0 || s.plan.Morning > 0 {
 		return
@@ -89,7 +91,8 @@ func (s *simulation) compareForms() {
 		id := "same-" + form
 		versions := s.claimsOf(id)
 		n := slices.IndexFunc(versions, func(v claimVersion) bool { return v.Status != "IN_PROGRESS" })
-		sleepsInPlace := s.plan.Specs[id].Dormant && s.plan.has(noRetryQueue) // which is limited to an hour
+		// Without a retry queue a sleep is limited to an hour, so a workflow with a long sleep fails.
+		sleepsInPlace := s.plan.Specs[id].Dormant && s.plan.has(noRetryQueue)
 		if n < 0 || sleepsInPlace || s.cancelledWith(id) || s.outlivedMessage(id, versions[n].at) {
 			continue
 		}
@@ -110,11 +113,12 @@ func (s *simulation) compareForms() {
 	}
 }
 
-// checkHoldBack checks that the open breaker of a later step holds tasks back before their first.
-// Each process has its own, which three failures open.
+// checkHoldBack checks that tasks do not start their first step while the circuit breaker of a later step is open.
+// Each worker has its own breaker, which opens after three failures.
 func (s *simulation) checkHoldBack() {
 	end := s.start.Add(8 * time.Minute)
-	// A new process has closed breakers, and a delay may let many tasks start at once.
+	// Skip the check after a restart or a delay. A new worker starts with closed circuit breakers, and after a delay
+	// many tasks may start at once.
 	disturbed := slices.ContainsFunc(s.h.events, func(e control.Event) bool {
 		delays := e.Kind == "rule-reached" && e.Entity != notifyTopic || e.Kind == "cut off" || e.Kind == "throttled" || isLoss(e) || e.Kind == "pause" && e.Key == queuedType
 		return e.Kind == "ended" && e.At.Before(end) || delays && e.At.Before(s.start.Add(4*time.Minute))

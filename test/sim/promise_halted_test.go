@@ -4,7 +4,8 @@ import "slices"
 
 const checkHalted = "HALTED" // no step starts after any cancel that covers its task has reported success
 
-// halts has, for each task, the newest event when a cancel that covers it first succeeded. simulation.records guards it.
+// halts records, by task, the position of the event log at its first successful cancel. simulation.records guards
+// it.
 type halts struct{ at map[string]uint64 }
 
 func init() {
@@ -21,7 +22,8 @@ func init() {
 	})
 }
 
-// checkHalted allows one step of the worker that held the claim at the cancel, which may have been authorised.
+// checkHalted checks that no step starts after the cancel at event seq. The worker that held the claim then may
+// still call one step, because that call may already have been authorised.
 func (s *simulation) checkHalted(task string, seq uint64) {
 	versions := s.claimsOf(task)
 	then, allowed := claimAt(versions, seq), ""

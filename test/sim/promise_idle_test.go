@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// checkIdle is that the reconciler skips a task only during a wait that its claim has recorded, and not
-// after a signal, whose wake-up may be lost. That it then finds the task is part of the check FINISHES.
+// checkIdle checks when an execution is marked idle, which makes the reconciler skip it. That is allowed only
+// during a wait that the claim has recorded. A signal must clear the mark, because its wake-up message may be
+// lost. checkFinishes covers the recovery of such a task.
 const checkIdle = "IDLE"
 
 func init() {
@@ -16,7 +17,8 @@ func init() {
 
 func (s *simulation) checkIdleTimes() {
 	waitEnds, runs := map[string]time.Time{}, map[string]int{}
-	idle, signalled := map[string]bool{}, map[string]string{} // by execution, and the execution of each signal in the outbox
+	// idle is keyed by execution. signalled maps the outbox entry of each signal to its execution.
+	idle, signalled := map[string]bool{}, map[string]string{}
 	for _, c := range s.h.commits {
 		for _, v := range c.versions {
 			switch {

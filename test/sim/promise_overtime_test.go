@@ -16,7 +16,7 @@ const longestBackoff = 6 * time.Minute
 // resendDelay is how long the runbook lets a task whose message was lost wait for the reconciler.
 const resendDelay = 15 * time.Minute
 
-// heldBack has, for each task, the first of an unbroken series of reports in which it waits for its downstream or its handler.
+// heldBack records, by task, the report since which the task has been waiting for its downstream or its handler.
 type heldBack struct{ since map[string]taskReport }
 
 func init() {
@@ -64,7 +64,8 @@ func (s *simulation) observeOvertime(r taskReport) {
 	}
 }
 
-// mayLackMessage reports whether the queue has lost its messages since a task's claim was written. FINISHES checks such a task.
+// mayLackMessage reports whether the queue has lost its messages since a task's claim was written. checkFinishes
+// covers such a task.
 func (s *simulation) mayLackMessage(task string) bool {
 	since := s.start
 	if c := s.h.claim(task); c != nil {

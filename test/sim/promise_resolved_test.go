@@ -16,8 +16,10 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// No worker can verify an operator's result, so a compensation that acts on one may undo nothing.
-const checkResolved = "RESOLVED" // the advice names a resolved step that a worker has compensated, and a bulk discard skips its task
+// checkResolved concerns a step that an operator has resolved and a worker has then compensated. No worker can
+// verify the operator's result, so the compensation may have undone nothing.
+// The product's advice must name such a step, and a bulk discard must skip its task.
+const checkResolved = "RESOLVED"
 
 const (
 	resolvedCompensations = "resolved-compensations"
@@ -69,12 +71,12 @@ func (r taskReport) unverifiedSteps() (steps []client.WorkflowEntry) {
 	return steps
 }
 
-// undidBlank reports whether a compensation has acted on a value that sets nothing.
+// undidBlank reports whether a worker has compensated a step that was resolved with an empty JSON object.
 func (r taskReport) undidBlank() bool {
 	return slices.ContainsFunc(r.unverifiedSteps(), func(e client.WorkflowEntry) bool { return string(e.Value) == blankValue })
 }
 
-// checkResolvedSteps only looks, so it leaves the task to the other features.
+// checkResolvedSteps runs checkResolved for a task. It changes nothing, so it never reports the task as handled.
 func (o *advisedOperator) checkResolvedSteps(r taskReport) (handled bool) {
 	steps, previewed := r.unverifiedSteps(), stateOf[resolvedWatch](o.simulation).previewed
 	if len(steps) == 0 || r.status != "FAILED" || r.discarded || previewed[r.id] == r.run || o.cancelledWith(r.id) {

@@ -12,7 +12,7 @@ import (
 
 const checkTakeover = "TAKEOVER" // a takeover happens within the documented time, whatever else writes the claim
 
-// takeoverTime is what the manual allows after the lease.
+// takeoverTime is the documented maximum time from the expiry of a lease to the takeover.
 const takeoverTime = 7 * second
 
 const killsHolder = "a worker is killed while it holds a claim"
@@ -29,7 +29,8 @@ func init() {
 					kill(t, c.time(0, time.Minute))
 				}
 			})
-			for n := range time.Duration(2) { // of types of their own, which no other task's failures hold back
+			// Add two slow tasks. Each has its own type, so that the failures of other tasks cannot delay it.
+			for n := range time.Duration(2) {
 				name, own := fmt.Sprint("slow", int(n)), *c.plan.Types[c.anyType()]
 				own.Own, own.Late, own.Versioned, own.FleetRate, c.plan.Types[name] = true, false, false, rate{}, &own
 				t := c.submit(name, name, n*5*time.Minute+c.time(0, 3*time.Minute))
@@ -72,14 +73,14 @@ func (s *simulation) killHolder(st step) {
 	}
 }
 
-// checkTakeover checks a claim whose holder was killed, if nothing kept the other workers from it.
+// checkTakeover checks that a killed worker's claim is taken over in time, unless another fault has delayed that.
 func (s *simulation) checkTakeover(t *taskSpec, kill control.Event) {
 	versions := s.claimsOf(t.ID)
 	then := claimAt(versions, kill.Seq)
 	if !then.held() || pod(then.Owner) != kill.Key {
 		return
 	}
-	var written, delivered time.Time // by the holder; to another worker
+	var written, delivered time.Time // the holder's last write, and the task's next delivery to a worker
 	for _, e := range s.h.events {
 		switch {
 		case e.Client == kill.Key && e.Entity == "claims" && e.Key == then.ID && e.ETagAfter != e.ETagBefore && e.Status < 300:
@@ -108,7 +109,7 @@ func (s *simulation) undisturbed(t *taskSpec, kill control.Event, until time.Tim
 	if down || paused || lacking || s.plan.typeOf(t.ID).FleetRate.Calls > 0 || until.After(s.start.Add(faultPhase)) {
 		return false
 	}
-	received := map[string]bool{} // by process: a message of the task
+	received := map[string]bool{} // by process: whether it has received a message of the task
 	for _, e := range s.h.events {
 		if e.At.Before(from) || e.At.After(until) {
 			continue
@@ -116,13 +117,14 @@ func (s *simulation) undisturbed(t *taskSpec, kill control.Event, until time.Tim
 		received[e.Client] = received[e.Client] || e.Kind == "delivered" && e.CorrelationID == t.ID
 		switch {
 		case e.Kind == "rule-reached" && isWorker(e.Client), e.Kind == "throttled", e.Kind == "cut off", isLoss(e), received["test"],
-			e.Service == "vendor" && (e.Status == 0 || e.Status >= 400) && s.plan.Tasks[e.CorrelationID] == t.Type, // its type may be held back
+			// A failed call of the same task type may have opened the circuit breaker.
+			e.Service == "vendor" && (e.Status == 0 || e.Status >= 400) && s.plan.Tasks[e.CorrelationID] == t.Type,
 			strings.HasPrefix(e.Kind, "middleware") && s.plan.Tasks[e.Key] == t.Type,
 			e.Kind == "ended" && e.Seq > kill.Seq && (received[e.Key] || until.Sub(e.At) < 45*second):
 			return false
 		}
 	}
-	running := 0 // tasks that may have filled the slots
+	running := 0 // other tasks, which may have occupied all concurrent handlers
 	for _, other := range s.tasks() {
 		versions := s.claimsOf(other.ID)
 		for n, v := range versions {

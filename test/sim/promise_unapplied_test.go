@@ -1,6 +1,7 @@
 package sim
 
-const checkUnapplied = "UNAPPLIED" // the effect none is true for every form and kind of step, wf.Send included
+// checkUnapplied checks that a task that reports the effect "none" has applied nothing, not even a wf.Send.
+const checkUnapplied = "UNAPPLIED"
 
 func init() {
 	register(feature{
@@ -18,7 +19,8 @@ func init() {
 	})
 }
 
-// checkStaysUnapplied checks the failures that the operator may have missed, and that no call lands before the next run.
+// checkStaysUnapplied checks every finished version of a claim that reports the effect "none", including versions
+// that the operator never saw. The downstream must apply nothing before the claim is written again.
 func (s *simulation) checkStaysUnapplied(task string) {
 	versions := s.claimsOf(task)
 	for n, v := range versions {

@@ -69,11 +69,13 @@ func redispatchOf(id string) func(control.Event) bool {
 func completionEvent(e control.Event) bool { return e.Kind == "enqueued" && e.Entity == subscription }
 
 // The worker dies and the message is lost, so only the execution remains.
-func TestReconciler_RedispatchesLostMessage(t *testing.T) { // E5 C3
+// The reconciler resends the task (orchestrator/E5), and another worker takes over with a larger fence
+// (claim/C3).
+func TestReconciler_RedispatchesLostMessage(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
-		w.orchestratorAs("orchestrator-2", true) // both reconcile it
+		w.orchestratorAs("orchestrator-2", true) // two reconcilers compete for the execution
 		w.worker("worker-1")
 		w.Arm(control.Rule{Name: "completion", Match: completionOf("worker-1"), Do: "hold"})
 		w.submit(customer)
@@ -96,7 +98,8 @@ func TestReconciler_RedispatchesLostMessage(t *testing.T) { // E5 C3
 }
 
 // The task is completed, but the broker dead-letters its message before the event is published.
-func TestReconciler_CompletesDeadLetterOfFinishedTask(t *testing.T) { // E4 E1
+// The reconciler reads the claim, and completes the execution once (orchestrator/E4, execution/E1).
+func TestReconciler_CompletesDeadLetterOfFinishedTask(t *testing.T) {
 	t.Parallel()
 	for kind, k := range kinds {
 		t.Run(kind, func(t *testing.T) {
@@ -127,7 +130,8 @@ func TestReconciler_CompletesDeadLetterOfFinishedTask(t *testing.T) { // E4 E1
 }
 
 // The worker dies during a non-idempotent call, so the outcome is unknown.
-func TestReconciler_FailsInterruptedNonIdempotentCall(t *testing.T) { // E4 E5 W1
+// The execution fails (orchestrator/E4, orchestrator/E5), and the call is not repeated (worker/W1).
+func TestReconciler_FailsInterruptedNonIdempotentCall(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test-long runs it")
 	}
@@ -167,7 +171,8 @@ func TestReconciler_FailsInterruptedNonIdempotentCall(t *testing.T) { // E4 E5 W
 }
 
 // No worker runs until the reconciler has sent the task again, so both messages are in the queue.
-func TestReconciler_RedispatchAndOriginalRunOnce(t *testing.T) { // E5 C1 E1
+// The task still runs and completes once (orchestrator/E5, claim/C1, execution/E1).
+func TestReconciler_RedispatchAndOriginalRunOnce(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test-long runs it")
 	}
@@ -195,7 +200,9 @@ func TestReconciler_RedispatchAndOriginalRunOnce(t *testing.T) { // E5 C1 E1
 }
 
 // An operator replays the execution while a message of the previous run is still in the queue.
-func TestReplay_WithMessageOfPreviousRunHasOneEffect(t *testing.T) { // E7 E3 C10
+// The replay starts one run, and the old message causes no second effect (execution/E7, execution/E3,
+// claim/C10).
+func TestReplay_WithMessageOfPreviousRunHasOneEffect(t *testing.T) {
 	t.Parallel()
 	for kind, k := range kinds {
 		t.Run(kind, func(t *testing.T) {
@@ -239,7 +246,8 @@ func TestReplay_WithMessageOfPreviousRunHasOneEffect(t *testing.T) { // E7 E3 C1
 }
 
 // The completion event is dead-lettered before any orchestrator receives it.
-func TestReconciler_RecoversDeadLetteredEventFromClaim(t *testing.T) { // E4 E5
+// The reconciler completes the execution from the claim (orchestrator/E4, orchestrator/E5).
+func TestReconciler_RecoversDeadLetteredEventFromClaim(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestratorAs("orchestrator", false)
 		w.orchestratorAs("orchestrator-2", false)

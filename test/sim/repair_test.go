@@ -24,7 +24,8 @@ func (w *world) rejectCustomers(n int) {
 	w.Disarm("broken")
 }
 
-func TestRepair_OfASpellingRunsUnderANewKey(t *testing.T) { // C20
+// A repair replaces the payload even if it changes only how a number is written (claim/C20).
+func TestRepair_OfASpellingRunsUnderANewKey(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.rejectCustomers(1)
 		w.operate("/v1/executions/c0/replay", `{"reason":"r","payload":{"qty":2}}`, `"before":{"qty":2.0},"after":{"qty":2}`)
@@ -36,7 +37,8 @@ func TestRepair_OfASpellingRunsUnderANewKey(t *testing.T) { // C20
 	})
 }
 
-func TestRepair_ThatCompletesFirstRejectsAResolve(t *testing.T) { // C20
+// A slow resolve must fail if a repair has replaced the payload and completed the task meanwhile (claim/C20).
+func TestRepair_ThatCompletesFirstRejectsAResolve(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.rejectCustomers(1)
 		slow := w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read", Entity: "claims", Key: "c0", Client: "orchestrator"}, Do: "hold", When: "before", Nth: 1})
@@ -45,7 +47,7 @@ func TestRepair_ThatCompletesFirstRejectsAResolve(t *testing.T) { // C20
 		resolving.Go(func() {
 			w.api.Handler().ServeHTTP(resolve, httptest.NewRequest(http.MethodPost, "/v1/executions/c0/resolve", strings.NewReader(`{"reason":"r","resultRef":"by hand"}`)))
 		})
-		w.WaitReached(slow) // it has read the execution as FAILED
+		w.WaitReached(slow) // the resolve has read the execution as FAILED
 		event := w.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "send", Entity: "task-events"}, Do: "hold", When: "before", Nth: 1})
 		w.operate("/v1/executions/c0/replay", `{"reason":"r","payload":{"qty":3}}`, `"RUNNING"`)
 		w.WaitReached(event) // the claim is COMPLETED, and the execution is not
@@ -60,7 +62,8 @@ func TestRepair_ThatCompletesFirstRejectsAResolve(t *testing.T) { // C20
 	})
 }
 
-func TestRepair_AndAResolveNeverBothSucceed(t *testing.T) { // C20
+// A repair requires that nothing was applied (claim/C20), so it excludes a concurrent resolve.
+func TestRepair_AndAResolveNeverBothSucceed(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const tasks = 6
 		w.rejectCustomers(tasks)

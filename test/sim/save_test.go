@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// save writes a history to a file in readable form: the violations, the plan and the whole record,
-// in order.
+// save writes a failed simulation to a readable file: its violations, its plan, and everything that happened, in
+// order.
 func (i *inspection) save(dir string) (path string, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err

@@ -46,15 +46,16 @@ func (w *world) submitIn(ctx context.Context, body string) *http.Response {
 
 const customer = `{"executionId":"82f3","type":"customer.create","payload":{"name":"Ada"}}`
 
-// The sequence diagram, with its timing.
-func TestTakeover_AfterCrashBeforeResultIsRecorded(t *testing.T) { // C1 C3 C6 E1
+// This is the crash in the README's sequence diagram. The second worker takes over with a larger fence once the
+// lease has expired (claim/C1, claim/C3, claim/C6), and the execution completes once (execution/E1).
+func TestTakeover_AfterCrashBeforeResultIsRecorded(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
 		w.Arm(control.Rule{Name: "completion", Match: completionOf("worker-1"), Do: "hold"})
 		w.submit(customer)
 		w.until("worker 1 records its result", reached("completion"))
-		w.hub.Isolate("worker-1") // arrow 5
+		w.hub.Isolate("worker-1") // the worker crashes
 		died := time.Now()
 		w.worker("worker-2")
 		w.until("the transition", transitionOf("82f3"))
@@ -78,7 +79,8 @@ func TestTakeover_AfterCrashBeforeResultIsRecorded(t *testing.T) { // C1 C3 C6 E
 }
 
 // The first worker's completion is in flight when it is cut off, and arrives after the takeover.
-func TestTakeover_RejectsLateWriteOfOldOwner(t *testing.T) { // C4 C9
+// The write is rejected, and that worker changes nothing afterwards (claim/C4, claim/C9).
+func TestTakeover_RejectsLateWriteOfOldOwner(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
@@ -110,7 +112,8 @@ func TestTakeover_RejectsLateWriteOfOldOwner(t *testing.T) { // C4 C9
 }
 
 // Two messages carry the same task at once.
-func TestDuplicate_IsDeferredWhileLeaseIsHeld(t *testing.T) { // C1 W3
+// Only one acquires the claim (claim/C1), and the other waits without spending a delivery (worker/W3).
+func TestDuplicate_IsDeferredWhileLeaseIsHeld(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
@@ -146,7 +149,8 @@ func (w *world) taskOf(id string) message.Task {
 	return s.Execution.Task(s.Execution.Run, s.ETag)
 }
 
-func TestCompletion_SecondEventIsSettledWithoutWrite(t *testing.T) { // E1
+// An execution completes once, and a repeated completion event changes nothing (execution/E1).
+func TestCompletion_SecondEventIsSettledWithoutWrite(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
@@ -173,8 +177,9 @@ func TestCompletion_SecondEventIsSettledWithoutWrite(t *testing.T) { // E1
 	})
 }
 
-// The note under the diagram.
-func TestNonIdempotent_FailureIsDeadLetteredAfterOneCall(t *testing.T) { // D1 W1
+// A failed non-idempotent call is not repeated (worker/W1). The worker fails the claim, publishes the failure and
+// dead-letters the message, in that order (worker/D1).
+func TestNonIdempotent_FailureIsDeadLetteredAfterOneCall(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
@@ -201,7 +206,8 @@ func TestNonIdempotent_FailureIsDeadLetteredAfterOneCall(t *testing.T) { // D1 W
 	})
 }
 
-func TestNonIdempotent_SuccessHasOneEffect(t *testing.T) { // W1
+// A non-idempotent call is made at most once (worker/W1).
+func TestNonIdempotent_SuccessHasOneEffect(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")
@@ -212,9 +218,9 @@ func TestNonIdempotent_SuccessHasOneEffect(t *testing.T) { // W1
 	})
 }
 
-// Idempotent and non-idempotent children finish together. Each has one effect, and the parent
-// completes once.
-func TestFanOut_ParentCompletesWithItsChildren(t *testing.T) { // E1 E6
+// Idempotent and non-idempotent children finish together. Each is sent (orchestrator/E6) and has one effect, and
+// the parent completes once (execution/E1).
+func TestFanOut_ParentCompletesWithItsChildren(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		w.worker("worker-1")

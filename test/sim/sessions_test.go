@@ -25,9 +25,9 @@ func inSessionWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	})
 }
 
-// With sessions, a Cosmos DB outage no longer reorders events. The broker knows only the order of
-// sending, so the version rule is still needed.
-func TestSessions_KeepOrderButNeedVersionRule(t *testing.T) { // R3 S11
+// With sessions, a Cosmos DB outage does not reorder events (servicebus/S11). But the broker knows only the order
+// of sending, so the projector must still treat an older version as stale (receipt/R3).
+func TestSessions_KeepOrderButNeedVersionRule(t *testing.T) { // R3: versions only rise; S11: sessions keep order
 	inSessionWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
 		w.projector("projector-2")
@@ -52,7 +52,8 @@ func TestSessions_KeepOrderButNeedVersionRule(t *testing.T) { // R3 S11
 
 // A replayed dead letter is a new message, so it arrives after the events that followed it in its
 // session.
-func TestSessions_ReplayedDeadLetterIsStale(t *testing.T) { // R3 S11 P2
+// Its version is stale by then, and it changes nothing (receipt/R3, servicebus/S11, projector/P2).
+func TestSessions_ReplayedDeadLetterIsStale(t *testing.T) {
 	inSessionWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
 		w.publish("ten", reserve(10, 3)) // before the SKU's opening count
@@ -70,7 +71,9 @@ func TestSessions_ReplayedDeadLetterIsStale(t *testing.T) { // R3 S11 P2
 
 // A projector loses its session while a batch is in flight. The batch arrives after another
 // projector has processed the whole session.
-func TestSessions_LateBatchChangesNothing(t *testing.T) { // R2 R3 R4 S11
+// The batch must fail as a whole, so no event is applied twice (receipt/R2, receipt/R3, receipt/R4,
+// servicebus/S11).
+func TestSessions_LateBatchChangesNothing(t *testing.T) {
 	inSessionWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
 		w.publish("opening", opening)

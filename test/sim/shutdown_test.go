@@ -34,8 +34,9 @@ func (w *world) slow(client string, d time.Duration) {
 	w.Arm(control.Rule{Name: "slow", Match: control.Match{Service: "downstream", Client: client}, When: "after", Do: "delay", Delay: control.Duration(d)})
 }
 
-// A lease renewal is in flight at SIGTERM. The task still finishes within the grace period.
-func TestShutdown_WithRenewalInFlight(t *testing.T) { // C5 C9 S5
+// A lease renewal is in flight at SIGTERM. The worker keeps its lease (claim/C5, claim/C9), and the task finishes
+// within the grace period (servicebus/S5).
+func TestShutdown_WithRenewalInFlight(t *testing.T) {
 	for kind, k := range kinds {
 		for _, action := range []string{"go", "drop"} {
 			t.Run(kind+", "+action, func(t *testing.T) {
@@ -71,9 +72,9 @@ func TestShutdown_WithRenewalInFlight(t *testing.T) { // C5 C9 S5
 	}
 }
 
-// The worker cancels the call, releases the claim once the handler has returned, defers the message
-// and exits. The next worker waits for neither a lock nor a lease.
-func TestShutdown_ReleasesIdempotentCallAfterGrace(t *testing.T) { // S5 C4
+// After the grace period the worker cancels the call (servicebus/S5). Once the handler has returned, it releases
+// the claim (claim/C4), schedules a retry and exits. The next worker waits for neither a lock nor a lease.
+func TestShutdown_ReleasesIdempotentCallAfterGrace(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const grace = 30 * time.Second
 		w.orchestrator()
@@ -104,8 +105,9 @@ func TestShutdown_ReleasesIdempotentCallAfterGrace(t *testing.T) { // S5 C4
 	})
 }
 
-// The outcome of the interrupted call is unknown, so no worker repeats it.
-func TestShutdown_DeadLettersNonIdempotentCallAfterGrace(t *testing.T) { // S5 W1 D1
+// The worker cancels the call after the grace period (servicebus/S5). The outcome is unknown, so no worker repeats
+// the call (worker/W1), and the task is dead-lettered (worker/D1).
+func TestShutdown_DeadLettersNonIdempotentCallAfterGrace(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		stop := w.slowWorker("worker-1", 30*time.Second)
@@ -122,9 +124,9 @@ func TestShutdown_DeadLettersNonIdempotentCallAfterGrace(t *testing.T) { // S5 W
 	})
 }
 
-// A task that has not started at SIGTERM goes to another worker at once, with its delivery count
-// unchanged.
-func TestShutdown_LeavesUnstartedTaskToNextWorker(t *testing.T) { // S1 S5
+// A task that has not started at SIGTERM goes to another worker at once, with its delivery count unchanged
+// (servicebus/S1, servicebus/S5).
+func TestShutdown_LeavesUnstartedTaskToNextWorker(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
 		stop := w.slowWorker("worker-1", 80*time.Second)

@@ -32,8 +32,8 @@ var (
 	tallyIn  = flag.String("tally", "", "file for the counts")
 )
 
-// few is how many histories `make test` plays. No fault, action or check may be missing from plenty,
-// and no pair of features from exhaustive.
+// Numbers of simulations. `make test` plays few. In a run of plenty, every fault, action and check must occur. In
+// a run of exhaustive, every possible pair of features must also act on the same task.
 const (
 	few        = 10
 	plenty     = 1000
@@ -117,8 +117,11 @@ func children(histories, processes int) (*tally, error) {
 	return total, errors.Join(errs...)
 }
 
-// Plays random histories, each with some of the features, and runs every check that applies.
-func TestHistories(t *testing.T) { // C1 C2 C3 C4 C5 C6 C7 C8 C9 C10 C11 C12 C13 C14 C16 C17 C18 C19 C20 C21 C22 D1 W1 W2 W3 W4 W5 E1 E2 E3 E4 E5 E6 E7 E8 E10 K11 R1 R2 R3 R4 R5 R6 R8 R13 P1 P2 P3 S4
+// TestHistories plays random histories, each with some of the features, and runs every check that applies.
+// It covers these invariants, which docs/internals/promises.md states: C1 C2 C3 C4 C5 C6 C7 C8 C9 C10 C11 C12
+// C13 C14 C16 C17 C18 C19 C20 C21 C22 D1 W1 W2 W3 W4 W5 E1 E2 E3 E4 E5 E6 E7 E8 E10 K11 R1 R2 R3 R4 R5 R6 R8 R13
+// P1 P2 P3 S4.
+func TestHistories(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
@@ -145,11 +148,11 @@ func TestHistories(t *testing.T) { // C1 C2 C3 C4 C5 C6 C7 C8 C9 C10 C11 C12 C13
 	}
 }
 
-// play plays a share of the seeds.
+// play runs every nth seed, where n is shares, starting at the offset share.
 func (total *tally) play(t *testing.T, share, shares int) {
 	for n := share; n < cmp.Or(*seeds, few); n += shares {
 		number := *first + uint64(n)**stride
-		holds := t.Run(strconv.FormatUint(number, 10), func(t *testing.T) { // the name identifies a history that panics
+		holds := t.Run(strconv.FormatUint(number, 10), func(t *testing.T) { // the name identifies a simulation that panics
 			i := planOf(number).run(t)
 			total.count(i)
 			t.Logf("%d events; features: %s", len(i.h.events), strings.Join(i.h.plan.Features, ","))
@@ -177,13 +180,12 @@ func TestOneHistory(t *testing.T) {
 	t.Logf("seed %d has not failed in %d runs", *seed, *tries)
 }
 
-// report lists a history's violations, the command that repeats it, and the file with its shortened
-// form.
+// report lists a simulation's violations, the command that repeats it, and the file with its shortened form.
 func (i *inspection) report(t *testing.T) string {
 	var text strings.Builder
 	shown := map[string]int{}
 	for _, v := range i.violations {
-		if shown[v.Invariant]++; shown[v.Invariant] <= 2 { // the file has all
+		if shown[v.Invariant]++; shown[v.Invariant] <= 2 { // the saved history lists every violation
 			fmt.Fprintf(&text, "seed %d breaks %s at event %d: %s\n", i.h.plan.Seed, v.Invariant, v.Seq, v.Text)
 		}
 	}
@@ -236,7 +238,7 @@ func (i *inspection) shortened(t *testing.T) (shorter *inspection, runs int) {
 	return shorter, runs
 }
 
-// without returns the plan without the droppable steps among size steps, starting at from.
+// without returns a copy of the plan that lacks the Droppable steps in Steps[from:from+size].
 func (p plan) without(from, size int) plan {
 	steps := slices.Clone(p.Steps[:from])
 	for n, s := range p.Steps[from:] {

@@ -26,15 +26,15 @@ type simulation struct {
 	vendor    *vendor
 	console   console
 	operator  *advisedOperator
-	recovered atomic.Bool // the faults have ended, and the processes that start are the last release
+	recovered atomic.Bool // the faults have ended, and new processes run the final version of the handlers
 	states    sync.Map    // see stateOf
 
 	records   sync.Mutex // guards the fields below, and checked; never held while waiting
 	submitted map[string]bool
-	closed    map[string]bool       // their last report is final: an epilogue may outlast their claims
-	reports   map[string]taskReport // the latest of each task and fan-out
-	cancelled map[string]time.Time  // since when a cancel of each is in force
-	acted     map[string][]string   // features, by task
+	closed    map[string]bool       // tasks that are not read again, because their claims may expire
+	reports   map[string]taskReport // the latest report of each task and fan-out
+	cancelled map[string]time.Time  // by task or fan-out: since when it counts as cancelled
+	acted     map[string][]string   // by task: the features that have affected it
 }
 
 // run plays a plan and checks its history.
@@ -63,7 +63,7 @@ func (s *simulation) each(hook func(*feature) func(*simulation)) {
 }
 
 func (s *simulation) entities(c *brokeremulator.Config) {
-	c.Namespace.Queues[0].TimeToLive = 14 * 24 * time.Hour // as deployed
+	c.Namespace.Queues[0].TimeToLive = 14 * 24 * time.Hour // the same as in a real deployment
 	for _, f := range s.features {
 		if f.entities != nil {
 			f.entities(s.plan, c)
@@ -89,7 +89,7 @@ func (s *simulation) play(pl *player) {
 	s.each(func(f *feature) func(*simulation) { return f.atRest })
 	s.each(func(f *feature) func(*simulation) { return f.epilogue })
 	synctest.Wait()
-	s.vendor.entries("") // reads the last sends while the hub's clock is virtual
+	s.vendor.entries("") // adds the last wf.Send messages to the downstream's ledger while time is still virtual
 	s.finish()
 	if err := s.vendor.server.Close(); err != nil {
 		s.reportProblem(err.Error())
@@ -97,7 +97,7 @@ func (s *simulation) play(pl *player) {
 	synctest.Wait()
 }
 
-// startProcess fills a slot, whose name is a role and a number.
+// startProcess starts the kind of process that r.slot names, such as a worker for "worker-1".
 func (s *simulation) startProcess(r *running) {
 	switch role, _, _ := strings.Cut(r.slot, "-"); role {
 	case "worker":
@@ -120,7 +120,8 @@ func (s *simulation) startProcess(r *running) {
 	}
 }
 
-// doStep performs a step with the action of its own feature, or else of any feature.
+// doStep performs one step of the plan. It looks up the action for the step's kind in the feature that added the
+// step, and then in all features. A step without an action is a fault for inject.
 func (s *simulation) doStep(st step) {
 	s.actedOn(st.Feature, s.plan.tasksOf(st.Target)...)
 	for _, f := range append([]*feature{featureNamed(st.Feature)}, features...) {
@@ -132,12 +133,13 @@ func (s *simulation) doStep(st step) {
 	s.inject(st)
 }
 
-// inBackground makes an action of a function that blocks.
+// inBackground wraps a blocking function as a step's action, which runs it on its own goroutine.
 func inBackground(do func(*simulation, step)) func(*simulation, step) {
 	return func(s *simulation, st step) { s.background.Go(func() { do(s, st) }) }
 }
 
-// insist repeats a request until it succeeds. Faults end, so it does in the end.
+// insist repeats a request until it succeeds. It reports a problem if the request still fails long after the
+// faults.
 func (s *simulation) insist(what string, try func() bool) {
 	for limit := time.Now().Add(2 * faultPhase); !try(); time.Sleep(10 * second) {
 		if time.Now().After(limit) {
@@ -187,7 +189,8 @@ func (s *simulation) claimID(task string) string {
 	return task
 }
 
-// round is the operator's look at every task, and then that of each feature. It reports whether work is pending.
+// round lets the operator inspect every task, and then calls each feature's round hook. It reports whether work is
+// pending.
 func (s *simulation) round() (pending bool) {
 	s.keepEvents()
 	pending = s.operator.round()
@@ -221,8 +224,8 @@ func (s *simulation) isClosed(id string) bool {
 	return s.closed[id]
 }
 
-// recoverFromTrouble replaces every process. A plan's night passes in between: it costs little
-// while no process runs.
+// recoverFromTrouble stops and restarts every process after the fault phase. If plan.Morning is set, it skips to
+// that time in between, because virtual time passes cheaply while no process runs.
 func (s *simulation) recoverFromTrouble() {
 	s.stopAll()
 	if s.plan.Morning > 0 {
@@ -250,7 +253,7 @@ func (s *simulation) stopAll() {
 	s.background.Wait()
 }
 
-// restart fills slots whose processes have stopped.
+// restart starts a replacement for each of the named processes, which must have stopped.
 func (s *simulation) restart(slots []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

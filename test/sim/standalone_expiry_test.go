@@ -11,7 +11,9 @@ import (
 )
 
 // The first call is throttled for twelve minutes, and the message lives for five.
-func TestStandalone_ExpiredMessageYieldsToAResendOrReplay(t *testing.T) { // W9 S12
+// The task does not start after that expiry, but a resend or a replay can still run it (worker/W9,
+// servicebus/S12).
+func TestStandalone_ExpiredMessageYieldsToAResendOrReplay(t *testing.T) {
 	const ttl = 5 * time.Minute
 	for _, c := range []struct {
 		name   string

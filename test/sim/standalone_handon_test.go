@@ -42,7 +42,7 @@ func TestHandOn_ReachesTheWorkerThatHasTheHandler(t *testing.T) {
 				w.standaloneWorker("worker-2", s)
 				time.Sleep(time.Second)
 				began := time.Now()
-				for n := range 20 { // the Subject is not the handler's name as it is
+				for n := range 20 { // the Subject "letter/print" must be mapped to the handler "letter.print"
 					w.produce(s, foreign(standalone.FormatJSON, "letter/print", fmt.Sprint(n)), plainOrder(fmt.Sprint(n)))
 				}
 				w.produce(s, foreign(standalone.FormatJSON, "unwanted", "1"))
@@ -64,7 +64,8 @@ func TestHandOn_ReachesTheWorkerThatHasTheHandler(t *testing.T) {
 func TestHandOn_SeesAWorkerThatHasJustStarted(t *testing.T) {
 	inStandaloneWorld(t, func(_ *testing.T, w *world) {
 		w.earlierWorker("worker-1", ordersQueue)
-		w.produce(ordersQueue, foreign(standalone.FormatJSON, "unwanted", "1")) // so it reads the registrations
+		// A message without a handler makes worker-1 read the workers' registrations, before worker-2 exists.
+		w.produce(ordersQueue, foreign(standalone.FormatJSON, "unwanted", "1"))
 		time.Sleep(500 * time.Millisecond)
 		w.standaloneWorker("worker-2", ordersQueue)
 		time.Sleep(500 * time.Millisecond)

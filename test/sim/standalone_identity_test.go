@@ -11,7 +11,9 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-func TestStandaloneResubmit_KeepsAKeyFromTheMessageID(t *testing.T) { // C22
+// A dead letter that another tool resubmits under a new MessageId still belongs to its original claim
+// (claim/C22).
+func TestStandaloneResubmit_KeepsAKeyFromTheMessageID(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		w.standaloneWorker("worker-1", ordersQueue, "-key=.messageId")
 		m := plainOrder("7")
@@ -27,7 +29,9 @@ func TestStandaloneResubmit_KeepsAKeyFromTheMessageID(t *testing.T) { // C22
 	})
 }
 
-func TestStandaloneResubmit_OfAnUnmarkedDeadLetterNeedsAKnownKey(t *testing.T) { // C22
+// A resubmitted dead letter that no worker has marked runs only if its key does not depend on the MessageId
+// (claim/C22).
+func TestStandaloneResubmit_OfAnUnmarkedDeadLetterNeedsAKnownKey(t *testing.T) {
 	for key, runs := range map[string]bool{".messageId": false, ".body.for": true} {
 		inStandaloneWorld(t, func(t *testing.T, w *world) {
 			w.standaloneWorker("worker-1", ordersQueue, "-key="+key)
@@ -73,7 +77,8 @@ func TestStandaloneRepair_DoesNotMoveAnAppliedEvent(t *testing.T) {
 	})
 }
 
-func TestStandaloneRepair_ThatFailedKeepsAResentOriginal(t *testing.T) { // C21
+// After a repair has failed without an effect, a resend of the original payload is not dropped (claim/C21).
+func TestStandaloneRepair_ThatFailedKeepsAResentOriginal(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		w.standaloneWorker("worker-1", ordersQueue)
 		l := w.rejectedOrder(ordersQueue, plainOrder("7"))
@@ -90,7 +95,8 @@ func TestStandaloneRepair_ThatFailedKeepsAResentOriginal(t *testing.T) { // C21
 	})
 }
 
-func TestStandaloneRepair_OfAnExpiredMessage(t *testing.T) { // C20 W9
+// A task whose message has expired without an effect (worker/W9) can get a corrected payload (claim/C20).
+func TestStandaloneRepair_OfAnExpiredMessage(t *testing.T) {
 	for _, resend := range []bool{false, true} {
 		inStandaloneWorld(t, func(t *testing.T, w *world) {
 			w.standaloneWorker("worker-1", ordersQueue)

@@ -48,7 +48,9 @@ func TestTypeFrom_AdoptionRepeatsNoEffect(t *testing.T) {
 	})
 }
 
-func TestTypeFrom_CorrectionRepeatsNoTaskThatAResendHasCompleted(t *testing.T) { // W8
+// A claim from before -type-from is not continued once a resend has completed the task under its new id
+// (worker/W8).
+func TestTypeFrom_CorrectionRepeatsNoTaskThatAResendHasCompleted(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		_, stop := w.standaloneWorker("worker-1", ordersQueue, "-type=customer.create")
 		rejected := w.rejectedOrder(ordersQueue, foreign(standalone.FormatJSON, "1", "7"))
@@ -94,7 +96,7 @@ func TestTypeFrom_AdoptionRepeatsNoProjection(t *testing.T) {
 	})
 }
 
-// filteredSender returns a producer that sends the value that a stand-in stands for.
+// filteredSender returns a sender whose connection replaces each amqpvalue.StandIn with the raw AMQP value in it.
 func (w *world) filteredSender(queue string) *azservicebus.Sender {
 	client, err := azservicebus.NewClientFromConnectionString(fixture.ConnectionString, &azservicebus.ClientOptions{
 		NewWebSocketConn: func(ctx context.Context, _ azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
@@ -124,7 +126,7 @@ func TestStandalone_EveryAMQPTypeIsAKey(t *testing.T) {
 		uuid, {int8(-1), "-1"}, {uint8(2), "2"}, {int16(-3), "-3"}, {uint16(4), "4"}, {int32(-5), "-5"}, {uint32(6), "6"}, {int64(-1 << 63), "-9223372036854775808"}, ids[1],
 		{float32(0.1), "0.1"}, {2.5, "2.5"}, {time.UnixMilli(1500), "1970-01-01T00:00:01.5Z"}, {[]byte{0xca, 0xfe}, "yv4="}, {amqp.Symbol("symbol"), "symbol"},
 		{amqpvalue.StandIn([]byte("\x73\x00\x00\x00\xe9")), "é"},
-		{amqpvalue.StandIn([]byte("\x74\x31\x80\x32\x96")), "129.5"}, // 12950e-2
+		{amqpvalue.StandIn([]byte("\x74\x31\x80\x32\x96")), "129.5"}, // an AMQP decimal32 with the value 12950e-2
 		{described("com.microsoft:uri", "\xa1\x05urn:a"), "urn:a"},
 		{described("com.microsoft:timespan", "\x55\x07"), "7"},
 		{described("com.microsoft:datetime-offset", "\x81\x08\xd0\x00\x00\x00\x00\x00\x01"), "2013-04-05T10:32:25.9239937Z"},

@@ -34,7 +34,8 @@ func (w *world) ordersWorker(id, yaml string) (stop func()) {
 	return w.run(workersvc.New(cfg, deps))
 }
 
-// resolveOrder resolves a dead letter of "orders", which stays, and sends what must be sent.
+// resolveOrder resolves a dead letter of "orders", and sends the message that runs the remaining steps. It does
+// not remove the dead letter.
 func (w *world) resolveOrder(l deadletter.Message, r claim.ResolveRequest) {
 	w.t.Helper()
 	r.By, r.Now = "operator", w.hub.Now()
@@ -64,9 +65,11 @@ const letterThenCustomer = `
       idempotency: { honoured: true }
 `
 
-func TestStandaloneResolve_RunsTheRemainingSteps(t *testing.T) { // C15
+// A resolve stores the failed step's result once, and the later steps still run (claim/C15).
+func TestStandaloneResolve_RunsTheRemainingSteps(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
-		for _, name := range []string{"servicebus.auth", "servicebus.token-expiry"} { // the clients' clock does not jump
+		// Turn off the emulator's token checks, because its clock will jump and the clients' clock will not.
+		for _, name := range []string{"servicebus.auth", "servicebus.token-expiry"} {
 			if err := w.hub.Switch(name, true); err != nil {
 				t.Fatal(err)
 			}
@@ -77,15 +80,15 @@ func TestStandaloneResolve_RunsTheRemainingSteps(t *testing.T) { // C15
 		w.drain(ordersQueue)
 		stop()
 		w.hub.Jump(standalone.MaxAge + time.Hour)
-		// The resolved step's request may have changed.
+		// The new worker declares another request for the step "letter". That is allowed, because the step gets resolved.
 		w.ordersWorker("worker-2", strings.Replace(letterThenCustomer, `/letters"`, `/letters", json: "{to: .payload.for}"`, 1))
 
 		found := claim.ResolveRequest{Ref: "tray/7"}
 		first := w.wantDead("orders", deadletter.HorizonExpired)[0]
 		w.resolveOrder(first, found)
-		w.resolveOrder(first, found) // as after an interruption
+		w.resolveOrder(first, found) // an operator repeats an interrupted command
 		letters := w.inspectDead("orders")
-		w.wantLedger("/customers", 0, 0) // its request needs the value
+		w.wantLedger("/customers", 0, 0) // the next step needs the letter's value, which the resolve did not give
 		for _, l := range letters {
 			if _, err := l.PlanResolve(found); err == nil || !strings.Contains(err.Error(), "already resolved") {
 				t.Errorf("repeated resolve: %v", err)
@@ -112,7 +115,8 @@ func customerHandler(field string, attempts int) string {
 `, field, attempts)
 }
 
-func TestStandalone_ReplayMeetsAChangedHandler(t *testing.T) { // C11
+// A step that may have been applied is replayed only by a worker that declares it unchanged (claim/C11).
+func TestStandalone_ReplayMeetsAChangedHandler(t *testing.T) {
 	for _, rollback := range []bool{false, true} {
 		inStandaloneWorld(t, func(t *testing.T, w *world) {
 			stop := w.ordersWorker("worker-1", customerHandler("title", 1))
@@ -139,7 +143,8 @@ func TestStandalone_ReplayMeetsAChangedHandler(t *testing.T) { // C11
 	}
 }
 
-func TestStandalone_WaitForAChangedHandlerEnds(t *testing.T) { // C11
+// A task waits for a worker with its original handler (claim/C11), but not for ever.
+func TestStandalone_WaitForAChangedHandlerEnds(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		stop := w.ordersWorker("worker-1", customerHandler("title", 8))
 		w.failCalls(http.StatusInternalServerError, 1)

@@ -47,7 +47,8 @@ func (w *world) newestDead(s standalone.Source) deadletter.Message {
 	return letters[len(letters)-1]
 }
 
-func TestStandaloneRepair_SendsAnyBodyAsUTF8(t *testing.T) { // C20
+// A repair replaces the payload (claim/C20) with UTF-8 text, whatever the encoding of the original body.
+func TestStandaloneRepair_SendsAnyBodyAsUTF8(t *testing.T) {
 	const fixed = `{"for":"7","city":"Zürich"}`
 	var compressed bytes.Buffer
 	z := gzip.NewWriter(&compressed)
@@ -76,7 +77,8 @@ func TestStandaloneRepair_SendsAnyBodyAsUTF8(t *testing.T) { // C20
 	}
 }
 
-func TestStandaloneRepair_KeepsTheKey(t *testing.T) { // C20 C22
+// A repair replaces the payload of the same claim, so it cannot change the task's key (claim/C20, claim/C22).
+func TestStandaloneRepair_KeepsTheKey(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		w.standaloneWorker("worker-1", ordersQueue)
 		l := w.rejectedOrder(ordersQueue, plainOrder("7"))
@@ -100,8 +102,9 @@ func TestStandaloneRepair_KeepsTheKey(t *testing.T) { // C20 C22
 	})
 }
 
-// Service Bus adds no run to the messages that it dead-letters, so this one still names the run before its repair.
-func TestStandaloneRepair_ByAnotherToolSurvivesTheDeliveryLimit(t *testing.T) { // C20
+// Another tool repairs a task (claim/C20), and Service Bus dead-letters that message at the delivery limit. Unlike
+// a worker, Service Bus does not record the run, so the dead letter still names the run before the repair.
+func TestStandaloneRepair_ByAnotherToolSurvivesTheDeliveryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorldAt(t, fastPace, fixture.Options{}, func(c *brokeremulator.Config) {
 			c.Namespace.Queues = append(c.Namespace.Queues, engine.QueueConfig{Name: "orders", MaxDelivery: 1})
@@ -129,7 +132,7 @@ func TestStandaloneRepair_OfAMessageWithoutAClaim(t *testing.T) {
 		m.Body = []byte("for: 7\xff" + strings.Repeat(" ", claim.MaxRepairText))
 		w.produce(sessionQueue, m)
 		l := w.newestDead(sessionQueue)
-		for range 2 { // as after an interruption
+		for range 2 { // an operator repeats an interrupted command
 			w.resubmit(sessionQueue, l, deadletter.ReplayOptions{Body: []byte(`{"for":"7"}`)})
 		}
 		w.drain(sessionQueue)
@@ -159,7 +162,9 @@ func TestStandaloneRepair_OfAnEventThatAProjectionRejected(t *testing.T) {
 	})
 }
 
-func TestStandaloneRepair_TakesACorrectedResend(t *testing.T) { // C20 C21
+// A producer's corrected resend conflicts with the claim. Replaying it with a new key repairs the task
+// (claim/C20, claim/C21).
+func TestStandaloneRepair_TakesACorrectedResend(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		w.standaloneWorker("worker-1", ordersQueue)
 		original, resend := w.rejectedOrder(ordersQueue, plainOrder("7")), plainOrder("7")
@@ -169,7 +174,8 @@ func TestStandaloneRepair_TakesACorrectedResend(t *testing.T) { // C20 C21
 		if _, err := conflict.Replay(deadletter.ReplayOptions{}); err == nil || !strings.Contains(err.Error(), "--new-key") {
 			t.Errorf("a plain replay: %v", err)
 		}
-		w.produce(ordersQueue, portalCopy(conflict, conflict.Body)) // it has no failed run to reopen
+		// This resubmit runs nothing, because the dead letter of a conflict names no failed run to reopen.
+		w.produce(ordersQueue, portalCopy(conflict, conflict.Body))
 		w.drain(ordersQueue)
 		w.wantLedger("/customers", 1, 0)
 
@@ -189,7 +195,8 @@ func TestStandaloneRepair_TakesACorrectedResend(t *testing.T) { // C20 C21
 	})
 }
 
-func TestStandaloneResubmit_ToATopicConcernsOneSubscription(t *testing.T) { // C22
+// A dead letter that is resubmitted to a topic reopens only the task of its own subscription (claim/C22).
+func TestStandaloneResubmit_ToATopicConcernsOneSubscription(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		w.standaloneWorker("worker-1", billing)
 		l := w.rejectedOrder(billing, plainOrder("7"))
@@ -205,7 +212,8 @@ func TestStandaloneResubmit_ToATopicConcernsOneSubscription(t *testing.T) { // C
 	})
 }
 
-func TestStandaloneResubmit_NeverAssertsAndNeverCreatesAClaim(t *testing.T) { // C22
+// Resubmitting with another tool cannot assert that nothing was applied, nor create a claim (claim/C22).
+func TestStandaloneResubmit_NeverAssertsAndNeverCreatesAClaim(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		w.standaloneWorker("worker-1", ordersQueue)
 		w.failCalls(http.StatusInternalServerError, 1)
@@ -213,7 +221,7 @@ func TestStandaloneResubmit_NeverAssertsAndNeverCreatesAClaim(t *testing.T) { //
 		l := w.newestDead(ordersQueue)
 		l.Properties[delivery.PropertyRun], l.Properties[delivery.PropertyAsserted], l.Properties[delivery.PropertyNewKey] = "2", "true", "true"
 		w.produce(ordersQueue, portalCopy(l, l.Body))
-		delete(l.Properties, delivery.PropertyFailedRun) // as release 0.2.0 dead-lettered it
+		delete(l.Properties, delivery.PropertyFailedRun) // the dead letters of release 0.2.0 lack this property
 		w.produce(ordersQueue, portalCopy(l, l.Body))
 		w.drain(ordersQueue)
 

@@ -33,7 +33,7 @@ type approvals struct {
 
 	mu      sync.Mutex
 	rejects bool
-	calls   []string // the signals that each call followed
+	calls   []string // for each call, the signal values that the workflow had received
 }
 
 func inApprovals(t *testing.T, source standalone.Source, test func(t *testing.T, a *approvals)) {
@@ -128,7 +128,8 @@ func storesMessage(e control.Event) bool {
 	return e.Kind == "request" && e.Operation == "upsert" && strings.HasPrefix(e.Key, "~message:")
 }
 
-func TestQueueSignal_FinishesTheWaitOnEverySource(t *testing.T) { // C17
+// A workflow consumes each signal once, on every kind of queue and subscription (claim/C17).
+func TestQueueSignal_FinishesTheWaitOnEverySource(t *testing.T) {
 	for source, stored := range map[standalone.Source]int{ordersQueue: 1, shipping: 1, billing: 0, sessionQueue: 0, sessionsOfTopic: 0} {
 		t.Run(source.Entity(), func(t *testing.T) {
 			inApprovals(t, source, func(t *testing.T, a *approvals) {
@@ -158,7 +159,9 @@ func TestQueueSignal_FinishesTheWaitOnEverySource(t *testing.T) { // C17
 	}
 }
 
-func TestQueueSignal_LeavesOneDeadLetterThatCanBeReplayed(t *testing.T) { // C27
+// A signal's wake-up message replaces the workflow's other messages, so a failure leaves one dead letter
+// (claim/C27).
+func TestQueueSignal_LeavesOneDeadLetterThatCanBeReplayed(t *testing.T) {
 	inApprovals(t, shipping, func(_ *testing.T, a *approvals) {
 		a.waits, a.rejects = 2, true
 		stop := a.worker("worker-1")
@@ -178,7 +181,8 @@ func TestQueueSignal_LeavesOneDeadLetterThatCanBeReplayed(t *testing.T) { // C27
 	})
 }
 
-func TestQueueSignal_IsWithheldFromARepairedPayload(t *testing.T) { // C20 C27
+// After a repair, the workflow does not receive the signals for the replaced payload (claim/C20, claim/C27).
+func TestQueueSignal_IsWithheldFromARepairedPayload(t *testing.T) {
 	inApprovals(t, ordersQueue, func(t *testing.T, a *approvals) {
 		a.rejects = true
 		a.worker("worker-1")
@@ -195,7 +199,7 @@ func TestQueueSignal_IsWithheldFromARepairedPayload(t *testing.T) { // C20 C27
 		}
 		a.signal("second", "2")
 		a.want(claim.StatusFailed, "1 2")
-		a.wantLetters(2) // one of each run
+		a.wantLetters(2) // one dead letter for each run
 	})
 }
 
@@ -232,7 +236,8 @@ func TestQueueSignal_ContinuesADiscardedTask(t *testing.T) {
 	})
 }
 
-func TestQueueSignal_ReachesAClaimUnderItsFormerID(t *testing.T) { // W8
+// A signal finds a claim that was created before -type-from changed the claim ids (worker/W8).
+func TestQueueSignal_ReachesAClaimUnderItsFormerID(t *testing.T) {
 	inApprovals(t, ordersQueue, func(t *testing.T, a *approvals) {
 		stop := a.worker("worker-1")
 		a.order()
@@ -253,7 +258,7 @@ func TestQueueSignal_ReachesAClaimUnderItsFormerID(t *testing.T) { // W8
 func TestQueueSignal_IsPolledForIfTheMessageCannotBeStored(t *testing.T) {
 	inApprovals(t, ordersQueue, func(_ *testing.T, a *approvals) {
 		a.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "upsert", Client: "worker-1"}, Do: "answer", Status: http.StatusRequestEntityTooLarge})
-		a.timeout = 2 * time.Hour // a shorter wait may have begun in place
+		a.timeout = 2 * time.Hour // during a shorter wait, the worker might just keep the message locked
 		a.worker("worker-1")
 		a.order()
 		a.signal("first", "1")
@@ -327,7 +332,7 @@ func TestQueueSignal_RequiresFormat4(t *testing.T) {
 		a.Must(err)
 		_, err = claims.UpsertItem(t.Context(), azcosmos.NewPartitionKeyString("~format"), []byte(`{"id":"~format","formatVersion":3}`), nil)
 		a.Must(err)
-		a.sleepDisconnected(0) // the clients have cached the version
+		a.sleepDisconnected(0) // reconnect, because the clients have cached the format version
 		a.op.Bus, a.op.Claims = a.bus, a.db.Claims()
 		a.worker("worker-1")
 		a.order()

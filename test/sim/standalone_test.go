@@ -53,7 +53,7 @@ func TestStandalone_CostsTwoWritesNoReadNoSend(t *testing.T) {
 			w.standaloneWorker("worker-1", ordersQueue, "-format", format, "-key", key)
 			w.produce(ordersQueue, foreign(format, "customer.create", "warm-up"))
 			w.drain(ordersQueue)
-			time.Sleep(5 * time.Second) // the worker records a new message type once
+			time.Sleep(5 * time.Second) // let the worker's one-time write for a new message type finish
 			from, spent := w.hub.Last(), map[string]int{}
 			w.produce(ordersQueue, foreign(format, "customer.create", "7"))
 			w.drain(ordersQueue)
@@ -94,7 +94,7 @@ func TestStandalone_ConsumersAndTypesDoNotSuppressEachOther(t *testing.T) {
 		if c := w.claim(standalone.ClaimID(billing.Consumer(), "Paid", key)); c.Origin.Key != key {
 			t.Errorf("the claim stores %+v", c.Origin)
 		}
-		// Another entity and another handler, under the first consumer's name.
+		// A worker with another queue and handler shares the first worker's claims if it has the same -consumer.
 		w.standaloneWorker("worker-3", ordersQueue, "-type=letter.print", "-consumer", billing.Consumer())
 		w.produce(ordersQueue, foreign(standalone.FormatJSON, "Paid", key))
 		w.drain(ordersQueue)
@@ -161,13 +161,16 @@ func TestStandalone_RetriesInPlace(t *testing.T) {
 			w.drain(s)
 			w.wantLedger("/customers", 2, 1)
 			w.wantCount(0, name+": a send", sentByWorker)
-			releases := 0 // without a retry queue, the message leaves its idle link (servicebus/S15)
+			// Without a retry queue, a waiting message is released before its idle link is replaced (servicebus/S15).
+			releases := 0
 			for _, e := range w.hub.Events(0) {
 				if s == billing && e.Kind == "settled" && e.Disposition == "released" {
 					releases++
 				}
 			}
-			if releases > 1+8+8*9/2 { // 8 credits, and at each receive call the remaining ones, which the SDK may have used up
+			// The limit allows one release, one more for each of the 8 link credits, and at each receive call one for each
+			// remaining credit, which the SDK may have used up.
+			if releases > 1+8+8*9/2 {
 				t.Errorf("%s: %d releases", name, releases)
 			}
 			w.wantCount(1+releases, name+": a delivery", func(e control.Event) bool { return e.Kind == "delivered" })

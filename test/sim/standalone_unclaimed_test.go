@@ -40,7 +40,7 @@ func TestStandalone_BrokerDeadLetterThatCreatedNoClaim(t *testing.T) {
 	for name, tt := range map[string]struct {
 		before func(w *world)
 		want   deadletter.Verdict
-		key    string // if it is not 7
+		key    string // the message's key; empty means "7"
 	}{
 		unstarted:                   {func(w *world) { run(w, letter("1")) }, deadletter.OutcomeUnknown, ""},
 		"a duplicate has completed": {func(w *world) { run(w, letter("7")) }, deadletter.AlreadyDone, ""},

@@ -30,7 +30,7 @@ var (
 	sessionsOfTopic = standalone.Source{Topic: "ledger", Subscription: "ordered", RetryQueue: "shipping-retry"}
 )
 
-// newStandaloneWorld adds those entities, with one-minute locks.
+// newStandaloneWorld starts the emulators with the queues and topics of the sources above, and one-minute locks.
 func newStandaloneWorld(t *testing.T) *world {
 	return newWorldAt(t, fastPace, fixture.Options{}, func(c *brokeremulator.Config) {
 		c.Namespace.Queues = append(c.Namespace.Queues, []engine.QueueConfig{
@@ -85,7 +85,7 @@ func (w *world) produce(s standalone.Source, messages ...*azservicebus.Message) 
 	}
 }
 
-// foreign returns a message with a new MessageId.
+// foreign returns a message as another system would send it in the given format, with a new MessageId.
 func foreign(format, messageType, key string) *azservicebus.Message {
 	m := &azservicebus.Message{MessageID: new(claim.Nonce()), Subject: &messageType, SessionID: new("s1"), ContentType: new("application/json")}
 	template := map[string]string{
@@ -100,7 +100,8 @@ func foreign(format, messageType, key string) *azservicebus.Message {
 	return m
 }
 
-// foreignFormats maps each format to the -key that foreign's messages need.
+// foreignFormats maps each message format to the -key flag that a worker needs for messages from the function
+// foreign.
 var foreignFormats = map[string]string{
 	standalone.FormatJSON: ".body.for", standalone.FormatCloudEvents: "", standalone.FormatEventGrid: "", standalone.FormatMassTransit: "", standalone.FormatNServiceBus: "",
 }
@@ -154,7 +155,8 @@ func (w *world) resubmit(s standalone.Source, l deadletter.Message, o deadletter
 	}
 }
 
-// resubmitIfCurrent sends nothing if a worker has acquired the claim since it was read, like taskctl.
+// resubmitIfCurrent replays a dead letter. Like taskctl, it sends no repair if a worker has acquired the claim
+// since the dead letter was inspected.
 func (w *world) resubmitIfCurrent(s standalone.Source, l deadletter.Message, o deadletter.ReplayOptions) (sent bool) {
 	w.t.Helper()
 	m, err := l.Replay(o)

@@ -13,17 +13,17 @@ import (
 	"time"
 )
 
-// tally has the counts of a number of histories.
+// tally counts the faults, results and checks that have occurred in several simulations.
 type tally struct {
 	mu         sync.Mutex
 	Histories  int
 	Violations int
-	Leaks      int // by azservicebus; see tolerateSDKLeak
+	Leaks      int // simulations in which azservicebus leaked goroutines; see tolerateSDKLeak
 	Virtual    time.Duration
 	Faults     map[string]int
 	Verdicts   map[string]int
 	Invariants map[string]int
-	Pairs      map[string]int // of features: the histories in which both acted on one task
+	Pairs      map[string]int // by pair of features: the simulations in which both acted on one task
 }
 
 func newTally() *tally {

@@ -11,7 +11,7 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// respondByRules records a call, and applies the hub's rules for the service "downstream" around it.
+// respondByRules records a call, and applies the fault rules for the service "downstream" around it.
 func (v *vendor) respondByRules(r *http.Request, request vendorRequest) vendorResponse {
 	sent := moment{seq: v.hub.Last(), at: time.Now()}
 	if r.Method != http.MethodPost {
@@ -35,7 +35,8 @@ func (v *vendor) respondByRules(r *http.Request, request vendorRequest) vendorRe
 	return response
 }
 
-// faultyResponse returns the response of a rule, and the behaviour that means the same to a worker.
+// faultyResponse returns the response that a fault rule injects, and the scripted behaviour that is equivalent to
+// it.
 func faultyResponse(d control.Decision) (behaviour, vendorResponse) {
 	switch d.Kind {
 	case control.Silence:

@@ -19,10 +19,11 @@ import (
 	"oneeffect/internal/httpcall"
 )
 
-// behaviour is what the vendor does with one request.
+// behaviour is what the downstream does with one request.
 type behaviour string
 
-// A gateway does these before the key is looked up, so they also meet a repeated request.
+// These failures occur before the downstream looks up the idempotency key, so they can also hit a repeated
+// request.
 const (
 	breaksBefore behaviour = "vendor: breaks the connection"
 	throttles    behaviour = "vendor: 429 with Retry-After"
@@ -31,7 +32,8 @@ const (
 	unauthorised behaviour = "vendor: 401"
 )
 
-// A gateway writes these responses itself, in JSON. All but the last precede the key's lookup too.
+// A gateway in front of the downstream writes these responses, in JSON. All but the last occur before the
+// downstream looks up the idempotency key.
 const (
 	gatewayFails       behaviour = "gateway: 502"
 	gatewayUnavailable behaviour = "gateway: 503"
@@ -39,7 +41,7 @@ const (
 	gatewayTimesOut    behaviour = "gateway: 504 with an error field after the effect"
 )
 
-// These meet the first request under a key.
+// These behaviours apply only to a request whose idempotency key has no stored response.
 const (
 	succeeds       behaviour = "vendor: succeeds"
 	succeedsSlowly behaviour = "vendor: succeeds slowly"
@@ -53,7 +55,7 @@ const (
 	operationFails behaviour = "vendor: the operation fails"
 )
 
-// These follow from the vendor's state.
+// These behaviours are never scripted. They follow from the stored keys or from an outage.
 const (
 	keyInUse behaviour = "vendor: 409 for a key in use"
 	repeats  behaviour = "vendor: repeats a stored response"
@@ -62,7 +64,8 @@ const (
 
 var gatewayBehaviours = []behaviour{breaksBefore, throttles, unavailable, forbids, unauthorised, gatewayFails, gatewayUnavailable, gatewayThrottles}
 
-// mishap is a behaviour with its duration: of the response, the operation or Retry-After.
+// mishap is one scripted response of the downstream. Depending on the behaviour, Takes is the delay of the
+// response, the duration of the polled operation, or the Retry-After.
 type mishap struct {
 	Does  behaviour
 	Takes time.Duration
@@ -74,13 +77,13 @@ type vendorOutage struct {
 	Status        int // 0: connections are refused
 	From, Until   time.Duration
 
-	Takes       time.Duration // until the response
-	Slot        string        // if set, only the workers of this slot meet it
-	RetryAfter  bool          // each response has the time that is left
+	Takes       time.Duration // the delay of each response
+	Slot        string        // if set, the outage affects only this worker and its replacements
+	RetryAfter  bool          // each response has a Retry-After until the end of the outage
 	HidesHealth bool          // the health check passes
 }
 
-// response returns what a request gets, so long after the start of the history.
+// response returns the response to a request during the outage. since is the time since the simulation started.
 func (o vendorOutage) response(since time.Duration) vendorResponse {
 	r := vendorResponse{status: o.Status, after: o.Takes}
 	if o.RetryAfter {
@@ -103,20 +106,20 @@ const visitCall, visitPoll, visitHealth = "call", "poll", "health check"
 
 const keyWindow = 24 * time.Hour
 
-// ledgerEntry is one effect. The vendor is committed to it before it becomes visible.
+// ledgerEntry is one effect. It is recorded at once, but lookups and operators see it only from the time visible.
 type ledgerEntry struct {
 	step    string
 	item    int
 	visible time.Time
 	byHand  bool
-	seq     uint64 // of the newest event before it
+	seq     uint64 // the position of the event log when the effect was recorded
 }
 
 // arrival is one request for an effect.
 type arrival struct {
 	step string // in a workflow, the step's own name
 	at   time.Time
-	seq  uint64 // of the newest event before it
+	seq  uint64 // the position of the event log when the request was sent
 	vendorRequest
 	did behaviour
 }
@@ -139,8 +142,8 @@ type vendorOperation struct {
 	ends   time.Time
 }
 
-// vendor is the downstream of a history. It is a net/http server on in-memory
-// connections, so clients reuse connections and resend as they do on a network.
+// vendor is the downstream of a simulation. It is a net/http server on in-memory connections, so clients reuse
+// connections and resend as they do on a network.
 type vendor struct {
 	hub      *control.Hub
 	witness  *witness
@@ -154,14 +157,14 @@ type vendor struct {
 	closed   chan struct{}
 
 	mu         sync.Mutex
-	scripts    map[string][]mishap // what remains for each effect, by effectID
+	scripts    map[string][]mishap // the scripted responses that are not used yet, by effectID
 	keys       map[string]storedResponse
 	operations []vendorOperation
 	ledger     map[string][]ledgerEntry // by task
 	arrivals   map[string][]arrival     // by task
 	sent       map[string]bool          // the MessageIds of outgoingQueue, true once enqueued; nil without that queue
 	read       uint64                   // the last event that readOutgoing has seen
-	jumped     time.Duration            // the error of the servers' clock at that event
+	jumped     time.Duration            // the error of the emulators' clock at that event
 	responded  map[string]time.Time     // by task: the last response to a call or poll
 	visits     []visit
 }
@@ -207,7 +210,7 @@ type workerConn struct {
 
 func (c workerConn) RemoteAddr() net.Addr { return &net.UnixAddr{Name: c.worker} }
 
-// transport returns the product's default transport, connected to the vendor.
+// transport returns the product's default transport, connected to the downstream.
 func (v *vendor) transport(worker string) *http.Transport {
 	t := httpcall.NewPool(4)
 	t.Proxy = nil
@@ -277,7 +280,7 @@ func (v *vendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(response.body) // the caller may have gone
 }
 
-// respond handles a request that was sent at the given time. A fault rule may have kept it from the vendor.
+// respond handles a request that was sent at the given time. A fault rule may have kept it from the downstream.
 func (v *vendor) respond(r *http.Request, request vendorRequest, sent moment, fault control.Decision) (response vendorResponse) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -348,7 +351,7 @@ func (v *vendor) lookUp(step vendorStep, task, id string) vendorResponse {
 	return vendorResponse{status: http.StatusOK, body: vendorResult{ID: id}}
 }
 
-// post handles a request for an effect with the next mishap of its script.
+// post handles a request for an effect, with the next response that the plan has scripted for that effect.
 func (v *vendor) post(step vendorStep, key string, request vendorRequest) (behaviour, vendorResponse) {
 	id, next := effectID(request.For, step.name, request.Item), mishap{Does: succeeds, Takes: 10 * time.Second}
 	if t := v.tasks[request.For]; t != nil && t.Slow {
@@ -417,7 +420,8 @@ func (v *vendor) post(step vendorStep, key string, request vendorRequest) (behav
 	return next.Does, response
 }
 
-// apply writes the effect to the ledger, or starts its operation, and returns the response for a success.
+// apply writes the effect to the downstream's ledger, or starts its operation, and returns the response for a
+// success.
 func (v *vendor) apply(step vendorStep, request vendorRequest, m mishap) vendorResponse {
 	result := vendorResult{ID: effectID(request.For, step.name, request.Item), Status: "Succeeded"}
 	entry := ledgerEntry{step: step.name, item: request.Item, visible: time.Now(), seq: v.hub.Last()}
@@ -466,7 +470,7 @@ func (v *vendor) missing(task string, step vendorStep) (items []int) {
 	return items
 }
 
-// finishByHand applies the missing items of a step, as an operator does in the vendor's portal.
+// finishByHand applies the missing items of a step, as an operator does in the downstream's portal.
 func (v *vendor) finishByHand(task string, step vendorStep) {
 	items := v.missing(task, step)
 	v.mu.Lock()

@@ -25,7 +25,7 @@ type document struct {
 	Run    int    `json:"run"`
 	Type   string `json:"type"`
 
-	// Of claims.
+	// The fields of a claim.
 	Fence       int64                                 `json:"fence"`
 	Owner       string                                `json:"owner"`
 	Lease       int64                                 `json:"leaseSeconds"`
@@ -69,15 +69,15 @@ type document struct {
 		Payload        string
 	} `json:"rounds"`
 	Signals []struct{ Value string } `json:"signals"`
-	Carrier *struct{}                `json:"carrier"` // on an existing queue
+	Carrier *struct{}                `json:"carrier"` // set only on an existing queue
 
-	earlier trail // of the rounds that have ended; see readRound
+	earlier trail // the outcomes that the workflow saw in its earlier rounds; see readRound
 
-	// What the product reports about this version of a claim. Both are checked against the ledger.
+	// What the product reports about this version of a claim. The checks compare both with what really happens.
 	effect string
 	replay func(time.Time) claim.Eligibility
 
-	// Of executions.
+	// The fields of an execution or an outbox entry.
 	ExecutionID   string `json:"executionId"`
 	MessageID     string `json:"messageId"`
 	UnsentRun     int    `json:"unsentRun"`
@@ -92,7 +92,7 @@ type document struct {
 		To string `json:"to"`
 	} `json:"history"`
 
-	// Of the inventory.
+	// The fields of an inventory item or receipt.
 	SKU     string `json:"sku"`
 	Stock   int64  `json:"stock"`
 	Version int64  `json:"version"`
@@ -127,9 +127,9 @@ type version struct {
 
 // commit has the changes of one request, which are atomic.
 type commit struct {
-	n        int       // its place among commits and calls
-	seq      uint64    // of the newest event before it
-	at       time.Time // by a correct clock
+	n        int       // the commit's position in the sequence of all commits and calls
+	seq      uint64    // the position of the event log at the commit
+	at       time.Time // the true time, without the injected clock jumps
 	versions []version
 }
 
@@ -141,9 +141,9 @@ type call struct {
 	client, key string
 	vendorRequest
 	step  vendorStep
-	ended time.Time // zero: never
+	ended time.Time // when the worker stopped waiting for the response; zero if it never did
 
-	refused bool // with 409, before it was applied
+	refused bool // the request was rejected with 409 before it was applied
 }
 
 // witness records what the emulators do. It uses nothing that the processes report.
@@ -154,14 +154,15 @@ type witness struct {
 	mu           sync.Mutex
 	commits      []commit
 	calls        []call
-	newest       map[string]version // of executions
+	newest       map[string]version // the newest version of each execution
 	claimIDs     map[string]string  // by task
 	created      map[string]bool    // claims, by id
 	outages      []sharedOutage     // in the order of storing
 	decodeErrors []string
 }
 
-// sharedOutage is an entry of the item that workers poll.
+// sharedOutage is a downstream outage that a worker has recorded in the Cosmos DB item "~paused", which all
+// workers poll.
 type sharedOutage struct {
 	ID, Type, State string
 	stored          time.Time
@@ -171,7 +172,7 @@ func newWitness() *witness {
 	return &witness{newest: map[string]version{}, claimIDs: map[string]string{}, created: map[string]bool{}}
 }
 
-// committed is the Cosmos DB emulator's Options.Committed.
+// committed records the items that one request has written. The Cosmos DB emulator calls it after every commit.
 func (w *witness) committed(container string, versions []cosmosemulator.Version) {
 	if len(versions) == 1 && strings.HasPrefix(versions[0].ID, "~") {
 		w.committedState(versions[0])
@@ -199,7 +200,9 @@ func (w *witness) committed(container string, versions []cosmosemulator.Version)
 					w.decodeErrors = append(w.decodeErrors, err.Error())
 				}
 			}
-			if task := seen.doc.task(); w.claimIDs[task] == "" || w.created[v.ID] && !seen.doc.awaitsMessage() { // a second create may be a late one
+			// Creating a second claim for a task does not change claimIDs, because it may be a killed worker's delayed
+			// write.
+			if task := seen.doc.task(); w.claimIDs[task] == "" || w.created[v.ID] && !seen.doc.awaitsMessage() {
 				w.claimIDs[task] = v.ID
 			}
 			w.created[v.ID] = true
@@ -277,10 +280,12 @@ func (w *witness) called(c call) (ended, refused func()) {
 	return update(func(c *call) { c.ended = time.Now() }), update(func(c *call) { c.refused = true })
 }
 
-// task returns the id of a claim's task. That is the claim's own id unless it is one of the tasks' existing queue.
+// task returns the id of the claim's task. On the tasks' existing queue that is the message's key, and otherwise
+// the claim's own id.
 func (d *document) task() string {
 	if d.Origin == nil || d.Origin.Consumer != message.Tasks {
 		return d.ID
 	}
-	return d.Origin.Key[strings.LastIndexByte(d.Origin.Key, ' ')+1:] // an event's key has its source first
+	// The key of a CloudEvents or Event Grid message is "<source> <id>".
+	return d.Origin.Key[strings.LastIndexByte(d.Origin.Key, ' ')+1:]
 }

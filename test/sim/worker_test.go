@@ -15,7 +15,7 @@ import (
 // workerGrace leaves a worker the time for one call, but not for two.
 const workerGrace = 65 * time.Second
 
-// workerSetup is what the features make of a worker before it starts.
+// workerSetup is a worker's configuration, which each feature may change before the worker starts.
 type workerSetup struct {
 	slot     string
 	config   oneeffect.Config
@@ -55,7 +55,7 @@ func (s *simulation) startWorker(r *running) {
 	r.stop = s.run(publicWorker{worker, transport, setup.override}, nil)
 }
 
-// pausePoll is longer than the default, which would be most of a history's cost.
+// pausePoll is longer than the default -pause-poll, with which polling would be most of a simulation's cost.
 const pausePoll = 20 * time.Second
 
 type publicWorker struct {

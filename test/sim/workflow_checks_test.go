@@ -11,17 +11,17 @@ import (
 
 // The checks of workflows.
 const (
-	checkTrail    = "TRAIL"    // every run of a function sees the same outcomes, and they agree with the ledger
-	checkRejected = "REJECTED" // a function sees a rejection only after a final one, with no call in doubt
+	checkTrail    = "TRAIL"    // every run of a function sees the same outcomes, and they agree with the downstream's ledger
+	checkRejected = "REJECTED" // RunStep returns an error only after a final rejection, with no call in doubt
 	checkUndo     = "UNDO"     // compensations undo what was applied, in reverse, and no step follows them
-	checkEffect   = "EFFECT"   // the effect of every finished run agrees with the ledger
+	checkEffect   = "EFFECT"   // the effect of every finished run agrees with the downstream's ledger
 	checkTimer    = "TIMER"    // no sleep or timeout ends early
 	checkSignal   = "SIGNAL"   // an accepted signal is stored once, and consumed at most once
 	checkOldest   = "OLDEST"   // a wait takes the oldest unconsumed signal that has one of its names
 	checkWins     = "WINS"     // a signal that was accepted well before the timeout wins
 )
 
-// workflowRecord is what the vendor and Cosmos DB have recorded about one workflow.
+// workflowRecord is what the downstream and Cosmos DB have recorded about one workflow.
 type workflowRecord struct {
 	*simulation
 	id       string
@@ -30,7 +30,7 @@ type workflowRecord struct {
 	requests []arrival
 	claims   []claimVersion // every version
 	signals  []sentSignal
-	trail    trail // of the last request
+	trail    trail // the outcomes that the last request has reported
 }
 
 // claimVersion is one version of a claim.
@@ -73,7 +73,7 @@ func (s *simulation) claimsOf(task string) (claims []claimVersion) {
 	return claims
 }
 
-// applied reports whether the ledger has an effect that was visible by the given time.
+// applied reports whether the downstream's ledger has an effect that was visible by the given time.
 func (r *workflowRecord) applied(s vendorStep, n int, by time.Time) bool {
 	return slices.ContainsFunc(r.ledger, func(e ledgerEntry) bool { return e.step == s.name && e.item == n && !e.visible.After(by) })
 }
@@ -82,7 +82,8 @@ func (r *workflowRecord) everApplied(s vendorStep, n int) bool {
 	return r.applied(s, n, r.start.Add(r.h.lasted))
 }
 
-// checkRequests compares the trail of each request with the ledger and with the trails before it.
+// checkRequests checks the outcomes of earlier instructions that each request reports. They must agree with the
+// downstream's ledger, and with what earlier requests have reported.
 func (r *workflowRecord) checkRequests() {
 	undoing := false
 	for k, request := range r.requests {
@@ -93,7 +94,7 @@ func (r *workflowRecord) checkRequests() {
 		what := fmt.Sprintf("%s calls %s after %v", r.id, request.step, seen)
 		for n, outcome := range seen {
 			i := r.program[n]
-			// A replay may take a patch if the step after it was not applied.
+			// A step behind Patched that was skipped may still run in a replay, if the step after it was not applied.
 			open := i.Patch && !undoes && k < len(r.requests)-1
 			r.expect(checkTrail, i.Patch || n >= len(r.trail) || outcome == r.trail[n], "%s, but an earlier run saw %v", what, r.trail)
 			switch {
@@ -146,7 +147,7 @@ func (r *workflowRecord) checkCompensation(request arrival, what string) {
 // clockMargin allows for the whole seconds of Cosmos DB's clock.
 const clockMargin = 2 * second
 
-// checkWaits checks the waits of the last trail against the earliest time at which each can end.
+// checkWaits checks that no sleep or timeout of the workflow ended early, and checks each wait for a signal.
 func (r *workflowRecord) checkWaits() {
 	earliest := r.start
 	for n, outcome := range r.trail {
@@ -192,8 +193,9 @@ func (c claimVersion) copiesOf(s sentSignal) (n int) {
 	return n
 }
 
-// due returns when a signal must be in its claim: once it is accepted, or if Azure fails, once the
-// relay has run after the faults. It is earlier if the signal was stored earlier.
+// due returns the time from which a signal must be in its claim. That is when the signal was accepted or, with
+// faults of Azure, when the outbox relay has run after the faults. If the claim had the signal earlier, due
+// returns that time.
 func (r *workflowRecord) due(s sentSignal) (at time.Time, accepted bool) {
 	if at = s.accepted; r.plan.causes(azureFails) {
 		at = message.Latest(at, r.start.Add(faultPhase+r.pace.relayAge+4*r.pace.relayPeriod))
@@ -204,7 +206,7 @@ func (r *workflowRecord) due(s sentSignal) (at time.Time, accepted bool) {
 	return at, !s.accepted.IsZero()
 }
 
-// checkSignals checks the last version of the claim.
+// checkSignals checks, in the claim's last version, that each accepted signal was stored once.
 func (r *workflowRecord) checkSignals() {
 	closed := slices.IndexFunc(r.claims, func(c claimVersion) bool {
 		return c.Status == "COMPLETED" || c.Status == "CANCELLED" || c.CancelRequested
@@ -252,9 +254,10 @@ func (r *workflowRecord) checkEffect(where, effect string, c claimVersion, ledge
 	holds := map[string]bool{
 		"none":        len(ledger) == 0,
 		"compensated": len(ledger) > 0 && remaining == 0,
-		"partial":     len(ledger) > 0 && recorded,                                       // until the function has ended, more compensations may follow
-		"applied":     r.everApplied(r.program[len(r.program)-1].Step, len(r.program)-1), // the last call ended after a cancel
-		"unknown":     true,
+		"partial":     len(ledger) > 0 && recorded, // until the function has ended, more compensations may follow
+		// A cancelled workflow reports "applied" if its last call finished after the cancel.
+		"applied": r.everApplied(r.program[len(r.program)-1].Step, len(r.program)-1),
+		"unknown": true,
 	}
 	r.expect(checkEffect, holds[effect], "%s of %s has the effect %q, and the ledger has %v", where, r.id, effect, names)
 }
@@ -271,7 +274,9 @@ func (c claimVersion) finished(step string) bool {
 // checkEnd requires that a workflow has completed, or has failed and undone what it can.
 func (r *workflowRecord) checkEnd() {
 	report, last := r.report(r.id), len(r.program)-1
-	if r.cancelledWith(r.id) || report.status == "CANCELLED" || !r.ended(report) { // a bulk cancel may reach more tasks than it is known to cover
+	// The status is tested too, because a bulk cancel may reach tasks that the simulation has not recorded as
+	// cancelled.
+	if r.cancelledWith(r.id) || report.status == "CANCELLED" || !r.ended(report) {
 		return
 	}
 	completed, want := report.status == "COMPLETED", "none"

@@ -27,29 +27,29 @@ const (
 	opContinue // the next instruction starts a round
 )
 
-// instruction is one statement of a generated workflow function. Its position is the item of its
-// effect, and of its compensation's.
+// instruction is one statement of a generated workflow function. In the downstream's ledger, its effect and its
+// compensation have the instruction's position as their item number.
 type instruction struct {
 	Op       operation
 	Step     vendorStep
 	Undo     vendorStep // zero: no compensation
 	Lookup   bool
-	Blank    bool // the operator resolves it with a value that sets nothing
+	Blank    bool // the operator resolves the step with an empty JSON object
 	Optional bool // the function continues after a rejection or a timeout
-	Branch   bool // it runs for half of the outcomes of the instruction before it
-	Added    bool // of a compared workflow: the other forms lack it
+	Branch   bool // whether it runs depends on the outcome of the previous instruction
+	Added    bool // the other tasks of the feature "four-forms" lack this instruction
 	Patch    bool // a later release adds it, behind Patched
-	Lead     int  // of a patch: Patched is called this many instructions earlier
+	Lead     int  // if Patch is set: Patched is called this many instructions earlier
 	Signal   string
 	AnyOf    []string // if set, the wait is a WaitForAny for these names, which include Signal
 	Wait     time.Duration
 }
 
-// trail is what a workflow function has seen: one outcome for each instruction so far. That of a
-// read or a signal is its value. Every request carries the trail, so the checks need no journal.
+// trail lists the outcome of each instruction that a workflow function has run so far. The outcome of a read or a
+// signal is its value. Every downstream request carries the trail, so the checks need not rely on the journal.
 type trail []string
 
-// The other outcomes.
+// The outcomes in a trail that are not the value of a read or a signal.
 const (
 	sawSkipped  = "-"
 	sawApplied  = "applied"
@@ -60,7 +60,7 @@ const (
 	sawContinue = "continue"
 )
 
-// breakage is a change that the journal of a task contradicts, because the step was applied.
+// breakage is an incompatible change to a workflow function: it affects a step that the task has already applied.
 type breakage struct {
 	at  int
 	how string
@@ -75,7 +75,7 @@ const (
 // release is the code that a worker runs.
 type release struct {
 	patched      bool
-	renamesFirst bool                // see renamed
+	renamesFirst bool                // the name of the first step gets the suffix renamed
 	broken       map[string]breakage // by task
 }
 
@@ -133,7 +133,8 @@ func (in interpreter) run(wf *goWorkflow) (string, error) {
 	return "done", nil
 }
 
-// execute returns an instruction's outcome. A compensation sends seen as it is when the function has returned.
+// execute runs an instruction and returns its outcome. seen is a pointer, so that a compensation's request carries
+// the outcomes up to the function's return.
 func (in interpreter) execute(wf *goWorkflow, i instruction, n int, name string, seen *trail) (string, error) {
 	switch i.Op {
 	case opRead:

@@ -26,7 +26,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// The timing of the sequence diagram.
+// The durations of the scripted tests.
 const (
 	lock  = 5 * time.Minute
 	lease = 5 * time.Minute
@@ -37,11 +37,11 @@ const (
 
 // pace holds the durations that differ between tests.
 type pace struct {
-	lock, lease                   time.Duration // a zero lease is derived
+	lock, lease                   time.Duration // if lease is zero, the worker derives it from the lock
 	publish, grace                time.Duration
 	reconcileAge, reconcilePeriod time.Duration
 	relayAge, relayPeriod         time.Duration
-	replaySettle                  time.Duration // 0: a replay never waits
+	replaySettle                  time.Duration // the wait before an operator may assert that nothing was applied
 }
 
 // diagramPace is the pace of the scripted tests.
@@ -98,20 +98,20 @@ type world struct {
 	t   *testing.T
 	hub *control.Hub
 
-	db  *cosmos.Database // with the client id "test"
+	db  *cosmos.Database // the test's own client, named "test" in the event log
 	bus *servicebus.Client
-	api *api.Server // the one that was started last
+	api *api.Server // the API of the orchestrator that was started last
 
 	// These apply to processes that are started later.
 	pace    pace
 	traces  trace.TracerProvider              // nil: no tracing
-	calls   http.RoundTripper                 // to the downstream
+	calls   http.RoundTripper                 // the transport for downstream calls
 	loggers func(process string) *slog.Logger // nil: the test's output
 	onError func(error)                       // when a process exits with an error; nil: the test fails
 	clock   func(process string) claim.Clock  // nil: every clock is correct
 }
 
-// newWorld starts the emulators with the product's entities, at the pace of the diagram.
+// newWorld starts the emulators with the product's entities and the durations of diagramPace.
 func newWorld(t *testing.T, change ...func(*brokeremulator.Config)) *world {
 	return newWorldAt(t, diagramPace, fixture.Options{Cosmos: cosmosemulator.Options{Partitions: 4}}, change...)
 }
@@ -200,7 +200,8 @@ func (w *world) orchestratorAs(id string, listens bool, change ...func(*orchestr
 	service, err := orchestratorsvc.New(cfg, deps)
 	if err == nil {
 		w.api = service.API
-		service.Orchestrator.ReplaySettle = w.pace.replaySettle // may be zero, which the flag may not
+		// Set the field directly, because the flag does not accept zero.
+		service.Orchestrator.ReplaySettle = w.pace.replaySettle
 	}
 	return w.run(service, err)
 }
