@@ -39,8 +39,8 @@ func keyOf(step message.Step, view record) keys {
 	return 1 << n
 }
 
-// call is the one request of a step. It may leave long after the lease was checked,
-// and the request or the response may be lost.
+// call emits the possible results of a step's downstream request. The request may be sent long after the lease was
+// checked, and the request or its response may be lost.
 func (m *model) call(s state, w int) {
 	step, i, _ := m.pendingStep(&s, w)
 	effect, key := effectOf(i), keyOf(step, m.records.list[s.slot[w].view])
@@ -85,8 +85,9 @@ func (m *model) call(s state, w int) {
 	}
 }
 
-// expire skips the call, because the message has expired (W9). Only an existing queue has
-// expiries, and there an operator replays the dead letter that the reconciler examines here.
+// expire emits the step in which a worker skips its call because the message has expired (worker/W9). In the
+// product that happens only on an existing queue, where an operator replays the dead letter. The model lets the
+// reconciler examine the dead letter instead.
 func (m *model) expire(s state, w int) {
 	if !m.rules.expiresAnyTask && m.rules.effect(m.records.list[s.slot[w].view].claim()) != journal.EffectNone {
 		return
@@ -99,7 +100,7 @@ func (m *model) expire(s state, w int) {
 	})
 }
 
-// reach is a request arriving at the downstream.
+// reach applies a request that arrives at the downstream, unless the downstream already knows its key.
 func (s *state) reach(effect uint8, key keys) {
 	if s.keyKnown[effect]&key != 0 {
 		return
@@ -154,7 +155,7 @@ func (m *model) poll(s state, w int) {
 	m.fault(s, "polls without a result until the deadline:", w, func(f *state) { m.fail(f, w, m.rules.pollTimeout) })
 }
 
-// lookUp searches for the effect before the slot's failure is written.
+// lookUp emits the results of a lookup, with which worker w searches for the effect before it fails the task.
 func (m *model) lookUp(s state, w int) {
 	t, view := s, m.records.list[s.slot[w].view]
 	if s.effects[effectOf(s.slot[w].step)] > 0 {
@@ -169,8 +170,8 @@ func (m *model) lookUp(s state, w int) {
 	}
 }
 
-// unknown, notApplied and rejected mirror journal.Decide. release is the write that is made if the
-// task is retried.
+// unknown handles a call with an unknown outcome. Like notApplied and rejected, it mirrors journal.Decide. release
+// is the write that is made if the task is retried.
 func (m *model) unknown(t *state, w int, release op) {
 	step, _, _ := m.pendingStep(t, w)
 	switch view := m.records.list[t.slot[w].view]; {

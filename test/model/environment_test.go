@@ -5,8 +5,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// publish sends the event for the claim that the worker wrote or read. The event depends only on
-// that claim, so publishing it twice is one event.
+// publish sends the event for the claim that the worker wrote or read. The event depends only on that claim, so
+// the model does not distinguish one publication from two.
 func (m *model) publish(s state, w int) {
 	t := s
 	t.event(m.records.list[s.slot[w].view])
@@ -126,7 +126,8 @@ func (m *model) elapse(s state) {
 	}
 }
 
-// trusted reports whether owner still trusts its lease. It stops before the lease expires (C5).
+// trusted reports whether owner still trusts its lease. An owner stops doing so before the lease expires
+// (claim/C5).
 func (m *model) trusted(s *state, owner name) bool {
 	return (owner == worker1 || owner == worker2) && s.slot[owner-1].trust
 }
@@ -154,7 +155,8 @@ func (m *model) updateVersions(t *state, change func(record) record) {
 	}
 }
 
-// apply performs a write whose condition holds. Writes still in flight can then never land.
+// apply performs a claim write whose ETag matches. All other writes in flight then have a stale ETag, and are
+// dropped.
 func (m *model) apply(t *state, next id) {
 	old, to := m.records.list[t.cur], m.records.list[next]
 	switch {

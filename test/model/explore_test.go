@@ -29,11 +29,11 @@ type model struct {
 	declared [2]message.Declaration
 
 	maxFaults     uint8
-	maxDeliveries uint8 // of one worker
+	maxDeliveries uint8 // the most deliveries that one worker may get
 	maxRedispatch uint8
-	deliveryCost  uint8 // what a delivery adds to its limit: 0 during the liveness check
+	deliveryCost  uint8 // how much a delivery counts towards maxDeliveries; 0 in the liveness check
 	faultless     bool
-	respells      bool      // a repair changes only the spelling of a number, and so keeps the fingerprint
+	respells      bool      // a repair only rewrites a number, as 2.0 to 2, so the fingerprint stays
 	repairs       bool      // the second run may be a repair or a resubmit
 	wanted        violation // the violation that a mutant must cause; see checks
 
@@ -84,7 +84,7 @@ const (
 	repairedAfterEffect
 	otherPayloadCalled
 
-	// Of workflows.
+	// Violations in the search of workflows.
 	callNotRecorded
 	resultLost
 	unknownCompensated
@@ -100,7 +100,7 @@ const (
 	functionDiffers
 	resolveRefused
 
-	// Of leases.
+	// Violations in the search of leases.
 	takenOverEarly
 	leaseExtended
 )
@@ -183,12 +183,12 @@ func (m *model) check(s *state) violation {
 	return taskLost
 }
 
-// checks reports whether a violation ends the exploration. With a mutant, a
-// milder violation must not hide the one that the rule exists to prevent.
+// checks reports whether the violation f ends the exploration. For a mutant, only the expected violation does, so
+// that a milder one cannot end the search first.
 func (m *model) checks(f violation) bool { return m.wanted == noViolation || m.wanted == f }
 
-// replayIsFutile reports whether a replay is offered as safe, although a worker with
-// the claim's plan would neither call nor poll.
+// replayIsFutile reports whether a replay is offered as safe, although a worker whose handler matches the claim
+// would neither call nor poll.
 func (m *model) replayIsFutile(of id) bool {
 	futile, known := m.futile[of]
 	if known {
@@ -224,7 +224,7 @@ var seed = maphash.MakeSeed()
 type table[S comparable] struct {
 	states []S
 	parent []uint32
-	slots  []uint32 // index + 1
+	slots  []uint32 // an index into states, plus 1; 0 is an empty slot
 }
 
 func (t *table[S]) add(s S, parent uint32) bool {
@@ -366,7 +366,7 @@ func (m *model) checkLivenessOf(s state, w int, finishes map[state]struct{}) (pa
 	m.maxDeliveries, m.maxRedispatch, m.deliveryCost, m.faultless = 1, 1, 0, true
 	s.faults, s.redispatch, s.slot[0].deliveries, s.slot[1].deliveries = 0, 0, 0, 0
 	s.prev = 0 // replicas catch up
-	// Exhausting the other worker's deliveries also records in the state which worker continues.
+	// Use up the other worker's deliveries, so that only w continues. The cached states then also differ by w.
 	s.slot[1-w].deliveries = 1
 	type step struct {
 		action action

@@ -13,11 +13,11 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// The search for leases measures time, in whole seconds like Cosmos DB.
+// Unlike the other searches, the search of leases measures time. It uses whole seconds, as Cosmos DB does.
 const (
-	takeoverAge  = 2 // lease and margin
-	leaseHorizon = 7 // a takeover, and the expiry of the lease that it starts
-	leaseWrites  = 3 // after this many writes of holders, none renews
+	takeoverAge  = 2 // the lease plus the margin that another worker waits
+	leaseHorizon = 7 // seconds to explore: enough for a takeover and the expiry of the new lease
+	leaseWrites  = 3 // the most writes by holders before renewals stop
 	leaseSignals = 2
 )
 
@@ -25,19 +25,19 @@ var leasePolicy = claim.Policy{Lease: time.Second, ChallengerMargin: time.Second
 
 func second(n uint8) time.Time { return now.Add(time.Duration(n) * time.Second) }
 
-// leaseState is a held claim, and what really happened to it.
+// leaseState is a leased claim as it is stored, together with the true times of its writes.
 type leaseState struct {
 	clock uint8
 
-	// The document.
+	// The fields of the stored claim.
 	timestamp       uint8
 	nonce           uint8 // counts the writes of holders
-	noteNonce, note uint8 // its HolderWrite; nonce 0 is none
+	noteNonce, note uint8 // Claim.HolderWrite's nonce and time; unset if noteNonce is 0
 	signals         uint8
 	cancel, ended   bool
 
-	renewed   uint8 // the holder's last write
-	extended  uint8 // that, or a later write of release 0.3.0
+	renewed   uint8 // when the holder last wrote
+	extended  uint8 // like renewed, but also counting any write by release 0.3.0
 	violation violation
 }
 
@@ -49,8 +49,8 @@ type leaseRules struct {
 
 var productLease = leaseRules{stored: claim.NewStored, write: func(*claim.Claim) {}}
 
-// leaseProcess is one process, and its claim.Store. An old one is of release 0.3.0, which
-// preserves the note as an unknown field, and neither reads nor sets it.
+// leaseProcess is one process, and implements its claim.Store. If old is set, the process runs release 0.3.0,
+// which preserves Claim.HolderWrite as an unknown field, and neither reads nor sets it.
 type leaseProcess struct {
 	leaseState
 	rules leaseRules
@@ -88,7 +88,7 @@ func (p *leaseProcess) write(c claim.Claim) {
 	}
 }
 
-// hold is a holder's write, which always has a new nonce.
+// hold performs a write by the claim's holder. Such a write always has a new nonce.
 func (p *leaseProcess) hold(c claim.Claim) {
 	p.write(c)
 	p.nonce, p.renewed, p.extended = p.nonce+1, p.clock, p.clock
@@ -166,7 +166,7 @@ func exploreLease(t *testing.T, r leaseRules) (f report) {
 	start := time.Now()
 	var known table[leaseState]
 	known.add(leaseState{nonce: 1}, 0)
-	taken := []string{""} // by state
+	taken := []string{""} // for each known state, the step that led to it
 	for n, level := 0, 1; n < len(known.states) && f.violation == noViolation; n++ {
 		if n == level {
 			f.depth, level = f.depth+1, len(known.states)
@@ -188,7 +188,7 @@ func exploreLease(t *testing.T, r leaseRules) (f report) {
 	return f
 }
 
-// C23 holds in every interleaving within the limits.
+// Only the holder extends a lease (claim/C23), in every interleaving within the limits.
 func TestLease_HoldsInEveryInterleaving(t *testing.T) {
 	f := exploreLease(t, productLease)
 	fmt.Printf("model: lease: %v\n", f)

@@ -43,7 +43,8 @@ var deploys = []deploy{
 	{"long calls", with(steps(true), long), with(steps(false), long)},
 }
 
-// C1 to C4, C8 to C14, W4, W5, E1 to E8 and D1 hold in every interleaving within the limits.
+// A task has at most one effect and one result, and can always finish, in every interleaving within the limits.
+// That covers C1 to C4, C8 to C14, W4, W5, E1 to E8 and D1 of docs/internals/promises.md.
 func TestProtocol_HoldsInEveryInterleaving(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test-long runs it")

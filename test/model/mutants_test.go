@@ -15,12 +15,12 @@ import (
 type mutant struct {
 	description string
 	mutate      func(*rules)
-	deploy      string // the deploy that exposes it
+	deploy      string // the entry of deploys (a pair of handler versions) that exposes it
 	minFaults   int    // the fewest faults that expose it
 	want        violation
 }
 
-// explore explores the mutant's deploy with at most maxFaults faults.
+// explore runs the search with the mutant's rule and handler versions, and at most maxFaults faults.
 func (mu mutant) explore(t *testing.T, maxFaults int) report {
 	t.Helper()
 	for _, d := range deploys {

@@ -9,7 +9,7 @@ import (
 // orchestrator emits the steps that the orchestrator takes without an operator.
 func (m *model) orchestrator(s state) {
 	m.mark(s)
-	ended := s.outbox != s.run || s.exec != running // then the entry is only deleted
+	ended := s.outbox != s.run || s.exec != running // if its run has ended, an outbox entry is deleted without a send
 	if i := s.free(); s.outbox != 0 && (i >= 0 || ended) {
 		t := s
 		if !ended {
@@ -34,13 +34,13 @@ func (m *model) orchestrator(s state) {
 	}
 }
 
-// marked reports whether the execution has a mark that applies.
+// marked reports whether the execution's current run is marked as unsent.
 func (s *state) marked() bool {
 	return s.unsentRun != 0 && execution.Stored{Execution: s.execution(), UnsentRun: int(s.unsentRun)}.Marked()
 }
 
-// mark emits the steps for an execution that is marked as unsent (O9). Without a fault, the send
-// and the clear are one step: a mark that stays until the task has finished changes nothing.
+// mark emits the steps for an execution that is marked as unsent (orchestrator/O9). Without a fault, sending the
+// task and clearing the mark are one step, because a mark that stays until the task has finished changes nothing.
 func (m *model) mark(s state) {
 	if t := s; s.lateClear {
 		if t.lateClear = false; s.marked() {
@@ -59,7 +59,8 @@ func (m *model) mark(s state) {
 		t.unsentRun, t.markSent = 0, false
 		m.emit(t, "a marked task is sent, and its mark cleared", noWorker)
 	}
-	s.unsentRun, s.markSent, s.lateClear = 0, false, false // a later clear finds no mark
+	// The mark is gone, so a sender that tries to clear it later changes nothing.
+	s.unsentRun, s.markSent, s.lateClear = 0, false, false
 	if m.rules.exchangesMark {
 		s.outbox = s.run
 	}
@@ -91,7 +92,7 @@ func (m *model) events(s state) {
 	}
 }
 
-// peekDeadLetter examines the claim of a dead letter (E4).
+// peekDeadLetter lets the reconciler examine the claim of a dead letter (orchestrator/E4).
 func (m *model) peekDeadLetter(s state, i int) {
 	if d := s.msg[i]; d.run < s.run || s.exec != running {
 		return
@@ -104,7 +105,8 @@ func (m *model) peekDeadLetter(s state, i int) {
 	m.runExamine(s, examineInput{current: s.cur, stale: s.stale, tooOld: s.tooOld, run: s.run, dead: true}, "the reconciler examines a dead letter's claim")
 }
 
-// reconcile examines the claim of a long-running execution (E5) or of a failed one (E4).
+// reconcile lets the reconciler examine the claim of a long-running execution (orchestrator/E5) or of a failed one
+// (orchestrator/E4).
 func (m *model) reconcile(s state) {
 	switch r := m.records.list[s.cur]; {
 	case s.exec == running:
@@ -123,8 +125,8 @@ func (m *model) reconcile(s state) {
 	}
 }
 
-// runExamine carries out claim.Examine. The execution is updated later, as by an event, or never
-// if the orchestrator crashes.
+// runExamine carries out claim.Examine. Its result is modelled as an event, which updates the execution in a later
+// step. If the orchestrator crashes, the execution is not updated.
 func (m *model) runExamine(s state, in examineInput, what string) {
 	result := m.examine(in)
 	t := s
@@ -155,7 +157,7 @@ func (m *model) applyFinding(t *state, a examineResult, of id) {
 	}
 }
 
-// operator emits operator actions. Their assertions are always true.
+// operator emits an operator's actions. The operator asserts that nothing was applied only if that is true.
 func (m *model) operator(s state) {
 	if !s.cancelReturned && s.exec == running {
 		m.fault(s, "an operator cancels the parent, which marks the claim first", noWorker, m.cancelClaim)
@@ -169,12 +171,12 @@ func (m *model) operator(s state) {
 			m.cancelClaim(t)
 		})
 		if r := m.records.list[s.cur]; s.run > 1 && r.status == claim.StatusFailed && !m.resolveBarred(&s) && !m.allEffectsRecorded(&s) {
-			m.resolve(s, *r.claim(), s.run-1) // requested before the replay
+			m.resolve(s, *r.claim(), s.run-1) // a delayed resolve, which was requested before the replay
 		}
 	case failed:
 		if s.run < maxRuns {
 			m.replay(s, false, "an operator replays")
-			if m.declared[0].Keyed { // allowed or not: the claim decides
+			if m.declared[0].Keyed { // request a new key even if that is unsafe, to test the claim's own check
 				t := s
 				t.newKey = true
 				m.replay(t, false, "an operator replays under a new key")
@@ -196,7 +198,7 @@ func (m *model) operator(s state) {
 	}
 }
 
-// discard records a discard in the claim. The task keeps its messages, which stand for a resend.
+// discard records a discard in the claim. The task's messages stay in the queue, which models a later resend.
 func (m *model) discard(s state) {
 	r := m.records.list[s.cur]
 	if r.status != claim.StatusInProgress && r.status != claim.StatusFailed || m.faultless || s.faults >= m.maxFaults {
@@ -224,7 +226,9 @@ func (m *model) cancel(t *state) {
 }
 
 func (m *model) replay(s state, asserted bool, what string) {
-	if (asserted && m.rules.assertionWaits || s.uncertain) && s.inFlight() { // not before lease, margin, call and a quarter of an hour have passed
+	// The product delays such a replay by the lease, its margin, the call's timeout and 15 minutes. No request is in
+	// flight after that.
+	if (asserted && m.rules.assertionWaits || s.uncertain) && s.inFlight() {
 		return
 	}
 	change, _ := m.transition(&s, transitionInput{what: byReplay, withAssertion: asserted})

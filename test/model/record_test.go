@@ -12,14 +12,14 @@ import (
 	"oneeffect/internal/message"
 )
 
-// record is a claim reduced to the fields that decisions depend on. A time becomes "before" or
-// "after", and a nonce becomes the name of the process that can still recognise it.
+// record is a claim reduced to the fields that decisions depend on. A time is reduced to whether it has passed. A
+// random nonce is reduced to the name of the process that wrote it and still remembers it.
 type record struct {
 	status            claim.Status // empty if no claim exists
 	run               uint8
 	fence             uint8
-	owner             name // of the acquisition
-	writer            name // of the last write
+	owner             name // the process that acquired the claim
+	writer            name // the process that wrote this version
 	idempotent        bool
 	nonIdempotentStep string // Plan.NonIdempotent
 	callStarted       bool
@@ -36,7 +36,7 @@ type record struct {
 	keyRun            uint8
 	cancel            bool // CancelRequested
 	accepted          bool
-	parked            bool // it waits for another handler
+	parked            bool // the task waits for a worker with a matching handler
 	repaired          bool // it has the repaired payload
 	resolved          resolution
 	effect            string // what Claim.Effect reports
@@ -51,8 +51,8 @@ type resolution struct {
 // resolvedRef is the result reference of every resolve, so a second one repeats the first.
 const resolvedRef = "found"
 
-// name identifies who can still recognise a nonce: no process, a worker in its current acquisition
-// or write, or the orchestrator.
+// name stands for a random nonce in a claim. It identifies the process that still remembers the nonce as its own:
+// a worker during its current attempt or write, the orchestrator, or no process.
 type name uint8
 
 const (
@@ -229,7 +229,7 @@ func (r *records) id(rec record) id {
 	return next
 }
 
-// rename returns the record with n replaced by noName, once n cannot recognise its nonce.
+// rename replaces n with noName as a record's owner or writer. It is called when process n forgets its nonce.
 func (r *records) rename(of id, n name, write bool) id {
 	rec := r.list[of]
 	if !write && rec.owner != n || write && rec.writer != n {

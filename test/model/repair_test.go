@@ -13,14 +13,16 @@ import (
 
 const repairedFingerprint = "sha256:repaired"
 
-// repairOrResubmit starts the second run without a look at the claim and without a wait, so
-// that only the worker's own check protects the downstream. It costs no fault.
+// repairOrResubmit starts the second run without checking the claim and without waiting, so that only the worker's
+// own check protects the downstream. It does not count towards maxFaults.
 func (m *model) repairOrResubmit(s state) {
 	if !m.repairs || m.faultless || s.exec != failed || s.run >= maxRuns {
 		return
 	}
 	if c := m.records.list[s.cur].claim(); m.respells && (c == nil || c.Repairable() != nil) {
-		return // the worker would run an equal value as a plain replay, so the orchestrator's check counts
+		// A repair that only rewrites a number looks like a plain replay to the worker. So the model applies the
+		// orchestrator's check in this case.
+		return
 	}
 	s.applyChange(execution.Change{From: execution.Failed, Status: execution.Running, Reopened: &execution.Reopened{Run: int(s.run) + 1}}, 0)
 	repaired, resubmitted := s, s
@@ -29,14 +31,14 @@ func (m *model) repairOrResubmit(s state) {
 	m.emit(resubmitted, "another tool resubmits the dead letter", noWorker)
 }
 
-// resolveBarred reports whether execution.BarRepair excludes a resolve that was requested before
-// the repair. Other repairs are explored without it, because the worker's check suffices for them.
+// resolveBarred reports whether execution.BarRepair excludes a resolve that was requested before the repair. The
+// model applies that only to a repair that keeps the fingerprint. For other repairs, the worker's check suffices.
 func (m *model) resolveBarred(s *state) bool { return m.respells && s.repaired }
 
 // hasRepair reports whether a message of the given run has the repaired payload.
 func (s *state) hasRepair(run uint8) bool { return s.repaired && run > 1 }
 
-// C20 to C22 hold in every interleaving within the limits.
+// A repair or a resubmit never repeats an effect (claim/C20 to C22), in any interleaving within the limits.
 func TestRepair_HoldsInEveryInterleaving(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test-long runs it")
@@ -59,8 +61,9 @@ func TestRepair_HoldsInEveryInterleaving(t *testing.T) {
 	}
 }
 
-// checkResentOriginal offers the original to every repaired claim that was reached, as an existing
-// queue would. It must change nothing, and is kept exactly if the task has failed without an effect (C21).
+// checkResentOriginal delivers the original payload to every repaired claim that the search has reached, as an
+// existing queue might. The claim must not change. The message must be dropped, unless the task has failed without
+// an effect (claim/C21).
 func (m *model) checkResentOriginal(t *testing.T) {
 	req := claim.Request{
 		Identity: claim.Identity{ID: taskID, Fingerprint: fingerprint, Origin: &claim.Origin{}},
@@ -72,7 +75,8 @@ func (m *model) checkResentOriginal(t *testing.T) {
 		if r.repaired {
 			claims = append(claims, r.claim())
 		}
-		if c := r.claim(); r.repaired && c.Status == claim.StatusInProgress { // the search has no fault left to fail it
+		// Also test a failed version of this claim, which the search cannot reach within its limit of faults.
+		if c := r.claim(); r.repaired && c.Status == claim.StatusInProgress {
 			c.Fail(journal.Failure{Reason: message.DownstreamRejected, Outcome: c.EffectIfNotApplied()})
 			claims = append(claims, c)
 		}

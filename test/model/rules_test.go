@@ -30,7 +30,7 @@ type rules struct {
 	writesCallStarted    bool    // callStarted is written and confirmed before a non-idempotent call
 	ownerPerAcquire      bool    // every Acquire uses a new owner
 	uniqueRetryIDs       bool    // every scheduled retry has a new id
-	deadLetterReadsClaim bool    // a dead letter is a hint to read the claim
+	deadLetterReadsClaim bool    // the reconciler reads a dead letter's claim before it fails the execution
 	obeysCancel          bool    // the holder makes no call once it has read a cancel request
 	expiresAnyTask       bool    // a message's expiry also stops a task that has or may have an effect
 	notFound             op      // what follows a lookup that finds nothing
@@ -63,7 +63,7 @@ type (
 	acquireResult struct {
 		next  id
 		kind  claim.Kind
-		inert bool // rejected or failed as too old: its dead letter does not affect the execution
+		inert bool // the message is rejected or too old, and its dead letter leaves the execution unchanged
 		write bool
 	}
 	examineInput struct {
@@ -87,7 +87,7 @@ type (
 )
 
 type decisions struct {
-	transitions   map[transitionInput]execution.Change // of the execution
+	transitions   map[transitionInput]execution.Change // changes of the execution
 	acquisitions  map[acquireInput]acquireResult
 	examinations  map[examineInput]examineResult
 	cancellations map[examineInput]examineResult
@@ -213,7 +213,7 @@ func (m *model) afterWrite(a writeInput) id {
 	return next
 }
 
-// failures are those that a worker writes. An outcome is an index into it.
+// failures lists the failures that a worker can write. The type outcome is an index into this list.
 var failures = []journal.Failure{
 	{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown},
 	{Reason: message.KeyWindowPassed, Outcome: journal.EffectUnknown},
@@ -227,13 +227,14 @@ const (
 	unknownOutcome outcome = iota
 	windowOutcome
 	exhaustedOutcome
-	rejectedOutcome // and two more, for the effects partial and none
+	rejectedOutcome // the next two indexes are rejections with the effects "partial" and "none"
 )
 
-// stepNames are two steps, and the first one under another name.
+// stepNames has the names of a handler's two steps, and the name that a changed handler gives to the first step.
 var stepNames = [...]string{"a", "b", "renamed"}
 
-// effectOf is which of the downstream's two effects a step has.
+// effectOf maps an index in stepNames to one of the downstream's two effects. "a" and "renamed" have the same
+// effect.
 func effectOf(step uint8) uint8 { return step % 2 }
 
 // with changes the first step of a declaration.
@@ -248,7 +249,7 @@ func polled(s *message.Step)   { s.Polls = true }
 func lookedUp(s *message.Step) { s.Lookup = true }
 func long(s *message.Step)     { s.Timeout = 3 * lease }
 
-// single and steps declare the handler versions that a deploy mixes.
+// single declares a handler with one call. The function steps, below, declares one with several.
 func single(idempotent bool) message.Declaration {
 	return message.Declaration{Keyed: idempotent, KeyWindow: window}
 }
@@ -284,8 +285,8 @@ const (
 	byCancel
 )
 
-// transition returns the change that an event or an operator makes to the execution. It is zero
-// for a no-op, a note or a rejection. A contradiction is a second result.
+// transition returns the change that an event or an operator makes to the execution. The change is zero if the
+// status stays the same. contradiction reports a completion with a different result than the stored one.
 func (m *model) transition(s *state, in transitionInput) (change execution.Change, contradiction bool) {
 	in.exec, in.run, in.digest, in.asserted, in.uncertain, in.tooOld = s.exec, s.run, s.digest, s.asserted, s.uncertain, s.tooOld
 	if known, ok := m.transitions[in]; ok {

@@ -14,7 +14,7 @@ type state struct {
 	// Cosmos DB. Every write is conditional, so a write based on any version but the current one can
 	// never succeed.
 	cur, prev id    // prev is what a lagging replica returns
-	stale     bool  // the age of cur exceeds lease and margin
+	stale     bool  // cur is older than the lease plus its margin, so it may be taken over
 	late      [3]id // writes that may still land while cur is current; index 2 is the orchestrator's
 
 	slot [2]slot
@@ -36,11 +36,11 @@ type state struct {
 	newKey         bool  // the replay requests a new key
 	repaired       bool  // the second run has another payload
 	resubmitted    bool  // another tool has started the second run
-	cancelReturned bool  // a cancel has returned
+	cancelReturned bool  // a cancel request has succeeded
 	uncertain      bool  // a replay of the failure requires an assertion
-	digest         uint8 // of the result: the fence that completed it
+	digest         uint8 // the result's digest, modelled as the fence that completed the claim
 	outbox         uint8 // the run that has an outbox entry
-	unsentRun      uint8 // the run that the execution's mark names
+	unsentRun      uint8 // the run that the execution marks as unsent
 	markSent       bool  // the submitter has sent the marked task
 	lateClear      bool  // the sender has yet to clear the mark
 	doneEvent      uint8 // the digest of a TaskCompleted in flight
@@ -74,13 +74,13 @@ type slot struct {
 	phase      phase
 	op         op // the write or the settlement that is next, or in doubt
 	step       uint8
-	outcome    outcome // of a failure
+	outcome    outcome // the failure that is to be written
 	view       id      // the record as this owner last wrote or read it
 	fence      uint8
 	fresh      bool // view is the current version
 	trust      bool // the lease is trusted
 	long       bool // its call is still running
-	authorised bool // it was active when a cancel returned, and has neither written nor called since
+	authorised bool // one call is still allowed: it was active at the cancel, and has not written or called since
 	run        uint8
 	asserted   bool
 	deliveries uint8
@@ -91,7 +91,7 @@ type phase uint8
 const (
 	idle       phase = iota
 	acquiring        // reads, decides and writes until it has a result
-	peeking          // was fenced, and reads the claim once
+	peeking          // lost its claim to a takeover, and reads the claim once
 	holding          // holds the lease; next is a step or its callStarted
 	writing          // op is to be written
 	inDoubt          // op may or may not have been written
@@ -116,19 +116,19 @@ const (
 	opFail
 	opRelease
 	opCounted   // a release after an unknown outcome
-	opUncounted // the same, without spending a try
+	opUncounted // like opCounted, but without using up a try
 	opAccept
 	opLookup
 	opRenew
 	opExpire // a release without backoff, by a holder whose message has expired
 	settleDone
-	settleDead  // a hint for the orchestrator
+	settleDead  // a dead letter that makes the reconciler read the claim
 	settleInert // a dead letter that does not affect the execution, modelled as removed
 )
 
 var ops = [...]string{"", "callStarted", "withdrawal of the call", "step's result", "COMPLETED", "FAILED", "release", "counted release", "uncounted release", "accepted operation", "release for a lookup", "renewal", "release at expiry", "complete", "dead-letter", "dead-letter (inert)"}
 
-// outcome is a reason and an effect in one number.
+// outcome is a failure's reason and effect, as an index into failures.
 type outcome uint8
 
 // msg is one message in the queue or the dead-letter queue.
@@ -137,7 +137,7 @@ type msg struct {
 	run      uint8
 	asserted bool
 	count    uint8
-	resent   bool // by the reconciler
+	resent   bool // the reconciler has sent this message
 }
 
 type place uint8

@@ -65,7 +65,8 @@ func (m *model) deliver(s state, w int) {
 	}
 }
 
-// crash exits the process. Its writes may still land, but no process recognises its nonces.
+// crash exits the worker's process. Its writes in flight may still be applied, but no process knows them as its
+// own.
 func (m *model) crash(s state, w int) {
 	m.fault(s, "crashes", w, func(t *state) {
 		m.idle(t, w)
@@ -82,7 +83,8 @@ func (m *model) idle(t *state, w int) {
 	t.slot[w] = slot{deliveries: t.slot[w].deliveries}
 }
 
-// discardNonce removes w's name from every version, because w no longer recognises that nonce.
+// discardNonce makes worker w forget its nonce, as owner or as writer, by removing its name from every claim
+// version.
 func (m *model) discardNonce(t *state, w int, write bool) {
 	for _, of := range []*id{&t.cur, &t.prev, &t.late[0], &t.late[1], &t.late[2], &t.slot[0].view, &t.slot[1].view} {
 		*of = m.records.rename(*of, name(1+w), write)
@@ -133,8 +135,8 @@ func (m *model) recognised(of id, w int) bool {
 	return c != nil && m.rules.acquiredBy(*c, names[1+w])
 }
 
-// acquireStale decides from a stale read. A write would fail its condition, and reading the same
-// version again counts as busy.
+// acquireStale decides from a lagging replica's version of the claim. A write would fail its ETag condition, and a
+// worker that then reads the same version again treats the claim as busy.
 func (m *model) acquireStale(t *state, w int) {
 	if m.recognised(t.prev, w) {
 		m.hold(t, w, t.prev, false)
@@ -172,7 +174,7 @@ func (m *model) conclude(t *state, w int, a acquireResult, of id) {
 		neverHeld := slot.phase == acquiring
 		slot.phase, slot.op = scheduling, noOp
 		if own := t.at(lockedBy(w)); own >= 0 && t.msg[own].resent && t.msg[own].count == 1 && neverHeld && !m.records.list[of].parked {
-			slot.phase, slot.op = settling, settleDone // a resent message does not wait
+			slot.phase, slot.op = settling, settleDone // a message from the reconciler is dropped, not retried
 		}
 	}
 	if slot.phase == settling || slot.phase == scheduling {
@@ -190,7 +192,8 @@ func (m *model) write(t *state, w int, o op) {
 func (m *model) runStep(s state, w int) {
 	step, i, ok := m.pendingStep(&s, w)
 	t := s
-	if !ok { // the handler version that finished this worker's last step declares more steps
+	// Another handler version, which has more steps, has already finished all the steps that this worker knows.
+	if !ok {
 		m.write(&t, w, opComplete)
 		m.emit(t, "has nothing left to call:", w)
 		return
@@ -215,7 +218,7 @@ func (m *model) runStep(s state, w int) {
 	}
 	m.fault(t, "does not call, it is stopping:", w, func(t *state) { m.notApplied(t, w) })
 	m.expire(t, w)
-	if s.slot[w].op != opRenew { // one renewal between two steps is as good as two
+	if s.slot[w].op != opRenew { // a second renewal in a row would reach no new state
 		m.fault(t, "renews:", w, func(t *state) { m.write(t, w, opRenew) })
 	}
 	t.slot[w].op = noOp
@@ -238,7 +241,7 @@ func (m *model) runStep(s state, w int) {
 // sendWrite writes op, conditional on the version that this holder knows.
 func (m *model) sendWrite(s state, w int) {
 	slot := s.slot[w]
-	if !slot.fresh { // the condition fails
+	if !slot.fresh { // the worker's ETag is stale, so the write fails
 		m.readBack(s, w, s.cur, s.stale)
 		return
 	}
@@ -313,8 +316,8 @@ func (m *model) written(t *state, w int) {
 	}
 }
 
-// peekClaim is the read that follows a fenced write. It writes nothing: where an acquisition
-// would write, it leaves the task to a scheduled retry.
+// peekClaim is the read that follows a write which a takeover has rejected. It never acquires the claim: if that
+// would be possible, it schedules a retry instead.
 func (m *model) peekClaim(s state, w int) {
 	decide := func(t *state, of id, stale bool) {
 		result := m.decideAcquire(t, w, of, stale)

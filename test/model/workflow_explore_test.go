@@ -18,14 +18,14 @@ type flowModel struct {
 	t         *testing.T
 	rules     flowRules
 	maxFaults uint8
-	wanted    violation // as in model
+	wanted    violation // the violation that a mutant must cause
 	only      int       // during the liveness check, the function that every worker runs; otherwise -1
 	emitted   func(flowState)
 	taken     []action // the steps that lead to the emitted state
 
 	claims claims
 
-	// The tree of the worker's responses.
+	// The tree of a worker's possible requests and responses; see workflow_worker_test.go.
 	nodes       map[branch]node
 	settlements map[request]node
 	branches    []branch  // by node
@@ -40,7 +40,7 @@ func newFlowModel(t *testing.T, c flowCase, r flowRules, faults int, wanted viol
 	}
 }
 
-// step emits the state after a change, and after the urgent requests that follow it.
+// step applies a change and emits the resulting state. It first serves any request that the method urgent selects.
 func (m *flowModel) step(s flowState, what string, who int, change func(*flowState)) {
 	change(&s)
 	s.normalise(s.faults < m.maxFaults)
@@ -75,7 +75,7 @@ func (m *flowModel) ended(s *flowState) bool {
 
 // recorded reports whether the journal has the result of a step or compensation.
 func recorded(c *claim.Claim, step string) bool {
-	if c != nil && c.Workflow == nil { // a fixed list, whose last result is the task's
+	if c != nil && c.Workflow == nil { // a fixed list of steps stores its last step's result as the task's result
 		planned := slices.ContainsFunc(c.Plan.Steps, func(s journal.PlannedStep) bool { return s.Name == step })
 		return planned && !slices.Contains(c.Unfinished(), step)
 	}
@@ -85,7 +85,8 @@ func recorded(c *claim.Claim, step string) bool {
 	return c != nil && slices.ContainsFunc(c.Workflow.Entries, func(e journal.Entry) bool { return stepIn(c, e.Name) == step && e.Rejection == nil })
 }
 
-// accounted reports whether every effect has its result in the claim, apart from that of one step.
+// accounted reports whether every effect has its result in the claim, ignoring the step named by the last
+// argument.
 func accounted(s *flowState, c *claim.Claim, but string) bool {
 	for i, step := range flowSteps {
 		if s.effects[i] > 0 && step != but && !recorded(c, step) {
@@ -112,7 +113,7 @@ func (m *flowModel) checkState(s *flowState) {
 		m.require(s, c.Status != claim.StatusCompleted || m.complete == nil || m.complete(c, e), stepSkipped)
 		m.require(s, !s.timely || !c.TimedOut(signalName), signalLost)
 	}
-	// Every message is settled in the end, so the last one must become the dead letter.
+	// A failed run must have a dead letter, or a remaining message that can become one.
 	if m.ended(s) && c.Status == claim.StatusFailed && !s.orphaned {
 		m.require(s, s.reported || slices.ContainsFunc(s.messages(), func(message flowMessage) bool { return m.serves(s, message) }), deadLetterMissing)
 	}
@@ -136,7 +137,8 @@ func (m *flowModel) serves(s *flowState, message flowMessage) bool {
 	return m.existing || message.run == s.run
 }
 
-// outranked reports whether worker w has a message of the task queue that is behind the claim's run.
+// outranked reports whether worker w has a message of an earlier run than the claim's. It is false on an existing
+// queue.
 func (m *flowModel) outranked(s *flowState, w int) bool {
 	c := m.claims.get(s.cur.claim)
 	return !m.existing && c != nil && int(s.worker[w].message.run) < c.Run
@@ -161,7 +163,7 @@ func (m *flowModel) checkCall(s *flowState, w int, step flowStep) {
 	c := m.claims.get(s.cur.claim)
 	m.require(s, !s.cancelled || s.worker[w].authorised, calledAfterCancel)
 	m.require(s, !step.undoes() || accounted(s, c, flowSteps[step]) || recorded(c, flowSteps[step]) || int(s.cur.holder) != w+1, unknownCompensated)
-	if int(s.cur.holder) == w+1 { // otherwise it was checked before the takeover
+	if int(s.cur.holder) == w+1 { // if w has lost the claim, its call was checked before the takeover
 		pending, _ := c.PendingStep()
 		m.require(s, stepIn(c, pending.Name) == flowSteps[step] && accounted(s, c, flowSteps[step]), callNotRecorded)
 	}
@@ -196,7 +198,7 @@ func (m *flowModel) checkWrite(s *flowState, old, next *claim.Claim) {
 	consumed := 0
 	for i, e := range old.Workflow.Entries {
 		if len(next.Resolutions) > len(old.Resolutions) && old.Resolved(e.Name) {
-			e.Value = string(next.ResultOf(e.Name).Value) // a correction changes nothing else
+			e.Value = string(next.ResultOf(e.Name).Value) // an operator's correction may change only the value
 		}
 		m.require(s, e.Rejection != nil || i < len(entries) && entries[i] == e, resultLost) // a replay may retry a rejected step
 		if e.Kind == journal.KindSignal {
@@ -204,9 +206,10 @@ func (m *flowModel) checkWrite(s *flowState, old, next *claim.Claim) {
 		}
 	}
 	n, wait := len(old.Workflow.Entries), old.Workflow.Wait
-	// A requested signal may be stored long after its At, so flowState.timely decides about it.
+	// Orchestrator.Signal may store a signal long after its At, so that case is checked through flowState.timely.
 	if wait != nil && !m.requested && len(entries) > n && entries[n].Kind == journal.KindTimeout && consumed < len(old.Signals) {
-		m.require(s, old.Signals[consumed].At.After(wait.Until), signalLost) // it was stored in time
+		// A wait may time out only if the next unconsumed signal came after the timeout.
+		m.require(s, old.Signals[consumed].At.After(wait.Until), signalLost)
 	}
 }
 
@@ -242,9 +245,9 @@ func (m *flowModel) explore(limit int) (f report) {
 	return f
 }
 
-// finishes reports whether one of the functions can end the run and empty the queue, if no further
-// fault occurs and no signal is sent. A compatible case leaves that to its last function.
-// known holds the states from which that is proved.
+// finishes reports whether one of the deployed workflow functions can end the run and empty the queue, if no
+// further fault occurs and no signal is sent. If m.compatible is set, it must be the last function. known caches
+// the states from which finishing is already proved.
 func (m *flowModel) finishes(from flowState, known map[flowState]bool) bool {
 	defer func() { m.only = -1 }()
 	from.faults, from.prev = m.maxFaults, from.cur

@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/worker"
 )
 
-// flowRules are what a mutant of a workflow can replace. The worker is the product's, so a
-// mutant alters what that reads, writes or settles.
+// flowRules are what a mutant can replace in the search of workflows. That search runs the real worker, so a
+// mutant alters what the worker reads, writes or settles.
 type flowRules struct {
 	signal  func(*claim.Claim, claim.Execution, journal.Signal, claim.Policy) (claim.Claim, bool)
 	wakes   func(*claim.Claim) bool
@@ -24,9 +24,10 @@ type flowRules struct {
 	key     func(string) string // what the downstream receives of an idempotency key
 	decode  func(*worker.Task)
 	examine func(*claim.Claim, time.Duration, claim.Execution, string, claim.Policy) (claim.Claim, claim.Finding, bool)
-	patched func(reply, earlier bool) bool // earlier: it was true in an earlier run of the function in this delivery
+	// patched alters the reply of Patched. earlier is whether Patched has already returned true in this delivery.
+	patched func(reply, earlier bool) bool
 
-	acknowledges       func(error) bool // given the error of Orchestrator.Signal
+	acknowledges       func(error) bool // whether this result of Orchestrator.Signal counts as a success
 	savesBeforeTimeout bool             // the write that precedes a timeout reaches Cosmos DB
 }
 
@@ -65,12 +66,12 @@ func acknowledgeOutbox(r *flowRules) {
 	}
 }
 
-// swapQueueRule gives a task the other queue's rule for a message of an earlier run.
+// swapQueueRule makes the task queue treat a message of an earlier run as an existing queue does, and vice versa.
 func swapQueueRule(r *flowRules) {
 	r.decode = func(t *worker.Task) { t.Source.HasReconciler = !t.Source.HasReconciler }
 }
 
-// reading makes the worker read an altered claim, once that has a workflow.
+// reading returns a mutation that alters each claim which the worker reads, if the claim has workflow state.
 func reading(alter func(*claim.Claim)) func(*flowRules) {
 	return func(r *flowRules) {
 		r.read = func(c *claim.Claim) {

@@ -10,7 +10,7 @@ import (
 // The values that an operator supplies for the step reserve.
 const mistypedValue, correctedValue = "1", "2"
 
-// runsLeft reports whether the limits allow another run. A correction needs a third.
+// runsLeft reports whether the limits allow another run. Cases that correct a resolved value get a third run.
 func (m *flowModel) runsLeft(s *flowState) bool {
 	return s.run < maxRuns || m.resolves && s.run == maxRuns
 }
@@ -22,8 +22,8 @@ func (s *flowState) replay(message flowMessage) {
 	s.enqueue(message)
 }
 
-// repair replays or resolves a failed run. That is no fault, but the runs are limited. An operator
-// waits for calls in flight, and asserts or resolves only what is true.
+// repair lets an operator replay or resolve a failed run. That counts towards the limit of runs, not of faults.
+// The operator waits for calls in flight, and asserts or resolves only what is true.
 func (m *flowModel) repair(s flowState, c *claim.Claim) {
 	if !m.runsLeft(&s) || m.wakesExisting() && !s.reported {
 		return
@@ -60,8 +60,8 @@ func (m *flowModel) resolve(t *flowState, c *claim.Claim, step flowStep) {
 	}
 }
 
-// correct requests a correction of the mistyped value in any state, so that only the claim decides.
-// A list must accept it whenever it has failed and no call is in doubt.
+// correct requests a correction of a mistyped resolve value. It does so in every state, to test the claim's own
+// check. A list of steps must accept the correction whenever it has failed and no call has an unknown outcome.
 func (m *flowModel) correct(s flowState, c *claim.Claim) {
 	step := flowSteps[reserve]
 	if c == nil || string(c.ResultOf(step).Value) != mistypedValue {

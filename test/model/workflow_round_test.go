@@ -25,10 +25,11 @@ var (
 	stepInRounds = flowCase{description: "a step in each round", functions: []flowFunction{chargeInEachRound}}
 )
 
-// vetoName is that of the first signal, if flowCase.vetoes is set.
+// vetoName is the name of the first signal if flowCase.vetoes is set.
 const vetoName = "veto"
 
-// voteInEachRound continues in the same attempt if it has waited, and otherwise through the queue.
+// voteInEachRound waits for a signal in each of two rounds. If it had to wait, the second round starts in the same
+// attempt. Otherwise it starts with a new message.
 func voteInEachRound(wf flowAPI) error {
 	var signals []handler.Signal
 	for _, name := range []string{signalName, vetoName} {
@@ -61,7 +62,7 @@ func (wf flowAPI) receive(r message.StepResult) error {
 	return nil
 }
 
-// nextRound does not return.
+// nextRound calls Continue, with the received signals as the payload. It does not return.
 func (wf flowAPI) nextRound() {
 	wf.ask(handler.Request{Kind: handler.AskContinue, Payload: []byte(strconv.Quote(strings.Join(wf.received, " ")))})
 }
@@ -84,7 +85,8 @@ func (m *flowModel) checkContinue(s *flowState, old, next *claim.Claim) {
 	for i, signal := range old.Signals {
 		consumed := slices.Contains(received, signal.Value)
 		m.require(s, consumed || slices.Contains(next.Signals, signal), signalLost)
-		m.require(s, consumed || i > 0 || wait == nil || signal.At.After(wait.Until), signalLost) // the oldest was stored in time
+		// The round must have consumed the oldest signal, if that was stored before the wait timed out.
+		m.require(s, consumed || i > 0 || wait == nil || signal.At.After(wait.Until), signalLost)
 	}
 }
 
@@ -122,5 +124,5 @@ var roundMutants = []flowMutant{
 	}, queueRounds, 0, signalLost},
 }
 
-// secondRound is in the keys of that round.
+// secondRound is the part of an idempotency key that marks a workflow's second round.
 const secondRound = "/round/2"

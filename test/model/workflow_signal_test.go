@@ -18,14 +18,15 @@ type outage uint8
 const (
 	noOutage      outage = iota
 	writesLost           // no write of the claim is applied
-	responsesLost        // one is, but Cosmos DB sends no response from then on
+	responsesLost        // a write is applied, but Cosmos DB sends no response from then on
 	sendFails            // the wake-up is not sent
 )
 
 var outages = [...]string{"", ", and the claim cannot be written", ", and the claim's write gets no response", ", and no wake-up can be sent"}
 
-// request emits the results of Orchestrator.Signal. The first request may meet an outage, which is no
-// fault. A repeat with the same key stands for the relay too, because both deliver the entry alike.
+// request emits the results of Orchestrator.Signal. The first request may hit an outage, which does not count
+// towards maxFaults. A repeat with the same key also models the outbox relay, which delivers a signal the same
+// way.
 func (m *flowModel) request(s flowState) {
 	switch r := s.signal[0]; {
 	case r == committed || r == interrupted:
@@ -37,7 +38,7 @@ func (m *flowModel) request(s flowState) {
 	}
 }
 
-// signal runs one request as one step.
+// signal runs one call of Orchestrator.Signal as a single step of the model.
 func (m *flowModel) signal(t *flowState, during outage) {
 	x := &signalRequest{model: m, state: t, outage: during}
 	o := &orchestrator.Orchestrator{
@@ -92,7 +93,8 @@ func (x *signalRequest) Read(context.Context) (claim.Stored, error) {
 func (x *signalRequest) Exists(context.Context) (bool, error) { return x.state.cur.claim != 0, nil }
 
 func (x *signalRequest) Create(ctx context.Context, c claim.Claim) (claim.ETag, error) {
-	c.TTL = int(flowPolicy.Retention.Seconds()) // the orchestrator has derived it from its own clock
+	// Use a fixed TTL, because the orchestrator has derived this one from its own clock and not the model's.
+	c.TTL = int(flowPolicy.Retention.Seconds())
 	return x.Replace(ctx, c, "")
 }
 

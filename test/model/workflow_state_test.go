@@ -14,10 +14,12 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Time passes in hours. Every wait and every key window lasts one, and every backoff rounds to none.
+// at converts the model's time, in whole hours, to a time.Time. Every wait and every key window lasts one hour,
+// and every backoff rounds to zero.
 func at(hour uint8) time.Time { return now.Truncate(time.Hour).Add(time.Duration(hour) * time.Hour) }
 
-// A claim that is retained as usual would not outlast a wait and the task's lifetime after it.
+// flowPolicy has a short retention on purpose. Unless the worker extends it, a claim expires before the end of a
+// wait plus the task's lifetime.
 var flowPolicy = claim.Policy{Lease: 5 * time.Minute, MaxStarts: maxStarts, Retention: message.TaskLifetime + time.Minute}
 
 const signalName = "vote"
@@ -30,7 +32,7 @@ type flowState struct {
 	queue  [6]flowMessage // sorted; the zero value is no message
 	signal [2]relay
 
-	letter      flowMessage // on an existing queue with signals: the id of the newest dead letter, which a replay has too
+	letter      flowMessage // the newest dead letter's id, which its replay reuses; see wakesExisting
 	committedAt uint8       // the hour of a requested signal, while it is in the outbox
 
 	effects  flowEffects
@@ -54,9 +56,9 @@ type flowEffects [len(flowSteps)]uint8
 // version is a stored claim, with the process that can still recognise its owner and nonce.
 type version struct {
 	claim   claimID
-	holder  uint8 // a worker, from 1
-	write   uint8 // which of its writes stored it, from 1
-	expired bool  // its age exceeds lease and margin
+	holder  uint8 // the worker's index plus 1; 0 for none
+	write   uint8 // which of that worker's writes stored the version, counted from 1
+	expired bool  // the version is older than the lease plus its margin
 }
 
 type flowWorker struct {
@@ -64,20 +66,20 @@ type flowWorker struct {
 	message    flowMessage
 	unlocked   bool // its message is back in the queue
 	stalled    bool // its lease can expire before it continues
-	authorised bool // it was active when a cancel returned, and has neither written nor called since
+	authorised bool // one call is still allowed: it was active at the cancel, and has not written or called since
 }
 
 // flowMessage is the task, a wake-up, or a retry of either.
 type flowMessage struct {
 	run              uint8
 	due              uint8 // the hour for which it is scheduled; 0 once that has come
-	signals          uint8 // of a wake-up
+	signals          uint8 // nonzero only in the wake-up for a signal
 	sender           uint8 // distinguishes the ids of wake-ups
-	resent           bool  // by the reconciler
+	resent           bool  // the reconciler has sent this message
 	asserted, newKey bool
-	again            bool // a retry or redelivery; set only where the worker cares
-	resumes          bool // it has the property that marks a workflow's retry
-	timer            bool // it follows a wait
+	again            bool // a retry or redelivery; set only if that changes what the worker does
+	resumes          bool // the message is marked as continuing a workflow
+	timer            bool // the message was scheduled for the end of a wait
 }
 
 // id returns the original id, which retries keep.
@@ -107,14 +109,15 @@ const (
 	unsent relay = iota
 	relayed
 	relayedAgain
-	interrupted // it is stored, but still in the outbox
-	committed   // it is in the outbox, and its request has failed
+	interrupted // the signal is in the claim, but also still in the outbox
+	committed   // the signal is only in the outbox, and its request has failed
 )
 
-// enqueue panics if the queue is full, so that no limit hides a message.
+// enqueue adds a message to the queue. It panics if the array is full, so that no message is silently lost.
 func (s *flowState) enqueue(m flowMessage) { s.queue[slices.Index(s.queue[:], flowMessage{})] = m }
 
-// normalise makes equivalent states equal. It forgets what only a fault could use, if none is left.
+// normalise makes equivalent states equal. If no further fault is allowed, it clears the fields that only faults
+// use.
 func (s *flowState) normalise(faultsLeft bool) {
 	if !faultsLeft {
 		s.prev, s.resent = s.cur, true
@@ -135,7 +138,7 @@ func (s *flowState) normalise(faultsLeft bool) {
 	s.sortWorkers()
 }
 
-// sortWorkers picks one of a state and its mirror image, because the workers are alike.
+// sortWorkers orders the two workers, so that states which differ only by swapping them become equal.
 func (s *flowState) sortWorkers() {
 	if s.worker[0].node < s.worker[1].node {
 		s.worker[0], s.worker[1] = s.worker[1], s.worker[0]
@@ -156,7 +159,7 @@ func (s *flowState) idle() bool { return s.worker[0].node == 0 && s.worker[1].no
 // claimID is an index into claims. 0 is no claim.
 type claimID int32
 
-// claims are the distinct claims of an exploration, without the fields that only count or display.
+// claims holds the distinct claims of an exploration, without the fields that serve only statistics or display.
 type claims struct {
 	list     []*claim.Claim
 	ids      map[string]claimID
@@ -165,7 +168,8 @@ type claims struct {
 
 func (cs *claims) get(id claimID) *claim.Claim { return cs.list[id] }
 
-// id reduces a claim, and passes it through its stored form.
+// id returns the number of a claim, after clearing its irrelevant fields and converting it to its stored form and
+// back.
 func (cs *claims) id(c claim.Claim) claimID {
 	if c.Waiting = c.WaitingFor(); c.Waiting != nil {
 		c.Waiting = &claim.Waiting{Reason: c.Waiting.Reason, Fence: min(c.Fence, 1)}
@@ -213,7 +217,7 @@ func (cs *claims) disown(v version) version {
 	if _, known := cs.disowned[v.claim]; !known && v.claim != 0 {
 		c := *cs.get(v.claim)
 		if c.Workflow != nil {
-			c.Edit().Changes = 0 // a holder counts on from any number
+			c.Edit().Changes = 0 // the next holder only increments this counter, so its value does not matter
 		}
 		cs.disowned[v.claim] = cs.id(c)
 	}

@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// successors emits every possible next state. The first one without a fault is the fair one.
+// successors emits every possible next state. The liveness check follows the first one that needs no fault.
 func (m *flowModel) successors(s flowState) {
 	if c := m.claims.get(s.cur.claim); c != nil && c.Status == claim.StatusInProgress && !c.Released && !s.cur.expired &&
 		(s.cur.holder == 0 || s.worker[s.cur.holder-1].stalled) {
@@ -38,8 +38,9 @@ func (m *flowModel) successors(s flowState) {
 	m.operate(s)
 }
 
-// urgent returns a worker whose request no other step needs to overtake, or -1. A late first request
-// or settlement is like a late delivery, and a write whose condition has failed fails at any time.
+// urgent returns a worker whose request can be served at once without hiding an interleaving, or -1. Delaying a
+// first request or a settlement is equivalent to delaying a delivery, and a write with a stale ETag fails whenever
+// it arrives.
 func (m *flowModel) urgent(s *flowState) int {
 	for w, worker := range s.worker {
 		r, first := m.requests[worker.node], worker.node != 0 && m.branches[worker.node].parent == 0
@@ -172,7 +173,9 @@ func (m *flowModel) settle(t *flowState, w int, r request) {
 	}
 	if worker := t.worker[w]; r.action == delivery.DeadLetter && !worker.unlocked && cmp.Or(r.run, worker.message.run) == t.run {
 		if id := (flowMessage{signals: worker.message.signals, sender: worker.message.sender, resumes: worker.message.resumes}); m.wakesExisting() {
-			m.require(t, !t.reported || t.letter.id() == id.id() || t.deleted, secondDeadLetter) // only the claim knows the carrier
+			// A second dead letter is allowed if the claim was deleted, because only the claim records which message
+			// continues the workflow.
+			m.require(t, !t.reported || t.letter.id() == id.id() || t.deleted, secondDeadLetter)
 			t.letter = id
 		}
 		t.reported = true
@@ -201,13 +204,14 @@ func (m *flowModel) exit(t *flowState, w int) {
 	}
 }
 
-// store replaces the claim. A late write was conditional on the old one.
+// store replaces the claim. It drops any write in flight, whose ETag is now stale.
 func (m *flowModel) store(t *flowState, next version) {
 	m.checkWrite(t, m.claims.get(t.cur.claim), m.claims.get(next.claim))
 	t.prev, t.cur, t.late = t.cur, next, version{}
 }
 
-// update stores a decision of the orchestrator. Its holder recognises the claim unless the fence has changed.
+// update stores a claim that the orchestrator has changed. The worker remains its holder unless the fence has
+// changed.
 func (m *flowModel) update(t *flowState, next claim.Claim) {
 	v := t.cur
 	v.claim, v.expired = m.claims.id(next), false
@@ -217,8 +221,8 @@ func (m *flowModel) update(t *flowState, next claim.Claim) {
 	m.store(t, v)
 }
 
-// elapse lets an hour pass: while a timer runs, or as a long wait. A call in flight is
-// shorter than the margin of its key window, so keys expire only between deliveries.
+// elapse lets an hour pass, either because a message is scheduled, or as a fault. Idempotency keys expire only
+// while both workers are idle, because a call in flight is shorter than the margin of its key window.
 func (m *flowModel) elapse(s flowState) {
 	tick := func(t *flowState) {
 		if t.hour++; t.idle() {
@@ -269,7 +273,8 @@ func (m *flowModel) relay(s flowState, i int) {
 	case r == interrupted:
 		m.step(s, "the relay starts again", noWorker, relay(relayedAgain))
 	case m.only >= 0 || m.ended(&s):
-	case m.existing && s.cur.claim != 0 && m.claims.get(s.cur.claim).Status == claim.StatusFailed: // standalone.Operator rejects it
+	// standalone.Operator rejects a signal for a failed task.
+	case m.existing && s.cur.claim != 0 && m.claims.get(s.cur.claim).Status == claim.StatusFailed:
 	case r == relayed:
 		m.fault(s, "the relay repeats a signal", noWorker, relay(relayedAgain))
 	case r == unsent && (i == 0 || s.signal[0] != unsent):
@@ -326,7 +331,8 @@ func (m *flowModel) cancel(t *flowState) {
 	}
 }
 
-// outlive lets the reconciler fail a run that is due, for its age. Only the reconciler's clock has passed notAfter.
+// outlive lets the reconciler fail a run because it is past notAfter. Only the reconciler's clock is advanced for
+// that.
 func (m *flowModel) outlive(s flowState, c *claim.Claim) {
 	e := m.execution(&s)
 	e.Now = c.LastsUntil(e.NotAfter).Add(time.Hour)

@@ -16,19 +16,19 @@ type flowCase struct {
 	description string
 	functions   []flowFunction // the versions that are deployed side by side
 	signals     int            // how many may be sent
-	spared      int            // faults fewer than -faults, because the case has many states
+	spared      int            // subtracted from -faults, because the case has many states
 
 	// complete, if set, reports whether a COMPLETED claim has had the effects that it should.
 	complete   func(c *claim.Claim, e flowEffects) bool
-	compatible bool // the last function must match every journal
+	compatible bool // the last function must be able to continue what any of the functions has recorded
 	form       flowForm
 
 	requested bool // the signal is sent with Orchestrator.Signal
 	vetoes    bool // the first signal has another name than the second
 	outlived  bool // the reconciler may find a run past notAfter
 	existing  bool // the task is sent to an existing queue
-	twice     bool // twice, and that queue may lose one of its messages
-	resolves  bool // a call may fail its run without a fault, there is a third run, and resolves have values
+	twice     bool // the existing queue has the task twice, and may lose one of the messages
+	resolves  bool // explores resolves with values: a third run is allowed, and a failed call is no fault
 }
 
 // flowForm is how a handler declares its steps.
@@ -36,8 +36,8 @@ type flowForm uint8
 
 const (
 	goWorkflow     flowForm = iota
-	listedWorkflow          // listedSteps with when or compensate
-	fixedList               // listedSteps without either
+	listedWorkflow          // a YAML list of steps that uses "when" or "compensate"
+	fixedList               // a plain list of steps
 )
 
 var (
@@ -88,7 +88,7 @@ func allListed(_ *claim.Claim, e flowEffects) bool {
 	return !slices.ContainsFunc(listedSteps, func(s flowStep) bool { return e[s] == 0 })
 }
 
-// order has steps and compensations of both kinds.
+// order is a workflow with idempotent and non-idempotent steps and compensations.
 func order(wf flowAPI) error {
 	if err := wf.run(charge); err != nil {
 		return err
@@ -112,7 +112,8 @@ func approval(wf flowAPI) error {
 	return wf.run(reserve)
 }
 
-// votesAndFails needs a dead letter while the messages of both waits are left.
+// votesAndFails fails after two waits. It must leave a dead letter, although messages of both waits may still be
+// queued.
 func votesAndFails(wf flowAPI) error {
 	return errors.Join(votes(wf), errors.New("not elected"))
 }
@@ -166,7 +167,8 @@ func shipAndFail(wf flowAPI) error {
 	return errors.New("not delivered")
 }
 
-// betweenSleeps lets other code run between a patch and its step, and again after the step.
+// betweenSleeps sleeps between Patched and the step that it guards, and again after the step. At each sleep, a
+// worker with another version of the function may take over.
 func betweenSleeps(guarded bool) flowFunction {
 	return func(wf flowAPI) error {
 		step := reserve
@@ -182,7 +184,8 @@ func betweenSleeps(guarded bool) flowFunction {
 	}
 }
 
-// beforeReserve lets other code run before a patch, and after the step that follows the inserted one.
+// beforeReserve inserts a step behind Patched before the step reserve. It sleeps at the start and at the end,
+// where a worker with another version of the function may take over.
 func beforeReserve(guarded bool) flowFunction {
 	return func(wf flowAPI) error {
 		steps := []flowStep{reserve}
@@ -218,7 +221,8 @@ func (c flowCase) explore(t *testing.T, r flowRules, faults int, wanted violatio
 	return f
 }
 
-// C12, C13, C15 to C19, C24, C27 to C29, W10 and E10 hold in every interleaving within the limits.
+// A workflow repeats no effect, loses no result or signal, and can always finish, in every interleaving within the
+// limits. That covers C12, C13, C15 to C19, C24, C27 to C29, W10 and E10 of docs/internals/promises.md.
 func TestWorkflow_HoldsInEveryInterleaving(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test-long runs it")

@@ -17,11 +17,11 @@ import (
 	"oneeffect/internal/worker"
 )
 
-// The worker of a workflow is not modelled: it is worker.Worker.Handle. What that does next
-// depends only on its message and on the responses that it has had. Those form a tree, and
-// a new node's request is found by running Handle again with the responses on the way to it.
+// The search of workflows runs the real worker.Worker.Handle. Its next request depends only on its message and on
+// the responses so far, so the possible sequences of responses form a tree. To find the request at a new node, the
+// search runs Handle again and feeds it the responses on the path to that node.
 
-// node is an index into the tree. 0 is an idle worker.
+// node is an index into the tree of a worker's responses. 0 is an idle worker.
 type node int32
 
 // branch is the edge that leads to a node. For a root it has the delivered message. For any other
@@ -41,13 +41,13 @@ type request struct {
 	repeated bool // the function has received one signal twice
 	waited   bool // the function has asked for a signal
 
-	condition, next version  // of a write; next.expired is not set
-	function        uint8    // of a write
-	step            flowStep // of a call or lookup
-	keyOf           flowStep // of a call: the step whose key it has
-	keyRun          uint8    // of a call: journal.Journal.KeyRun
+	condition, next version  // for a write: the expected and the new version; next.expired is not set
+	function        uint8    // for a write: the index of the workflow function that makes it
+	step            flowStep // for a call or lookup: its step
+	keyOf           flowStep // for a call: the step whose idempotency key it carries
+	keyRun          uint8    // for a call: the run number in that key (journal.Journal.KeyRun)
 
-	action  delivery.Action // of a settlement
+	action  delivery.Action // for a settlement: what happens to the message
 	due     uint8           // the hour of its retry
 	resumes bool            // the retry continues a workflow
 	run     uint8           // replaces the run of its dead letter, unless it is 0
@@ -65,7 +65,7 @@ const (
 
 // response is the answer to a request.
 type response struct {
-	version version // of a read, as version.seenBy returns it
+	version version // for a read: the claim, as claims.seenBy returns it
 	result  result
 	stalled bool // the worker's lease has all but run out meanwhile
 }
@@ -76,7 +76,7 @@ const (
 	succeeded    result = iota
 	conflicted          // a write's condition failed
 	unanswered          // a write or call may have been applied
-	givenUp             // likewise, and the worker stops trying. A call has spent its last attempt
+	givenUp             // like unanswered, but the worker stops trying; a call has used its last try
 	rejected            // a call was finally refused, or a lookup found nothing
 	notConnected        // a call was not sent
 )
@@ -108,7 +108,7 @@ func (m *flowModel) follow(b branch) node {
 		n = node(len(m.requests))
 		m.requests, m.branches = append(m.requests, x.request), append(m.branches, b)
 	}
-	if x.request.kind == settles { // nothing follows, so the way to it does not matter
+	if x.request.kind == settles { // a settlement ends the delivery, so all paths to it share one node
 		m.settlements[x.request] = n
 	}
 	m.nodes[b] = n
@@ -119,15 +119,15 @@ func (m *flowModel) follow(b branch) node {
 type rerun struct {
 	model   *flowModel
 	root    branch
-	path    []branch // with the responses that the worker has yet to get
-	request request  // the first without a response
+	path    []branch // the branches whose responses the worker has yet to get
+	request request  // the first request for which path has no response
 
-	written  []claim.Claim // for the owner, fence and nonces that a version leaves out
+	written  []claim.Claim // the complete claims written, since a version omits owner, fence and nonces
 	versions []version     // an ETag is an index into it
 	stalled  time.Duration
 	received []string // the signals that the function has seen
 	waited   bool     // the function has asked for a signal
-	waiting  bool     // and has no reply yet
+	waiting  bool     // that request for a signal has no reply yet
 	patch    bool     // Patched has returned true in some run of the function
 }
 
@@ -178,7 +178,7 @@ func (x *rerun) handle() {
 	x.send(settlement)
 }
 
-// send returns the response to a request. After the last one, everything fails, so that Handle returns.
+// send returns the next response in x.path. When none is left, every request fails, so that Handle returns.
 func (x *rerun) send(r request) response {
 	r.repeated = len(slices.Compact(slices.Sorted(slices.Values(x.received)))) < len(x.received)
 	r.waited = x.waited && x.model.requested
@@ -191,7 +191,8 @@ func (x *rerun) send(r request) response {
 	}
 	next := x.path[0].response
 	if x.path = x.path[1:]; next.stalled {
-		x.stalled += flowPolicy.Lease - 30*time.Second // too little for a call; at none, a timer would race
+		// Leave 30 seconds of the lease, which is too little to start a call. Leaving none would race with a timer.
+		x.stalled += flowPolicy.Lease - 30*time.Second
 	}
 	return next
 }
@@ -225,7 +226,8 @@ func (x *rerun) Read(context.Context) (claim.Stored, error) {
 	return claim.Stored{Claim: c, ETag: x.etag(r.version), Age: age(r.version.expired)}, nil
 }
 
-func (x *rerun) Exists(context.Context) (bool, error) { return true, nil } // a worker asks only after it has been created
+// Exists is always true, because a worker calls it only for a claim that has been created.
+func (x *rerun) Exists(context.Context) (bool, error) { return true, nil }
 
 func (x *rerun) Create(_ context.Context, c claim.Claim) (claim.ETag, error) {
 	etag, err := x.write(c, version{})
@@ -246,7 +248,7 @@ func (x *rerun) write(c claim.Claim, condition version) (claim.ETag, error) {
 	x.written = append(x.written, c)
 	next := version{holder: 1, write: uint8(len(x.written))}
 	switch {
-	case len(x.path) > 0: // an earlier run has found the id, which takes long
+	case len(x.path) > 0: // reuse the id from an earlier run of Handle, because computing it is slow
 		next.claim = x.model.requests[x.path[0].parent].next.claim
 	case x.request.kind == 0:
 		x.model.rules.write(x.model.claims.get(condition.claim), &c)
@@ -271,7 +273,7 @@ type flowStep uint8
 const (
 	charge flowStep = iota
 	reserve
-	ship  // the downstream may reject it without a fault
+	ship  // a rejection of this step does not count towards the limit of faults
 	renew // the charge of the second round
 	refund
 	release
@@ -293,7 +295,7 @@ func (s flowStep) undoes() bool     { return s >= refund }
 // flowFunction is a workflow function.
 type flowFunction func(flowAPI) error
 
-// flowAPI is the part of oneeffect.Workflow that those functions use.
+// flowAPI is the part of oneeffect.Workflow that the explored workflow functions use.
 type flowAPI struct {
 	*rerun
 	ask       handler.Ask
@@ -310,7 +312,7 @@ func (wf flowAPI) run(s flowStep) error {
 	return err
 }
 
-// result runs a step. Only a resolve gives it a value.
+// result runs a step and returns its value, which is empty unless an operator has resolved the step.
 func (wf flowAPI) result(s flowStep) (value string, err error) {
 	read := func(r message.StepResult) error {
 		value = string(r.Value)
@@ -353,7 +355,8 @@ func (x *rerun) step(s flowStep) handler.Step {
 		if s == renew && !hasRound {
 			r.keyOf = charge
 		}
-		_, _ = fmt.Sscanf(before+after, message.Key(taskID, step.Name)+"/key/%d", &r.keyRun) // the first key has no number
+		// The scan fails for a step's original key, which has no "/key/N" suffix, and keyRun stays 0.
+		_, _ = fmt.Sscanf(before+after, message.Key(taskID, step.Name)+"/key/%d", &r.keyRun)
 		return outcomes[x.send(r).result]
 	}
 	if s == release {
