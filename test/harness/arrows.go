@@ -32,7 +32,7 @@ type arrow struct {
 	observe func(context.Context, *demonstration) (sight, error)
 }
 
-// sight is an observation of an arrow: its time, and the event that proves it.
+// sight is the proof that one step of the demo has happened: its time, and a description of the event.
 type sight struct {
 	at     time.Time
 	source string
@@ -129,7 +129,7 @@ func created(ctx context.Context, d *demonstration) (sight, error) {
 	return saw(e, "ledger", "%d, %s, %s", e.Status, e.Resource, plural(e.Effects, "effect")), nil
 }
 
-// killed waits until the emulator holds the write that would record the result, and then kills worker 1.
+// killed waits until the emulator has intercepted the write that would record the result, and then kills worker 1.
 func killed(ctx context.Context, d *demonstration) (sight, error) {
 	if _, err := d.events.await(ctx, func(e event) bool { return e.Kind == "rule-reached" && e.Rule == holdRule }); err != nil {
 		return sight{}, fmt.Errorf("wait for worker 1 to write its result: %w", err)

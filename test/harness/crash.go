@@ -17,7 +17,7 @@ import (
 	proof "oneeffect/internal/demo/evidence"
 )
 
-// cellBound is the timeout of one cell. Only a heavily loaded machine comes near it.
+// cellBound is the timeout of one test case of the crash matrix. Only a heavily loaded machine comes near it.
 const cellBound = 3 * time.Minute
 
 // crash runs the cells (test cases) of the crash matrix, several at a time and each with its own processes. A
@@ -80,7 +80,7 @@ type crashing struct {
 	passed int
 }
 
-// verdict is the result of one cell.
+// verdict is the result of one test case of the crash matrix.
 type verdict struct {
 	cell cell
 	saw  outcome
@@ -88,12 +88,12 @@ type verdict struct {
 	took time.Duration
 	dir  string
 
-	fields proof.Fields // for its evidence record
+	fields proof.Fields // the fields of the test case's evidence record
 }
 
 func (v verdict) passed() bool { return v.err == nil && same(v.saw, v.cell.want) }
 
-// run runs the chosen cells, up to parallel at a time, until all have finished or ctx is done.
+// run runs the chosen test cases, up to parallel at a time, until all have finished or ctx is done.
 func (r *crashing) run(ctx context.Context, chosen []cell, parallel int) {
 	work := make(chan cell)
 	var players sync.WaitGroup
@@ -116,10 +116,10 @@ func (r *crashing) run(ctx context.Context, chosen []cell, parallel int) {
 	players.Wait()
 }
 
-// notInNames matches the characters of a cell's name that are replaced in its directory name.
+// notInNames matches the characters of a test case's name that are replaced in its directory name.
 var notInNames = regexp.MustCompile(`[^A-Za-z0-9]+`)
 
-// play runs one cell, and kills all of its processes before it returns.
+// play runs one test case, and kills all of its processes before it returns.
 func (r *crashing) play(ctx context.Context, c cell) verdict {
 	started := time.Now()
 	name := strings.Trim(notInNames.ReplaceAllString(c.name(), "-"), "-")
@@ -144,15 +144,16 @@ func (r *crashing) play(ctx context.Context, c cell) verdict {
 	return v
 }
 
-// stage returns the environment for a cell. Each cell has its own emulators, so all can use the same ID.
+// stage returns the environment for one test case. Each has its own emulators, so all can use the same execution
+// ID.
 func (r *crashing) stage(c cell, dir string) *stage {
 	return &stage{system: &system{bin: r.bin, dir: dir}, cell: c, id: "cell-1", events: &controller{}}
 }
 
-// tell appends a cell's result to the evidence and prints it.
+// tell appends a test case's result to the evidence and prints it.
 func (r *crashing) tell(v verdict) {
 	if r.record != nil {
-		v.err = errors.Join(v.err, r.record.Append(v.record())) // a cell fails if it cannot be recorded
+		v.err = errors.Join(v.err, r.record.Append(v.record())) // a test case fails if it cannot be recorded
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -199,7 +200,7 @@ func (r *crashing) closeRecord() error {
 	return nil
 }
 
-// conclude prints the totals. A cell that did not run counts as failed.
+// conclude prints the totals. A test case that did not run counts as failed.
 func (r *crashing) conclude(ctx context.Context, wanted int) error {
 	failed := wanted - r.passed
 	fmt.Fprintf(r.out, "crash: %d cells, %d passed, %d failed\n", wanted, r.passed, failed)

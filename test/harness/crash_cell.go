@@ -17,9 +17,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The crash matrix scales five minutes down to twenty seconds, which leaves room for a busy
-// machine. The services validate the constraints. A process that will be frozen has a
-// concurrency of one, so that it holds no other message meanwhile.
+// The crash matrix shortens the message lock from five minutes to twenty seconds, and other durations to match.
+// That still leaves room for a busy machine, and the services validate the settings when they start. A process
+// that will be frozen has a concurrency of one, so that it holds no other message meanwhile.
 var (
 	//go:embed crash/handlers.yaml
 	crashHandlers []byte
@@ -43,30 +43,30 @@ var (
 // -relay-age. The clock is not advanced for a running or paused process, whose own clock would not follow.
 const allExpired = 25 * time.Second
 
-// The names of a cell's fault rules.
+// The names of a test case's fault rules.
 const (
 	pointRule = "crash-point"
 	callRule  = "call"
 )
 
-// stage is the environment of one running cell, with its own emulators and services.
+// stage is the environment of one running test case, with its own emulators and services.
 type stage struct {
 	*system
 	links
 	cell   cell
-	id     string // the execution ID, or the SKU in a projector cell
+	id     string // the execution ID, or the SKU in a projector test case
 	events *controller
 
-	gateway *httptest.Server // in front of the downstream, in a cell that polls
+	gateway *httptest.Server // a proxy for the downstream; set only if the handler polls
 
 	victim    *child
 	held      bool   // the crash point's rule holds the operation instead of dropping it
-	successor string // name of the process that replaces the victim, once started
+	successor string // name of the process that replaces the process under test, once started
 	asked     chan error
 	claim     claim.Claim // the final claim
 }
 
-// play runs the cell and returns its outcome. An error means that the cell did not reach a final state.
+// play runs the test case and returns its outcome. An error means that the test case did not reach a final state.
 func (s *stage) play(ctx context.Context) (outcome, error) {
 	defer s.disconnect(ctx)
 	if err := s.prepare(ctx); err != nil {
@@ -192,7 +192,7 @@ func (s *stage) ask(path, body string) {
 	s.asked = asked
 	url := "http://" + s.api + "/v1/executions" + path
 	go func() {
-		// No timeout is needed here: the request fails when the cell stops its orchestrator.
+		// No timeout is needed here: the request fails when the test case stops its orchestrator.
 		_, _, err := ask(context.Background(), http.DefaultClient, http.MethodPost, url, []byte(body))
 		asked <- err
 	}()
@@ -208,7 +208,7 @@ func (s *stage) answered() error {
 	return err
 }
 
-// leave kills the cell's processes and waits for its background request.
+// leave kills the test case's processes and waits for its background request.
 func (s *stage) leave() {
 	for _, c := range s.children {
 		c.kill()
@@ -236,8 +236,8 @@ func (s *stage) armFirst(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// arm adds the crash point's rule. The rule drops the response if the cell tests a lost response and the
-// process is to notice that. Otherwise it holds the operation until strike releases it.
+// arm adds the fault rule for the crash point. If the process is meant to survive and notice a lost response, the
+// rule drops the response. Otherwise it blocks the operation until the method strike releases it.
 func (s *stage) arm(ctx context.Context) error {
 	p := s.cell.point
 	r := rule{Name: pointRule, Match: p.at, When: "before", Do: "hold", Late: p.late, Nth: p.nth}
@@ -273,12 +273,12 @@ func (s *stage) failFirst(ctx context.Context) error {
 	return s.events.until(ctx, func(seen []event) bool { return over(seen, endsExecution(s.id), 1) })
 }
 
-// neverFired is how long arrive still waits for the rule after the work has finished without reaching it.
+// neverFired is how much longer the method arrive waits for the crash point once the task has finished without it.
 const neverFired = 5 * time.Second
 
 var errNeverFired = errors.New("the fault rule never fired, so the crash point was not tested")
 
-// arrive waits until the victim is at the crash point.
+// arrive waits until the process under test has reached the crash point.
 func (s *stage) arrive(ctx context.Context) error {
 	at := func(seen []event) bool { return slices.ContainsFunc(seen, reached) }
 	err := s.events.until(ctx, func(seen []event) bool { return at(seen) || s.over(seen) })
@@ -299,8 +299,8 @@ func (s *stage) arrive(ctx context.Context) error {
 	return nil
 }
 
-// deliverAgain sends the task a second time, as the outbox relay or a retry may. It waits until the victim,
-// which is still handling the first message, has settled the second.
+// deliverAgain sends the task a second time, as the outbox relay or a retry may. It waits until the process under
+// test, which is still handling the first message, has settled the second.
 func (s *stage) deliverAgain(ctx context.Context) error {
 	stands, err := s.store.Executions().Load(ctx, s.id)
 	if err != nil {
@@ -359,7 +359,7 @@ func (s *stage) finish(ctx context.Context) error {
 	return nil
 }
 
-// keepEvents saves the event log and the state of the fault rules in the cell's log directory.
+// keepEvents saves the event log and the state of the fault rules in the test case's log directory.
 func (s *stage) keepEvents(ctx context.Context) error {
 	if s.control == "" {
 		return nil

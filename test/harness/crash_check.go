@@ -59,13 +59,13 @@ func agree(e execution.Execution, c claim.Claim) error {
 	return nil
 }
 
-// effects returns the ledger's total. No other cell uses this downstream.
+// effects returns the ledger's total. No other test case uses this downstream.
 func (s *stage) effects(ctx context.Context) (int, error) {
 	l, err := s.ledger(ctx)
 	return l.Effects, err
 }
 
-// The input of a projector cell: a stock count, followed by one reservation.
+// The input of a projector test case: a stock count, followed by one reservation.
 const (
 	countMessage       = "count"
 	reservationMessage = "reservation"
@@ -105,7 +105,7 @@ func (s *stage) sendReservation(ctx context.Context) error {
 	return topic.Send(ctx, reservation)
 }
 
-// stocked returns the outcome of a projector cell. It derives the number of effects from the remaining stock.
+// stocked returns the outcome of a projector test case. It derives the number of effects from the remaining stock.
 func (s *stage) stocked(ctx context.Context) (outcome, error) {
 	item, err := s.store.Receipts(inventory.Layout).Item(ctx, s.id)
 	if err != nil {

@@ -26,8 +26,8 @@ func documented(t *testing.T, document string) string {
 	return string(text)
 }
 
-// cellSpelling maps the table's terms to cell names, which keep their spelling because
-// -cells selects by them and evidence records store them.
+// cellSpelling translates the wording of the table in doc.go to that of the test case names. Those names cannot
+// change, because the flag -cells selects by them and evidence records store them.
 var cellSpelling = strings.NewReplacer(
 	"response", "answer",
 	"retry scheduled", "delayed copy sent",
@@ -88,12 +88,12 @@ func allowed(t *testing.T, column string) map[mode][]outcome {
 	return of
 }
 
-// never lists the rows that need no SIGKILL cell, because they test another signal.
+// never lists the rows that need no SIGKILL test case, because they test another signal.
 var never = []string{"paused past the lease around the call, then resumed", "renewal in flight at SIGTERM"}
 
-// The crash matrix has exactly the rows of the documented table, and each cell expects an outcome that its
-// row allows. A row also needs a cell that kills the process, unless it is listed in never. A row with a lost
-// response also needs a cell in which the process survives.
+// The crash matrix has exactly the rows of the documented table, and each test case expects an outcome that its
+// row allows. A row also needs a test case that kills the process, unless it is listed in never. A row with a lost
+// response also needs a test case in which the process survives.
 func TestMatrix_MatchesDocumentation(t *testing.T) {
 	rows := promisedRows(t)
 	found := map[string][]cell{}
@@ -132,7 +132,7 @@ func TestMatrix_MatchesDocumentation(t *testing.T) {
 	}
 }
 
-// gaps returns the problems with the cells for one entry of the table: missing modes and wrong outcomes.
+// gaps returns the problems with the test cases for one entry of the table: missing modes and wrong outcomes.
 func gaps(row string, may map[mode][]outcome, have []cell) []string {
 	var problems []string
 	with := map[mode]bool{}
@@ -143,7 +143,7 @@ func gaps(row string, may map[mode][]outcome, have []cell) []string {
 		}
 	}
 	for m := range may {
-		if len(may) < len(modes) && !with[m] { // the entry lists its modes, so each needs a cell
+		if len(may) < len(modes) && !with[m] { // the table names particular modes, so each needs a test case
 			problems = append(problems, fmt.Sprintf("no cell is %s", m))
 		}
 	}
@@ -156,7 +156,7 @@ func gaps(row string, may map[mode][]outcome, have []cell) []string {
 	return problems
 }
 
-// The previous test relies on gaps to report a missing cell or a wrong outcome.
+// TestMatrix_MatchesDocumentation relies on the function gaps to report a missing test case or a wrong outcome.
 func TestMatrix_DetectsGap(t *testing.T) {
 	lost := crossing{row: "claim sent, answer lost", keyed: all(once, sigkill, alive)}
 	may := allowed(t, "1/1")

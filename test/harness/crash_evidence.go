@@ -13,7 +13,8 @@ import (
 // signals maps each mode to its description in the evidence.
 var signals = map[mode]string{sigkill: "SIGKILL", sigstop: "SIGSTOP, SIGCONT", alive: "none (an answer lost, or late)", sigterm: "SIGTERM"}
 
-// openRecord starts the evidence of a run. It returns nil if dir is empty.
+// openRecord creates the evidence log, which records each test case's result, under dir. It returns nil if dir is
+// empty.
 func openRecord(dir string) (*proof.Run, error) {
 	if dir == "" {
 		return nil, nil
@@ -33,7 +34,7 @@ func openRecord(dir string) (*proof.Run, error) {
 	})
 }
 
-// record returns the evidence record of one cell.
+// record returns the evidence record of one test case.
 func (v verdict) record() proof.Record {
 	c := v.cell
 	return proof.Record{
@@ -45,8 +46,8 @@ func (v verdict) record() proof.Record {
 	}
 }
 
-// counts converts an outcome to numbers. If there are as many dead letters as expected, those with the wrong
-// reason are not counted, so that the numbers differ.
+// counts converts an outcome to the numbers in an evidence record. If the number of dead letters is as expected,
+// it subtracts those with a wrong reason, so that the record still shows a mismatch.
 func counts(o, want outcome) proof.Counts {
 	dead := len(o.DeadLetters)
 	if dead == len(want.DeadLetters) {
@@ -59,7 +60,7 @@ func counts(o, want outcome) proof.Counts {
 	return proof.Counts{Effects: o.Effects, Completions: o.Completions, DeadLetters: dead, Failures: o.Failures}
 }
 
-// fields fills in the cell's evidence record from its outcome, its claim and the event log.
+// fields fills in the test case's evidence record from its outcome, its claim and the event log.
 func (s *stage) fields(saw outcome, failed error) proof.Fields {
 	p := s.cell.point
 	f := proof.Fields{
@@ -123,7 +124,7 @@ func (s *stage) refused(container string) int {
 	})
 }
 
-// attempts returns the deliveries of the cell's messages, and how each was settled or lost.
+// attempts returns the deliveries of the test case's messages, and how each was settled or lost.
 func (s *stage) attempts() []proof.Attempt {
 	entity := message.Tasks
 	if s.cell.point.program == "projector" {

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// accepts is the write that saves an accepted operation. arm adds the operation's URL.
+// accepts matches the write that saves an operation which the downstream has accepted with 202. stage.arm adds the
+// operation's URL to the match.
 var accepts = match{Service: "cosmos", Operation: "replace", Entity: "claims"}
 
 // queryRows are the crash points of handlers that declare poll or lookup.
@@ -44,8 +45,8 @@ var queryRows = []crossing{
 	},
 }
 
-// collection is the path that the cell's handler posts to. Each cell has its own
-// downstream, so its effect is the first resource, number 1001.
+// collection returns the path to which the handler posts. Each test case has a new downstream, so the call always
+// creates that downstream's first resource, which has the number 1001.
 func (s *stage) collection() string {
 	if s.cell.isKeyed {
 		return "/customers"
@@ -53,8 +54,8 @@ func (s *stage) collection() string {
 	return "/letters"
 }
 
-// declareHandlers returns the cell's handlers.yaml. For a poll it starts a gateway
-// that turns the downstream's successes into 202.
+// declareHandlers returns the test case's handlers.yaml. For a poll it starts a gateway that turns the
+// downstream's successes into 202.
 func (s *stage) declareHandlers() []byte {
 	base, query := "${PRINT_URL}", `lookup: { url: "URL/1001", found: '.status == 200' }`
 	switch {

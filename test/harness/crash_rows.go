@@ -13,8 +13,8 @@ var takingRows = []crossing{
 		keyed: all(once, sigkill, sigstop, alive), keyless: all(once, sigkill, sigstop, alive),
 	},
 	{
-		// The worker makes no request between claim and call that a rule could hold. So the call is held and
-		// then dropped, which is the same as never sending it.
+		// Between the claim and the call, the worker makes no request at which a fault rule could stop it. So the rule
+		// intercepts the call and discards it, which is the same as never sending it.
 		row: "claim held, nothing sent downstream", point: point{program: "worker", at: calls, drop: true},
 		keyed: all(once, sigkill, sigstop),
 	},
@@ -83,7 +83,7 @@ var endingRows = []crossing{
 		keyed: all(once, sigkill, sigstop), keyless: all(once, sigkill, sigstop),
 	},
 	{
-		// A pause would change nothing: the message is gone and the claim completed.
+		// This row has no SIGSTOP case: the message is gone and the claim completed, so a pause would change nothing.
 		row: "settle sent, answer lost", point: point{program: "worker", at: settles, after: true},
 		keyed: all(once, sigkill, alive), keyless: all(once, sigkill, alive),
 	},
@@ -187,7 +187,8 @@ var orchestratorRows = []crossing{
 	},
 }
 
-// projectorRows are the projector's crash points. It calls no handler, so only the keyed column is used.
+// projectorRows are the projector's crash points. The projector calls no downstream, so its rows have no
+// non-idempotent (keyless) variant.
 var projectorRows = []crossing{
 	{
 		row: "projector: batch sent, answer lost", point: point{program: "projector", at: projects, after: true},

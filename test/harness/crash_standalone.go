@@ -12,9 +12,9 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// standaloneRows repeats the worker's crash points in standalone mode, which publishes
-// no events. Lease renewal does not depend on the mode, and only the call is paused,
-// because each pause waits for a lock in real time.
+// standaloneRows repeats the worker's crash points on an existing queue, where no events are published. It omits
+// lease renewal, which works the same there. It tests SIGSTOP only at the downstream call, because each such case
+// waits in real time for a lock to expire.
 func standaloneRows() (rows []crossing) {
 	for _, c := range slices.Concat(takingRows, callingRows, endingRows, specialRows) {
 		p := c.point
@@ -32,7 +32,7 @@ func standaloneRows() (rows []crossing) {
 	return rows
 }
 
-// sendPlain sends the cell's payload without an envelope.
+// sendPlain sends the test case's payload without an envelope.
 func (s *stage) sendPlain(ctx context.Context) error {
 	queue, err := s.bus.Sender(message.Tasks)
 	if err != nil {
@@ -41,7 +41,8 @@ func (s *stage) sendPlain(ctx context.Context) error {
 	return queue.Send(ctx, message.Message{ID: s.id, Subject: s.taskType(), Body: []byte(`{"name":"Ada Lovelace"}`)})
 }
 
-// standaloneOutcome counts the claim's final writes in place of an execution's history.
+// standaloneOutcome returns the outcome of a task on an existing queue. There is no execution, so it counts the
+// writes that complete or fail the claim.
 func (s *stage) standaloneOutcome(ctx context.Context) (outcome, error) {
 	stored, err := s.store.Claims().Record(standalone.ClaimID(message.Tasks, s.taskType(), s.id)).Read(ctx)
 	if err != nil {

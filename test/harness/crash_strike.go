@@ -11,7 +11,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// strike applies the cell's mode to the victim, which is at the crash point, and lets the system recover.
+// strike kills, pauses or stops the process at the crash point, as the test case specifies, and lets the system
+// recover.
 func (s *stage) strike(ctx context.Context) error {
 	switch s.cell.mode {
 	case sigkill:
@@ -29,8 +30,8 @@ func (s *stage) strike(ctx context.Context) error {
 	return s.letGo(ctx, "go")
 }
 
-// letGo releases the operation at the crash point with the given action. A downstream call that is held as
-// well always continues.
+// letGo continues ("go") or discards ("drop") the operation that is blocked at the crash point. If a downstream
+// call is blocked too, that call always continues.
 func (s *stage) letGo(ctx context.Context, action string) error {
 	if s.held {
 		if err := s.release(ctx, pointRule, s.cell.point.at.Service, action, s.cell.point.after); err != nil {
@@ -93,7 +94,7 @@ func (s *stage) succeed(ctx context.Context) error {
 	return err
 }
 
-// takenOver waits until the successor has finished the victim's work.
+// takenOver waits until the successor has finished the work of the process under test.
 func (s *stage) takenOver(ctx context.Context) error {
 	var last func(event) bool
 	left := func([]event) bool { return false }
@@ -107,7 +108,8 @@ func (s *stage) takenOver(ctx context.Context) error {
 		left = func(seen []event) bool {
 			return slices.ContainsFunc(unsettled(seen), func(m string) bool { return strings.Contains(m, " in "+message.Tasks+",") })
 		}
-	case p.at.Entity == subscription || p.at.Operation == "patch" || p.at.Operation == "send" && p.after: // a finished task needs no relay
+	// The task was already sent, so wait for its completion event and not for the outbox relay.
+	case p.at.Entity == subscription || p.at.Operation == "patch" || p.at.Operation == "send" && p.after:
 		last = settledOf(subscription, s.id+"/completed")
 	default: // the outbox relay has sent the message and deleted its entry
 		last = func(e event) bool {
@@ -123,8 +125,9 @@ func (s *stage) takenOver(ctx context.Context) error {
 	return nil
 }
 
-// pause freezes the victim with SIGSTOP until a successor has finished its work, which takes real time. It
-// then sends SIGCONT and SIGTERM, so that the victim continues from the crash point and exits.
+// pause freezes the process under test with SIGSTOP until a successor has finished its work, which takes real
+// time. It then sends SIGCONT and SIGTERM, so that the process under test continues from the crash point and
+// exits.
 func (s *stage) pause(ctx context.Context) error {
 	if err := s.victim.stopped(); err != nil {
 		return err
@@ -155,7 +158,7 @@ func (s *stage) pause(ctx context.Context) error {
 	return s.end(ctx, s.victim)
 }
 
-// terminate sends SIGTERM to the victim before it releases the held operations.
+// terminate sends SIGTERM to the process under test before it releases the held operations.
 func (s *stage) terminate(ctx context.Context) error {
 	if err := s.victim.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		return err
@@ -166,8 +169,8 @@ func (s *stage) terminate(ctx context.Context) error {
 	return s.end(ctx, s.victim)
 }
 
-// end sends SIGTERM and waits for the process to exit. The exit status must be 0, unless the
-// cell killed the process.
+// end sends SIGTERM and waits for the process to exit. The exit status must be 0, unless the test case killed the
+// process.
 func (s *stage) end(ctx context.Context, c *child) error {
 	_ = c.cmd.Process.Signal(syscall.SIGTERM) // it may have exited already
 	select {

@@ -20,7 +20,7 @@ const (
 	sigterm mode = "stopping" // SIGTERM; the process finishes its work and exits
 )
 
-// modes lists the modes in the order of the cells.
+// modes lists the modes in the order of the test cases.
 var modes = []mode{sigkill, sigstop, alive, sigterm}
 
 // point is a crash point: an operation at which an emulator's fault rule stops a process. The process itself
@@ -45,7 +45,7 @@ type point struct {
 	lookup     bool   // the handler declares a lookup
 }
 
-// outcome is what the harness counts at the end of a cell.
+// outcome is what the harness counts at the end of a test case.
 type outcome struct {
 	Effects     int      `json:"effects"`     // from the downstream's ledger, or from the stock for a projector
 	Status      string   `json:"status"`      // the execution's final status
@@ -55,7 +55,7 @@ type outcome struct {
 	DeadLetters []string `json:"deadLetters"` // the reason of each dead letter
 }
 
-// The outcomes that cells expect.
+// The outcomes that test cases expect.
 var (
 	once     = outcome{Effects: 1, Status: string(execution.Completed), Completions: 1, Runs: 1}
 	rejected = outcome{Status: string(execution.Failed), Failures: 1, Runs: 1, DeadLetters: []string{message.DownstreamRejected}}
@@ -83,12 +83,12 @@ func all(o outcome, of ...mode) ends {
 // (keyed) and a non-idempotent (keyless) handler.
 type crossing struct {
 	row            string // the row's title; see cellSpelling in crash_docs_test.go
-	how            string // distinguishes the crossings of one row
+	how            string // distinguishes several ways to reach the same row
 	point          point
 	keyed, keyless ends
 }
 
-// cell is one test case: a crossing, a kind of handler and a mode.
+// cell is one test case: a crash point, a kind of handler, and what happens to the process there.
 type cell struct {
 	crossing
 	isKeyed bool
@@ -105,7 +105,7 @@ func (c cell) name() string {
 	return strings.Join(append(parts, string(c.mode)), " / ")
 }
 
-// titled returns the row's title, followed by how if that is set.
+// titled returns the row's title, followed by c.how if that is set.
 func (c cell) titled() string {
 	if c.how == "" {
 		return c.row
@@ -113,10 +113,10 @@ func (c cell) titled() string {
 	return c.row + " / " + c.how
 }
 
-// noHandler is the kind of a projector cell, which calls no handler.
+// noHandler is the handler kind in the projector's test cases, because the projector calls no handler.
 const noHandler = "none"
 
-// kind returns the kind of the cell's handler.
+// kind returns the kind of the test case's handler.
 func (c cell) kind() string {
 	switch {
 	case c.point.program == "projector":
@@ -127,7 +127,7 @@ func (c cell) kind() string {
 	return "keyless"
 }
 
-// cells expands the matrix into its cells, in row order.
+// cells expands the matrix into its test cases, in row order.
 func cells(matrix []crossing) []cell {
 	var found []cell
 	for _, c := range matrix {

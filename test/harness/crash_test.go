@@ -19,7 +19,7 @@ import (
 	"oneeffect/test/patch"
 )
 
-// some selects a sample of cells. `make crash` runs them all.
+// some is a regular expression that selects a sample of the test cases. `make crash` runs them all.
 const some = `^(claim sent, answer lost / keyed / (killed|alive)` +
 	`|request on the wire, no answer / applied / key(ed|less) / killed` +
 	`|paused past the lease around the call, then resumed / after the effect / keyless / paused` +
@@ -58,14 +58,14 @@ func TestCrash_SampleCellsPass(t *testing.T) {
 	}
 }
 
-// alone runs one cell in a temporary directory.
+// alone runs one test case in a temporary directory.
 func alone(t *testing.T, bin string, c cell) verdict {
 	t.Helper()
 	r := &crashing{bin: bin, folder: t.TempDir()}
 	return r.play(t.Context(), c)
 }
 
-// called returns the cell with the given name.
+// called returns the test case with the given name.
 func called(t *testing.T, name string) cell {
 	t.Helper()
 	all := cells(matrix)
@@ -76,7 +76,7 @@ func called(t *testing.T, name string) cell {
 	return all[i]
 }
 
-// A cell whose fault was never injected has tested nothing, so it fails even if the outcome is correct.
+// A test case whose fault was never injected has tested nothing, so it fails even if the outcome is correct.
 func TestCrash_FailsCellWhoseRuleNeverFires(t *testing.T) {
 	t.Parallel()
 	c := called(t, "claim sent, answer lost / keyed / alive")
@@ -100,8 +100,8 @@ var doubling = map[string][2]string{
 	"worker/invoke.go": {"c.Key = current.Key(current.ID, step.Name)", "c.Key = current.Key(current.ID, fmt.Sprint(step.Name, current.Fence))"},
 }
 
-// The faulty worker has two bugs: it repeats a non-idempotent call whose outcome is unknown, and it changes
-// the idempotency key on each attempt. Each doubles an effect, which must fail the cell.
+// The faulty worker has two bugs: it repeats a non-idempotent call whose outcome is unknown, and it changes the
+// idempotency key on each attempt. Each doubles an effect, which must fail the test case.
 func TestCrash_DetectsFaultyWorker(t *testing.T) {
 	t.Parallel()
 	bin := brokenWorker(t, programs(t))
@@ -114,13 +114,13 @@ func TestCrash_DetectsFaultyWorker(t *testing.T) {
 			t.Errorf("%s: its record is %+v", kind, r.Cell)
 		}
 	}
-	// The faulty worker still passes a cell that triggers neither bug.
+	// The faulty worker still passes a test case that triggers neither bug.
 	if v := alone(t, bin, called(t, "claim sent, answer lost / keyed / alive")); !v.passed() {
 		t.Errorf("where nothing is broken: %v, %v", v.saw, v.err)
 	}
 }
 
-// brokenWorker returns a directory of binaries in which the worker has the bugs in doubling.
+// brokenWorker returns a directory of binaries in which the worker has the bugs that the variable doubling lists.
 func brokenWorker(t *testing.T, good string) (bin string) {
 	t.Helper()
 	bin = buildBroken(t, "./cmd/worker", doubling)
@@ -172,7 +172,7 @@ func buildBroken(t *testing.T, program string, broken map[string][2]string) (bin
 	return bin
 }
 
-// An interrupt terminates every process of a running cell, including one that is paused with SIGSTOP.
+// An interrupt terminates every process of a running test case, including one that is paused with SIGSTOP.
 func TestCrash_InterruptLeavesNoProcess(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())

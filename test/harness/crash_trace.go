@@ -76,7 +76,8 @@ func endsExecution(id string) func(event) bool {
 	}
 }
 
-// over reports whether at least times events match what, and no message is unsettled.
+// over reports whether the predicate what matches at least the given number of events, and no message is
+// unsettled.
 func over(events []event, what func(event) bool, times int) bool {
 	for _, e := range events {
 		if what(e) {
@@ -86,7 +87,7 @@ func over(events []event, what func(event) bool, times int) bool {
 	return times <= 0 && len(unsettled(events)) == 0
 }
 
-// by restricts what to the events of one client.
+// by narrows an event predicate to the events of one client.
 func by(client string, what func(event) bool) func(event) bool {
 	return func(e event) bool { return e.Client == client && what(e) }
 }

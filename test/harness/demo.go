@@ -18,7 +18,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The demo scales five minutes down to five seconds. The worker validates the constraints.
+// The demo shortens the message lock from five minutes to five seconds, and other durations to match. The worker
+// validates the settings when it starts.
 var (
 	//go:embed demo/handlers.yaml
 	demoHandlers []byte
@@ -36,7 +37,7 @@ var demoOrchestrator = []string{
 	"-relay-age=3m", // so that the execution keeps its first ETag until it completes, even on a slow machine
 }
 
-// Timeouts for the whole demo, for one arrow, and for an arrow after an earlier one was missed.
+// Timeouts for the whole demo, for one step (arrow) of its sequence diagram, and for a step after one was missed.
 const (
 	demoBound       = 28 * time.Second
 	arrowBound      = 9 * time.Second // covers the 5 s message lock and the busy wait

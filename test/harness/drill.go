@@ -31,8 +31,8 @@ const (
 	lengthBound = 10 * time.Second
 )
 
-// drillRule configures the autoscaler. Its cooldown covers an attempt plus a lock, and the
-// grace period (constraints/H24).
+// drillRule configures the autoscaler. Its cooldown before scaling to zero must last at least one attempt plus a
+// message lock, and at least the shutdown grace period (constraints/H24).
 var drillRule = scaleRule{target: 8, most: 8, cooldown: loadGrace, settle: 5 * time.Second}
 
 // takeoverBound is the longest allowed time from a worker's kill to the takeover of its task. It adds up the
@@ -77,7 +77,7 @@ type drilling struct {
 	memory   scaleMemory
 	running  []*child
 	stopping sync.WaitGroup // workers that were sent SIGTERM
-	mu       sync.Mutex     // guards badly
+	mu       sync.Mutex     // guards the field below
 	badly    []error        // workers that exited with an error after SIGTERM
 }
 

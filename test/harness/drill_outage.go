@@ -25,8 +25,8 @@ const (
   idempotency: { honoured: false }
 `
 
-	// The documented limits. They are not imported, so that a change to
-	// the worker cannot loosen the check.
+	// The documented intervals of a worker's polls and trial calls. They are not imported, so that a change to the
+	// worker cannot loosen the check.
 	outagePoll                         = 4 * time.Second
 	minTrialInterval, maxTrialInterval = 5 * time.Second, 5 * time.Minute
 )
@@ -85,7 +85,8 @@ func (d *drilling) scaleDuringOutage(ctx context.Context) (time.Time, error) {
 			if err := message.Pause(running, time.Duration(i)*time.Second/outageRate); err != nil {
 				return err
 			}
-			return d.submit(running, (i+1)*keyless) // multiples of keyless are non-idempotent
+			// Every task whose number is a multiple of the constant keyless is non-idempotent.
+			return d.submit(running, (i+1)*keyless)
 		})
 	}
 	group.Go(func() error {
@@ -112,14 +113,13 @@ type outageCount struct {
 	deadLetters int
 	earlyCalls  int // calls that started before the breaker was shared
 	intervals   int // trial intervals that started during the outage
-	added       int // workers that started during the outage, after it was stored if it was
+	added       int // workers that started during the outage; if shared, only after it was stored
 }
 
-// countOutage counts an outage that lasted from the first call in events until restored.
-//
-// A worker that was running when the outage was stored has one poll interval to read it. A worker
-// that started later must read it first, so none of its calls is early. If the outage was never
-// stored, it is counted as if it had been stored at the first call.
+// countOutage returns the counts of an outage that lasted from the first call in events until restored. A call is
+// "early" if its worker could not yet know of the outage. A running worker has one poll interval to read the
+// stored outage, and a worker that starts later must read it before any call. If the outage was never stored, it
+// counts as stored at the first call.
 func countOutage(events []event, restored time.Time) outageCount {
 	var c outageCount
 	var since time.Time

@@ -41,9 +41,9 @@ func TestScaler_DecidesLikeKEDA(t *testing.T) {
 	}
 }
 
-// The services validate the other constraints, but none of them knows the autoscaler's
-// cooldown.
-func TestDrill_CooldownSatisfiesItsConstraint(t *testing.T) { // constraints/H24
+// The autoscaler's cooldown must cover an attempt plus a lock, and the grace period (constraints/H24). The
+// services validate their other settings themselves, but they do not know the cooldown.
+func TestDrill_CooldownSatisfiesItsConstraint(t *testing.T) {
 	for cooldown, broken := range map[time.Duration]bool{drillRule.cooldown: false, loadGrace - time.Second: true} {
 		s := constraints.Defaults()
 		s.Tasks.Lock = constraints.Is("lock", loadLock)

@@ -15,8 +15,8 @@ import (
 	"oneeffect/internal/demo/evidence/probe"
 )
 
-// elsewhere is the environment variable that points the probes at existing endpoints instead
-// of new emulators.
+// elsewhere is the environment variable that makes "local evidence" use existing endpoints instead of new
+// emulators.
 const elsewhere = "ONEEFFECT_TASKCTL_COSMOS_ENDPOINT"
 
 // evidence runs `taskctl evidence run`. It starts emulators for the run unless the variable elsewhere is set.

@@ -58,7 +58,7 @@ func TestEvidence_PassesAndDetectsFaultyProjector(t *testing.T) {
 			t.Errorf("exit status %d\n%s", status, out)
 		}
 	})
-	// The stale and webhook probes must detect a projector that ignores event versions.
+	// The evidence probes "stale" and "webhook" must detect a projector that ignores event versions.
 	t.Run("without the version rule", func(t *testing.T) {
 		t.Parallel()
 		out, status := program(t, filepath.Join(broken, "local"), "evidence", "-dir="+t.TempDir())

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The documented figures must be those of runs that would pass today.
+// The results in docs/internals/verification.md must meet the harness's current conditions for passing.
 func TestDocumentedFigures_AreOfPassingRuns(t *testing.T) {
 	const document = "../../docs/internals/verification.md"
 	page := documented(t, document)

@@ -19,8 +19,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Soak and drill scale five minutes down to eight seconds. The services validate the
-// constraints.
+// The soak test and the drill shorten the message lock from five minutes to eight seconds, and other durations to
+// match. The services validate the settings when they start.
 var (
 	//go:embed load/handlers.yaml
 	loadHandlers []byte
@@ -46,7 +46,7 @@ const (
 	loadGrace  = 14 * time.Second
 )
 
-// settings holds the Service Bus entity configuration of a crew and the flags of its processes.
+// settings holds the Service Bus entity configuration and the processes' flags for a run under load.
 type settings struct {
 	entities                       []byte
 	emulator, orchestrator, worker []string
@@ -68,7 +68,8 @@ type crew struct {
 	hired       int
 }
 
-// withCrew starts a crew, calls work, and kills the crew. The logs are retained if there is an error.
+// withCrew starts the emulators and the orchestrator, calls work, and kills all processes. The logs are retained
+// if there is an error.
 func withCrew(ctx context.Context, bin string, s settings, work func(*crew) error) error {
 	dir, err := logFolder("")
 	if err != nil {
@@ -111,7 +112,7 @@ func (c *crew) hire(ctx context.Context, args ...string) (*child, error) {
 	return c.worker(ctx, fmt.Sprintf("w%d", c.hired), c.handlers, slices.Concat(c.workerFlags, args)...)
 }
 
-// watched calls play while the tally follows the event log.
+// watched calls play while c.tally counts the events in the emulators' log.
 func (c *crew) watched(ctx context.Context, play func(context.Context) error) error {
 	following, stop := context.WithCancel(ctx)
 	defer stop()

@@ -63,7 +63,7 @@ type recipeRun struct {
 	events  *controller
 	retryAt time.Time // when a scheduled retry is due; set until its original message is settled
 	file    string
-	url     string // the stand-in's address
+	url     string // the fake API's address
 }
 
 func runRecipe(ctx context.Context, bin, file, logs string) error {
@@ -123,7 +123,7 @@ func (r *recipeRun) startWorker(ctx context.Context, name string) error {
 	return err
 }
 
-// play submits one task, and compares its result with the stand-in's effects.
+// play submits one task, and compares its result with the fake API's effects.
 func (r *recipeRun) play(ctx context.Context, f recipeFault, g *gateway) error {
 	id := recipeExecution(f)
 	r.standIn.begin(f, g)

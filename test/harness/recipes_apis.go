@@ -118,7 +118,8 @@ func servePayPal(r standInRequest) (int, string) {
 	if r.inProgress() {
 		return http.StatusConflict, `{"name":"RESOURCE_CONFLICT"}`
 	}
-	if !r.apply(r.request.Header.Get("PayPal-Request-Id"), 38) { // the state has changed since the capture
+	// A repeated request returns the capture's current state, which has changed since the first response.
+	if !r.apply(r.request.Header.Get("PayPal-Request-Id"), 38) {
 		return http.StatusOK, `{"id":"CAP1","status":"PARTIALLY_REFUNDED"}`
 	}
 	return http.StatusCreated, `{"id":"CAP1","status":"COMPLETED"}`

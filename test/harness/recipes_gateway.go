@@ -79,14 +79,15 @@ func (api recipeAPI) gatewayFaults() (faults []gatewayFault) {
 		if api.traits&polled != 0 {
 			faults = append(faults, gatewayFault{read: e})
 		}
-		if api.traits&lookedUp != 0 { // the call's outcome is unknown, without and with an effect
+		// A lookup follows only a call with an unknown outcome. So time the call out, both before and after its effect.
+		if api.traits&lookedUp != 0 {
 			faults = append(faults, gatewayFault{before: timeout, read: e}, gatewayFault{after: timeout, read: e})
 		}
 	}
 	return faults
 }
 
-// recordedResponse is a response of the emulator's gateway, which the stand-in repeats.
+// recordedResponse is a response of the emulator's gateway, which the fake API repeats.
 type recordedResponse struct {
 	status int
 	header http.Header
@@ -141,7 +142,7 @@ func (r *recipeRun) playGateway(ctx context.Context, g gatewayFault) error {
 	return r.play(ctx, noFault+"-after-"+g.name(), nil)
 }
 
-// gateway injects errors in front of the stand-in, for one task.
+// gateway injects errors in front of the fake API, for one task.
 type gateway struct {
 	gatewayFault
 	responses map[gatewayError]*recordedResponse

@@ -35,8 +35,8 @@ func (f recipeFault) failure() (state string, ok bool) {
 	return strings.CutPrefix(string(f), string(rejection)+"-")
 }
 
-// recipeExecution returns an id that is too long to be a key at Square or PayPal, or a
-// reference at Adyen.
+// recipeExecution returns an execution id that is deliberately too long to be used unchanged as an idempotency key
+// at Square or PayPal, or as a reference at Adyen.
 func recipeExecution(f recipeFault) string { return (string(f) + "-" + strings.Repeat("0", 90))[:90] }
 
 // standIn is a fake API that serves one task at a time. It rejects any request that differs from the expected
@@ -60,15 +60,15 @@ func newStandIn(api recipeAPI) *standIn {
 	return &standIn{api: api, holding: make(chan struct{}, 1), keys: map[string]bool{}}
 }
 
-// begin resets the stand-in for the next task. It retains the idempotency keys, so that a key shared by two
-// tasks shows as a missing effect.
+// begin resets the fake API for the next task. It retains the idempotency keys, so that a key shared by two tasks
+// shows as a missing effect.
 func (s *standIn) begin(f recipeFault, g *gateway) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.fault, s.gateway, s.effects, s.polls, s.repeats, s.ref = f, g, 0, 0, 0, s.api.ref
 }
 
-// standInRequest is one request, handled under the stand-in's lock.
+// standInRequest is one request, handled under the fake API's lock.
 type standInRequest struct {
 	*standIn
 	request  *http.Request

@@ -242,7 +242,7 @@ func (s *soaking) conclude(ctx context.Context) error {
 	for _, v := range s.vitals {
 		line, err := v.judge(s.load)
 		fmt.Fprintf(s.out, "soak: %s\n", line)
-		if !s.overloaded() { // the limits assume a steady state, at the usual rate
+		if !s.overloaded() { // the limits on resource growth apply only at the usual load
 			wrong = append(wrong, err)
 		}
 	}

@@ -45,7 +45,7 @@ func TestSoak_CountsOneEffectPerTask(t *testing.T) {
 func TestSoak_DetectsDoubledEffects(t *testing.T) {
 	t.Parallel()
 	bin := brokenWorker(t, programs(t))
-	// With this seed, several of the first calls lose their response, whenever the kills happen.
+	// With this seed, several of the first calls lose their response, regardless of when workers are killed.
 	out, counts, err := shortSoak(t, bin, 5)
 	if err == nil || counts[4] == "0" {
 		t.Errorf("%v, printed %s", err, out)

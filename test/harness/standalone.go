@@ -110,7 +110,7 @@ func runIn(ctx context.Context, dir string, env []string, command ...string) err
 	return nil
 }
 
-// formatCheck is the check of one format. It is also the downstream.
+// formatCheck tests a worker with one message format. It also serves as that worker's downstream API.
 type formatCheck struct {
 	*system
 	module, format string
@@ -119,7 +119,7 @@ type formatCheck struct {
 	mu      sync.Mutex
 	calls   int
 	keys    map[string]bool
-	effects map[string]int // by order
+	effects map[string]int // by order id
 }
 
 // ServeHTTP ships an order once per idempotency key. After some of the effects it has

@@ -43,7 +43,6 @@ func (s *system) emulator(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// orchestrator starts the orchestrator.
 func (s *system) orchestrator(ctx context.Context, listen string, args ...string) error {
 	c, err := s.start(ctx, "orchestrator", "orchestrator", slices.Concat([]string{"-id", "orchestrator", "-listen", listen}, s.endpoints(), args)...)
 	if err != nil {
@@ -53,7 +52,6 @@ func (s *system) orchestrator(ctx context.Context, listen string, args ...string
 	return nil
 }
 
-// worker starts one worker.
 func (s *system) worker(ctx context.Context, id, handlers string, args ...string) (*child, error) {
 	return s.start(ctx, id, "worker", slices.Concat([]string{"-id", id, "-handlers", handlers}, s.endpoints(), args)...)
 }
@@ -65,7 +63,6 @@ const (
 	webhookSecret   = "known-to-everybody-loopback-only"
 )
 
-// projector starts the projector.
 func (s *system) projector(ctx context.Context, listen string, args ...string) error {
 	c, err := s.start(ctx, "projector", "projector", slices.Concat([]string{"-id", "projector", "-listen", listen}, s.endpoints(), args)...)
 	if err != nil {

@@ -46,9 +46,9 @@ type tally struct {
 	open      map[string]*job      // by unsettled message
 	kills     map[string]time.Time // by worker
 	takeovers []takeover
-	pending   int      // unfinished jobs
+	pending   int      // unfinished tasks
 	throttled int      // operations that Service Bus throttled for lack of credits
-	strays    []string // effects that belong to no job
+	strays    []string // effects that belong to no task
 	changed   chan struct{}
 }
 
@@ -85,14 +85,14 @@ func (t *tally) busy() map[string]int {
 	return held
 }
 
-// left returns the number of unfinished jobs.
+// left returns the number of unfinished tasks.
 func (t *tally) left() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.pending
 }
 
-// drained waits until every job has finished.
+// drained waits until every task has finished.
 func (t *tally) drained(ctx context.Context) error {
 	for {
 		t.mu.Lock()
@@ -109,7 +109,7 @@ func (t *tally) drained(ctx context.Context) error {
 	}
 }
 
-// unfinished describes up to atMost unfinished jobs, for an error message.
+// unfinished describes up to atMost unfinished tasks, for an error message.
 func (t *tally) unfinished(atMost int) []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -136,7 +136,7 @@ func (t *tally) follow(ctx context.Context, log *controller) error {
 	}
 }
 
-// take applies events to their jobs, and wakes drained.
+// take applies events to their tasks, and wakes drained.
 func (t *tally) take(events []event) {
 	if len(events) == 0 {
 		return
@@ -165,8 +165,8 @@ func (t *tally) take(events []event) {
 	t.changed = make(chan struct{})
 }
 
-// jobOf returns the job of an event, or nil. Downstream events are matched by trace ID, and all others by
-// execution ID. An effect without a job is recorded as a stray.
+// jobOf returns the task of an event, or nil. Downstream events are matched by trace ID, and all others by
+// execution ID. An effect without a task is recorded as a stray.
 func (t *tally) jobOf(e event) *job {
 	if e.Service != "downstream" {
 		id, _, _ := strings.Cut(e.Key, "/")
@@ -200,7 +200,7 @@ func (t *tally) apply(e event, j *job) {
 	}
 }
 
-// move updates a job's unsettled messages and dead-letter reason from a Service Bus event.
+// move updates a task's unsettled messages and dead-letter reason from a Service Bus event.
 func (t *tally) move(e event, j *job) {
 	came, gone := cameAndGone(e)
 	if came != "" && t.open[came] == nil {
@@ -216,7 +216,7 @@ func (t *tally) move(e event, j *job) {
 	}
 }
 
-// own records a write to a job's claim, and a takeover if the previous writer was killed.
+// own records a write to a task's claim, and a takeover if the previous writer was killed.
 func (t *tally) own(e event, j *job) {
 	if j.holder != "" && e.Client != j.holder && j.claim == claim.StatusInProgress {
 		if at, dead := t.kills[j.holder]; dead {
@@ -240,7 +240,7 @@ type sum struct {
 	lettersInLedger int            // total effects of the non-idempotent tasks, which the ledger must match
 }
 
-// sum returns the totals of all jobs.
+// sum returns the totals of all tasks.
 func (t *tally) sum() sum {
 	t.mu.Lock()
 	defer t.mu.Unlock()

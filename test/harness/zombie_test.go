@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// The test runs "taskctl drill zombie" against real processes. The drill must pass, and must fail if Cosmos
-// DB ignores If-Match.
-func TestZombieDrill_SeesFencedWriteAndOneEffect(t *testing.T) { // C4
+// The test runs "taskctl drill zombie" against real processes. The late write of a frozen worker must be rejected
+// (claim/C4). The drill must fail if Cosmos DB ignores If-Match.
+func TestZombieDrill_SeesFencedWriteAndOneEffect(t *testing.T) {
 	t.Parallel()
 	bin := programsOnly(t)
 	for name, test := range map[string]struct {
@@ -25,7 +25,8 @@ func TestZombieDrill_SeesFencedWriteAndOneEffect(t *testing.T) { // C4
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := &crashing{bin: bin, folder: t.TempDir()}
-			s := r.stage(called(t, "claim sent, answer lost / keyed / alive"), r.folder) // only to start a system; the cell does not run
+			// Any test case of the crash matrix will do: it is used only to start the processes.
+			s := r.stage(called(t, "claim sent, answer lost / keyed / alive"), r.folder)
 			defer s.leave()
 			defer s.disconnect(t.Context())
 			if err := s.prepare(t.Context()); err != nil {
