@@ -8,21 +8,21 @@ import (
 	"oneeffect/measure"
 )
 
-// noTaskLines is the flag of a worker that, like the loop, logs no line per task.
+// noTaskLines is the flag that stops a worker from logging each task. The baseline, sdkloop, logs no tasks either.
 const noTaskLines = "-log-level=warn"
 
-// loopSetup runs the program sdkloop.
+// loopSetup returns the setup for sdkloop, the baseline that uses only the Azure SDKs.
 func (b *bench) loopSetup(name string) setup {
 	return setup{name: name, program: b.binary("sdkloop"), plain: true, bare: true}
 }
 
-// existingQueueSetup runs the program libworker on the loop's messages.
+// existingQueueSetup returns the setup for libworker, which reads the same plain messages as sdkloop.
 func (b *bench) existingQueueSetup(name, than string, flags ...string) setup {
 	flags = append(flags, "-queue=tasks", "-format=json", "-key=.messageId", "-type=customer.post")
 	return setup{name: name, than: than, program: b.binary("libworker"), plain: true, bare: true, flags: flags}
 }
 
-// measureLibrary compares a library worker on an existing queue with the loop, CPU-bound.
+// measureLibrary compares a library worker on an existing queue with sdkloop, while the CPUs are the bottleneck.
 func (b *bench) measureLibrary(ctx context.Context) error {
 	loop := b.loopSetup("loop")
 	library := b.existingQueueSetup("library", loop.name, noTaskLines)
@@ -30,8 +30,8 @@ func (b *bench) measureLibrary(ctx context.Context) error {
 	return b.compareSaturated(ctx, nil, b.tasks, loop, library, b.existingQueueSetup("library that logs each task", loop.name))
 }
 
-// measureTelemetry counts what a YAML handler on the task queue allocates, as in the worker
-// command, without and with telemetry. It uses libworker, which reports its allocations.
+// measureTelemetry counts the allocations of a YAML handler on the task queue, without and with telemetry. It runs
+// libworker in place of the worker command, because libworker reports its allocations.
 func (b *bench) measureTelemetry(ctx context.Context) (err error) {
 	collector, err := startCollector(ctx)
 	if err != nil {
@@ -44,8 +44,8 @@ func (b *bench) measureTelemetry(ctx context.Context) (err error) {
 	return b.compareSaturated(ctx, collector, b.tasks, silent, traced)
 }
 
-// measureSlots compares the library worker with the loop, with network latency. That limits
-// the usual number of slots, whereas eight times as many saturate the CPUs.
+// measureSlots compares the library worker with sdkloop under network latency. At the usual concurrency the
+// latency limits the throughput, and at eight times that concurrency the CPUs do.
 func (b *bench) measureSlots(ctx context.Context) error {
 	if err := b.compareRemote(ctx, slots, b.tasks/2); err != nil {
 		return err
@@ -67,8 +67,8 @@ func (b *bench) compareRemote(ctx context.Context, concurrency, tasks int) error
 	return nil
 }
 
-// sampleRemote measures a new process, so that its peak memory belongs to this round. It has
-// the machine to itself: in time slices, the latencies would pass while it is paused.
+// sampleRemote measures one round under network latency. It starts a new process, so that the peak memory is this
+// round's. The process runs alone and is never paused, because network delays would elapse during a pause.
 func (b *bench) sampleRemote(ctx context.Context, s setup, concurrency, tasks int) (err error) {
 	s.remote = true
 	c, err := s.start(ctx, b, s.environment(nil, 0), min(tasks, 2*concurrency), fmt.Sprint("-slots=", concurrency))

@@ -11,15 +11,16 @@ import (
 	"oneeffect/measure"
 )
 
-// collectCommand is the argument that makes this program a collector of traces that forgets them.
+// collectCommand is the argument that runs this binary as an OpenTelemetry collector, which discards what it
+// receives.
 const collectCommand = "collect"
 
-// startCollector starts the collector as a process of its own, as a real one is.
+// startCollector starts the collector in a separate process, as in production.
 func startCollector(ctx context.Context) (*measure.Server, error) {
 	return measure.LaunchSelf(ctx, collectCommand)
 }
 
-// collect takes whatever is posted to it, until the context ends. A GET finds the paths that something was posted to.
+// collect accepts and discards every POST until ctx is cancelled. A GET succeeds if its path has received a POST.
 func collect(ctx context.Context, stdout io.Writer) error {
 	var posted sync.Map
 	return measure.Serve(ctx, "control", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -33,7 +34,8 @@ func collect(ctx context.Context, stdout io.Writer) error {
 	}), stdout)
 }
 
-// collected fails unless every signal has arrived: telemetry that does not work is fast.
+// collected returns an error unless traces, metrics and logs have all arrived. Broken telemetry would otherwise
+// look fast.
 func collected(ctx context.Context, collector *measure.Server) error {
 	for _, signal := range []string{"traces", "metrics", "logs"} {
 		if _, err := collector.Ask(ctx, http.MethodGet, "/v1/"+signal, ""); err != nil {
@@ -43,8 +45,9 @@ func collected(ctx context.Context, collector *measure.Server) error {
 	return nil
 }
 
-// exporting are the variables of infra/, by which one trace in ten and all metrics go to the collector. logs is the
-// exporter of the log; metrics is how often those are sent, since no turn lasts the minute that is usual.
+// exporting returns the environment variables, as infra/ sets them, that send one trace in ten and all metrics to
+// the collector. logs names the log exporter. metrics is the export interval: a benchmark round is shorter than
+// the default of one minute.
 func exporting(collector *measure.Server, logs string, metrics time.Duration) []string {
 	return []string{
 		"OTEL_EXPORTER_OTLP_ENDPOINT=http://" + collector.Control,

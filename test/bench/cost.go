@@ -11,13 +11,13 @@ import (
 	"oneeffect/measure"
 )
 
-// priced is how many tasks are counted of every kind. Each costs the same.
+// priced is the number of tasks of each kind whose cost is counted. A few are enough, because each costs the same.
 const priced = 5
 
-// kilobytes are the sizes of payloads. A message of Service Bus Standard has at most 256, with its envelope.
+// kilobytes lists the payload sizes to measure. Service Bus Standard allows 256 KB, including the envelope.
 var kilobytes = [...]int{1, 10, 50, 200}
 
-// subscription is what the emulator's event log calls the orchestrator's.
+// subscription is the name of the orchestrator's subscription in the emulator's event log.
 const subscription = message.TaskEvents + "/subscriptions/" + message.Orchestrator
 
 // kinds are the tasks whose cost is counted.
@@ -36,11 +36,11 @@ func kinds() []kind {
 
 type kind struct {
 	name, taskType, payload string
-	sized                   bool // it is there for its payload
+	sized                   bool // this kind measures only the effect of the payload's size
 }
 
-// measureCost counts what tasks cost from the request that submits them to the settlement of their event, by the
-// emulator's event log: nothing is timed, so another run counts the same.
+// measureCost counts the operations of a task, from its submission to the settlement of its completion event. It
+// reads them from the emulator's event log and times nothing, so the results are repeatable.
 func (b *bench) measureCost(ctx context.Context) (err error) {
 	c, err := setup{name: "cost", program: b.worker}.start(ctx, b, nil, 0, noTaskLines, "-lock=5m")
 	if err != nil {
@@ -55,7 +55,7 @@ func (b *bench) measureCost(ctx context.Context) (err error) {
 	log := &bills{server: c.site.server}
 	for i, k := range kinds() {
 		tasks := min(priced, b.tasks)
-		if i == 0 { // connections are made, and what is read once is read
+		if i == 0 { // warm up, so that connections and one-time reads are not counted
 			if _, err := b.price(ctx, o, log, k, tasks); err != nil {
 				return fmt.Errorf("%s: %w", k.name, err)
 			}
@@ -69,7 +69,8 @@ func (b *bench) measureCost(ctx context.Context) (err error) {
 	return nil
 }
 
-// charge adds the rows of a kind. Of a payload only the request units depend.
+// charge adds the result rows for a kind of task. For a payload size it adds only the request units, because the
+// other counts do not depend on the size.
 func (b *bench) charge(k kind, total bill, tasks float64) {
 	row := func(what string, v float64) {
 		b.table.Row(k.name+": "+what, "per task", measure.Goal{}, "").Add(v / tasks)
@@ -91,7 +92,7 @@ func (b *bench) charge(k kind, total bill, tasks float64) {
 	}
 }
 
-// price has tasks done and says what they cost.
+// price runs the given number of tasks and returns their total cost.
 func (b *bench) price(ctx context.Context, o *office, log *bills, k kind, tasks int) (bill, error) {
 	if _, err := o.create(ctx, tasks, fewAtOnce, requestFor(k.taskType, k.payload)); err != nil {
 		return bill{}, err
@@ -101,23 +102,24 @@ func (b *bench) price(ctx context.Context, o *office, log *bills, k kind, tasks 
 
 // bill is what tasks have cost.
 type bill struct {
-	operations                map[string]int     // of the store, by who
-	units                     map[string]float64 // by who
+	operations                map[string]int     // Cosmos DB requests, by "worker" or "orchestrator"
+	units                     map[string]float64 // request units, with the same keys
 	sends, settlements, calls int
 	ended                     int // events that the orchestrator has settled
 }
 
-// uncounted is what becomes of a message that has come when its receiver is about to end: it was in nobody's hands.
+// uncounted is the disposition of a message that arrives as its receiver stops. No handler has seen the message,
+// so that does not count as a settlement.
 const uncounted = "released"
 
-// bills reads the event log.
+// bills reads the cost of tasks from the emulator's event log.
 type bills struct {
 	server *measure.Server
 	seen   uint64
 }
 
-// next is what so many tasks cost that were begun since the last bill, when the last of them is over: its event and
-// its own message are settled.
+// next waits until the given number of further tasks have finished, and returns their cost. A task has finished
+// when its message and its completion event are both settled.
 func (l *bills) next(ctx context.Context, tasks int) (bill, error) {
 	total := bill{operations: map[string]int{}, units: map[string]float64{}}
 	for total.ended < tasks || total.settlements < 2*tasks {
@@ -136,8 +138,8 @@ func (l *bills) next(ctx context.Context, tasks int) (bill, error) {
 	return total, nil
 }
 
-// periodic are what the orchestrator does by the clock and for no task: it looks for what was left behind, and follows
-// the change feed.
+// periodic lists the Cosmos DB operations that run on a timer and belong to no task, such as the orchestrator's
+// queries for unfinished work and its reads of the change feed.
 var periodic = []string{"query", "change-feed", "account", "metadata"}
 
 // forTask reports whether e is a Cosmos DB request that a task caused.
@@ -155,7 +157,7 @@ func (t *bill) add(e measure.Event) {
 		}
 		t.operations[who]++
 		t.units[who] += e.Charge
-	case e.Kind == "enqueued" && e.Entity != subscription: // whose messages are copies of the topic's
+	case e.Kind == "enqueued" && e.Entity != subscription: // each event is already counted at the topic
 		t.sends++
 	case e.Kind == "settled" && e.Disposition != uncounted:
 		t.settlements++

@@ -1,6 +1,6 @@
 package main
 
-// handlers declares one handler of every kind, with the answers of the emulator's CRM and print shop.
+// handlers declares a YAML handler for each task type. They call the downstream emulator.
 const handlers = `
 - type: ` + taskType + `
   request: { method: POST, url: "${CRM_URL}/customers", timeout: 20s }

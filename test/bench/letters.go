@@ -20,11 +20,11 @@ import (
 
 const (
 	rejectedPayload = `{"fail":400}` // the downstream emulator rejects it
-	unreadableShare = 10             // one dead letter in so many has no key, and stays
-	unpaced         = 1_000_000_000  // credits, so that the commands are measured and not their budget
+	unreadableShare = 10             // one dead letter in this many has no key, and cannot be replayed
+	unpaced         = 1_000_000_000  // a budget of Service Bus credits so high that it never slows a command
 )
 
-// commandCost is what one taskctl command took.
+// commandCost is the duration and peak memory of one taskctl command.
 type commandCost struct {
 	name               string
 	seconds, megabytes float64
@@ -39,7 +39,7 @@ func (b *bench) measureLetters(ctx context.Context) error {
 		}
 		defer func() { err = errors.Join(err, s.close(ctx)) }()
 		s.plain = true
-		const runs = 10 // of unreadable messages, spread over the queue
+		const runs = 10 // the unreadable messages are spread over the queue in this many groups
 		unreadable := n / unreadableShare / runs
 		for range runs {
 			if err := errors.Join(s.fill(ctx, unreadable, "{}", false), s.fill(ctx, n/runs-unreadable, rejectedPayload, false)); err != nil {
@@ -54,7 +54,7 @@ func (b *bench) measureLetters(ctx context.Context) error {
 	})
 }
 
-// measureTaskLetters does the same through the orchestrator.
+// measureTaskLetters lists and replays the dead letters of the task queue, through the orchestrator.
 func (b *bench) measureTaskLetters(ctx context.Context) error {
 	return b.compareLetters(func(n int) (used []commandCost, err error) {
 		err = b.withOrchestrator(ctx, "task-letters", false, func(o *office) error {
@@ -81,7 +81,7 @@ func (b *bench) measureTaskLetters(ctx context.Context) error {
 	})
 }
 
-// compareLetters runs the commands on 5,000 and on 50,000 dead letters, with the default -tasks.
+// compareLetters calls run for two numbers of dead letters: 5,000 and 50,000 with the default -tasks.
 func (b *bench) compareLetters(run func(n int) ([]commandCost, error)) error {
 	n := b.tasks * 5 / 4 / 10 * 10
 	few, err := run(n)
@@ -146,7 +146,7 @@ func poll(ctx context.Context, reached func() (bool, error)) error {
 	}
 }
 
-// counted is a taskctl command whose output must contain a text so many times.
+// counted is a taskctl command, with a text and the number of times that its output must contain that text.
 type counted struct {
 	command, text string
 	times         int

@@ -20,8 +20,8 @@ import (
 // libraryVariable, if set, turns this binary into a worker that is built on the library.
 const libraryVariable = "BENCH_LIBRARY_WORKER"
 
-// runLibrary makes the call of the YAML handler for taskType from a Go handler. It also has
-// the types of handleWorkflows, and serves its usage.
+// runLibrary runs a worker whose Go handler for taskType makes the same call as the YAML handler. The worker also
+// has the handlers of handleWorkflows, and reports its memory use over HTTP.
 func runLibrary(ctx context.Context, args []string, stdout, _ io.Writer) error {
 	cfg, err := oneeffect.ConfigFromArgs(args)
 	if err != nil {
@@ -81,7 +81,7 @@ func serveUsage(w http.ResponseWriter, _ *http.Request) {
 	}
 }
 
-// usage queries the crew's worker. It returns zeros for the worker command.
+// usage requests the memory statistics of the first worker. The worker command reports none, so it yields zeros.
 func (c *crew) usage(ctx context.Context) (u usage, err error) {
 	if c.workers[0].Control == "" {
 		return u, nil

@@ -38,7 +38,7 @@ func main() {
 	case os.Getenv(libraryVariable) != "":
 		do = runLibrary // with Go's default GC settings, as in a user's binary
 	default:
-		process.TuneGC(os.Environ()) // as the programs whose parts are measured in this process
+		process.TuneGC(os.Environ()) // use the services' GC settings, because some of their code is measured here
 	}
 	if slices.Equal(os.Args[1:], []string{collectCommand}) {
 		do = func(ctx context.Context, _ []string, stdout, _ io.Writer) error { return collect(ctx, stdout) }
@@ -52,13 +52,13 @@ func main() {
 // bench is one run of this program.
 type bench struct {
 	measure.Settings
-	emulator, worker, orchestrator string // programs
-	tasks                          int    // of one repetition
+	emulator, worker, orchestrator string // paths of the binaries
+	tasks                          int    // tasks per repetition
 
-	skip time.Duration // of the wait for a killed worker's lock
+	skip time.Duration // how much of the wait for a killed worker's lock to skip
 
 	table measure.Table
-	work  string // a temporary folder
+	work  string // a temporary directory
 }
 
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err error) {
@@ -76,7 +76,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	return b.Run(ctx, &b.table, b.parts(), stdout, stderr)
 }
 
-// parts are in the order of the table.
+// parts returns the benchmarks that -run can select, in the order in which their results are printed.
 func (b *bench) parts() []measure.Part {
 	return []measure.Part{
 		{Name: "library", Measure: b.measureLibrary},
@@ -119,7 +119,7 @@ func parse(args []string, stdout io.Writer) (b *bench, err error) {
 	return b, err
 }
 
-// start returns when the emulator is ready. The name is that of its profile.
+// start starts an emulator process and waits until it is ready. name is used for the file of its CPU profile.
 func (b *bench) start(ctx context.Context, name string, more ...string) (*measure.Server, error) {
 	flags := []string{"-amqp", "127.0.0.1:0", "-cosmos", "127.0.0.1:0", "-downstream", "127.0.0.1:0", "-control", "127.0.0.1:0"}
 	if b.Profile != "" {

@@ -14,7 +14,8 @@ import (
 	"oneeffect/test/testbin"
 )
 
-// The program starts itself as the collector, and in a test it is the test's.
+// The benchmark starts its own binary as a collector or worker. In a test that is the test binary, so TestMain
+// must then run main.
 func TestMain(m *testing.M) {
 	if slices.Equal(os.Args[1:], []string{collectCommand}) || os.Getenv(libraryVariable) != "" {
 		main()
@@ -23,7 +24,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// programs builds what is measured and returns the flags that name it.
+// programs builds the binaries to be measured, and returns the flags with their paths.
 func programs(t *testing.T) []string {
 	t.Helper()
 	if testing.Short() {
@@ -37,8 +38,8 @@ func programs(t *testing.T) []string {
 	return []string{"-emulator", filepath.Join(bin, "emulator"), "-worker", filepath.Join(bin, "worker"), "-orchestrator", filepath.Join(bin, "orchestrator")}
 }
 
-// Every row has a figure, and every task ends well in every setup. A guard whose
-// record is lower than what is measured says so after the table.
+// Every result row has a value, and every task succeeds in every setup. If a value exceeds its recorded limit, the
+// benchmark reports that after the table.
 func TestEveryRowIsMeasured(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds binaries")
@@ -95,7 +96,7 @@ func TestEveryRowIsMeasured(t *testing.T) {
 	}
 }
 
-// recorded are the rows that make bench-guard holds to something.
+// recorded returns the names of the rows that make bench-guard checks against recorded.json.
 func recorded(t *testing.T) (rows []string) {
 	t.Helper()
 	text, err := os.ReadFile("recorded.json")

@@ -15,7 +15,7 @@ const (
 	busTrip    = 10 * time.Millisecond
 )
 
-// network is the proxies in front of a site's emulators.
+// network holds the proxies that add latency in front of the emulators.
 type network struct {
 	cosmos, bus latency.Line
 	stops       []func()
@@ -36,7 +36,8 @@ func (s *site) addLatency(ctx context.Context, bus time.Duration) error {
 	return nil
 }
 
-// steadyRate returns the tasks per second after the first quarter, when all slots are in use.
+// steadyRate returns the tasks per second. It leaves out the first quarter of the tasks, while the worker ramps
+// up.
 func (c *crew) steadyRate(ctx context.Context, tasks int) (float64, error) {
 	first := max(tasks/4, 1)
 	started, err1 := c.expect(ctx, first, fmt.Sprint("started-", c.site.sent))

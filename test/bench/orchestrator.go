@@ -16,13 +16,13 @@ import (
 	"oneeffect/measure"
 )
 
-// What the orchestrator's API is held to.
+// The numbers of concurrent requests to the orchestrator's API.
 const (
 	fewAtOnce  = 8
 	manyAtOnce = 64
 )
 
-// office is the orchestrator's program at a site, and a client of it.
+// office is a running orchestrator process, with an HTTP client for its API.
 type office struct {
 	site   *site
 	server *measure.Server
@@ -47,7 +47,7 @@ func (o *office) close() error {
 	return o.server.Stop()
 }
 
-// ask sends a request and takes the whole answer, which must have this status.
+// ask sends a request and returns the response body. A status other than want is an error.
 func (o *office) ask(ctx context.Context, method, path, body string, want int) ([]byte, error) {
 	r, err := http.NewRequestWithContext(ctx, method, "http://"+o.server.HTTP+path, strings.NewReader(body))
 	if err != nil {
@@ -68,7 +68,7 @@ func (o *office) ask(ctx context.Context, method, path, body string, want int) (
 	return text, err
 }
 
-// create makes n executions, so many at once, and says how long each took. asked is the request for each.
+// create submits n executions, atOnce at a time, and returns each request's duration. asked is the request body.
 func (o *office) create(ctx context.Context, n, atOnce int, asked string) ([]time.Duration, error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -96,8 +96,8 @@ func (o *office) create(ctx context.Context, n, atOnce int, asked string) ([]tim
 	return took, context.Cause(ctx)
 }
 
-// line is a connection to the orchestrator that one client keeps. It has no goroutines beside the client's own, as those of
-// http.Client have: what the client takes of the processors the orchestrator has not.
+// line is one client's persistent connection to the orchestrator. Unlike http.Client it starts no goroutines, so
+// it takes less CPU time away from the orchestrator.
 type line struct {
 	connection net.Conn
 	in         *bufio.Reader
@@ -117,7 +117,7 @@ func (l *line) close() {
 	_ = l.connection.Close()
 }
 
-// create has an execution created, and takes the whole answer.
+// create submits one execution and reads the whole response.
 func (l *line) create(asked string) error {
 	const head = "POST /v1/executions HTTP/1.1\r\nHost: localhost\r\nUser-Agent: bench\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s"
 	if _, err := fmt.Fprintf(l.connection, head, len(asked), asked); err != nil {
@@ -139,7 +139,7 @@ func requestFor(taskType, payload string) string {
 	return `{"type":"` + taskType + `","payload":` + payload + `}`
 }
 
-// quantile sorts, and is the smallest that so many of a hundred do not exceed.
+// quantile returns the given percentile of the durations. It sorts them in place.
 func quantile(all []time.Duration, percent int) time.Duration {
 	slices.Sort(all)
 	return all[(len(all)*percent+99)/100-1]

@@ -21,18 +21,18 @@ import (
 )
 
 const (
-	outboxTopic    = message.TaskEvents // it does not detect duplicates, which would hide them
+	outboxTopic    = message.TaskEvents // this topic has no duplicate detection, which would hide repeats
 	outboxReplicas = 3
 	drainTimeout   = 5 * time.Minute
 )
 
-// shop is a site with a container of orders, and the clients of its outboxes.
+// shop is an emulator with a container of orders, on which package outbox is measured.
 type shop struct {
 	*site
 	transport *http.Transport
-	undeleted atomic.Int64  // entries of the backlog
-	drained   chan struct{} // closed when there are none
-	requests  atomic.Int64  // to Cosmos DB
+	undeleted atomic.Int64  // outbox entries that remain in the backlog
+	drained   chan struct{} // closed when undeleted reaches zero
+	requests  atomic.Int64  // counts the requests to Cosmos DB
 	orders    int
 	peeked    int64 // the next sequence number of the subscription
 }
@@ -81,7 +81,7 @@ func (s *shop) database() (*azcosmos.DatabaseClient, error) {
 	return client.NewDatabase("oneeffect")
 }
 
-// withOutbox gives do an outbox with clients of its own.
+// withOutbox calls do with a new outbox, which has its own Cosmos DB and Service Bus clients.
 func (s *shop) withOutbox(ctx context.Context, o outbox.Options, do func(*outbox.Outbox, *azservicebus.Client) error) error {
 	database, err := s.database()
 	if err != nil {
@@ -118,7 +118,7 @@ func (s *shop) commit(ctx context.Context, box *outbox.Outbox, n int) error {
 func (b *bench) measureOutboxCost(ctx context.Context) error {
 	return b.withShop(ctx, func(s *shop) error {
 		return s.withOutbox(ctx, outbox.Options{}, func(box *outbox.Outbox, _ *azservicebus.Client) error {
-			if err := s.commit(ctx, box, 1); err != nil { // the first also reads the container's properties
+			if err := s.commit(ctx, box, 1); err != nil { // warm up: the first commit reads container properties
 				return err
 			}
 			before, err := s.server.Events(ctx, 0)

@@ -30,8 +30,9 @@ func (b *bench) measureOverhead(ctx context.Context) (err error) {
 	return b.compareWaiting(ctx, collector)
 }
 
-// compareWaiting compares workers that have their default slots and wait for a downstream. They take whole turns: a
-// wait would go on while its process is paused.
+// compareWaiting measures the cost of telemetry for workers that have the default concurrency and a slow
+// downstream. The setups run one after another and not in time slices, because a call's delay would elapse while
+// its worker is paused.
 func (b *bench) compareWaiting(ctx context.Context, collector *measure.Server) (err error) {
 	off := "calls of " + callLatency.String() + ", telemetry off"
 	setups := []setup{

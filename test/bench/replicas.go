@@ -11,24 +11,24 @@ import (
 	"oneeffect/measure"
 )
 
-// replicas are the numbers of the worker's programs that share a queue.
+// replicas lists the numbers of worker processes that are measured on one queue.
 var replicas = [...]int{1, 2, 4, 8}
 
-// callLatency is how long the downstream takes for a call where replicas are compared: with an answer at once, one worker
-// would keep the machine busy, and more of them could show nothing.
+// callLatency is the downstream's response time when numbers of workers are compared. With instant responses, one
+// worker would saturate the machine, and more workers could show no gain.
 const callLatency = 50 * time.Millisecond
 
-// crew is so many workers at a site of their own.
+// crew is a group of workers with their own emulator process.
 type crew struct {
 	name    string
 	site    *site
 	workers []*measure.Server
 	traced  bool   // its tasks come with a trace context
-	entity  string // whose settlements are awaited; empty: the task queue
+	entity  string // the entity whose settlements are counted; empty: the task queue
 }
 
-// measureReplicas has one queue emptied by one, two, four and eight of the worker's programs, in turns. Those whose turn
-// it is not wait for messages at emulators of their own.
+// measureReplicas measures how fast one, two, four and eight workers empty a queue. Each group has its own
+// emulator, and is idle while another group is measured.
 func (b *bench) measureReplicas(ctx context.Context) (err error) {
 	var crews []*crew
 	for _, n := range replicas {
@@ -90,7 +90,7 @@ func (c *crew) close(ctx context.Context) error {
 	return errors.Join(append(errs, c.site.close(ctx))...)
 }
 
-// empty puts tasks into the queue and says how long it takes from then until the last is settled.
+// empty sends tasks to the queue, and returns the time from the first send until the last task is settled.
 func (c *crew) empty(ctx context.Context, tasks int, name string) (time.Duration, error) {
 	settled, err := c.expect(ctx, tasks, name)
 	if err != nil {
@@ -108,7 +108,8 @@ func (c *crew) empty(ctx context.Context, tasks int, name string) (time.Duration
 	return took, err
 }
 
-// expect returns what waits until so many tasks more are settled. The rule that tells so changes nothing.
+// expect returns a function that waits until the given number of further messages are completed. It counts them
+// with a harmless fault rule in the emulator.
 func (c *crew) expect(ctx context.Context, tasks int, name string) (settled func(context.Context) error, err error) {
 	return c.expectMatch(ctx, fmt.Sprintf(`{"service":"servicebus","operation":"complete","entity":%q}`, cmp.Or(c.entity, "tasks")), tasks, name)
 }
@@ -119,7 +120,8 @@ func (c *crew) expectMatch(ctx context.Context, match string, nth int, name stri
 	if _, err := c.site.server.Ask(ctx, http.MethodPost, "/control/rules", rule); err != nil {
 		return nil, err
 	}
-	return func(ctx context.Context) error { // for long, since a crew may be paused for most of the time
+	// The timeout is long, because the workers may be paused for most of the time.
+	return func(ctx context.Context) error {
 		if _, err := c.site.server.Ask(ctx, http.MethodGet, "/control/rules/"+name+"?for=reached&wait=10m", ""); err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
@@ -127,7 +129,7 @@ func (c *crew) expectMatch(ctx context.Context, match string, nth int, name stri
 	}, nil
 }
 
-// spent is the processor time of the workers, and of the emulator.
+// spent returns the CPU time that the workers and the emulator have used.
 func (c *crew) spent() (workers, server float64, err error) {
 	for _, w := range c.workers {
 		own, err := w.CPU()

@@ -13,33 +13,33 @@ import (
 )
 
 const (
-	slots  = 64  // tasks at once, unless a part states otherwise
-	warmUp = 500 // most tasks before a measurement, which open connections and fill pools
+	slots  = 64  // a worker's concurrency, unless a benchmark sets another
+	warmUp = 500 // the most warm-up tasks, which open connections and fill pools
 
-	fewer      = 4         // divides -tasks where tasks are slow
-	leastTasks = 2 * fewer // leaves some to each part
+	fewer      = 4         // benchmarks with slow tasks divide -tasks by this
+	leastTasks = 2 * fewer // the smallest -tasks that leaves every benchmark a task
 
 	cpuPerTask = "CPU ms per task"
 )
 
-// setup is one way to run a worker's program.
+// setup is one worker configuration to be measured.
 type setup struct {
 	name    string
-	than    string // the setup that it is a share of; "" for none
+	than    string // the name of the setup to compare with; "" for none
 	goal    measure.Goal
 	program string
 	traced  bool   // its tasks come with a trace context
-	logs    string // OTEL_LOGS_EXPORTER, beside traces and metrics; "": telemetry is off
+	logs    string // the value of OTEL_LOGS_EXPORTER; "" turns all telemetry off
 
 	flags, env []string
 	plain      bool   // its messages have no envelope
 	bare       bool   // it has no YAML handlers, and no -id
 	remote     bool   // with network latency
-	taskType   string // "": taskType
+	taskType   string // if empty, the constant taskType
 }
 
-// compareSaturated compares workers that wait for nothing but the CPUs. Whole turns would differ by more than
-// what is measured, so the setups run in time slices.
+// compareSaturated compares CPU-bound workers. The setups alternate in short time slices, because the noise
+// between separate runs would exceed the difference that is measured.
 func (b *bench) compareSaturated(ctx context.Context, collector *measure.Server, tasks int, setups ...setup) error {
 	for range b.Repeat {
 		if err := b.sampleSaturated(ctx, collector, setups, tasks); err != nil {
@@ -54,13 +54,15 @@ func (b *bench) compareSaturated(ctx context.Context, collector *measure.Server,
 	return nil
 }
 
-// sampleSaturated has every setup do so many tasks, with new processes: what one has by luck is then a part of the spread.
+// sampleSaturated runs the given number of tasks in every setup. Each sample starts new processes, so that random
+// differences between processes show in the spread of the results.
 func (b *bench) sampleSaturated(ctx context.Context, collector *measure.Server, setups []setup, tasks int) (err error) {
 	crews, jobs := make([]*crew, len(setups)), make([]measure.Job, len(setups))
 	before := make([]struct{ worker, server float64 }, len(setups))
 	used := make([]usage, len(setups))
 	for _, i := range rand.Perm(len(setups)) {
-		env := setups[i].environment(collector, time.Duration(len(setups))*time.Second) // a second of its own time
+		// The setups share the time, so this interval exports metrics once per second of a worker's running time.
+		env := setups[i].environment(collector, time.Duration(len(setups))*time.Second)
 		if crews[i], err = setups[i].start(ctx, b, env, min(tasks/fewer+1, warmUp), fmt.Sprint("-slots=", slots)); err != nil {
 			return err
 		}
@@ -106,7 +108,8 @@ func (s setup) row(b *bench, what, unit string) *measure.Row {
 	return b.table.Row(s.name+": "+what, unit, measure.Goal{}, than)
 }
 
-// share adds the row that compares throughputs turn by turn, in per cent: two decimals of a ratio are too few here.
+// share adds a row with the setup's throughput in each round, relative to that of s.than. It is a percentage,
+// because a ratio with two decimals would be too coarse.
 func (s setup) share(b *bench) {
 	row := b.table.Row(s.name+", share of "+s.than, "%", s.goal, "")
 	for turn := range b.Repeat {
@@ -121,7 +124,7 @@ func (s setup) environment(collector *measure.Server, metrics time.Duration) []s
 	return exporting(collector, s.logs, metrics)
 }
 
-// start returns a crew of one worker, which has done its first tasks.
+// start starts an emulator and one worker, and warms the worker up with the number of tasks in first.
 func (s setup) start(ctx context.Context, b *bench, env []string, first int, flags ...string) (*crew, error) {
 	at, err := b.newSite(ctx, s.name)
 	if err != nil {
@@ -152,7 +155,7 @@ func (s setup) start(ctx context.Context, b *bench, env []string, first int, fla
 	return c, nil
 }
 
-// job leaves the one worker of a crew paused before a queue of so many tasks.
+// job pauses the only worker and fills its queue with tasks, so that the measurement can run it in time slices.
 func (c *crew) job(ctx context.Context, tasks int) (measure.Job, error) {
 	w := c.workers[0]
 	if err := w.Pause(); err != nil {
@@ -168,12 +171,12 @@ func (c *crew) job(ctx context.Context, tasks int) (measure.Job, error) {
 // binary returns the path of another binary in the worker's directory.
 func (b *bench) binary(name string) string { return filepath.Join(filepath.Dir(b.worker), name) }
 
-// hire starts the worker command at a site.
+// hire starts the worker command, connected to the emulator s.
 func (b *bench) hire(ctx context.Context, s *site, flags ...string) (*measure.Server, error) {
 	return b.launch(ctx, s, b.worker, nil, flags...)
 }
 
-// launch starts a worker's program with the YAML handlers and further variables.
+// launch starts a worker binary with the YAML handlers and the additional environment variables env.
 func (b *bench) launch(ctx context.Context, s *site, program string, env []string, flags ...string) (*measure.Server, error) {
 	file := filepath.Join(b.work, "handlers.yaml")
 	if err := os.WriteFile(file, []byte(handlers), 0o600); err != nil {

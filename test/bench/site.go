@@ -16,25 +16,25 @@ import (
 	"oneeffect/measure"
 )
 
-// What every emulator is known by.
+// The well-known keys of the Service Bus and Cosmos DB emulators.
 const (
 	sasKey     = "SAS_KEY_VALUE"
 	accountKey = "C2y6yDjf5/R+ob0N8A7Cgv30VRDJIWEHLM+4QDU5DE2nQ9nDuVTqobD4b8mGGyPMbIZnqyMsEcaGQy67XIw/Jw=="
 )
 
-// The types of tasks. The first is what is measured where nothing else is said: one call that honours a key.
+// The task types. The first, with one idempotent call, is the default in all benchmarks.
 const (
 	taskType    = "customer.create"
-	keylessType = "letter.print"     // one call that honours none
-	stepsType   = "customer.move"    // three calls that honour theirs
-	mixedType   = "customer.welcome" // two, of which one honours none
+	keylessType = "letter.print"     // one non-idempotent call
+	stepsType   = "customer.move"    // three idempotent calls
+	mixedType   = "customer.welcome" // one idempotent and one non-idempotent call
 )
 
-// payload is about the size of what is asked for in practice.
+// payload is a task payload of a typical size.
 const payload = `{"name":"Ada Lovelace","email":"ada@example.org","address":{"street":"12 St James's Square","city":"London","postcode":"SW1Y 4JH","country":"GB"},"consents":["terms","newsletter"],"creditLimit":2500.50,"notes":"Prefers letters to calls. Was recommended by a customer of many years."}`
 
-// payloadOf is a payload of so many kilobytes: the same customer, with as many orders as it takes. What it costs to
-// check a payload goes by its values as well as by its length.
+// payloadOf returns a payload of about the given size. It pads with order objects and not with one long string,
+// because the cost of validating JSON depends on the number of values as well as on the length.
 func payloadOf(kilobytes int) string {
 	const order = `{"sku":"SKU-4711","quantity":3,"price":19.99,"gift":false,"note":"Leave it with the neighbour."}`
 	var text strings.Builder
@@ -45,7 +45,7 @@ func payloadOf(kilobytes int) string {
 	return text.String() + "]}"
 }
 
-// site is an emulator and what fills its queue.
+// site is an emulator process, with the client that sends tasks to its queue.
 type site struct {
 	server  *measure.Server
 	bus     *azservicebus.Client
@@ -54,10 +54,10 @@ type site struct {
 	plain   bool // messages have the payload as their body, without an envelope
 	network network
 
-	taskType string // of the tasks that fill sends; "": taskType
+	taskType string // the type of the tasks that fill sends; if empty, the constant taskType
 }
 
-// newSite starts an emulator and makes the database.
+// newSite starts an emulator and creates the database.
 func (b *bench) newSite(ctx context.Context, name string, flags ...string) (s *site, err error) {
 	s = &site{}
 	if s.server, err = b.start(ctx, name, flags...); err != nil {
@@ -94,7 +94,7 @@ func (s *site) close(ctx context.Context) error {
 	return errors.Join(s.bus.Close(ctx), s.server.Stop())
 }
 
-// closeBound is how long what was measured may take to end. It has nothing left to do.
+// closeBound is the timeout for stopping a process or client after a measurement, when it is idle.
 const closeBound = 30 * time.Second
 
 // closing returns a context for clean-up. It ignores the cancellation of ctx, and has the timeout closeBound.
@@ -108,12 +108,12 @@ func (s *site) connectionString() string {
 
 func (s *site) cosmosURL() string { return "http://" + s.server.Cosmos }
 
-// environment is what a worker at this site is told by variables.
+// environment returns the environment variables that connect a worker to this emulator.
 func (s *site) environment() []string {
 	return []string{"SERVICEBUS_CONNECTION_STRING=" + s.connectionString(), "COSMOS_KEY=" + accountKey, "CRM_URL=http://" + s.server.Downstream}
 }
 
-// fill puts tasks that nobody has met yet into the queue, with this payload, and with a trace context or without.
+// fill sends n tasks with new ids and the given payload. If traced is set, each has a trace context.
 func (s *site) fill(ctx context.Context, n int, payload string, traced bool) error {
 	for n > 0 {
 		batch, err := s.tasks.NewMessageBatch(ctx, nil)
@@ -130,7 +130,7 @@ func (s *site) fill(ctx context.Context, n int, payload string, traced bool) err
 			}
 			err = batch.AddMessage(m, nil)
 			if errors.Is(err, azservicebus.ErrMessageTooLarge) && batch.NumMessages() > 0 {
-				break // into the next
+				break // this message goes into the next batch
 			}
 			if err != nil {
 				return fmt.Errorf("fill the queue: %w", err)
@@ -163,7 +163,7 @@ func (s *site) task(number int, payload string) (*azservicebus.Message, error) {
 	return &azservicebus.Message{MessageID: &m.ID, CorrelationID: &m.CorrelationID, Subject: &m.Subject, ContentType: &contentType, Body: m.Body}, nil
 }
 
-// oneIn is how many traces there are for each that is sampled, where telemetry is on.
+// oneIn sets the sampling rate when telemetry is on: one trace in this many.
 const oneIn = 10
 
 // traceContext is what an orchestrator that samples one trace in ten writes into its messages.

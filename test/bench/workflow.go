@@ -61,13 +61,13 @@ func (p *pipeline) submit(ctx context.Context, id, taskType, payload string) err
 	return err
 }
 
-// countSteps counts the cost of the nth step: what a workflow of n steps costs more than one of n-1.
+// countSteps measures the cost of the nth step, as the difference between workflows of n and n-1 steps.
 func (b *bench) countSteps(ctx context.Context, p *pipeline) error {
 	const few, many = 5, journal.MaxSteps
 	positions := []int{few, 50, many}
 	id := func(steps int) string { return fmt.Sprintf("loop-%03d", steps) }
 	log, cost := &bills{server: p.site.server}, map[int]bill{}
-	lengths := []int{1} // the first workflow also pays for what a process reads once
+	lengths := []int{1} // a warm-up workflow absorbs the processes' one-time reads
 	for _, n := range positions {
 		lengths = append(lengths, n-1, n)
 	}
@@ -174,7 +174,7 @@ func (b *bench) compareSleeping(ctx context.Context, library setup) (err error) 
 		}
 		defer func() { err = errors.Join(err, crews[i].close(ctx)) }()
 	}
-	// A postponed task would also have its message completed.
+	// Check that the workflows really sleep. A completed message does not prove it, since a retry completes one too.
 	if last, err := crews[1].site.readClaim(ctx, taskID(tasks-1)); err != nil || !bytes.Contains(last, []byte(`"kind":"sleep"`)) {
 		return errors.Join(fmt.Errorf("the last workflow does not sleep: %s", last), err)
 	}
@@ -198,7 +198,7 @@ func (b *bench) sampleIdle(ctx context.Context, s setup, c *crew, period time.Du
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	events, err1 := c.site.server.Events(ctx, last-1) // with the last one, so that it does not wait
+	events, err1 := c.site.server.Events(ctx, last-1) // include one known event, or Events would wait for a new one
 	u, err2 := c.usage(ctx)
 	resident, err3 := c.workers[0].Memory("VmRSS")
 	if err := errors.Join(err1, err2, err3); err != nil {
@@ -207,9 +207,9 @@ func (b *bench) sampleIdle(ctx context.Context, s setup, c *crew, period time.Du
 	var polls, others float64
 	for _, e := range events[1:] {
 		switch {
-		case e.Key == "~paused": // every worker reads it, and a period may contain one read more by chance
+		case e.Key == "~paused": // counted separately, because the number of these polls varies by chance
 			polls++
-		case e.Key == "~workers": // the registration, once a minute
+		case e.Key == "~workers": // not counted: the worker renews its registration once a minute
 		case e.Rule == "":
 			others++
 		}

@@ -9,9 +9,9 @@ import (
 	"oneeffect"
 )
 
-// The library worker's task types for the part "workflow". Every step is an idempotent call.
+// The library worker's task types for the benchmark "workflow". Every step is an idempotent call.
 const (
-	fixedType    = "steps.fixed"     // comparedSteps, added with AddStep
+	fixedType    = "steps.fixed"     // the steps in comparedSteps, as a fixed list (AddStep)
 	workflowType = "steps.workflow"  // the same steps in a workflow
 	loopType     = "workflow.loop"   // as many steps without a result as its payload specifies
 	sleepType    = "workflow.sleep"  // one step, then a day's sleep

@@ -13,14 +13,16 @@ import (
 	"oneeffect/measure"
 )
 
-// The load under which a task is priced. At a higher rate, periodic work is a smaller share.
+// The load under which the cost per task is measured. At a higher rate, background work would add less to each
+// task.
 const (
 	tasks        = 600
 	taskInterval = 250 * time.Millisecond
 	loadTime     = 5 * time.Minute // includes the background work that follows the last task
 )
 
-// probePeriod is that of the templates' readiness probes. A liveness probe calls no Azure service.
+// probePeriod is the interval of the readiness probes in the deployment templates. Liveness probes are left out,
+// because they call no Azure service.
 const probePeriod = 10 * time.Second
 
 type readiness func(context.Context) error
@@ -35,7 +37,7 @@ func readyz(h http.Handler) readiness {
 	}
 }
 
-// measureIdle counts an hour of each process, alone and with no work but its readiness probes.
+// measureIdle measures what each process costs in an hour, alone and with no work but its readiness probes.
 func measureIdle(t *testing.T, table *measure.Table) {
 	for _, p := range []struct {
 		name  string

@@ -26,7 +26,7 @@ const (
 	idempotent  = "customer.create"
 	atMostOnce  = "letter.print"
 	payload     = `{"name":"Ada"}`
-	startupTime = 10*time.Minute + time.Second // after which only periodic work remains
+	startupTime = 10*time.Minute + time.Second // after this time, an idle process does only periodic work
 )
 
 // site is a deployment's namespace and account.
@@ -42,7 +42,7 @@ func withSite(t *testing.T, work func(site)) {
 	fixture.Run(t, o, func(t *testing.T, f *fixture.Fixture) { work(site{f, t}) })
 }
 
-// initSlots returns the slots that "oneeffect init" writes.
+// initSlots returns the concurrency limit that "oneeffect init" writes into a new project.
 func initSlots(t *testing.T) int {
 	t.Helper()
 	text, err := os.ReadFile("../../../internal/devtool/template/worker.parameters.json.tmpl")
@@ -68,7 +68,8 @@ func (s site) startProjector() *projectorsvc.Service {
 	return service
 }
 
-// startInitWorker starts the process of a project from "oneeffect init". 0 slots are the program's default.
+// startInitWorker starts a worker as "oneeffect init" configures it. If slots is 0, the default concurrency
+// applies.
 func (s site) startInitWorker(id, taskType string, slots int) *oneeffect.Worker {
 	return s.startWorker(oneeffect.Config{ID: id, Queue: initQueue, Format: oneeffect.FormatJSON, Key: ".messageId", Type: taskType, TypeFrom: "none", Concurrency: slots})
 }
@@ -112,11 +113,11 @@ func (s site) send(n int, interval time.Duration) {
 	}
 }
 
-// usage is what the emulators have served.
+// usage counts request units of Cosmos DB, and throttling credits and settled messages of Service Bus.
 type usage struct {
 	units                  float64
 	credits                int
-	completed, deadLetters int // messages
+	completed, deadLetters int
 }
 
 // meter returns the usage during work.

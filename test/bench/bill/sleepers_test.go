@@ -19,8 +19,8 @@ const (
 	sleepers = 200
 	wait     = 72 * time.Hour
 
-	firstChecks = 30 * time.Minute // by then the reconciler has checked every sleeper
-	sample      = 20 * time.Minute // of the rest of the wait
+	firstChecks = 30 * time.Minute // by then the reconciler has checked every waiting execution
+	sample      = 20 * time.Minute // how much of the remaining wait is measured
 	emptyPage   = 2.3              // the emulator's charge for a query that examines nothing
 )
 
@@ -30,7 +30,8 @@ func measureSleepers(t *testing.T, table *measure.Table) {
 		for _, kind := range []string{"a sleeping workflow", "a scheduled task"} {
 			scheduled := kind == "a scheduled task"
 			first, later := priceWaiting(t, orchestrators, scheduled)
-			if later > 0 || scheduled && first > 0 { // recorded.json cannot hold a zero
+			// These costs must be zero. That is checked here, because recorded.json cannot hold a zero.
+			if later > 0 || scheduled && first > 0 {
 				t.Errorf("%s: %d orchestrators spend %.1f and then %.1f RU on %d that are not due", kind, orchestrators, first, later, sleepers)
 			}
 			name := kind + ", 1 orchestrator"
@@ -44,7 +45,8 @@ func measureSleepers(t *testing.T, table *measure.Table) {
 	}
 }
 
-// priceWaiting returns the request units from the start of the waits until firstChecks, and those of a sample after that.
+// priceWaiting returns the request units that waiting executions cost: first during the period firstChecks, and
+// later during the period sample that follows it.
 func priceWaiting(t *testing.T, orchestrators int, scheduled bool) (first, later float64) {
 	withSite(t, func(s site) {
 		var api http.Handler
@@ -72,7 +74,9 @@ func priceWaiting(t *testing.T, orchestrators int, scheduled bool) (first, later
 		if !scheduled && started.completed != sleepers {
 			t.Errorf("%d of %d workflows sleep", started.completed, sleepers)
 		}
-		stop() // a worker of the task queue makes no request for a sleeper: see the part "workflow" of bin/bench
+		// The worker is no longer needed. It makes no request for a sleeping workflow, as "bin/bench -run workflow"
+		// shows.
+		stop()
 		first, later = s.unitsForTasks(firstChecks), s.unitsForTasks(sample)
 	})
 	return first, later
@@ -90,7 +94,7 @@ func (s site) startSleepingWorker() (stop func()) {
 // unitsForTasks sums the requests of a period, except those that an idle deployment makes too.
 func (s site) unitsForTasks(period time.Duration) (units float64) {
 	before := s.Hub.Last()
-	s.meter(func() { time.Sleep(period) }) // which fails if the event log overflows
+	s.meter(func() { time.Sleep(period) }) // meter fails the test if the event log overflows
 	for _, e := range s.Hub.Events(before) {
 		if !idleRequest(e) {
 			units += e.Charge

@@ -12,7 +12,7 @@ import (
 
 const (
 	callLatency    = 200 * time.Millisecond
-	networkLatency = 5 * time.Millisecond // of a Cosmos DB write or a settlement
+	networkLatency = 5 * time.Millisecond // the latency of a Cosmos DB write or a settlement
 )
 
 func (s site) addLatency() {

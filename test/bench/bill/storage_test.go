@@ -15,7 +15,8 @@ import (
 	"oneeffect/measure"
 )
 
-// measureStorage counts what one task settles and leaves in Cosmos DB, and what the expiry of that costs.
+// measureStorage counts one task's settled messages, the items that it leaves in Cosmos DB, and the request units
+// for deleting those items when they expire.
 func measureStorage(t *testing.T, table *measure.Table) {
 	for _, d := range []struct {
 		name       string
@@ -29,7 +30,7 @@ func measureStorage(t *testing.T, table *measure.Table) {
 		{"1 orchestrator", []string{"claims", "executions"}, func(s site) {
 			s.startWorker(oneeffect.Config{ID: "worker"})
 			api := s.startOrchestrator("orchestrator").Handler()
-			time.Sleep(time.Minute) // its start-up
+			time.Sleep(time.Minute) // let the orchestrator finish starting
 			r := httptest.NewRequest(http.MethodPost, "/v1/executions", strings.NewReader(`{"type":"`+idempotent+`","payload":`+payload+`}`))
 			r.Header.Set("Content-Type", "application/json")
 			r.Header.Set("Idempotency-Key", "order-1")
