@@ -19,7 +19,8 @@ func TestStoredData_FinishesAfterUpgrade(t *testing.T) {
 	eachRelease(t, func(t *testing.T, release version) { testStoredData(t, release, true) })
 }
 
-// The first release rounded the last number when it computed the fingerprint.
+// keyed has a number, the last of its amounts, that release 0.1.0 rounded when it computed the payload's
+// fingerprint.
 const keyed = `{"type":"pay","payload":{"name":"keyed","amounts":[10.50,1e2,1.000000000000000001]}}`
 
 // storeWithRelease leaves executions in every state in the data directory. It
@@ -121,7 +122,8 @@ func wantSuperset(t *testing.T, path string, got, want any) {
 	}
 }
 
-// roundedUp corrects the notBefore of a release, which refused an assertion until the next whole second.
+// roundedUp rounds a notBefore that a release has reported up to a whole second. The release reported it too
+// early: it rejected an operator's assertion until that second.
 func roundedUp(t *testing.T, text string) string {
 	t.Helper()
 	at, err := time.Parse(time.RFC3339Nano, text)

@@ -101,7 +101,7 @@ func (s *system) called(name string) int {
 	return len(s.calls[name])
 }
 
-// wantOneEffect also checks that both versions sent the same key and body.
+// wantOneEffect checks that each named call had one effect, and that all its requests had the same key and body.
 func (s *system) wantOneEffect(names ...string) {
 	s.t.Helper()
 	s.mu.Lock()

@@ -36,9 +36,8 @@ func goTest(t *testing.T, v version, overlay string, args ...string) {
 	}
 }
 
-// Each release has a test that runs the requests in its README and guides, with its
-// handlers.yaml and, in the first, the README's own.go. Here that test runs the
-// current binaries.
+// Each release has a test that runs the requests in its README and guides, with its handlers.yaml. In release
+// 0.1.0 it also uses the README's own.go. This test runs each release's test against the current binaries.
 func TestExamples_ReleasedDocsRunOnCurrentBinaries(t *testing.T) { eachRelease(t, testReleasedDocs) }
 
 func testReleasedDocs(t *testing.T, release version) {
@@ -94,10 +93,11 @@ func releasedExamples(t *testing.T, release version) string {
 	return overlay(t, replace)
 }
 
-// The quickstart is also the module that "oneeffect init" creates.
+// Each release's example programs pass their tests with the current library. That includes the quickstart, which
+// is also the module that "oneeffect init" creates.
 func TestExamples_ReleasedProgramsPassTheirTests(t *testing.T) {
 	eachOf(t, []version{second, third}, func(t *testing.T, release version) {
-		var changed []string // make test covers the others
+		var changed []string // make test already covers the examples that have not changed
 		for _, file := range release.glob(t, "examples/*/*.go") {
 			_, err := os.Stat(release.path(path.Dir(file) + "/go.mod"))
 			if now, _ := os.ReadFile(current.path(file)); os.IsNotExist(err) && string(now) != release.read(t, file) {

@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// wantRejected runs the current taskctl, and requires exit code 1 and the texts.
+// wantRejected runs the current taskctl, which must exit with code 1 and print each of the texts.
 func (s *system) wantRejected(line string, texts ...string) {
 	s.t.Helper()
 	cmd := exec.CommandContext(s.t.Context(), current.bin("taskctl"), strings.Fields(line)...)
@@ -24,7 +24,7 @@ func (s *system) wantRejected(line string, texts ...string) {
 	}
 }
 
-// awaitWorkers returns the list of a version's taskctl, once it has so many rows.
+// awaitWorkers runs "taskctl workers" of version v until it lists the given number of rows, and returns the list.
 func (s *system) awaitWorkers(v version, rows int) (listed client.Workers) {
 	s.t.Helper()
 	s.eventually(func() (bool, string) {
@@ -56,7 +56,9 @@ func TestUpgrade_WaitsForTheLiveProcessesOfTheThirdRelease(t *testing.T) {
 	s.taskctl(current, "upgrade", "--to=3")
 	s.stop(worker)
 	s.stop(projector)
-	s.stop(s.running[1]) // the release has erased its format, which only its next write restores
+	// Restart the current worker. The release has erased the format version from that worker's registration,
+	// and only the worker's next write would restore it.
+	s.stop(s.running[1])
 	s.start(current, "worker")
 	s.taskctl(current, "upgrade")
 	if format := s.awaitWorkers(third, 2).FormatVersion; format != message.LatestFormat {
@@ -77,7 +79,7 @@ func testWorkersWait(t *testing.T, release version) {
 	s.fail(nil)
 	s.await(api, "COMPLETED", "first")
 	s.stop(worker)
-	if release == third { // it records its stop before it drains
+	if release == third { // a worker of release 0.3.0 registers as stopped before it has drained
 		s.wantRejected("workers wait --timeout=2s", "worker-3 of tasks, which is draining")
 		s.expireLocks()
 	}

@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// wantKept checks that everything list finds in the release still exists.
+// wantKept checks that every name which the function list finds in the release also exists in the current version.
 func wantKept(t *testing.T, release version, what string, list func(version) []string) {
 	t.Helper()
 	before, now := list(release), list(current)
@@ -47,7 +47,8 @@ func testFlags(t *testing.T, release version) {
 		words := strings.Fields(commands[i] + " -h")
 		helps := map[bool]string{false: release.run(t, release.bin(words[0]), words[1:]...), true: current.run(t, current.bin(words[0]), words[1:]...)}
 		if words[0] == "taskctl" {
-			if !strings.Contains(helps[true], "Usage:\n  "+commands[i]) { // a hidden command is in no list
+			// Check the command's own help, because its parent's help does not list a hidden command.
+			if !strings.Contains(helps[true], "Usage:\n  "+commands[i]) {
 				t.Errorf("%s was removed", commands[i])
 			}
 			helps[true] += connection // every command accepts these flags
@@ -160,7 +161,8 @@ func shape(t types.Type) string {
 		t = unnamed
 	}
 	f, ok := t.(*types.Signature)
-	if !ok { // package client has an alias for each wire type, which describe checks field by field
+	// Treat the internal wire types as their aliases in package client. describe checks those field by field.
+	if !ok {
 		return regexp.MustCompile(`internal/(wire|apierror)\.`).ReplaceAllString(t.String(), "client.")
 	}
 	list := func(tuple *types.Tuple) (all []string) {

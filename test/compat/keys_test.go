@@ -8,7 +8,8 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-// The key is the first of these that a message has. 0.2.0 reads only a string as a CorrelationId.
+// anyKey takes the key from the first of these three fields that a message has. Release 0.2.0 reads a
+// CorrelationId only if it is a string.
 const anyKey = `-key=.properties.id // .correlationId // .messageId`
 
 func TestUpgrade_FindsClaimsAndReceiptsOfTheRelease(t *testing.T) {

@@ -58,7 +58,7 @@ func (v version) run(t *testing.T, name string, args ...string) string {
 }
 
 var (
-	buildDir string   // of this run
+	buildDir string   // where this test run builds its binaries
 	builds   sync.Map // by directory: a *sync.Once
 )
 
@@ -126,7 +126,7 @@ func parallel(t *testing.T) {
 	t.Parallel()
 }
 
-// begin counts the test for the summary line.
+// begin marks the test as parallel, and counts its result for the summary line.
 func begin(t *testing.T) {
 	t.Helper()
 	parallel(t)

@@ -47,7 +47,8 @@ func TestOutbox_OnlyOrderedEntriesNeedTheCurrentRelay(t *testing.T) {
 	for ids := range slices.Chunk(want, 2) {
 		s.stop(s.startOutbox(current, `{"Ordered":true}`, ids...))
 	}
-	s.stop(s.startOutbox(current, "{}", "plain-1", "plain-2")) // due no sooner than the ordered ones
+	// These entries are newer, so once the relay has sent them, it has had its chance to send the ordered ones.
+	s.stop(s.startOutbox(current, "{}", "plain-1", "plain-2"))
 	if got := s.relayUntil(third, "plain-1", "plain-2"); len(got) > 0 {
 		t.Errorf("the released relay sent %v", got)
 	}

@@ -110,8 +110,8 @@ standalone resolve --queue jobs #q-unknown --reason r
 standalone resolve --queue jobs #q-garbled --result-ref x --reason r
 `
 
-// changingCommands run in order, once for each form of output. The orchestrator removes the dead
-// letter of a named execution in the background, so no later command reads that one.
+// changingCommands change state, and run in order, once for each output format. After a command on an execution,
+// the orchestrator removes its dead letter in the background, so no later command may read that dead letter.
 const changingCommands = `
 dead-letters replay --key order-7 --reason r
 dead-letters discard --unreadable --reason r
@@ -133,7 +133,7 @@ standalone discard --queue jobs --all --reason r
 // rewrite is a replacement in the output of the commands that match a pattern.
 type rewrite struct{ commands, pattern, with string }
 
-// varying is what differs between two runs of one version.
+// varying masks the parts of the output that differ between two runs of the same version.
 var varying = []rewrite{
 	{``, `\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z| UTC)?|\d\d:\d\d:\d\d(\.\d+)?`, "TIME"},
 	{``, `127\.0\.0\.1:\d+`, "ADDRESS"},
@@ -144,18 +144,19 @@ var varying = []rewrite{
 	{``, ` \n`, "\n"},
 }
 
-// intended are the differences from the release. Each is applied to the output of both versions.
+// intended masks the deliberate changes since the release. Each rewrite is applied to the output of both versions.
 var intended = []rewrite{
-	// The ID of a dead letter has a check value.
+	// The ID of a dead letter now ends with four check digits.
 	{``, `(^|[\s":])(\d+)-[0-9a-f]{4}([\s",:])`, "$1$2$3"},
-	// The exact rules are under docs/reference.
+	// The reference pages have moved to docs/reference.
 	{``, `docs/reference/`, "docs/"},
-	// find prints the next command, which is not a hidden one.
-	{`^find [^n]`, `(?m)^next: .*\n`, ""}, // for a task that exists
+	// "taskctl find" now suggests a command to run next, and no longer suggests a hidden command.
+	{`^find [^n]`, `(?m)^next: .*\n`, ""}, // every find command except "find nothing"
 	{`^find nothing`, `dead-letters list --key=nothing`, "standalone list --key"},
 	// A timeline shows no key that was not recorded, and marks what it infers.
 	{`^timeline`, ` · Idempotency-Key: \S+|, inferred| \[inferred\]|│`, ""},
-	// The orchestrator gives the reasons of a dry run. The release predicted a replay that it rejects.
+	// The reasons in a dry run now come from the orchestrator. The release's dry run also predicted success for a
+	// replay that would be rejected.
 	{`^dead-letters replay (unknown --|partial --payload).*--dry-run`, `(left run 1 |detail: ).*`, "$1"},
 	{`^dead-letters replay rejected --assert-not-applied --dry-run`, `would be replayed|left|(run 1 |detail: |dead-letters: ).*`, "$1"},
 }

@@ -14,13 +14,15 @@ import (
 	emulator "oneeffect/emulator/cosmos"
 )
 
-// A worker with only projections has no format version that could exclude 0.2.0.
+// Release 0.2.0 must not apply an event that a repair has replaced. It can meet such an event, because no format
+// version keeps it from running a worker that has only projections.
 func TestRepair_ReleaseSuppressesAReplacedEvent(t *testing.T) {
 	begin(t)
 	testReplacedEvent(t, second, second.bin("balance"), "")
 }
 
-// The repair of an event from before -type-from leaves a mark under both of its keys.
+// Repairing an event from before -type-from marks it as replaced under both its former and its present key.
+// Release 0.3.0 must then not apply the event either.
 func TestRepair_ReleaseFollowsAMarkToThePresentKey(t *testing.T) {
 	begin(t)
 	examples := third.build(t, "examples", "./examples/orders", "./examples/balance")
@@ -37,7 +39,8 @@ func testReplacedEvent(t *testing.T, release version, balance, subject string, f
 	s.awaitEmpty("transactions")
 
 	const body = `{"id":"t1","account":"a","cents":5}`
-	original, err := receipt.WithContent(receipt.Event{Entity: "a", Key: subject + " t1"}, jsontext.Value(body)) // the key follows the type
+	// A receipt's key is the message type, a space and the event's key.
+	original, err := receipt.WithContent(receipt.Event{Entity: "a", Key: subject + " t1"}, jsontext.Value(body))
 	must(t, err)
 	db, err := cosmos.Open(cosmos.Options{Endpoint: "http://" + s.emulator.Cosmos, Database: "oneeffect", Key: emulator.EmulatorKey})
 	must(t, err)

@@ -98,7 +98,7 @@ func TestRollingUpgrade_NewFeaturesWaitForUpgrade(t *testing.T) {
 	}
 }
 
-// format3 declares handlers that the second release cannot load.
+// format3 declares handlers that release 0.2.0 cannot load.
 const format3 = `
 - type: letters
   steps:
@@ -132,8 +132,8 @@ func TestRollingUpgrade_Format3HandlersWaitForUpgrade(t *testing.T) {
 	if out := s.taskctl(current, "upgrade"); !strings.HasSuffix(out, " upgraded\n") {
 		t.Errorf("the database had left format 2 before taskctl upgrade:\n%s", out)
 	}
-	time.Sleep(5 * time.Second) // the worker reads the format again
-	s.expireLocks()             // and the postponed tasks are due
+	time.Sleep(5 * time.Second) // wait until the worker has read the new format version
+	s.expireLocks()             // advances the clock, so the postponed tasks become due
 	s.await(api, "COMPLETED", "letters", "checkout")
 	s.wantOneEffect("print/letters", "post/letters", "pay/checkout", "reserve/checkout")
 	s.wantCalls(0, "refund/checkout")

@@ -7,8 +7,9 @@ import (
 	"oneeffect/client"
 )
 
-// wantReceivedKeys checks that every key which an execution shows has reached the downstream,
-// whichever releases wrote its claim. It returns their number. Each step posts to its name.
+// wantReceivedKeys checks that the downstream has received every idempotency key that an execution shows,
+// whichever releases wrote its claim. It returns the number of keys. It assumes that a step's name is its URL
+// path.
 func (s *system) wantReceivedKeys(api, id string) (keys int) {
 	s.t.Helper()
 	var e client.Execution

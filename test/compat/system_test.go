@@ -41,7 +41,7 @@ const handlers = `
     - { name: pay, request: { url: "${API}/pay", timeout: 10s }, idempotency: { honoured: true }, result: /id }
 `
 
-// polling declares handlers that the first release cannot load.
+// polling declares handlers that release 0.1.0 cannot load.
 const polling = `
 - type: report
   retry: { backoff: 1s..2s }

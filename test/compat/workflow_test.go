@@ -147,7 +147,7 @@ func testWorkflows(t *testing.T, from, to fleet, upgrade bool) {
 	if upgrade {
 		s.taskctl(current, "upgrade")
 	}
-	s.expireLocks() // and the sleeps end
+	s.expireLocks() // advances the clock, which also ends the sleeps
 	api = s.start(to.orchestrator, "orchestrator").HTTP
 	s.startWorkflows(to.worker, "PATCH=1")
 	s.submit(api, order("later", "flow"))
@@ -186,7 +186,8 @@ func TestRollingUpgrade_SignalsDoNotEndAReleasedHoldersLease(t *testing.T) {
 	timing := []string{"-lease=" + lease.String(), "-challenger-margin=" + margin.String()}
 	s := workflowSystem(t)
 	api := s.start(current, "orchestrator").HTTP
-	s.startWorkflows(third, "PATCH=", append(timing, "-id=holder", "-slots=1")...) // one slot, so it receives no duplicate
+	// With a concurrency of one, the busy holder receives no further message of its task.
+	s.startWorkflows(third, "PATCH=", append(timing, "-id=holder", "-slots=1")...)
 	s.fail(map[string]int{"pay/long": slow})
 	s.submit(api, order("long", "flow", "wait"))
 	s.awaitCalls("pay/long")

@@ -17,14 +17,14 @@ const (
 	quickTime    = 2 * time.Second
 	quickRuns    = 100
 	slowRuns     = 5
-	runsPerRound = 10 // of a quick test
+	runsPerRound = 10 // for a quick test; a slow one runs once per round
 )
 
 // A test is one top-level test and its results so far.
 type test struct {
 	*binary
 	name         string
-	quick        bool // in some process, its runs took under quickTime each
+	quick        bool // at least one process has run it in under quickTime per run
 	runs         int
 	failures     int
 	firstFailure string

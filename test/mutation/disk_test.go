@@ -1,7 +1,7 @@
 package mutation
 
-// diskMutants break the emulators' storage. They are not runtime switches, because only its tests
-// may see it broken.
+// diskMutants break the emulators' disk storage. Unlike other emulator defects they cannot be switched on at run
+// time, because only the storage's own tests should ever see it broken.
 var diskMutants = []mutant{
 	{
 		"D1", "a group is acknowledged before it is synced", "../emulator/disk/log.go",

@@ -155,7 +155,7 @@ func TestTable_CoversEveryInvariant(t *testing.T) {
 	for _, m := range table {
 		for id := range strings.FieldsSeq(m.invariants) {
 			covered[filepath.Dir(m.file)+" "+id] = true
-			if filepath.Dir(m.file) == "journal" { // its rules serve the invariants of these two
+			if filepath.Dir(m.file) == "journal" { // package journal implements invariants of claim and worker
 				covered["claim "+id], covered["worker "+id] = true, true
 			}
 		}

@@ -8,7 +8,7 @@ import (
 
 const failedChildrenRun = "the failed children of a cancelled parent can be replayed"
 
-// adviceMutants revert the fix that each check guards.
+// adviceMutants each reintroduce a bug that one check of the simulation must detect.
 var adviceMutants = []mutant{
 	{
 		invariants: only + "NONE", description: "a handler's report that nothing was applied is trusted", file: "httpcall/call.go",
@@ -84,7 +84,8 @@ var adviceMutants = []mutant{
 	},
 }
 
-// furtherEdits are needed to revert a fix that has several defences, each in another file.
+// furtherEdits has additional edits, by a mutant's description. They are needed where several files guard against
+// the same bug.
 var furtherEdits = map[string][]mutant{
 	earlierRunIsDeadLettered: {{file: "worker/settle.go", original: `s.Run = c.Run`, replacement: `s.Run = a.task.Run`}},
 	signalSkipsWaitingClaim:  {{file: "orchestrator/signal_delivery.go", original: `case stored == nil:`, replacement: "case stored == nil && why == nil:\n\t\treturn c, nil\n\tcase stored == nil:"}},
@@ -94,7 +95,7 @@ var furtherEdits = map[string][]mutant{
 	},
 }
 
-// writeAll is write for the mutant and its further edits.
+// writeAll is like write, but also applies the mutant's furtherEdits.
 func (m mutant) writeAll(dir string) (overlay string, err error) {
 	merged := map[string]string{}
 	for _, edit := range append([]mutant{m}, furtherEdits[m.description]...) {

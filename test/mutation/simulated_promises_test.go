@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// promiseMutant breaks one of the promises that test/sim/promise_* check. Every history has the
-// features in with and no other fault of Azure, because few seeds have all that the fault needs.
+// promiseMutant breaks a guarantee that test/sim/promise_* checks. Few random seeds would expose it, so its
+// simulations force on the features listed in the field with, and have no other fault of Azure.
 type promiseMutant struct {
 	mutant
 	with string
@@ -137,13 +137,14 @@ func (m mutant) featureFlags() []string {
 	}
 }
 
-// rareFeatures has, by invariant, the features without which few histories exercise it.
+// rareFeatures lists, by invariant, the simulation features to force on, because few random seeds exercise it.
 var rareFeatures = map[string]string{
 	"C6": "wrong-clocks,replicas", "C7": "forgeries", "C9": "claim-faults", "C11": "mixed-versions", "C14": "orchestrator,short-key-window",
 	"D1": "orchestrator,servicebus-faults", "E6": "command-faults,servicebus-faults", "W1": "claim-faults", "W5": "lookups,killed-holders",
 }
 
-// strictFeatures has the features of the checks that apply in full only while Azure is healthy.
+// strictFeatures lists, by check, the simulation features to force on. These checks apply in full only in
+// simulations without faults of Azure.
 var strictFeatures = map[string]string{
 	"CANCEL": "cancels,fan-outs,notifications,unreliable-vendor", "NONE": "go-lists,unreliable-vendor", "PARENT": "fan-outs,unreliable-vendor",
 	"DEADLINE": "long-outage,orchestrator", "MESSAGES": "late-handler,orchestrator", "PAUSED": "long-pause",

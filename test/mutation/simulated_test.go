@@ -23,11 +23,11 @@ var (
 	rewrite   = flag.Bool("rewrite", false, "with -simulated: write what was measured into simulated.md")
 )
 
-// maxHistories is how many histories may run before one must catch the mutant.
+// maxHistories is the number of random simulation runs (histories) within which a mutant must be caught.
 const maxHistories = 150
 
-// only prefixes the invariants of a mutant that one check must catch. The name of the check
-// follows, and no other check counts.
+// only is a prefix for mutant.invariants. It is followed by the name of the one simulation check that must catch
+// the mutant. A failure of another check does not count.
 const only = "ONLY "
 
 // simulatedFromTable selects, by description, the mutants of the table that are also simulated.

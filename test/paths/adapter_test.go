@@ -29,11 +29,12 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// This file holds the scenarios' use of internal packages: what the commands do and no public API offers.
+// This file has all the scenarios' uses of internal packages. They do what the commands do and no public API
+// offers.
 
 // site is the namespace and account of one system.
 type site struct {
-	prefix     string        // of its entities' names
+	prefix     string        // starts the name of each Service Bus entity
 	patience   time.Duration // the longest wait for a condition
 	moment     time.Duration // enough for a worker to start and handle a message
 	reach      func(s *process.Settings, id string) process.Deps
@@ -41,7 +42,7 @@ type site struct {
 	openClaims func() *azcosmos.ContainerClient
 
 	fixture        *fixture.Fixture // nil in a live run; scenarios use system.emulators
-	needsEmulators string           // why, if the scenario has used them
+	needsEmulators string           // why the scenario needs the emulators; empty if it does not
 }
 
 // emulated returns a site on new emulators.
@@ -134,7 +135,7 @@ func (c taskctl) signal(order, name, value, key string) (client.SignalReceipt, e
 	return op.Signal(c.ctx, claimID(order), standalone.SignalRequest{Name: name, Value: []byte(value), Key: key})
 }
 
-// claim returns what the claim of an order reports. Only a dead letter makes it FAILED.
+// claim returns the state of an order's claim. It never reports FAILED: the caller derives that from a dead letter.
 func (c taskctl) claim(order string) (report, error) {
 	r := report{status: running, effect: none}
 	stored, err := c.conns.Cosmos.Claims().Record(claimID(order)).Read(c.ctx)

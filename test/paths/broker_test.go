@@ -48,7 +48,7 @@ var brokerScenarios = []scenario{
 			s.exhaustDeliveries()
 			verdict := safe
 			if s.path.queue {
-				verdict = needsCheck // finding no claim by message id does not prove that there is none
+				verdict = needsCheck // a search by message id cannot prove that the task has no claim
 			}
 			s.expect("a", outcome{failed, maxDeliveries, none, verdict, ""})
 			s.startWorker()

@@ -202,7 +202,7 @@ var compensateScenarios = []scenario{
 		play: func(s *system) {
 			s.api.script("charge", func(x *exchange) {
 				s.api.mu.Lock()
-				s.api.down = true // leaves this connection open
+				s.api.down = true // refuses new connections, but leaves this one open
 				s.api.mu.Unlock()
 				ok(x)
 			})

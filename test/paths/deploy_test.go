@@ -81,7 +81,8 @@ var deployScenarios = []scenario{
 			if s.path.queue {
 				s.expect("a", outcome{failed, "UnknownTaskType", partial, needsHandler, "ship"})
 			} else {
-				// A retry that arrives just before the claim is due records nothing. The next comes within 75 s.
+				// A retry message that arrives just before the claim's retry time does not record why the task waits. The next
+				// retry does, and comes within 75 s.
 				s.expectWaiting("a", 80*time.Second, "no-handler")
 			}
 			s.deploy(steps(ship, mail))
@@ -162,8 +163,8 @@ func changeAfter(route string, first reply, next handler) func(*system) {
 	}
 }
 
-// waitsForPrevious checks that next makes no call for a task whose last call may have been
-// applied, and then deploys the previous handler again.
+// waitsForPrevious deploys the handler next, and checks that it makes no call for a task whose last call may have
+// been applied. It then deploys the previous handler again.
 func waitsForPrevious(route string, next handler) func(*system) {
 	return func(s *system) {
 		previous := s.handler

@@ -40,7 +40,7 @@ type request struct {
 	at                  time.Time
 	route, order, key   string
 	body, worker        string
-	reused, interrupted bool // its connection had carried another request; its sender hung up
+	reused, interrupted bool // reused: its connection had carried another request; interrupted: the caller hung up
 }
 
 // effect is one thing that the downstream did.
@@ -208,7 +208,7 @@ func (x *exchange) apply() {
 	}
 }
 
-// respond sends the step's resource in a state. headers alternates names and values.
+// respond sends a JSON body with the resource's id and the given state. headers alternates names and values.
 func (x *exchange) respond(status int, state string, headers ...string) {
 	for pair := range slices.Chunk(headers, 2) {
 		x.w.Header().Set(pair[0], pair[1])
@@ -218,7 +218,7 @@ func (x *exchange) respond(status int, state string, headers ...string) {
 	fmt.Fprintf(x.w, `{"id":"%s-%s","state":%q}`, x.step(), x.order, state)
 }
 
-// wait takes d, or ends the exchange when the sender hangs up.
+// wait sleeps for d, or aborts the request if the caller disconnects first.
 func (x *exchange) wait(d time.Duration) {
 	select {
 	case <-time.After(d):
@@ -271,7 +271,7 @@ func slow(d time.Duration) reply {
 	}
 }
 
-// status applies nothing.
+// status responds with the given status code, and applies nothing.
 func status(code int, headers ...string) reply {
 	return func(x *exchange) { x.respond(code, "error", headers...) }
 }

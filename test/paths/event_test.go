@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// eventScenarios check the table of events, and what each effect means.
+// eventScenarios check how a task ends, and which effect it reports, after each kind of failure during a call.
 var eventScenarios = []scenario{
 	{name: "idempotent timeout", handler: steps(charge), play: retried(hang), want: done("charge")},
 	{name: "idempotent lost response", handler: steps(charge), play: retried(loseResponse), want: done("charge")},

@@ -118,7 +118,7 @@ func (s *system) failOneChild() {
 	s.require(got.status == failed && got.effect == partial && got.applied == "ship", "the parent is %+v", got)
 }
 
-// notified counts the executions of orders for which a notification was published.
+// notified counts the order tasks for which the orchestrator has published a notification.
 func (s *system) notified() int {
 	receiver, err := s.bus.NewReceiverForSubscription(s.prefix+notifyTopic, notifySubscription, nil)
 	s.must(err)

@@ -10,7 +10,8 @@ import (
 	"oneeffect/emulator/downstream"
 )
 
-// gatewayScenarios have responses whose status or body is not what it seems.
+// gatewayScenarios have misleading responses, such as a gateway's error that satisfies a handler's success
+// condition.
 var gatewayScenarios = []scenario{
 	{
 		name: "an error is no success", handler: steps(step{name: "charge", idempotent: true, response: `success: '.body.error == null'`}),
@@ -73,7 +74,8 @@ func timeOutAfterEffect(x *exchange) {
 	gateway(http.StatusGatewayTimeout, downstream.GatewayJSONError)(x)
 }
 
-// quotaAware is response.throttled and response.retryAfter in Go.
+// quotaAware treats a 403 as throttling. It is the Go equivalent of response.throttled and response.retryAfter in
+// YAML.
 func quotaAware(ctx context.Context, t task, url string) (resource, error) {
 	r, err := oneeffect.PostJSON[resource](ctx, t, url, t.Payload)
 	if failure, ok := errors.AsType[*oneeffect.CallError](err); ok && failure.Status() == http.StatusForbidden {

@@ -18,7 +18,7 @@ type handler struct {
 	workflow func(*flow) (resource, error) // Go only: replaces steps
 
 	attempts, concurrency, perMinute int
-	backoff                          time.Duration // constant
+	backoff                          time.Duration // a constant delay between tries
 }
 
 type step struct {
@@ -31,8 +31,8 @@ type step struct {
 	lookup, health bool
 	polls, oauth2  bool   // YAML only
 	when           string // YAML only
-	response       string // the conditions in YAML; in Go, send does their work
-	undo           *step  // in Go, makes the steps a workflow
+	response       string // YAML only: the response conditions; a Go step uses send instead
+	undo           *step  // the step's compensation; a Go handler that has one becomes a workflow
 	send           sender // Go only: replaces the single request
 }
 

@@ -30,8 +30,8 @@ func (r *remote) openAccount() (*azcosmos.Client, error) {
 	return azcosmos.NewClientWithKey(r.Endpoint, key, nil)
 }
 
-// lane returns the settings of a lane. Its scenarios share two containers, because Azure creates
-// containers slowly, and bills each provisioned one for at least an hour.
+// lane returns the settings of lane n, which runs scenarios one after another. They share two containers, because
+// Azure creates containers slowly, and bills each provisioned one for at least an hour.
 func (r *remote) lane(n int) process.Settings {
 	s := r.Settings
 	s.Containers = cosmos.ContainerNames{Claims: fmt.Sprint("claims-", n), Executions: fmt.Sprint("executions-", n)}
@@ -49,8 +49,8 @@ func laneContainers(s process.Settings) (containers []cosmos.Container) {
 	return containers
 }
 
-// createDatabase uses the account key or else az. Cosmos DB rejects a request for a database or
-// container that has an Entra ID token (403, substatus 5300).
+// createDatabase uses the account key if there is one, and otherwise the Azure CLI. Cosmos DB does not let an
+// Entra ID token create a database or container (403, substatus 5300).
 func (r *remote) createDatabase(ctx context.Context, lanes int) error {
 	name := "database " + r.Database
 	for n := range lanes {

@@ -28,7 +28,8 @@ const (
 	manageTimeout = 5 * time.Minute
 )
 
-// remote is a namespace and an account. It deletes only what it has named itself.
+// remote is the Service Bus namespace and Cosmos DB account of a live run. It deletes only resources that it
+// created.
 type remote struct {
 	process.Settings // Database is the run's unique name, and starts every entity's name
 	credential       azcore.TokenCredential
@@ -39,7 +40,7 @@ type remote struct {
 	sites    atomic.Int64
 	creating sync.RWMutex // remove waits for the creations in progress
 	removed  atomic.Bool
-	created  sync.Map // the function that deletes it, by name
+	created  sync.Map // by resource name: the function that deletes the resource
 }
 
 // newRemote reads the variables that taskctl reads.
@@ -51,7 +52,7 @@ func newRemote(env process.Environment) (_ *remote, err error) {
 	if r.ConnectionString+r.Namespace == "" || r.Endpoint == "" {
 		return nil, errors.New("set ONEEFFECT_TASKCTL_COSMOS_ENDPOINT, and SERVICEBUS_CONNECTION_STRING or ONEEFFECT_TASKCTL_SERVICEBUS_NAMESPACE")
 	}
-	r.OrEmulators() // their key
+	r.OrEmulators() // supplies the well-known key if the endpoint is an emulator
 	if r.CosmosKey == "" {
 		if r.azAccount, err = azAccount(env.Get("ONEEFFECT_COSMOS_ID"), r.Endpoint); err != nil {
 			return nil, err
@@ -77,7 +78,7 @@ func newRemote(env process.Environment) (_ *remote, err error) {
 // prepare checks the right to create entities, and creates the database.
 func (r *remote) prepare(ctx context.Context, lanes int) error {
 	if err := r.createQueue(servicebus.Entity{Name: r.Database, MaxDelivery: 10, TTL: liveTTL}); err != nil {
-		r.created.Delete(r.Database) // if it exists after all, it deletes itself in five minutes
+		r.created.Delete(r.Database) // if the queue was created anyway, it deletes itself in five minutes
 		return fmt.Errorf("%w\nThe run needs Azure Service Bus Data Owner, or a connection string with Manage, on the whole namespace", err)
 	}
 	return errors.Join(r.delete(r.Database), r.createDatabase(ctx, lanes))
@@ -130,7 +131,8 @@ func (r *remote) createQueue(e servicebus.Entity) error {
 
 // createEntities creates those entities of namespace() that a path uses, until the test ends.
 func (r *remote) createEntities(t *testing.T, prefix string, p path) (err error) {
-	deleteLater := func(name string) { t.Cleanup(func() { _ = r.delete(name) }) } // remove retries and reports
+	// An error is ignored here, because r.remove tries again and reports it.
+	deleteLater := func(name string) { t.Cleanup(func() { _ = r.delete(name) }) }
 	for _, q := range namespace().Queues {
 		if p.queue == (q.Name == existingQueue) {
 			deleteLater(prefix + q.Name)

@@ -59,19 +59,19 @@ func TestLive(t *testing.T) {
 	run.run(t, only, *liveLanes)
 }
 
-// cell is one scenario on one path.
+// cell is one scenario with one way of using oneeffect, such as YAML handlers on an existing queue.
 type cell struct {
 	scenario
 	path path
 	id   string
 
 	state, why string
-	took       time.Duration // in virtual time, until it has run live
+	took       time.Duration // the duration of the rehearsal in virtual time, and later that of the live run
 }
 
 const passed, broken, leftOut, notRun = "passed", "FAILED", "left out", "not run"
 
-// liveRun runs the table on a remote namespace and account.
+// liveRun runs the scenarios on a remote namespace and account.
 type liveRun struct {
 	remote *remote
 	limit  time.Duration
@@ -95,7 +95,8 @@ func (l *liveRun) run(t *testing.T, only *regexp.Regexp, lanes int) {
 	if len(cells) == 0 {
 		t.Fatal("no scenario can run: change ONLY or raise LIMIT")
 	}
-	slices.SortStableFunc(cells, func(a, b *cell) int { return cmp.Compare(b.took, a.took) }) // the lanes then finish together
+	// Start the longest scenarios first, so that the parallel lanes finish at about the same time.
+	slices.SortStableFunc(cells, func(a, b *cell) int { return cmp.Compare(b.took, a.took) })
 	fmt.Printf("Running %d scenarios, %d at a time.\n", len(cells), lanes)
 	next := make(chan *cell, len(cells))
 	for _, c := range cells {
@@ -161,7 +162,7 @@ func (l *liveRun) play(t *testing.T, c *cell, lane int) {
 	if !t.Run(c.id, func(t *testing.T) { c.run(t, l.remote.site(t, lane, c.path, l.limit+2*time.Minute), c.path) }) {
 		state = broken
 	}
-	if !l.remote.removed.Load() { // otherwise an interrupt has deleted its queue
+	if !l.remote.removed.Load() { // after an interrupt the queue is deleted, so the result means nothing
 		l.record(c, state, "", time.Since(start))
 	}
 }

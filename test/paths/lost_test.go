@@ -8,7 +8,7 @@ import (
 	"oneeffect/emulator/servicebus"
 )
 
-// lostScenarios replace the namespace with an empty one, as a failover of an alias does.
+// lostScenarios replace the namespace with an empty one, as a geo-disaster recovery failover does.
 var lostScenarios = []scenario{
 	{
 		name: "retry of a later step", handler: handler{steps: []step{ship, mail}, backoff: time.Minute}, want: done("ship mail"),
@@ -68,7 +68,7 @@ var lostScenarios = []scenario{
 	},
 }
 
-// failOver leaves every worker stopped.
+// failOver replaces the namespace with an empty one. It stops every worker, and starts none.
 func (s *system) failOver() {
 	s.disconnect()
 	s.emulators("replaces the namespace").RestartServiceBus(servicebus.Config{Namespace: namespace()})
@@ -78,8 +78,9 @@ func (s *system) failOver() {
 // loseMessage loses the message of task "a", which is due within d, and has it sent again.
 func (s *system) loseMessage(d time.Duration) { s.loseAndResend(d, body("a")) }
 
-// loseAndResend leaves the resend to the orchestrator. On an existing queue the task becomes
-// overdue, and the producer sends the payloads, of which only the last may continue it.
+// loseAndResend loses every message, and waits for the orchestrator to resend the task. On an existing queue, it
+// waits until the task is overdue and sends the payloads as the producer would. Only the last payload may continue
+// the task.
 func (s *system) loseAndResend(d time.Duration, payloads ...[]byte) {
 	const overdueAfter = 16 * time.Minute
 	s.failOver()

@@ -87,7 +87,7 @@ var operatedWorkflowScenarios = []scenario{
 			s.await("a")
 			s.require(s.wantCalls("ship", 1)[0].at.Sub(sent) < time.Second, "the signal took more than a second")
 			s.require(s.signal("a", true).Repeated, "the repeat was not recognised")
-			s.downtime(time.Hour) // the timer is dropped
+			s.downtime(time.Hour) // the message for the wait's timeout arrives, and is dropped
 		},
 	},
 	{
@@ -168,7 +168,7 @@ var operatedWorkflowScenarios = []scenario{
 			_, err := s.resolve("a", resolution{ref: "pay-7", step: "charge"})
 			s.rejected("the resolve of a step", err)
 			s.downtime(time.Hour)
-			s.must(s.replay("a", replay{asserted: true})) // wrongly
+			s.must(s.replay("a", replay{asserted: true})) // the assertion that nothing was applied is false
 			s.awaitCalls("charge", 2)
 			time.Sleep(time.Minute)
 			s.downtime(2 * day)
@@ -238,7 +238,7 @@ var operatedWorkflowScenarios = []scenario{
 			s.rejected("a resolve with all", err)
 			s.resolves("a", resolution{ref: "refund-7"})
 			s.expect("a", undone("charge refund"))
-			s.must(s.replay("a", replay{})) // harmless
+			s.must(s.replay("a", replay{})) // replaying a compensated workflow changes nothing
 		},
 	},
 	{
@@ -369,7 +369,8 @@ func (s *system) signal(order string, approved bool) client.SignalReceipt {
 	return r
 }
 
-// sleepsThrough lets the reconciler see a sleeping workflow twice, and then passes d.
+// sleepsThrough lets the time d pass while a workflow sleeps. The services run long enough for the reconciler to
+// see the workflow twice, and it must send no message.
 func (s *system) sleepsThrough(order string, d time.Duration) {
 	s.Helper()
 	s.expectWaiting(order, 26*time.Minute, "sleeping")

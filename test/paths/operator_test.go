@@ -14,7 +14,8 @@ import (
 	"oneeffect/emulator/inprocess"
 )
 
-// operator is what a user can do on every path. A task is named by its order.
+// operator has the actions that exist both with the orchestrator and on an existing queue. An order id names a
+// task.
 type operator interface {
 	send(taskType, order string)
 	show(order string) report
@@ -58,7 +59,7 @@ func (o queueOperator) send(taskType, order string) {
 }
 
 func (o queueOperator) show(order string) report {
-	dead := o.s.deadLetters() // first, because a worker writes the claim before it dead-letters
+	dead := o.s.deadLetters() // read before the claim, because a worker writes the claim first
 	r, err := o.claim(order)
 	o.s.must(err)
 	if r.status != completed && slices.ContainsFunc(dead, func(m *azservicebus.ReceivedMessage) bool { return orderOf(m.Body) == order }) {
@@ -126,7 +127,7 @@ func (o apiOperator) repairs(order string) string {
 	return strings.Join(lines, "\n")
 }
 
-// replayIfUnchanged returns a replay of the execution's current version.
+// replayIfUnchanged returns a function that requests a replay, with the execution's current ETag in If-Match.
 func (o apiOperator) replayIfUnchanged(order string, r replay) func() error {
 	do := func(method, path, etag, body string) (string, error) {
 		req, err := http.NewRequestWithContext(o.s.Context(), method, orchestratorURL+"/v1/executions/"+order+path, strings.NewReader(body))
@@ -134,7 +135,8 @@ func (o apiOperator) replayIfUnchanged(order string, r replay) func() error {
 		if etag != "" {
 			req.Header = http.Header{"If-Match": {etag}, "Content-Type": {"application/json"}}
 		}
-		resp, err := o.s.orchestrator().transport.RoundTrip(req) // a downtime replaces it
+		// Look the transport up each time, because system.downtime replaces it.
+		resp, err := o.s.orchestrator().transport.RoundTrip(req)
 		o.s.must(err)
 		defer resp.Body.Close()
 		if resp.StatusCode != http.StatusOK {

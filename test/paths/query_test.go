@@ -98,7 +98,7 @@ func startOperation(s *system, polls ...reply) {
 	s.awaitCalls("ship/poll", 1)
 }
 
-// pollInGo is the substitute for poll that the table of features names.
+// pollInGo polls an operation with RetryAfter. That is the documented substitute in Go for the YAML key "poll".
 func pollInGo(ctx context.Context, t task, _ string) (resource, error) {
 	r, _, err := get(ctx, t.HTTPClient, apiURL+"/ship/poll?order="+t.Payload.Order)
 	if err == nil && r.State != "done" {

@@ -2,7 +2,7 @@ package paths
 
 import "time"
 
-// replaySettle is how long an asserted replay must wait after a failure.
+// replaySettle is how long after a failure an operator must wait to assert that nothing was applied.
 const replaySettle = 21 * time.Minute
 
 // replayScenarios check each verdict by following its advice, and by ignoring it.
@@ -123,7 +123,7 @@ var replayScenarios = []scenario{
 			s.await("a")
 			repeat := s.interruptReplay(replay{newKey: true})
 			s.rejected("a new key for the earlier run", repeat())
-			if s.path.queue { // the earlier run's dead letter returns as the last run's
+			if s.path.queue { // replaying the earlier run's dead letter turns it into one of the last run
 				s.must(s.replay("a", replay{}))
 				time.Sleep(time.Minute)
 			}
@@ -162,13 +162,14 @@ func assertedAfter(wait time.Duration) func(*system) {
 	}
 }
 
-// interruptReplay replays the task "a" with a command whose result the operator misses. When
-// the new run has failed and its call has settled, it returns the same command.
+// interruptReplay replays the task "a" with a command whose result the operator misses. It waits until the new run
+// has failed and its call can no longer arrive, and returns a function that repeats the command.
 func (s *system) interruptReplay(o replay) (repeat func() error) {
 	if s.path.queue {
 		s.must(s.operator.(queueOperator).interruptedReplay("a", o))
 		time.Sleep(time.Minute)
-		s.must(s.operator.(queueOperator).discard("a")) // leaves the dead letter that the command names
+		// Discard the new run's dead letter, so that the repeated command finds the original one.
+		s.must(s.operator.(queueOperator).discard("a"))
 		repeat = func() error { return s.replay("a", o) }
 	} else {
 		repeat = s.orchestrator().replayIfUnchanged("a", o)

@@ -12,7 +12,7 @@ import (
 	"oneeffect"
 )
 
-// requestScenarios check that "none" is true when one call makes several requests.
+// requestScenarios check that a call with several requests reports the effect "none" only if nothing was applied.
 var requestScenarios = []scenario{
 	{
 		name: "reused connection breaks, then 409", handler: steps(charge),

@@ -23,7 +23,7 @@ const (
 	taskLock, existingLock = 5 * time.Minute, time.Minute
 
 	orderType = "order"
-	otherType = "other" // every worker has it, and its first task opens a connection
+	otherType = "other" // a type that every worker handles; its first task opens a downstream connection
 
 	taskQueue     = "tasks"
 	existingQueue = "orders"
@@ -58,7 +58,7 @@ type system struct {
 	path path
 	api  *api
 
-	handler handler // of the next worker; without steps, it has none for orderType
+	handler handler // the next worker's handler for orderType; if it is empty, that worker has none
 	notify  bool    // the orchestrator publishes notifications
 	worker  *service
 	started []*service
@@ -81,7 +81,7 @@ func newSystem(t *testing.T, at *site, p path, h handler, notify bool) *system {
 	return s
 }
 
-// connect starts the orchestrator, if the path has one, and opens the test's own clients.
+// connect starts the orchestrator, unless the scenario uses an existing queue, and opens the test's own clients.
 func (s *system) connect() {
 	s.bus = s.openBus()
 	var err error
@@ -163,7 +163,7 @@ func (s *system) startWorker() {
 	})
 }
 
-// stopWorker sends SIGTERM, in effect, and waits for the exit.
+// stopWorker stops the worker as SIGTERM would, and waits for it to exit.
 func (s *system) stopWorker() {
 	s.worker.cancel()
 	<-s.worker.exited
@@ -184,7 +184,7 @@ func (s *system) deploy(h handler) {
 	s.startWorker()
 }
 
-// downtime passes d with every service stopped, which costs no CPU time, and starts a worker.
+// downtime stops every service, lets the time d pass, and starts them again. Skipping time that way uses no CPU.
 func (s *system) downtime(d time.Duration) {
 	s.disconnect()
 	time.Sleep(d)
@@ -232,7 +232,8 @@ func (s *system) emulators(why string) *fixture.Fixture {
 	return s.fixture
 }
 
-// until waits for a condition, for at most s.patience. It is late by at most a quarter of the wait.
+// until polls a condition for at most s.patience. The polling interval grows to a quarter of the time waited so
+// far.
 func (s *system) until(what string, done func() bool) {
 	s.Helper()
 	for start := time.Now(); ; time.Sleep(max(time.Since(start)/4, 250*time.Millisecond)) {

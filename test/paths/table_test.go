@@ -57,13 +57,13 @@ var (
 	features = []*feature{cancelling, fanOut, notifications, pausing, deadlines, awaitingHandler, polling, accessTokens, conditions, workflows, signals, signalAPI, severalRequests}
 )
 
-// scenario is one row of the table.
+// scenario is one test case, which runs with each way of using oneeffect that supports it.
 type scenario struct {
 	name    string
-	needs   []*feature // it runs on the paths that have all of them
+	needs   []*feature // the scenario runs only where all these features are supported
 	handler handler
 	play    func(*system)
-	want    outcome // of the task "a", once the queue is empty
+	want    outcome // the outcome of the task "a" once the queue is empty
 
 	onQueue *outcome // replaces want on an existing queue
 }
@@ -122,7 +122,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// TestScenarios runs every cell of the table or, with -short or -race, each row on one of its paths.
+// TestScenarios runs every scenario on every path that supports it. With -short or -race it picks one path for
+// each.
 func TestScenarios(t *testing.T) {
 	for group, scenarios := range table {
 		for i, sc := range scenarios {

@@ -36,7 +36,7 @@ var waitScenarios = []scenario{
 		name: "held-back task makes no call at its deadline", handler: handler{steps: []step{charge, checkedShip}, concurrency: 1},
 		play: func(s *system) {
 			s.api.script("ship", status(503))
-			s.api.script("ship/health", ok, status(503)) // it passes before the first call
+			s.api.script("ship/health", ok, status(503)) // the health check passes only once
 			s.stopWorker()
 			s.submit(append(orders("earlier", 11), "a")...) // three of these open the breaker
 			s.downtime(s.deadline() - time.Minute)
@@ -160,10 +160,11 @@ var waitScenarios = []scenario{
 	},
 }
 
-// outage fails three tasks, checks that "a" is not risked, and ends.
+// outage fails three tasks to open the circuit breaker, checks that the task "a" makes no call, and then restores
+// the downstream.
 func outage(s *system) {
 	s.api.script("ship", status(503))
-	s.api.script("ship/health", ok, status(503)) // it passes before the first call
+	s.api.script("ship/health", ok, status(503)) // the health check passes only once
 	for i := range 3 {
 		order := fmt.Sprint("earlier", i)
 		s.submit(order)

@@ -1,5 +1,5 @@
-// Package settings compares constraints.Settings in tests. It does not import that package, so
-// that its own tests can use it.
+// Package settings compares constraints.Settings in tests. It does not import package constraints, so that the
+// tests of that package can use it.
 package settings
 
 import (

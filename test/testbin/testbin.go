@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 )
 
-// Build writes the binary of each main package into dir. It has go run copy
-// the binary instead of starting it: go run caches what it links, and go build would link again
-// for every test package.
+// Build writes the binary of each main package into dir. It uses "go run -exec=cp", which copies the binary
+// instead of starting it. go run caches the linked binary, whereas go build would link again for every test
+// package.
 func Build(ctx context.Context, dir string, packages ...string) error {
 	for _, pkg := range packages {
 		build := exec.CommandContext(ctx, "go", "run", "-exec=cp", pkg, filepath.Join(dir, path.Base(pkg)))
