@@ -18,7 +18,7 @@ const (
 	backlogAge = 100 * time.Millisecond
 )
 
-// addAcceptors starts more acceptors, up to one per slot.
+// addAcceptors starts goroutines that each accept sessions on their own connection, up to the concurrency limit.
 func (r *receiveLoop) addAcceptors(ctx, work context.Context) {
 	for ctx.Err() == nil {
 		select {
@@ -26,7 +26,7 @@ func (r *receiveLoop) addAcceptors(ctx, work context.Context) {
 			r.deliveries.Go(func() {
 				defer func() { <-r.acceptors }()
 				if err := r.acceptAll(ctx, work); err != nil {
-					// The receive loop reports outages. This may only be a connection limit.
+					// Log only at debug level: the cause may just be a connection limit, and the receive loop reports outages.
 					r.Log.LogAttrs(ctx, slog.LevelDebug, "additional session acceptor stopped", slog.Any("err", err))
 					_ = message.Pause(ctx, reconnect.Max)
 				}

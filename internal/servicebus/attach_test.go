@@ -18,9 +18,11 @@ var notRetriedBySDK = []string{
 	"amqp:link:message-size-exceeded", "amqp:unauthorized-access",
 }
 
-func TestReplay_OutlastsOneRejectedAttach(t *testing.T) { // S14
+// Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
+func TestReplay_OutlastsOneRejectedAttach(t *testing.T) {
 	for _, condition := range notRetriedBySDK {
-		for nth := 1; nth <= 4; nth++ { // to browse, to send, to plan the removal, and to remove
+		// A replay attaches four links: to browse, to send, to plan the removal, and to remove. Reject each in turn.
+		for nth := 1; nth <= 4; nth++ {
 			t.Run(fmt.Sprint(condition, "/", nth), func(t *testing.T) {
 				inBubble(t, func(t *testing.T, w *world) {
 					w.deadLetter("OutcomeUnknown", "a")
@@ -40,7 +42,8 @@ func TestReplay_OutlastsOneRejectedAttach(t *testing.T) { // S14
 	}
 }
 
-func TestBrowse_ReportsALastingRejectionAtOnce(t *testing.T) { // S14
+// Invariant servicebus/S14: a peek or a removal of dead letters continues on a new link if its link fails.
+func TestBrowse_ReportsALastingRejectionAtOnce(t *testing.T) {
 	for _, condition := range notRetriedBySDK {
 		t.Run(condition, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {

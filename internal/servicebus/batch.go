@@ -14,15 +14,15 @@ import (
 // Concurrent sends share one transfer. A sender with few sends in progress does not
 // batch, so that a lone message never waits.
 const (
-	batchAbove = 4 // sends in progress
+	batchAbove = 4 // batching starts when more than this many sends are in progress
 	batchWait  = 2 * time.Millisecond
 
-	// These keep a batch within the 256 KB of the Standard tier.
+	// maxBatch and maxBatchBytes keep a batch within the 256 KB of the Standard tier.
 	maxBatch      = 64
 	maxBatchBytes = 128 << 10
 
-	// batchPause follows a failed batch. A partitioned entity with duplicate detection
-	// rejects every batch whose MessageIds differ.
+	// batchPause is how long batching stays off after a batch has failed. A partitioned entity with duplicate
+	// detection rejects every batch whose MessageIds differ.
 	batchPause = 5 * time.Minute
 )
 
@@ -117,8 +117,8 @@ func transfer(ctx context.Context, sdk *sdkSender, messages []*azservicebus.AMQP
 	return sdk.SendMessageBatch(ctx, b, nil)
 }
 
-// checkSize returns ErrTooLarge if m exceeds the limit of the link, give or take a few dozen
-// bytes. The SDK reveals that limit only to a batch, which repeats the header of its first message.
+// checkSize returns ErrTooLarge if m exceeds the link's size limit, give or take a few dozen bytes. The SDK reveals
+// that limit only through a batch. An empty message is added first, because a batch repeats its first message's header.
 func (s *Sender) checkSize(ctx context.Context, m *azservicebus.AMQPAnnotatedMessage) error {
 	ctx, cancel := message.Within(ctx, s.client.sendTimeout)
 	defer cancel()

@@ -60,7 +60,7 @@ func blockedAt(t *testing.T, blocks func(frame []byte) bool) (w *world, release 
 	return w, release
 }
 
-// giveUp does what the watchdog does after stuckAfter.
+// giveUp declares the client's connection stuck, as the watchdog does when a call is blocked for stuckAfter.
 func (w *world) giveUp() { w.client.sdk.current.Load().giveUp() }
 
 func briefly(t *testing.T) context.Context {
@@ -69,7 +69,8 @@ func briefly(t *testing.T) context.Context {
 	return ctx
 }
 
-func TestBlocked_SendIsUnknownAndMayArrive(t *testing.T) { // S13
+// Invariant servicebus/S13: a blocked SDK call is abandoned, and its connection is replaced if it stays blocked.
+func TestBlocked_SendIsUnknownAndMayArrive(t *testing.T) {
 	// go-amqp drops a frame whose context ends before its write starts.
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
@@ -91,7 +92,8 @@ func TestBlocked_SendIsUnknownAndMayArrive(t *testing.T) { // S13
 	w.send("tasks", "b")
 }
 
-func TestBlocked_SendContinuesOnANewConnection(t *testing.T) { // S13
+// Invariant servicebus/S13: a blocked SDK call is abandoned, and its connection is replaced if it stays blocked.
+func TestBlocked_SendContinuesOnANewConnection(t *testing.T) {
 	w, block, _ := inRealTime(t)
 	w.send("tasks", "a")
 	block()
@@ -100,7 +102,8 @@ func TestBlocked_SendContinuesOnANewConnection(t *testing.T) { // S13
 	w.loggedTimes(1, "Service Bus connection replaced")
 }
 
-func TestBlocked_ReceiverContinuesOnANewConnection(t *testing.T) { // S13
+// Invariant servicebus/S13: a blocked SDK call is abandoned, and its connection is replaced if it stays blocked.
+func TestBlocked_ReceiverContinuesOnANewConnection(t *testing.T) {
 	w, block, _ := inRealTime(t)
 	w.send("tasks", "running")
 	started, proceed := make(chan struct{}), make(chan struct{})
@@ -124,7 +127,8 @@ func TestBlocked_ReceiverContinuesOnANewConnection(t *testing.T) { // S13
 	w.loggedTimes(0, "not settled")
 }
 
-func TestBlocked_EveryKindOfCallReturns(t *testing.T) { // S13
+// Invariant servicebus/S13: a blocked SDK call is abandoned, and its connection is replaced if it stays blocked.
+func TestBlocked_EveryKindOfCallReturns(t *testing.T) {
 	w, block, _ := inRealTime(t)
 	w.send("tasks", "a")
 	w.Must(w.sender("ordered").Send(t.Context(), message.Message{ID: "b", Session: "s"}))
@@ -165,13 +169,14 @@ func TestBlocked_EveryKindOfCallReturns(t *testing.T) { // S13
 	wantErr(t, session.RenewSessionLock(t.Context(), nil), errLockLost)
 	ctx, cancel := context.WithTimeout(t.Context(), stuckAfter)
 	defer cancel()
-	_, err = accept(ctx) // the old socket held it
+	_, err = accept(ctx) // succeeds only if the old socket, which held the session's lock, was closed
 	w.Must(err)
 	w.Must(receiver.RenewMessageLock(t.Context(), token, nil))
 	w.Must(unattached.ping(t.Context()))
 }
 
-func TestBlocked_CloseReturns(t *testing.T) { // S13
+// Invariant servicebus/S13: a blocked SDK call is abandoned, and its connection is replaced if it stays blocked.
+func TestBlocked_CloseReturns(t *testing.T) {
 	w, block, _ := inRealTime(t)
 	w.send("tasks", "a")
 	block()

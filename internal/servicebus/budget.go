@@ -17,24 +17,24 @@ import (
 const StandardCredits = 1000
 
 const (
-	// A budget earns one credit for so many of the namespace, and saves up for burstTime. In no
-	// second does a process then spend over 25% on commands, or over 2.5% in the background.
+	// A budget gets 1/commandShare or 1/backgroundShare of the namespace's credits, and can save them up for
+	// burstTime. So in any second, a process spends at most 25% on commands, and at most 2.5% on background work.
 	commandShare, backgroundShare = 5, 50
 	burstTime                     = time.Second / 4
 
-	throttledWait = 2 * time.Second // as error 50009 asks
+	throttledWait = 2 * time.Second // the wait that Service Bus's throttling error, 50009, recommends
 	maxThrottled  = 10              // consecutive attempts of one operation
 )
 
 // budget paces work that could otherwise spend all credits of a namespace.
 type budget struct {
-	interval time.Duration // in which it earns one credit
+	interval time.Duration // the time in which the budget earns one credit
 
 	mu     sync.Mutex
-	paidAt time.Time // when it will have earned everything spent so far
+	paidAt time.Time // when the budget will have earned all the credits spent so far
 }
 
-// budgets are those of one process.
+// budgets holds a process's two budgets: one for operators' commands, and one for background work.
 type budgets struct{ commands, background budget }
 
 func newBudgets(credits int) *budgets {
@@ -49,10 +49,10 @@ func (b *budgets) of(ctx context.Context) *budget {
 	return &b.commands
 }
 
-// page limits the size of a request to one burst.
+// page limits a request's number of messages to the credits that the budget earns in burstTime.
 func (b *budget) page(size int) int { return min(size, max(1, int(burstTime/max(b.interval, 1)))) }
 
-// charge records spent credits, or returns unused ones, and reports when they will be earned.
+// charge records spent credits, and returns when the budget will have earned them. A negative number is a refund.
 func (b *budget) charge(credits int) time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -69,7 +69,8 @@ func (b *budget) spend(ctx context.Context, credits int) error {
 	return err
 }
 
-// Pace waits until a bulk command, or background work if ctx is marked so, may spend credits.
+// Pace waits until the given throttling credits may be spent. It uses the budget for background work if ctx is
+// marked as such, and otherwise the budget for commands.
 func (c *Client) Pace(ctx context.Context, credits int) error {
 	return c.budgets.of(ctx).spend(ctx, credits)
 }
@@ -80,7 +81,7 @@ func untilAdmitted(ctx context.Context, try func() (throttled bool, err error)) 
 	for tries := 1; ; tries++ {
 		throttled, err := try()
 		if before != nil && errors.Is(err, context.DeadlineExceeded) {
-			return before // it names the cause
+			return before // the previous error shows that throttling caused the timeout
 		}
 		if before = err; !throttled || tries == maxThrottled || message.Pause(ctx, throttledWait) != nil {
 			return err
@@ -88,8 +89,8 @@ func untilAdmitted(ctx context.Context, try func() (throttled bool, err error)) 
 	}
 }
 
-// peek returns the next messages, as the budget of ctx allows. There may be more after a page
-// that has fewer than limit.
+// peek returns up to limit messages, once the credit budget allows it. The budget may reduce the page size, so a
+// short page does not mean that the queue has ended.
 func (c *Client) peek(ctx context.Context, sdk *sdkReceiver, from int64, limit int) (page []*azservicebus.ReceivedMessage, err error) {
 	b := c.budgets.of(ctx)
 	size := b.page(limit)

@@ -9,7 +9,7 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// withBudget runs a test on a Standard namespace with dead letters, and a client that assumes so many credits.
+// withBudget runs a test on a Standard namespace that has dead letters. The client's Options.Credits is credits.
 func withBudget(t *testing.T, credits, deadLetters int, lock time.Duration, test func(*testing.T, *fixture.Fixture, *Client)) {
 	t.Helper()
 	o := fixture.Options{ServiceBus: fixture.Deployed(t), Standard: true, NoDatabase: true}
@@ -57,7 +57,7 @@ func TestBudget_CommandsOutlastThrottling(t *testing.T) {
 		if rest, err := q.Browse(t.Context(), 0, 2); err != nil || len(rest) != 1 {
 			t.Errorf("%d dead letters are left (%v), want 1", len(rest), err)
 		}
-		_, err = q.Remove(t.Context(), []delivery.Ref{all[0].Ref()}) // only if its lock was released
+		_, err = q.Remove(t.Context(), []delivery.Ref{all[0].Ref()}) // succeeds only if the earlier removal has unlocked this message
 		f.Must(err)
 	})
 }
@@ -75,7 +75,8 @@ func TestResubmit_InterruptEndsOnlyTheRepeats(t *testing.T) {
 	})
 }
 
-// At 20 credits a second, the 300th dead letter is further away than a lock lasts.
+// At the budget's 20 credits a second, reaching the 300th dead letter would take longer than the 10-second lock.
+// The removal must speed up instead of losing its locks.
 func TestBudget_RemovalFinishesWithinItsLocks(t *testing.T) {
 	withBudget(t, 100, 300, 10*time.Second, func(t *testing.T, f *fixture.Fixture, c *Client) {
 		last, err := c.DeadLetters("tasks").Browse(t.Context(), 300, 1)

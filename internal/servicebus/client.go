@@ -27,7 +27,7 @@ import (
 // DefaultSendTimeout limits a Send whose context has no earlier deadline.
 const DefaultSendTimeout = 20 * time.Second
 
-// maxApplicationID is the limit of the data-plane SDKs, so that one name fits all of them.
+// maxApplicationID is the longest application id that all of Azure's data-plane SDKs accept.
 const maxApplicationID = 24
 
 // Options configure a Client or Manager.
@@ -38,11 +38,11 @@ type Options struct {
 	Credential       azcore.TokenCredential
 
 	ApplicationID string        // identifies the client to Service Bus; at most 24 characters
-	SendTimeout   time.Duration // of one Send, including retries; zero means DefaultSendTimeout
+	SendTimeout   time.Duration // limits one Send, including retries; zero means DefaultSendTimeout
 
 	WebSockets bool // carry AMQP over WebSockets on port 443, instead of port 5671
 
-	Credits int // of the namespace, per second, for Pace; zero means StandardCredits
+	Credits int // the namespace's throttling credits per second; zero means StandardCredits
 
 	// NewConn, if set, opens the connections, whatever WebSockets says.
 	NewConn func(ctx context.Context) (net.Conn, error)
@@ -50,8 +50,8 @@ type Options struct {
 	// Management, if set, carries the requests of a Manager.
 	Management policy.Transporter
 
-	// Throttled, if set, is called when the bytes from Service Bus mention throttling. A message can
-	// do so too, so it only serves to explain a failure. Dial sets it.
+	// Throttled, if set, is called when the raw bytes from Service Bus mention throttling. A message's content can
+	// trigger it too, so it is used only to explain a failure. Dial sets it.
 	Throttled func()
 
 	stranded amqpfilter.Observer // set by Dial
@@ -67,7 +67,7 @@ type Options struct {
 // first use and reconnects after a failure.
 type Client struct {
 	sdk         *sdkClient
-	throttled   *atomic.Int64 // calls of Options.Throttled
+	throttled   *atomic.Int64 // counts the calls of Options.Throttled
 	stranded    *strandedMessages
 	identity    *credential
 	sendTimeout time.Duration
@@ -81,8 +81,8 @@ type Client struct {
 
 	mu           sync.Mutex // guards the maps; never held over I/O
 	senders      map[string]*Sender
-	destinations []*pooledSender        // of SendTo, least recently used first
-	throttles    map[*Throttle]struct{} // of the running receivers
+	destinations []*pooledSender        // the senders that SendTo has opened, least recently used first
+	throttles    map[*Throttle]struct{} // the throttles of the running receivers
 }
 
 // Dial creates a client without any I/O. The first operation reports an unreachable namespace.

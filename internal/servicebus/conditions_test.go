@@ -41,7 +41,8 @@ var everyCondition = []string{
 
 const condBusy = string(condServerBusy)
 
-// strike is one fault in one operation of the client "worker-1". w.client is another client.
+// strike is a test that injects one fault into one operation of worker, the client named "worker-1".
+// The world's own client is not affected.
 type strike struct {
 	*world
 	worker *Client
@@ -72,7 +73,7 @@ func (s *strike) during(work func()) {
 	}
 }
 
-// command runs f as a command does, once. The fault must not fail it or hold it up.
+// command runs f once, as a taskctl command would. Despite the fault, f must succeed without a long delay.
 func (s *strike) command(f func() error) {
 	s.t.Helper()
 	start, err := time.Now(), f()
@@ -97,8 +98,8 @@ func (s *strike) finished(id string) {
 	}
 }
 
-// receiving strikes a receiver. The first call for the message "struck" returns first(). Unless the
-// receiver is cold, it has received a message before.
+// receiving returns a test that injects the fault into a receiver. The handler's first call for the message "struck"
+// returns first(). Unless cold is set, the receiver has received a message before the fault.
 func receiving(sessions, cold bool, calls int32, first func() delivery.Settlement) func(*strike) {
 	return func(s *strike) {
 		var called atomic.Int32
@@ -200,9 +201,10 @@ func removingDeadLetters(s *strike) {
 	}
 }
 
-// Each fault is an action in an operation. It gets its own share of the conditions, and every detach
-// also gets server-busy.
-func TestRecovery_ResumesAfterEveryCondition(t *testing.T) { // S14
+// Every kind of fault is injected into every operation. Each combination is tried with a different subset of the
+// error conditions, and every detach is also tried with server-busy.
+// Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
+func TestRecovery_ResumesAfterEveryCondition(t *testing.T) {
 	reject := func() delivery.Settlement { return delivery.Reject(message.InvalidMessage, "for the test") }
 	retry := func() delivery.Settlement { return delivery.RetryAfter(time.Second) }
 	slow := func() delivery.Settlement { time.Sleep(lock/3 + 55*time.Second); return delivery.Done() }
@@ -261,7 +263,8 @@ func TestRecovery_ResumesAfterEveryCondition(t *testing.T) { // S14
 	}
 }
 
-func TestRemove_ResumesAfterConsecutiveFaults(t *testing.T) { // S14
+// Invariant servicebus/S14: a peek or a removal of dead letters continues on a new link if its link fails.
+func TestRemove_ResumesAfterConsecutiveFaults(t *testing.T) {
 	for _, operation := range []string{"put-token", "attach", "peek", "deliver", "complete", "abandon"} {
 		for _, do := range []string{"detach", "end", "close"} {
 			for _, condition := range []string{condBusy, "com.microsoft:timeout", "amqp:internal-error"} {

@@ -33,9 +33,9 @@ const (
 
 // Attributes in addition to those of the conventions.
 const (
-	keyReason = attribute.Key("oneeffect.reason") // of a dead letter
-	keyState  = attribute.Key("oneeffect.state")  // of slots
-	keyFailed = attribute.Key("failed")           // of a settlement
+	keyReason = attribute.Key("oneeffect.reason") // why a message was dead-lettered
+	keyState  = attribute.Key("oneeffect.state")  // which concurrency slots are counted: used, allowed or configured
+	keyFailed = attribute.Key("failed")           // whether a settlement failed
 	keyRetry  = attribute.Key("oneeffect.copy")   // marks the send of a scheduled retry
 )
 

@@ -11,7 +11,7 @@ import (
 
 const annotationScheduled = "x-opt-scheduled-enqueue-time"
 
-// brokerAnnotations describe one stay of a message in one entity.
+// brokerAnnotations are the annotations that apply to a message only while it is in one entity. A copy omits them.
 var brokerAnnotations = []string{
 	annotationScheduled, "x-opt-enqueued-time", "x-opt-sequence-number", "x-opt-enqueue-sequence-number",
 	"x-opt-locked-until", "x-opt-message-state", "x-opt-deadletter-source", "x-opt-partition-id",
@@ -45,7 +45,7 @@ func copyOf(m *azservicebus.AMQPAnnotatedMessage, id string) *azservicebus.AMQPA
 	return out
 }
 
-// replaceBody gives a copy one data section, which is neither compressed nor in another charset than UTF-8.
+// replaceBody sets m's body to one data section, and updates m's properties to describe uncompressed UTF-8.
 func replaceBody(m *azservicebus.AMQPAnnotatedMessage, body []byte) {
 	m.Body, m.Properties.ContentEncoding = azservicebus.AMQPAnnotatedMessageBody{Data: [][]byte{body}}, nil
 	if mediaType, parameters, err := mime.ParseMediaType(value(m.Properties.ContentType)); err == nil && parameters["charset"] != "" {
@@ -65,7 +65,8 @@ func copyBody(body azservicebus.AMQPAnnotatedMessageBody) azservicebus.AMQPAnnot
 	return out
 }
 
-// copyValue returns a value that go-amqp encodes as it was received, apart from its stand-ins.
+// copyValue returns a copy of v that go-amqp encodes as v was received. Stand-ins, the strings that replace values
+// that go-amqp cannot decode, are left for amqpfilter to restore.
 func copyValue(v any) any {
 	switch v := v.(type) {
 	case nil:

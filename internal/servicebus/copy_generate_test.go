@@ -13,7 +13,7 @@ import (
 // generator makes random messages with the emulator's codec, which shares no code with go-amqp.
 type generator struct{ *rand.Rand }
 
-// sized returns lengths on both sides of the one-byte encodings.
+// sized returns a random length, which may or may not fit in AMQP's one-byte length field.
 func (g generator) sized() int { return []int{0, 1, 7, 300}[g.IntN(4)] }
 
 // bits returns numbers for every width of encoding, negative ones too.
@@ -86,7 +86,7 @@ func (g generator) values(depth int) []any {
 	)
 }
 
-// keyed returns every type under keys of type K.
+// keyed returns a map with one value of every AMQP type, and keys of type K.
 func keyed[K string | amqp.Symbol](g generator) (m amqp.Map) {
 	for i, v := range g.values(2) {
 		m = append(m, amqp.Entry{Key: K(fmt.Sprint("x-", i)), Value: v})

@@ -16,7 +16,7 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// facts returns everything in a message by its place.
+// facts returns every field of a message as text, keyed by a name such as "message id".
 func (w *world) facts(m amqp.Message) map[string]string {
 	header, err := m.DecodeHeader()
 	w.Must(err)
@@ -103,7 +103,8 @@ func (w *world) replayOne() delivery.Dead {
 	return dead[0]
 }
 
-func TestCopy_KeepsEveryTypeInEverySection(t *testing.T) { // S12
+// Invariant servicebus/S12: a retry or replay copies the producer's whole message, except for its id and time to live.
+func TestCopy_KeepsEveryTypeInEverySection(t *testing.T) {
 	types := len(generator{rand.New(rand.NewPCG(0, 0))}.values(1))
 	for seed := range types + 8 { // each type as the body, then sequences and data sections
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -139,12 +140,13 @@ func TestCopy_KeepsEveryTypeInEverySection(t *testing.T) { // S12
 	}
 }
 
-func TestCopy_CarriesTheExpiryUntilItIsDeadLettered(t *testing.T) { // S12
+// Invariant servicebus/S12: a retry carries the original's expiry, until it is dead-lettered or replayed.
+func TestCopy_CarriesTheExpiryUntilItIsDeadLettered(t *testing.T) {
 	const entityDefault = time.Hour
 	for name, c := range map[string]struct {
 		queueTTL, ttl time.Duration
 		properties    map[string]any
-		want          time.Duration // 0: none
+		want          time.Duration // the expected time until the message expires; 0: it never does
 	}{
 		"the producer's":        {queueTTL: entityDefault, ttl: 4 * time.Second, want: 4 * time.Second},
 		"the entity's default":  {queueTTL: entityDefault, want: entityDefault},

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	browseTimeout = 45 * time.Second // of one peek, with all its attempts
+	browseTimeout = 45 * time.Second // limits one peek, including its retries
 	browsePage    = 100
 )
 
@@ -29,7 +29,7 @@ type DeadLetterQueue struct {
 	client *Client
 	queue  string
 
-	// Set if queue is an error queue.
+	// These fields are set if queue is an error queue: an ordinary queue to which dead letters are forwarded.
 	source      string // the entity that forwards its dead letters there
 	maxDelivery int
 }
@@ -95,7 +95,7 @@ func (q *DeadLetterQueue) withReceiver(ctx context.Context, use func(*sdkReceive
 		}
 		repeatable := repeatableError(strings.ReplaceAll(err.Error(), message.ErrTransient.Error()+": ", ""))
 		if WhyUnavailable(err) != "" {
-			return fmt.Errorf("%w%.0w", repeatable, err) // so that a command can name the fix
+			return fmt.Errorf("%w%.0w", repeatable, err) // wraps err without its text, so that a command can name the fix
 		}
 		return repeatable
 	}
@@ -112,7 +112,9 @@ func (repeatableError) Unwrap() error   { return message.ErrTransient }
 func deadLetter(m *azservicebus.ReceivedMessage) delivery.Dead {
 	body, _ := anyBodyOf(m) // an unreadable body is reported as empty
 	meta := metadataOf(m)
-	meta.UnverifiedID = meta.Text(delivery.PropertyUnverifiedID) == "true" // its reason does not come from a resubmit
+	// metadataOf treats a DeadLetterReason as a sign that a tool has resubmitted the message. Every dead letter
+	// has a reason, so only the property counts here.
+	meta.UnverifiedID = meta.Text(delivery.PropertyUnverifiedID) == "true"
 	return delivery.Dead{
 		Metadata: meta,
 		Sequence: value(m.SequenceNumber), MessageID: idOf(m), CorrelationID: correlationIDOf(m), Body: body,
@@ -121,8 +123,8 @@ func deadLetter(m *azservicebus.ReceivedMessage) delivery.Dead {
 	}
 }
 
-// Resubmit sends a copy of a dead letter that Browse returned, without its expiry. The caller
-// may have set oneeffect properties to strings. A zero OriginalEnqueuedAt makes it a new message by age.
+// Resubmit sends a copy of a dead letter that Browse returned, without its expiry. The caller may have set oneeffect
+// properties to strings. If OriginalEnqueuedAt is zero, the copy's age counts from this send.
 func (s *Sender) Resubmit(ctx context.Context, d delivery.Dead) error {
 	out, err := resubmission(d)
 	if err != nil {
@@ -135,8 +137,8 @@ func (s *Sender) Resubmit(ctx context.Context, d delivery.Dead) error {
 	return err
 }
 
-// Resubmit is Sender.Resubmit for a queue. It keeps to the budget, and outlasts throttling. Cancelling
-// ctx ends only the repeats: one attempt always finishes, so that it is known whether the message was sent.
+// Resubmit is Sender.Resubmit for a queue. It keeps to the credit budget, and retries while it is throttled. Cancelling
+// ctx stops only the retries: a started attempt always finishes, so that it is known whether the message was sent.
 func (c *Client) Resubmit(ctx context.Context, queue string, d delivery.Dead) error {
 	s, err := c.Sender(queue)
 	if err != nil {

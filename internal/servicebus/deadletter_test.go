@@ -100,7 +100,7 @@ func TestBrowse_TimesOutAndClassifiesErrors(t *testing.T) {
 	})
 }
 
-// refs returns the dead letters that have these numbers. A number that has none is of no message.
+// refs returns a Ref for each sequence number. If no dead letter has a number, its Ref matches no message.
 func (w *world) refs(sequences ...int64) []delivery.Ref {
 	all, err := w.client.DeadLetters("tasks").Browse(w.t.Context(), 0, 1000)
 	w.Must(err)
@@ -182,7 +182,7 @@ func TestRemove_ReturnsTheOthersOverOneLink(t *testing.T) {
 		w.deadLetter("OutcomeUnknown", "a", "b", "c", "d", "e")
 		w.arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "attach"}, Do: "delay", Delay: control.Duration(10 * time.Millisecond)})
 		_ = w.wantRemove([]int64{5})
-		_ = w.wantRemove([]int64{4}) // reachable only if it was returned
+		_ = w.wantRemove([]int64{4}) // succeeds only if the first removal has unlocked message 4
 		w.wantDeadLetters("a", "b", "c")
 	})
 }
@@ -203,7 +203,7 @@ func TestRemove_OutlastsTheLocksOfTheMessagesAhead(t *testing.T) {
 		}
 		w.Disarm(rule)
 		w.wantDeadLetters(ids[:kept]...)
-		_ = w.wantRemove(sequences[:kept]) // none is still locked
+		_ = w.wantRemove(sequences[:kept]) // succeeds only if none of the kept messages is still locked
 	})
 }
 
@@ -217,7 +217,7 @@ func TestCheckResubmit_MeasuresAgainstThePremiumMessageLimit(t *testing.T) {
 				Properties: &azservicebus.AMQPAnnotatedMessageProperties{}, Body: azservicebus.AMQPAnnotatedMessageBody{Data: [][]byte{body}},
 			}})
 		}
-		w.Must(check(3 << 19)) // more than a batch may have
+		w.Must(check(3 << 19)) // 1.5 MiB fits in a single message, but not in a batch
 		wantErr(t, check(2<<20), delivery.ErrTooLarge)
 	})
 }

@@ -50,7 +50,8 @@ func (c *Client) useDestination(entity string) (*pooledSender, error) {
 	return d, nil
 }
 
-// releaseDestination returns an idle sender beyond the limit, which the caller closes, or nil.
+// releaseDestination ends one use of d. If the pool exceeds maxDestinations, it removes and returns an idle sender,
+// which the caller must close. Otherwise it returns nil.
 func (c *Client) releaseDestination(d *pooledSender) (evicted *pooledSender) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

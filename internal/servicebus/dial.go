@@ -15,8 +15,8 @@ import (
 	"oneeffect/internal/amqpfilter"
 )
 
-// OpenConn opens a connection on which every message can be decoded. It is the SDK's
-// NewWebSocketConn, the only option that accepts a connection of any kind.
+// OpenConn opens a connection and wraps it in amqpfilter, so that go-amqp can decode every message. It is passed to
+// the SDK as NewWebSocketConn, the only option that accepts a connection of any kind.
 func (o Options) OpenConn(ctx context.Context, args azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
 	dial := o.NewConn
 	if dial == nil {
@@ -32,8 +32,8 @@ func (o Options) OpenConn(ctx context.Context, args azservicebus.NewWebSocketCon
 	return amqpfilter.Wrap(conn, o.stranded), nil
 }
 
-// throttlingConn reports throttling that the SDK hides. It turns a throttled request into a timeout,
-// and a detach into an empty result. It can even report a throttled settlement as done.
+// throttlingConn watches incoming bytes for throttling errors, which the SDK hides. The SDK turns a throttled request
+// into a timeout, and a detach into an empty result. It can even report a throttled settlement as done.
 type throttlingConn struct {
 	net.Conn
 	report func()

@@ -29,11 +29,12 @@ import (
 )
 
 var (
-	decimalStandIn = amqpvalue.StandIn([]byte("\x94\x0c\x3c\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x32\x96")) // 129.50m of .NET
+	decimalStandIn = amqpvalue.StandIn([]byte("\x94\x0c\x3c\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x32\x96")) // the .NET decimal 129.50m
 	charStandIn    = amqpvalue.StandIn([]byte("\x73\x00\x00\x00\xdf"))
 )
 
-// unusual returns a message of the given size. The filter sends its stand-ins as AMQP values.
+// unusual returns a message with a body of the given size, and with AMQP values that go-amqp cannot decode. They are
+// written as stand-in strings, which amqpfilter converts to the real values during the send.
 func unusual(id string, size int) *azservicebus.AMQPAnnotatedMessage {
 	return &azservicebus.AMQPAnnotatedMessage{
 		Properties:            &azservicebus.AMQPAnnotatedMessageProperties{MessageID: id},
@@ -61,7 +62,7 @@ func (w *world) wantRealDecimal(queue string) {
 }
 
 func TestFilter_UnusualMessageHarmsNoOther(t *testing.T) {
-	wrongTypes := unusual("3", 1) // the SDK would panic
+	wrongTypes := unusual("3", 1) // without the filter, a numeric DeadLetterReason makes the SDK panic
 	wrongTypes.ApplicationProperties["DeadLetterReason"] = int32(1)
 	for name, odd := range map[string]*azservicebus.AMQPAnnotatedMessage{
 		"one frame": unusual("3", 1), "several frames": unusual("3", 200_000), "wrong types": wrongTypes,
@@ -113,7 +114,7 @@ func TestFilter_RetryAndReplayKeepTheValues(t *testing.T) {
 			if err != nil || len(dead) != 1 || dead[0].MessageID == "1" || dead[0].Properties["total"] != amqpvalue.Decimal("129.50") {
 				t.Fatalf("the dead letters are %.300v, %v; want the retry", dead, err)
 			}
-			other, err := w.dial("taskctl").Sender("orders") // its connection has received no stand-in
+			other, err := w.dial("taskctl").Sender("orders") // a new connection, whose filter has never received the decimal
 			w.Must(err)
 			w.Must(other.Resubmit(t.Context(), dead[0]))
 			_, err = w.client.DeadLetters("tasks").Remove(t.Context(), []delivery.Ref{dead[0].Ref()})
@@ -156,7 +157,8 @@ func TestFilter_CoversBatchesSchedulingAndDeferral(t *testing.T) {
 			w.Must(receiver.DeferMessage(ctx, received[0], nil))
 			deferred, err := receiver.ReceiveDeferredMessages(ctx, []int64{*received[0].SequenceNumber}, nil)
 			w.Must(err)
-			// A stand-in that was sent as a string would come back inside another one.
+			// If the filter had sent the stand-in string instead of the real decimal, that string would come back
+			// wrapped in a second stand-in.
 			if got := deferred[0].ApplicationProperties["total"]; got != decimalStandIn {
 				t.Errorf("message %s has %q, want %q", deferred[0].MessageID, got, decimalStandIn)
 			}
@@ -164,7 +166,8 @@ func TestFilter_CoversBatchesSchedulingAndDeferral(t *testing.T) {
 	})
 }
 
-// replacingConn changes bytes that it reads, as no client could make the emulator do.
+// replacingConn replaces old with new in the bytes that it reads. That produces malformed messages, which no client
+// could make the emulator send.
 type replacingConn struct {
 	net.Conn
 	old, new string

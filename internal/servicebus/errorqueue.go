@@ -14,7 +14,7 @@ import (
 
 const (
 	settingsTimeout    = 10 * time.Second
-	defaultMaxDelivery = 10 // of Service Bus
+	defaultMaxDelivery = 10 // the default MaxDeliveryCount of Service Bus
 )
 
 // FindDeadLetters returns the queue that holds the dead letters of an entity: errorQueue if it is
@@ -79,9 +79,9 @@ func entityName(setting *string) string {
 // Forwarded reports whether q is an ordinary queue that dead letters are forwarded to.
 func (q *DeadLetterQueue) Forwarded() bool { return q.source != "" }
 
-// checkAbandon returns an error if a removal must not lock d. In an error queue, unlike in a
-// dead-letter queue, an abandon and an expired lock each count as a delivery, and the last
-// delivery would move a message that may belong to another application.
+// checkAbandon returns an error if a removal must not lock d. In an error queue, unlike in a dead-letter queue, an
+// abandon and an expired lock each count as a delivery. At MaxDeliveryCount, Service Bus would dead-letter the
+// message, which may belong to another application.
 func (q *DeadLetterQueue) checkAbandon(d delivery.Dead) error {
 	if !q.Forwarded() || d.DeliveryCount+2 <= q.maxDelivery {
 		return nil

@@ -38,7 +38,8 @@ func translate(op string, err error) error {
 		return fmt.Errorf("%s: %w: %w", op, message.ErrRefused, delivery.ErrForwarded)
 	}
 	class := cmp.Or(codes[codeOf(err)], conditions[conditionOf(err)], message.ErrUnknown)
-	// The condition that closed a connection is not a response to this operation.
+	// After a cancellation or a closed connection, the outcome is unknown. A closed connection's error
+	// condition is not a response to this operation.
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) || deadConnection(err) {
 		class = message.ErrUnknown
 	}
@@ -156,9 +157,9 @@ func statusOf(err error) int {
 	return response.RPCCode()
 }
 
-// responded reports an error response to a management request. After the SDK has given an error one
-// of its codes, only the text tells that response from a detach. If that text changes, the response
-// counts as a detach, which costs a new link.
+// responded reports whether err is an error response to a management request, rather than a detached link. Once the
+// SDK has given an error one of its codes, only the text distinguishes the two. If a later SDK changes that text,
+// a response is treated as a detach, which only costs a new link.
 func responded(err error) bool {
 	return statusOf(err) != 0 || err != nil && strings.Contains(err.Error(), "status code ")
 }

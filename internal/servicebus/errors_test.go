@@ -20,7 +20,7 @@ func TestErrors_FallBackIfTheSDKChangesItsText(t *testing.T) {
 	if throttled := rewordedResponse(http.StatusServiceUnavailable); !responded(throttled) || !busy(throttled) {
 		t.Error("a response is not recognised by its status")
 	}
-	lost := &azservicebus.Error{Code: azservicebus.CodeLockLost} // its text names no cause
+	lost := &azservicebus.Error{Code: azservicebus.CodeLockLost} // the error has only the SDK's code, and no text that names the cause
 	wantErr(t, translate("renew lock", lost), errLockLost)
 	unknown := errors.New("another text")
 	wantErr(t, translate("send", unknown), message.ErrUnknown)

@@ -23,8 +23,9 @@ var formerNamespaces = map[string][]control.Rule{
 	"ignores all":      {silent("put-token"), silent("attach"), silent("peek"), silent("deliver"), silent("complete"), silent("renew-lock"), silent("renew-session-lock"), silent("send")},
 }
 
-// The receivers are busy until the failover, which comes at each stage of their waits.
-func TestFailover_ReceiverResumesWithinAMinute(t *testing.T) { // S14
+// The receivers work until the failover. Its time varies, so that it hits each stage of their waits.
+// Invariant servicebus/S14: after a failover, links move to a new connection within a minute.
+func TestFailover_ReceiverResumesWithinAMinute(t *testing.T) {
 	for name, load := range map[string]failoverLoad{
 		"idle":               {"tasks", 1, 0},
 		"busy":               {"tasks", 4, 40},
@@ -41,7 +42,8 @@ func TestFailover_ReceiverResumesWithinAMinute(t *testing.T) { // S14
 						defer load.run(w, client, moved)()
 						time.Sleep(time.Until(moved))
 						failOver(rules...)
-						// Additional acceptors find the first message, and have stopped before the second.
+						// The extra session acceptors may find the first message. They have stopped by the second one, which
+						// the receive loop must find itself.
 						for _, at := range []time.Duration{0, 55 * time.Second} {
 							time.Sleep(time.Until(moved.Add(at)))
 							load.send(w, w.client, "new", at.String())

@@ -12,12 +12,13 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-func TestShutdown_LetsHandlersFinishWithinGrace(t *testing.T) { // S5
+// Invariant servicebus/S5: at shutdown, handlers are cancelled only after the grace period.
+func TestShutdown_LetsHandlersFinishWithinGrace(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		started := make(chan struct{})
 		stop := w.run(w.receiver(), func(ctx context.Context, _ delivery.Delivery) delivery.Settlement {
 			close(started)
-			time.Sleep(5 * time.Second) // the grace is 10 s
+			time.Sleep(5 * time.Second) // within the grace period of 10 s
 			if ctx.Err() != nil {
 				t.Errorf("the handler was cancelled: %v", context.Cause(ctx))
 			}
@@ -37,7 +38,8 @@ func TestShutdown_LetsHandlersFinishWithinGrace(t *testing.T) { // S5
 	})
 }
 
-func TestShutdown_CancelsHandlersAfterGrace(t *testing.T) { // S5
+// Invariant servicebus/S5: at shutdown, handlers are cancelled only after the grace period.
+func TestShutdown_CancelsHandlersAfterGrace(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		started, cancelled := make(chan time.Time, 1), make(chan time.Time, 1)
 		var cause error
@@ -57,14 +59,15 @@ func TestShutdown_CancelsHandlersAfterGrace(t *testing.T) { // S5
 		if took := (<-cancelled).Sub(start); took != 70*time.Second {
 			t.Errorf("cancelled after %v, want 60 s of running and 10 s of grace", took)
 		}
-		// Settling outlives the cancellation of the work (S3).
+		// The message is settled although its handler was cancelled (servicebus/S3).
 		if e := w.settled("82f3"); e.Disposition != "abandoned" {
 			t.Errorf("settled: %+v", e)
 		}
 	})
 }
 
-func TestShutdown_ReceivesNothingMore(t *testing.T) { // S5
+// Invariant servicebus/S5: a message that is in transit at shutdown is returned, not left locked.
+func TestShutdown_ReceivesNothingMore(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		started := make(chan struct{})
 		var handled atomic.Int64
@@ -83,12 +86,12 @@ func TestShutdown_ReceivesNothingMore(t *testing.T) { // S5
 		var stopping sync.WaitGroup
 		stopping.Go(stop)
 		time.Sleep(time.Second)
-		w.send("tasks", "second", "third") // during the drain
+		w.send("tasks", "second", "third") // sent while the receiver is stopping
 		stopping.Wait()
 		if n := handled.Load(); n != 1 {
 			t.Errorf("%d handled, want the 1 that had started", n)
 		}
-		// The next receiver gets them at once, with no delivery counted.
+		// The next receiver gets both messages at once, and their delivery count has not risen.
 		got := make(chan delivery.Delivery, 2)
 		stop = w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			got <- d
@@ -106,7 +109,9 @@ func TestShutdown_ReceivesNothingMore(t *testing.T) { // S5
 	})
 }
 
-func TestLock_LossDoesNotCancelHandler(t *testing.T) { // S2, S3
+// Invariant servicebus/S2: losing a lock does not interrupt the handler.
+// Invariant servicebus/S3: a failed settlement is reported, and redelivery repairs it.
+func TestLock_LossDoesNotCancelHandler(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:message-lock-lost", Match: control.Match{Operation: "renew-lock"}})
 		first := make(chan error, 1)
@@ -135,7 +140,8 @@ func TestLock_LossDoesNotCancelHandler(t *testing.T) { // S2, S3
 	})
 }
 
-func TestLock_SurvivesOneFailedRenewal(t *testing.T) { // S2
+// Invariant servicebus/S2: a lock is renewed from the time that the message is received.
+func TestLock_SurvivesOneFailedRenewal(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "renew-lock"}, Times: 1})
 		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
@@ -153,7 +159,8 @@ func TestLock_SurvivesOneFailedRenewal(t *testing.T) { // S2
 	})
 }
 
-func TestReceiver_Reconnects(t *testing.T) { // S6
+// Invariant servicebus/S6: the receiver keeps running after any Service Bus error.
+func TestReceiver_Reconnects(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		got := make(chan string, 1)
 		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
@@ -175,13 +182,15 @@ func TestReceiver_Reconnects(t *testing.T) { // S6
 	})
 }
 
-func TestSettle_SurvivesLostConnection(t *testing.T) { // S3, S6
+// Invariant servicebus/S3: a settlement whose link closes is repeated.
+// Invariant servicebus/S6: the receiver keeps running after any Service Bus error.
+func TestSettle_SurvivesLostConnection(t *testing.T) {
 	for name, c := range map[string]struct {
 		slots  int
 		within time.Duration
 	}{
 		"a receive call notices":  {2, time.Second},
-		"no receive call notices": {1, 5 * time.Second}, // the timeout is 10 s
+		"no receive call notices": {1, 5 * time.Second}, // well within the settlement timeout of 10 s
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
@@ -218,7 +227,8 @@ func TestSettle_SurvivesLostConnection(t *testing.T) { // S3, S6
 	}
 }
 
-func TestSettle_SurvivesLostResponse(t *testing.T) { // S3
+// Invariant servicebus/S3: a settlement has a timeout, and redelivery repairs one that fails.
+func TestSettle_SurvivesLostResponse(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "silence", When: "after", Match: control.Match{Operation: "complete"}, Times: 1})
 		stop := w.run(w.receiver(), complete)
@@ -234,8 +244,10 @@ func TestSettle_SurvivesLostResponse(t *testing.T) { // S3
 	})
 }
 
-// A throttled settlement continues by lock token, and the renewal before that loses its link.
-func TestSettle_IsRepeatedWhenItsLinkCloses(t *testing.T) { // S3 S9
+// A throttled settlement is repeated by lock token, after a lock renewal. Here that renewal loses its link.
+// Invariant servicebus/S3: a settlement whose link closes is repeated.
+// Invariant servicebus/S9: a throttled settlement is repeated for one lock duration, or until shutdown.
+func TestSettle_IsRepeatedWhenItsLinkCloses(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		defer w.run(w.receiver(), complete)()
 		// The SDK ignores a detach until its deadline, and reports a lost connection when it has no retry left.
@@ -251,7 +263,8 @@ func TestSettle_IsRepeatedWhenItsLinkCloses(t *testing.T) { // S3 S9
 	})
 }
 
-func TestSettle_TimesOut(t *testing.T) { // S3
+// Invariant servicebus/S3: a settlement has a timeout, and redelivery repairs one that fails.
+func TestSettle_TimesOut(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "complete"}, Times: 2})
 		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "renew-lock"}, Times: 2})
@@ -268,7 +281,8 @@ func TestSettle_TimesOut(t *testing.T) { // S3
 	})
 }
 
-func TestLink_IsReplacedWhenIdle(t *testing.T) { // S6
+// Invariant servicebus/S6: the receiver keeps running after any Service Bus error.
+func TestLink_IsReplacedWhenIdle(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		// The first link silently drops its delivery.
 		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "deliver"}, Times: 1})
@@ -284,7 +298,8 @@ func TestLink_IsReplacedWhenIdle(t *testing.T) { // S6
 	})
 }
 
-func TestReceiver_WaitsForDisabledOrMissingEntity(t *testing.T) { // S6
+// Invariant servicebus/S6: the receiver keeps running after any Service Bus error.
+func TestReceiver_WaitsForDisabledOrMissingEntity(t *testing.T) {
 	for condition, remedy := range map[string]string{
 		"com.microsoft:entity-disabled": "enable the entity again",
 		"amqp:not-found":                "create the queue",
@@ -311,7 +326,8 @@ func TestReceiver_WaitsForDisabledOrMissingEntity(t *testing.T) { // S6
 	}
 }
 
-func TestAttachment_FollowsReceiver(t *testing.T) { // S8
+// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
+func TestAttachment_FollowsReceiver(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()
 		r.Attachment = &Attachment{}

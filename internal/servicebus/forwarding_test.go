@@ -11,7 +11,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestForwarding_ReceiverNamesItAndRecovers(t *testing.T) { // S8
+// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
+func TestForwarding_ReceiverNamesItAndRecovers(t *testing.T) {
 	for _, sessions := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, w *world) {
 			subscription := &w.config.Namespace.Topics[0].Subscriptions[0]
@@ -48,7 +49,8 @@ func TestForwarding_DeadLetterToolsNameIt(t *testing.T) {
 	})
 }
 
-func TestReceiver_DoesNotBlameRightsForSessions(t *testing.T) { // S8
+// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
+func TestReceiver_DoesNotBlameRightsForSessions(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()
 		r.Queue, r.Attachment = "ordered", &Attachment{}

@@ -67,7 +67,8 @@ func (r *receiveLoop) handleAndSettle(work context.Context, d *lockedMessage) (s
 	return err == nil && action != delivery.Leave
 }
 
-// report calls Handled. Any delivery can lose its lock, so that is no sign that a message keeps failing.
+// report calls Handled, if it is set. A lost lock is not reported as a repeated failure of the message, because any
+// delivery can lose its lock.
 func (r *receiveLoop) report(d delivery.Delivery, finished bool, err error) {
 	if r.Handled != nil {
 		lockLost := errors.Is(err, errLockLost) || errors.Is(err, errLockExpired)
@@ -75,31 +76,31 @@ func (r *receiveLoop) report(d delivery.Delivery, finished bool, err error) {
 	}
 }
 
-// longestFallback limits a wait in place of a retry that could not be scheduled.
+// longestFallback limits how long a message waits locked in this process when its retry could not be scheduled.
 const longestFallback = 10 * time.Minute
 
-// handleWithRetries calls the handler, again after each retry in place, until the message can be
-// settled. It returns the handler's last settlement and the action that remains: ScheduleRetry
-// means that the retry is scheduled and the original must be completed.
+// handleWithRetries calls the handler until the message can be settled. If a retry is not scheduled as a new message,
+// the message stays locked and the handler is called again ("in place"). It returns the handler's last settlement and
+// the action that remains: ScheduleRetry means that the retry is scheduled and the original must be completed.
 func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (delivery.Settlement, delivery.Action, error) {
 	current := d.Delivery
 	current.InSession = d.session != nil
 	current.InPlace = current.InSession || r.retryQueue() == ""
 	if text, ok := d.Properties[delivery.PropertyNotAfter].(string); ok {
-		current.NotAfter, _ = time.Parse(time.RFC3339, text) // an invalid value is ignored, and the claim decides
+		current.NotAfter, _ = time.Parse(time.RFC3339, text) // an invalid value is ignored; the claim has the time too
 	}
 	for {
 		s := r.callHandler(ctx, d, current)
 		if s.Action != delivery.ScheduleRetry {
 			return s, s.Action, nil
 		}
-		r.report(current, s.Finished, s.Err) // now, because the settlement may be minutes away
+		r.report(current, s.Finished, s.Err) // report now, because the settlement may be minutes away
 		d.slot.Reoccupy()
 		switch {
-		case d.slot.LockExpired(): // Service Bus redelivers it: a retry would be a duplicate
+		case d.slot.LockExpired(): // Service Bus redelivers the message, so a retry would be a duplicate
 			return s, delivery.Leave, errLockExpired
-		case s.Yield && current.InSession: // closing the session spends no delivery
-			d.slot.Park(ctx, yieldRest) // in case no other receiver accepts it
+		case s.Yield && current.InSession: // give the session to another receiver, which does not raise the delivery count
+			d.slot.Park(ctx, yieldRest) // avoids a busy loop if no other receiver accepts the session
 			d.released = true
 			return s, delivery.Leave, nil
 		case s.Yield && current.InPlace && current.Releasable():
@@ -112,7 +113,8 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 		case r.retryQueue() != "" && d.session == nil && r.scheduleRetry(ctx, d, s):
 			return s, delivery.ScheduleRetry, nil
 		}
-		if !s.InPlace && !current.InPlace { // scheduling has failed: try again, and do not hold a sleeping workflow for days
+		// Scheduling has failed. Try it again soon, rather than keep a sleeping workflow's message locked for days.
+		if !s.InPlace && !current.InPlace {
 			s.Delay = min(s.Delay, longestFallback)
 		}
 		if !r.waitInPlace(ctx, d, s) {
@@ -135,7 +137,7 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 	}
 }
 
-// callHandler runs the handler once. The handler never calls back: it waits on its own slot.
+// callHandler runs the handler once. A handler that must wait uses the delivery's Slot, and never calls the receiver.
 func (r *receiveLoop) callHandler(ctx context.Context, d *lockedMessage, current delivery.Delivery) delivery.Settlement {
 	r.handlerOnce.Do(func() { r.handler = r.newHandler(ctx, d.Lock) })
 	d.slot.Enter()

@@ -11,21 +11,23 @@ import (
 // links. So a receiver that gets no message attaches a new standby link as a check (S14).
 
 const (
-	// pingAfter is the longest wait of one receive call. It leaves half a minute to reconnect (S8).
+	// pingAfter is the longest wait of one receive call. A receiver must recover within a minute (servicebus/S8),
+	// and this leaves half of that for reconnecting.
 	pingAfter = 25 * time.Second
 	// checkPoll is the wait of a receive call during a check. Receiving must continue, because the SDK
 	// releases the messages that arrive between calls.
 	checkPoll = 500 * time.Millisecond
 )
 
-// errIdle means that a link which has credit must be replaced: it delivers nothing, or must yield.
+// errIdle means that the receiving link must be replaced, because it delivers nothing or because other receivers
+// should get the next messages.
 var errIdle = errors.New("the AMQP link has been idle for too long")
 
 // idleState is what has happened on a link since its last message.
 type idleState struct {
-	waited   time.Duration // by receive calls
-	failures int           // of checks
-	check    <-chan error  // nil unless one is running
+	waited   time.Duration // the total time that receive calls have waited
+	failures int           // how many checks by checkIdle have failed
+	check    <-chan error  // receives the result of the running check; nil if none is running
 }
 
 // inDoubt reports whether a check is running or has failed.
@@ -45,8 +47,8 @@ func (r *receiveLoop) idleWait() time.Duration {
 	return wait
 }
 
-// checkIdle starts a check, or takes its result. The receiving link may be the only one that works, so
-// it returns errIdle only after a check has passed.
+// checkIdle checks in the background whether a new link can attach, or collects the result of that check. It returns
+// errIdle only after a check has passed, because the current link may be the only one that works.
 func (r *receiveLoop) checkIdle(ctx context.Context, waited time.Duration) error {
 	s := &r.link.idle
 	s.waited += waited

@@ -12,7 +12,8 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// formerConn renames its client, so that a rule can match one namespace.
+// formerConn is a connection to the namespace from before a failover. It changes the client's name to "former-2",
+// so that a fault rule can match only that namespace.
 type formerConn struct{ net.Conn }
 
 func (c formerConn) Write(p []byte) (int, error) {
@@ -47,7 +48,8 @@ func notFound(do, operation string) control.Rule {
 	return control.Rule{Do: do, Condition: "amqp:not-found", Match: control.Match{Operation: operation}}
 }
 
-func TestIdleReceiver_FollowsAMovedAlias(t *testing.T) { // S14
+// Invariant servicebus/S14: after a failover, links move to a new connection within a minute.
+func TestIdleReceiver_FollowsAMovedAlias(t *testing.T) {
 	for name, peek := range map[string]control.Rule{
 		"detached": notFound("detach", "peek"),
 		"rejected": notFound("answer", "peek"),
@@ -72,8 +74,9 @@ func TestIdleReceiver_FollowsAMovedAlias(t *testing.T) { // S14
 	}
 }
 
-// The receiver's own links keep working on the former namespace.
-func TestIdleReceiver_FollowsItsSender(t *testing.T) { // S14
+// After the failover, the receiver's links to the old namespace keep working. It must still move with its sender.
+// Invariant servicebus/S14: after a failover, links move to a new connection within a minute.
+func TestIdleReceiver_FollowsItsSender(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()
 		var failOver func(...control.Rule)
@@ -97,7 +100,8 @@ func TestIdleReceiver_FollowsItsSender(t *testing.T) { // S14
 	})
 }
 
-func TestIdleReceiver_SettlesRunningMessagesAfterAFailedPing(t *testing.T) { // S14
+// Invariant servicebus/S14: an idle receiver keeps its link until another one attaches.
+func TestIdleReceiver_SettlesRunningMessagesAfterAFailedPing(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()
 		r.Slots = 2
@@ -122,8 +126,10 @@ func TestIdleReceiver_SettlesRunningMessagesAfterAFailedPing(t *testing.T) { // 
 	})
 }
 
-// Only new links fail, on every connection.
-func TestIdleReceiver_KeepsItsLinkUntilAnotherAttaches(t *testing.T) { // S8 S14
+// Every new link fails, on any connection, while the receiver's existing link keeps working.
+// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
+// Invariant servicebus/S14: an idle receiver keeps its link until another one attaches.
+func TestIdleReceiver_KeepsItsLinkUntilAnotherAttaches(t *testing.T) {
 	for name, c := range map[string]struct {
 		rule  control.Rule
 		ready bool
@@ -161,8 +167,9 @@ func TestIdleReceiver_KeepsItsLinkUntilAnotherAttaches(t *testing.T) { // S8 S14
 	}
 }
 
-// The SDK releases a message that arrives while no receive call waits.
-func TestIdleReceiver_ReceivesDuringItsCheck(t *testing.T) { // S14
+// Receiving must continue during an idle check, because the SDK releases a message that arrives between receive calls.
+// Invariant servicebus/S14: an idle receiver keeps its link until another one attaches.
+func TestIdleReceiver_ReceivesDuringItsCheck(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		defer w.run(w.receiver(), complete)()
 		w.send("tasks", "first")
@@ -194,8 +201,10 @@ func TestIdleReceiver_PeeksAtMostFourTimesAMinute(t *testing.T) {
 	})
 }
 
-// The response to an accept that finds no session arrives after the time that the SDK has asked for.
-func TestIdleSessionReceiver_StaysReady(t *testing.T) { // S8
+// If no session is available, Service Bus responds only after the wait time that the SDK has requested. That late
+// response must not look like an outage.
+// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
+func TestIdleSessionReceiver_StaysReady(t *testing.T) {
 	for _, roundTrip := range []time.Duration{0, 20 * time.Millisecond, 300 * time.Millisecond} {
 		t.Run(roundTrip.String(), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {

@@ -13,20 +13,21 @@ import (
 	"oneeffect/test/latency"
 )
 
-// runRemote is run with a client that is a round trip away from the broker.
+// runRemote is like run, but adds the given round-trip latency to the receiver's connection.
 func (w *world) runRemote(roundTrip time.Duration, r Receiver, handle Handle) (stop func()) {
 	var line latency.Line
 	line.Set(roundTrip)
 	w.wrap, r.Client = line.Wrap, w.dial("remote")
 	stopReceiver := w.run(r, handle)
 	return func() {
-		line.Set(0) // the SDK closes links under a mutex, which would stop virtual time
+		line.Set(0) // the SDK closes links under a mutex, and latency there would stall virtual time
 		time.Sleep(time.Second)
 		stopReceiver()
 	}
 }
 
-func TestSession_AcceptsConcurrently(t *testing.T) { // S11
+// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+func TestSession_AcceptsConcurrently(t *testing.T) {
 	for _, roundTrip := range []time.Duration{20 * time.Millisecond, 300 * time.Millisecond} {
 		inBubble(t, func(t *testing.T, w *world) {
 			const sessions = 200
@@ -41,7 +42,7 @@ func TestSession_AcceptsConcurrently(t *testing.T) { // S11
 				return delivery.Done()
 			})()
 			handled.Wait()
-			// One connection needs 16 round trips for each session.
+			// A single connection needs 16 round trips for each session. The receiver must be ten times as fast.
 			if trips := int(time.Since(start) / roundTrip); trips > sessions*16/10 {
 				t.Errorf("%d sessions took %d round trips of %v", sessions, trips, roundTrip)
 			}
@@ -52,7 +53,8 @@ func TestSession_AcceptsConcurrently(t *testing.T) { // S11
 	}
 }
 
-func TestSlots_ReceiveOverlapsSettlement(t *testing.T) { // S1
+// Invariant servicebus/S1: a message frees its concurrency slot while it waits, or once its work is recorded.
+func TestSlots_ReceiveOverlapsSettlement(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		const roundTrip, work, window = 10 * time.Millisecond, 70 * time.Millisecond, 2 * time.Second
 		w.send("tasks", numbered("m", 2400)...)

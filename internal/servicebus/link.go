@@ -10,24 +10,27 @@ import (
 	"time"
 )
 
-// link is an sdkReceiver, which recreates its AMQP link after a failure. An idle one is
-// replaced as a whole.
+// link is an sdkReceiver with the receive loop's state for it. The sdkReceiver reattaches by itself after a failure.
+// If it is idle for too long, the receive loop replaces the whole link.
 type link struct {
 	sdk        *sdkReceiver
 	attachedAt time.Time      // when it was last confirmed as attached; zero if it is not
 	failures   atomic.Int64   // failures that the receive loop has seen
-	unsettled  sync.WaitGroup // its unsettled messages
+	unsettled  sync.WaitGroup // counts the messages that were received on this link and are not settled
 
 	credit    int                  // messages requested and not received; owned by the receive loop
 	idle      idleState            // owned by the receive loop
 	users     atomic.Int32         // renewals and settlements in progress
 	successor atomic.Pointer[link] // takes over renewals and settlements when this link closes
 
-	vacated, drained   context.Context // cancelled when its waiting messages must be released, and when it then delivers no more
+	// vacated is cancelled when the link's waiting messages must be released. drained is cancelled after that,
+	// when the link can deliver no more messages.
+	vacated, drained   context.Context
 	vacate, setDrained context.CancelFunc
 }
 
-// generation changes whenever the messages received so far can no longer be settled on l itself.
+// generation returns a counter of l's failures and replaced connections. If it has changed since a message arrived,
+// that message can no longer be settled on l itself.
 func (l *link) generation() int64 {
 	return l.failures.Load() + l.sdk.messages.client.replacements.Load()
 }
@@ -121,14 +124,15 @@ func (r *receiveLoop) markDetached() {
 
 // outage describes the current failure to receive, and what has been logged about it.
 type outage struct {
-	failures int       // consecutive
+	failures int       // consecutive failures
 	closed   int       // consecutive links that attached and then failed to receive
-	since    time.Time // zero while receiving
-	remedy   string    // the last one logged
+	since    time.Time // when the outage began; zero while receiving
+	remedy   string    // the last remedy logged
 	mode     string    // the last receive mode logged
 }
 
-// keepsClosing reports that an attach no longer makes the receiver ready.
+// keepsClosing reports whether links repeatedly attach and then fail. A successful attach then no longer marks the
+// receiver as ready.
 func (o *outage) keepsClosing() bool { return o.closed >= 3 }
 
 // provenAfter is how long a link that delivers no message must stay open to end an outage (S8). The

@@ -114,7 +114,7 @@ func (r *receiveLoop) renewLoop(ctx context.Context, lockedAt time.Time, lock ti
 	}
 }
 
-// renewOnce waits for half a renewal interval, which leaves time for another attempt.
+// renewOnce calls once with a timeout of half the renewal interval, which leaves time for another attempt.
 func renewOnce(ctx context.Context, interval time.Duration, once func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, interval/2)
 	defer cancel()

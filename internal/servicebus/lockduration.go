@@ -28,7 +28,8 @@ type lockEstimate struct {
 	reported   time.Duration
 }
 
-// reset discards the observations. Changing an entity detaches its links.
+// reset discards the observations. It is called after a link failure, because a change of the entity's settings,
+// such as its lock duration, detaches its links.
 func (e *lockEstimate) reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -23,18 +23,18 @@ type Entity struct {
 	Name               string
 	Lock               time.Duration
 	MaxDelivery        int
-	TTL                time.Duration // the shorter one of topic and subscription
+	TTL                time.Duration // for a subscription, the shorter of its own and its topic's time to live
 	DeadLetterExpired  bool
 	DetectsDuplicates  bool
 	DuplicateWindow    time.Duration
-	MaxMessage         int // bytes; zero: the tier's
+	MaxMessage         int // in bytes; zero means the tier's limit
 	RequiresSession    bool
 	Forwards           bool
-	ForwardsDead       bool // its dead letters
+	ForwardsDead       bool // the entity forwards its dead letters
 	ForwardsDeadTo     string
 	Partitioned        bool
 	DisabledForReceive bool
-	DeleteAfterIdle    time.Duration // for a new entity; zero: five minutes, the minimum
+	DeleteAfterIdle    time.Duration // AutoDeleteOnIdle when creating an entity; zero means five minutes, the minimum
 }
 
 // Manager reads entity settings and queue lengths, and creates temporary entities. It requires
@@ -185,7 +185,7 @@ func (m *Manager) DeleteQueue(ctx context.Context, name string) error {
 	return translateManagement("delete queue "+name, err)
 }
 
-// translateRead is managed for a read. The SDK reports a missing entity as a nil response.
+// translateRead is translateManagement for a read. The SDK reports a missing entity as a nil response.
 func translateRead[Response any](op string, response *Response, err error) error {
 	if err == nil && response == nil {
 		return fmt.Errorf("%s: %w", op, message.ErrNotFound)

@@ -12,9 +12,10 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// While every slot is busy, the SDK reads from the link in the background. A busy loop there would
-// stop virtual time.
-func TestMask_DetachBetweenReceivesDoesNotSpin(t *testing.T) { // S14
+// Between receive calls, the SDK reads from the link in the background. A detach must not make that a busy loop,
+// which would stop virtual time and hang this test.
+// Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
+func TestMask_DetachBetweenReceivesDoesNotSpin(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("tasks", "82f3")
 		r, err := w.client.sdk.NewReceiverForQueue("tasks", nil)
@@ -27,8 +28,9 @@ func TestMask_DetachBetweenReceivesDoesNotSpin(t *testing.T) { // S14
 	})
 }
 
-// The same holds for a link that has never delivered a message, as while a gate is closed.
-func TestMask_DetachBeforeTheFirstMessageDoesNotSpin(t *testing.T) { // S14
+// A detach must not make the SDK spin on a link that has never delivered a message, as while Receiver.Gate is closed.
+// Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
+func TestMask_DetachBeforeTheFirstMessageDoesNotSpin(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r, err := w.client.sdk.NewReceiverForQueue("tasks", nil)
 		w.Must(err)
@@ -46,8 +48,10 @@ func TestMask_DetachBeforeTheFirstMessageDoesNotSpin(t *testing.T) { // S14
 	})
 }
 
-// This runs in real time, because the SDK spins until its link is replaced.
-func TestRecovery_DoesNotDependOnTheMask(t *testing.T) { // S14
+// The receiver recovers even if amqpfilter does not hide the error conditions that make the SDK spin. The test runs
+// in real time, because the SDK spins until its link is replaced.
+// Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
+func TestRecovery_DoesNotDependOnTheMask(t *testing.T) {
 	for _, do := range []string{"detach", "end", "close"} {
 		for _, condition := range []string{condBusy, "com.microsoft:timeout", string(condCancelled)} {
 			t.Run(do+"/"+condition, func(t *testing.T) {

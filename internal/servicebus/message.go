@@ -19,13 +19,13 @@ type lockedMessage struct {
 	slot         concurrency.Slot
 	sdk          *azservicebus.ReceivedMessage
 	link         *link   // nil in a session
-	linkFailures int64   // the link's generation when the message arrived
+	linkFailures int64   // the value of link.generation when the message arrived
 	renewer      renewer // unused in a session
 	bodyErr      error   // set if the body cannot be read
 	tooLarge     bool    // a scheduled retry exceeds the size limit
-	released     bool    // its session must close, so that another receiver gets it
-	returned     bool    // it is given back without being handled
-	sentOnLink   bool    // go-amqp would report a second settlement on the link as done, without sending it
+	released     bool    // the message's session must close, so that another receiver gets it
+	returned     bool    // the message is given back to Service Bus without being handled
+	sentOnLink   bool    // a settlement was sent on the link; go-amqp would report a second as done without sending it
 
 	session *session // nil outside a session
 }
@@ -44,7 +44,7 @@ func (r *receiveLoop) lockedOnLink(ctx context.Context, m *azservicebus.Received
 		d.LockedAt = m.LockedUntil.Add(-d.Lock)
 	}
 	if r.releases() {
-		d.slot.Stopping = r.shutdown // while the link is still open
+		d.slot.Stopping = r.shutdown // stop waiting as soon as shutdown starts, while the link can still release the message
 	}
 	d.slot.Lock.Since, d.slot.Lock.Duration = received, d.Lock
 	return d
@@ -82,5 +82,5 @@ func (r *receiveLoop) newLockedMessage(m *azservicebus.ReceivedMessage, received
 	return d
 }
 
-// queued reports whether the message waited in the entity, which suggests that more do.
+// queued reports whether the message waited in the entity before its delivery, which suggests a backlog.
 func (d *lockedMessage) queued() bool { return d.LockAtMost-d.Lock > backlogAge }

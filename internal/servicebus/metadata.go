@@ -24,20 +24,23 @@ func metadataOf(m *azservicebus.ReceivedMessage) delivery.Metadata {
 	if id, ok := m.ApplicationProperties[delivery.PropertyOriginalID].(string); ok {
 		meta.OriginalID = amqpvalue.Text(id)
 		meta.OriginalIDType, _ = m.ApplicationProperties[delivery.PropertyOriginalIDType].(string)
-		meta.ExpiresAt = timeProperty(m, delivery.PropertyExpiresAt) // the time to live of a copy is only its queue's default
+		// This is a retry or replay, whose own time to live is only the queue's default. The property has the expiry.
+		meta.ExpiresAt = timeProperty(m, delivery.PropertyExpiresAt)
 	} else {
 		meta.OriginalIDType, meta.ExpiresAt = idTypeOf(m), expiryOf(m)
-		meta.UnverifiedID = m.DeadLetterReason != nil && m.DeadLetterSource == nil // a forwarded dead letter keeps its id
+		// A DeadLetterReason shows that a tool has resubmitted the message, perhaps with a new MessageId. A dead
+		// letter that Service Bus has forwarded also has a DeadLetterSource, and keeps its id.
+		meta.UnverifiedID = m.DeadLetterReason != nil && m.DeadLetterSource == nil
 	}
 	meta.UnverifiedID = meta.UnverifiedID || meta.Text(delivery.PropertyUnverifiedID) == "true"
-	// The property can make a message older, never younger.
+	// Use the recorded first enqueue time only if it is earlier, so that a property cannot make a message younger.
 	if at := timeProperty(m, delivery.PropertyOriginalEnqueuedAt); !at.IsZero() && at.Before(meta.OriginalEnqueuedAt) {
 		meta.OriginalEnqueuedAt = at
 	}
 	return meta
 }
 
-// textOf returns an optional field of a message, which may be a stand-in.
+// textOf returns the text of an optional message field. It decodes the field if amqpfilter has escaped it.
 func textOf(field *string) string { return amqpvalue.Text(value(field)) }
 
 // unlimitedTTL is the largest time to live of an AMQP header, 49 days. It stands for any longer one.

@@ -53,7 +53,7 @@ var seconds = metric.WithExplicitBucketBoundaries(0.005, 0.01, 0.025, 0.05, 0.07
 // entityTelemetry holds an entity's attribute sets. They are built once, because building one costs
 // more than recording with it.
 type entityTelemetry struct {
-	attrs  []attribute.KeyValue    // entity and namespace
+	attrs  []attribute.KeyValue    // the attributes of the entity and its namespace
 	spans  map[string]spanTemplate // by operation
 	counts map[string][]metric.AddOption
 	times  map[string][]metric.RecordOption
@@ -100,7 +100,7 @@ func (c *Client) newEntityTelemetry(entity string) *entityTelemetry {
 func (s *entityTelemetry) options(operation string, extra ...attribute.KeyValue) ([]metric.AddOption, []metric.RecordOption) {
 	attrs := slices.Concat(s.attrs, []attribute.KeyValue{semconv.MessagingOperationName(operation)}, extra)
 	set := metric.WithAttributeSet(attribute.NewSet(slices.DeleteFunc(attrs, func(kv attribute.KeyValue) bool {
-		return kv.Key == semconv.NetworkPeerAddressKey // for spans alone
+		return kv.Key == semconv.NetworkPeerAddressKey // only spans have this attribute
 	})...))
 	return []metric.AddOption{set}, []metric.RecordOption{set}
 }

@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	oldestTimeout = 5 * time.Second // of one request
-	oldestHead    = 128             // messages that are read without a gap
-	oldestPeek    = 8               // messages of one peek, each of which costs a credit
-	oldestUseful  = 2 * time.Minute // a shorter lower limit of a wait would suggest that all is well
+	oldestTimeout = 5 * time.Second // limits one request
+	oldestHead    = 128             // how many messages are read from the head of the queue before the search starts to skip
+	oldestPeek    = 8               // how many messages one peek returns; each costs a throttling credit
+	oldestUseful  = 2 * time.Minute // a shorter estimate of the wait is reported as unknown, since it would suggest that all is well
 )
 
 // ErrBacklogUnknown reports that Oldest found no waiting message, but cannot rule one out.
 var ErrBacklogUnknown = errors.New("a peek cannot measure the backlog")
 
-// Oldest returns since when a message has waited in any of the entities, or zero if none does. An
+// Oldest returns the time since which the oldest message in the entities has waited, or zero if none waits. An
 // entity is a queue or "topic/subscriptions/name"; an empty one is skipped. An older message may
 // exist behind many scheduled ones, or in an entity that the error names. It locks nothing.
 func (c *Client) Oldest(ctx context.Context, entities ...string) (oldest time.Time, failed error) {
@@ -74,14 +74,14 @@ func (c *Client) oldest(ctx context.Context, entity string) (time.Time, error) {
 		return time.Time{}, nil
 	}
 	if !sessions {
-		if err := s.run(); err != nil || !s.since.IsZero() { // the counted messages may have just arrived
+		if err := s.run(); err != nil || !s.since.IsZero() { // search again: the active messages may have just arrived
 			return s.since, err
 		}
 	}
 	if sessions || time.Since(s.last) < oldestUseful {
 		return time.Time{}, fmt.Errorf("%w: %d active messages of unknown age wait in it", unknown, active)
 	}
-	return s.last, nil // the counted messages are ahead of the last one
+	return s.last, nil // the active messages are ahead of the last message read, so they are at least as old
 }
 
 func (c *Client) countActive(ctx context.Context, entity string) (int, error) {
@@ -99,14 +99,15 @@ func (c *Client) countActive(ctx context.Context, entity string) (int, error) {
 type backlogSearch struct {
 	peek func(from int64) ([]*azservicebus.ReceivedMessage, error)
 
-	from    int64     // the first sequence number that has not been passed
-	skipped bool      // some before it were not read
-	since   time.Time // of the longest wait that was seen
-	last    time.Time // when the message before from was enqueued
+	from    int64     // the sequence number at which the search continues
+	skipped bool      // the search has skipped some messages
+	since   time.Time // when the oldest waiting message seen so far began to wait
+	last    time.Time // the enqueue time of the last message that the search has passed
 }
 
-// run reads the head of the queue. It then doubles its stride until it meets an active message or
-// the end, and halves it to find the first. That takes two peeks for each doubling of the queue.
+// run finds the first active message by exponential search. It reads the head of the queue, and then skips ahead in
+// doubling strides until it meets an active message or the end. It then narrows the range by halving. A queue of
+// twice the length takes two more peeks.
 func (s *backlogSearch) run() error {
 	end, stride := int64(math.MaxInt64), int64(0)
 	for read := 0; s.from < end; {
@@ -129,8 +130,8 @@ func (s *backlogSearch) run() error {
 	return nil
 }
 
-// note records the waiting messages of a page, and reports whether one is active. Service Bus can
-// leave a due message in the state Scheduled, and at its place.
+// note records the waiting messages of a page, and reports whether one is active. A scheduled message that is due
+// counts as waiting, because Service Bus can leave its state and position unchanged.
 func (s *backlogSearch) note(page []*azservicebus.ReceivedMessage) (active bool) {
 	for _, m := range page {
 		since := message.Latest(value(m.EnqueuedTime), value(m.ScheduledEnqueueTime))

@@ -31,7 +31,7 @@ func (w *world) fill(n int, delay time.Duration) {
 	}
 }
 
-// managing returns a client that can read the queue's counts, or is denied that.
+// managing returns a client with a management connection. Unless allowed is set, its reads get 401 Unauthorized.
 func (w *world) managing(allowed bool) *Client {
 	if !allowed {
 		w.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "admin-read"}, Do: "answer", Status: http.StatusUnauthorized})

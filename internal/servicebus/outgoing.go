@@ -69,7 +69,7 @@ func annotated(m *azservicebus.Message) *azservicebus.AMQPAnnotatedMessage {
 	return out
 }
 
-// literal keeps user text from being read as a stand-in.
+// literal escapes user text, so that amqpfilter cannot mistake it for the stand-in string of an AMQP value.
 func literal(s *string) *string {
 	if s == nil {
 		return nil
@@ -86,7 +86,7 @@ func (c *Client) Link(entity string) (Link, error) {
 	return Link{sdk}, err
 }
 
-// SendMessage returns the SDK's error.
+// SendMessage sends m, and returns the SDK's error without translating it.
 func (l Link) SendMessage(ctx context.Context, m *azservicebus.Message, _ *azservicebus.SendMessageOptions) error {
 	return l.SendAMQPAnnotatedMessage(ctx, annotated(m), nil)
 }

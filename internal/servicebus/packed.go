@@ -10,13 +10,13 @@ import (
 	"oneeffect/internal/amqpvalue"
 )
 
-// packed returns a copy of a received value that go-amqp encodes no larger than it arrived.
-// go-amqp checks the size limit before the connection's filter restores the stand-ins, and it
-// writes every list and map in the long form.
+// packed returns a copy of a received value that go-amqp encodes no larger than it arrived. A plain copy could exceed
+// the size limit: go-amqp writes every list and map in the long form, and checks the size before amqpfilter turns
+// stand-in strings back into the values that they replace.
 var packed = packer(asVerbatim((*amqp.Message).Marshal))
 
-// packer returns the function packed, which gives go-amqp encoded values through wrap. go-amqp does
-// not document that, so packer tries it first. If it fails, copies are correct but may be larger.
+// packer builds the function packed. wrap makes go-amqp send an already encoded value unchanged. That relies on
+// undocumented behaviour, so packer tests it first. If the test fails, copies are correct but may be larger.
 func packer(wrap func(amqpvalue.Value) any) func(any) any {
 	sample := amqpvalue.Compound(amqpvalue.List8, 1, []byte{amqpvalue.True})
 	if sent, err := encodeValue(wrap(sample)); err != nil || !bytes.Equal(sent, sample) {
@@ -28,7 +28,7 @@ func packer(wrap func(amqpvalue.Value) any) func(any) any {
 		}
 		encoded, err := encodeValue(v)
 		if err != nil {
-			return v // the send reports it
+			return v // the send will report the encoding error
 		}
 		return wrap(amqpfilter.Pack(encoded))
 	}

@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// firstResponse limits a management request that can be repeated. If only the link for requests
-	// closes, the SDK keeps waiting for the response. This outlasts the SDK's retries after throttling.
-	// The limit doubles with each attempt, because the network may just be slow.
+	// firstResponse is the timeout of the first attempt of a repeatable management request. It is needed because
+	// the SDK keeps waiting for the response if only the request link closes. It is longer than the SDK's retries
+	// after throttling, and doubles with each attempt, because the network may just be slow.
 	firstResponse   = 5 * time.Second
-	requestAttempts = 4 // also of consecutive sweeps of a removal that achieve nothing
-	maxStrikes      = 2 // see ping
+	requestAttempts = 4 // limits the attempts of a request, and a removal's consecutive sweeps without progress
+	maxStrikes      = 2 // failed peeks at LastSequence after which ping peeks at the first message instead
 )
 
-// PeekMessages repeats a peek on a new link unless the old one has responded, so that a command
-// recovers by itself (S14).
+// PeekMessages peeks at messages. If the link fails or does not respond, it repeats the peek on a new link, so that
+// a command recovers by itself (servicebus/S14).
 func (r *sdkReceiver) PeekMessages(ctx context.Context, limit int, o *azservicebus.PeekMessagesOptions) ([]*azservicebus.ReceivedMessage, error) {
 	for attempt, timeout := 1, firstResponse; ; attempt, timeout = attempt+1, 2*timeout {
 		last := attempt == requestAttempts || r.ownerRepeats
@@ -44,7 +44,7 @@ func (r *sdkReceiver) needsNewLink(err error) bool {
 	switch {
 	case responded(err):
 		return false
-	case codeOf(err) == azservicebus.CodeConnectionLost: // unless the SDK has tried to connect, and never could
+	case codeOf(err) == azservicebus.CodeConnectionLost: // a new link may help, unless the SDK has never managed to connect
 		return r.messages.client.current.Load().socket.Load() != nil
 	}
 	return useAttach.failed(err)
@@ -54,11 +54,11 @@ func (r *sdkReceiver) needsNewLink(err error) bool {
 // it name a partition.
 const LastSequence int64 = 1<<48 - 1
 
-// ping attaches the link if necessary, by peeking beyond the last message. A partitioned entity
+// ping attaches the link if necessary, by peeking at LastSequence, beyond the last message. A partitioned entity
 // may return a message, which is harmless. A higher number would name an unknown partition.
 //
-// If the broker rejects that and accepts a peek at the first message, the client uses the latter
-// from then on. Any other failure may be an outage, so it takes two of those.
+// If Service Bus rejects that peek but accepts one at the first message, the client peeks at the first message from
+// then on. A failure without a response may only be an outage, so the client switches only after two such failures.
 func (r *sdkReceiver) ping(ctx context.Context) error {
 	peek := func(from int64) error {
 		_, err := r.PeekMessages(ctx, 1, &azservicebus.PeekMessagesOptions{FromSequenceNumber: &from})
@@ -77,7 +77,7 @@ func (r *sdkReceiver) ping(ctx context.Context) error {
 			return nil
 		case busy(err), codeOf(err) == azservicebus.CodeUnauthorizedAccess:
 			return err
-		case !responded(err): // ctx or the link may have ended, so the next ping is the plain one
+		case !responded(err): // ctx or the link may have ended, so leave the peek at the first message to the next ping
 			client.endPeekFailure.Store(&err)
 			return err
 		}

@@ -59,7 +59,7 @@ func TestPing_FallsBackWithoutAResponse(t *testing.T) {
 	}
 }
 
-// A plain peek transfers a message, which may be large.
+// ping must not switch needlessly to peeking at the first message, which transfers a message that may be large.
 func TestPing_DoesNotFallBackAfterOtherErrors(t *testing.T) {
 	for name, rule := range map[string]control.Rule{
 		"throttled":           {Do: "answer", Condition: condBusy, Match: peekAtEnd},
@@ -80,7 +80,8 @@ func TestPing_DoesNotFallBackAfterOtherErrors(t *testing.T) {
 	}
 }
 
-func TestPeek_WaitsForASlowResponse(t *testing.T) { // S14
+// Invariant servicebus/S14: a peek or a removal of dead letters continues on a new link if its link fails.
+func TestPeek_WaitsForASlowResponse(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.deadLetter("OutcomeUnknown", "a")
 		w.arm(control.Rule{Do: "delay", Delay: control.Duration(2 * firstResponse), Match: control.Match{Operation: "peek"}})

@@ -10,11 +10,12 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
-// The SDK cannot replace a session's management link without its receiving link, which holds the
-// lock. So a session whose renewals fail is released and accepted again (S14). Another process may
-// get it in between, so that waits for the last third of the lock: most handlers finish first.
+// The SDK cannot replace a session's management link without also replacing its receiving link, which holds the
+// lock. So a session whose renewals fail is released and accepted again (servicebus/S14). Another process may get the
+// session in between, so the receiver does this only in the last third of the lock, when most handlers have finished.
 
-// offerWait is short, because Service Bus grants a session to one accept before it rejects another.
+// offerWait is how long one wait for a session's new link to be handed over lasts (see handOver). It can be short,
+// because Service Bus grants a session to one accept before it rejects a competing one.
 const offerWait = 500 * time.Millisecond
 
 // renewOrReaccept extends the lock of a session, which was last extended at renewed.
@@ -22,7 +23,8 @@ func (r *receiveLoop) renewOrReaccept(ctx context.Context, s *session, renewed t
 	if failing := s.unconfirmed.Swap(true); !failing || time.Since(renewed) < s.lock*2/3 {
 		err := s.link.Load().RenewSessionLock(ctx, nil)
 		translated := translate("renew the lock of a session", err)
-		// The SDK may have released the session to repair its links, and found it taken.
+		// A lost lock does not return here. The SDK may have released the session to repair its links, and then
+		// found it locked, so try to accept it again below.
 		if !errors.Is(translated, errLockLost) || errors.Is(err, errStuck) || s.lost.Err() != nil {
 			s.unconfirmed.Store(useRenew.failed(err))
 			return translated
@@ -59,8 +61,9 @@ func (r *receiveLoop) reaccept(ctx context.Context, s *session) (*sdkSession, er
 	return link, translate("accept a session again", err)
 }
 
-// handOver gives the link of s to the holder of the same session, if that is accepting it again.
-// Service Bus grants a released session to an accept that is already waiting, such as that of a free slot.
+// handOver passes the newly accepted link of s to holder, if holder is working on the same session and is trying to
+// accept it again. That is needed because Service Bus grants a released session to an accept that is already
+// waiting, which may be another goroutine's in this receiver.
 func (s *session) handOver(holder *session) bool {
 	for start := time.Now(); holder.unconfirmed.Load() && time.Since(start) < sessionFirst; {
 		select {
@@ -69,7 +72,7 @@ func (s *session) handOver(holder *session) bool {
 			return true
 		case <-holder.lost.Done():
 			return false
-		case <-time.After(offerWait): // its renewal may have succeeded instead
+		case <-time.After(offerWait): // check again: holder may have renewed its lock instead
 		}
 	}
 	return false

@@ -30,8 +30,10 @@ func (w *world) runSlowSession(slots int, takes time.Duration) *callLog {
 	return &j
 }
 
-// With a free slot, the receiver's own accept is waiting when the session is released.
-func TestSession_OutlivesItsManagementLink(t *testing.T) { // S11 S14
+// With several slots, another accept of the same receiver is already waiting when the session is released.
+// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+// Invariant servicebus/S14: a session whose lock cannot be renewed is accepted again.
+func TestSession_OutlivesItsManagementLink(t *testing.T) {
 	for _, c := range []struct {
 		condition string
 		slots     int
@@ -51,8 +53,11 @@ func TestSession_OutlivesItsManagementLink(t *testing.T) { // S11 S14
 	}
 }
 
-// The SDK repairs the links within the first renewal, and a free slot is granted the session.
-func TestSession_IsHandedBackByAFreeSlot(t *testing.T) { // S11 S14
+// The SDK releases the session to repair its links during the first renewal. Another waiting accept of the same
+// receiver gets the session, and must hand it back.
+// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+// Invariant servicebus/S14: a session whose lock cannot be renewed is accepted again.
+func TestSession_IsHandedBackByAFreeSlot(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "answer", Condition: string(condSessionLost), Times: 1, Match: control.Match{Operation: "renew-session-lock"}})
 		w.runSlowSession(3, lock).want(t, "a", "a1", "a2")
@@ -60,7 +65,8 @@ func TestSession_IsHandedBackByAFreeSlot(t *testing.T) { // S11 S14
 	})
 }
 
-func TestSession_IsNotReleasedWhileItsLockSuffices(t *testing.T) { // S14
+// Invariant servicebus/S14: a session whose lock cannot be renewed is accepted again.
+func TestSession_IsNotReleasedWhileItsLockSuffices(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.detachRenewal(condBusy, 1, lock*3/5).want(t, "a", "a1", "a2")
 		w.logged("lock not renewed yet")
@@ -71,7 +77,8 @@ func TestSession_IsNotReleasedWhileItsLockSuffices(t *testing.T) { // S14
 }
 
 // After a failover, the session's first message is a new one with the old one's sequence number.
-func TestSession_SettlesNoOtherMessageAfterAFailover(t *testing.T) { // S14
+// Invariant servicebus/S14: a session whose lock cannot be renewed is accepted again.
+func TestSession_SettlesNoOtherMessageAfterAFailover(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var j callLog
 		w.sendTo("a", "a1")

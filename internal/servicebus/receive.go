@@ -22,17 +22,17 @@ import (
 // Methods take two contexts: ctx is Run's and stops receiving; work is the handlers' and is
 // cancelled a grace period later.
 type receiveLoop struct {
-	Receiver  // defaults filled in
+	Receiver  // a copy, with the defaults filled in
 	entity    string
 	telemetry *entityTelemetry
 	slots     *concurrency.Limiter
-	handoff   chan *lockedMessage // from receive to an idle goroutine
+	handoff   chan *lockedMessage // passes messages from receive to an idle handler goroutine
 	idle      atomic.Int32        // goroutines that wait on handoff
 	link      *link
 	outage    outage
 	estimate  lockEstimate
-	maxCredit int // of one receive call
-	topUps    int // receive calls that may still be cut short
+	maxCredit int // the most messages that one receive call requests
+	topUps    int // how many more receive calls may be cut short to request more messages
 	attached  atomic.Bool
 	yield     yielder
 
@@ -42,20 +42,20 @@ type receiveLoop struct {
 
 	pause atomic.Pointer[schedulingPause] // nil while retries can be scheduled
 
-	standby  *link                           // has no credit; settles during shutdown
+	standby  *link                           // a spare link that receives nothing, on which messages are settled during shutdown
 	late     []*azservicebus.ReceivedMessage // received after Run's context was cancelled
 	shutdown <-chan struct{}                 // closed with Run's context
 	stopping chan struct{}                   // closed when no more messages can arrive
 
 	acceptors       chan struct{} // semaphore of additional session acceptors
 	sessions        heldSessions
-	bySession       bool         // the receive mode
+	bySession       bool         // the receive mode: true for sessions, false for single messages
 	triedOtherMode  bool         // one mode was rejected, and the other is being tried
 	sessionFailures atomic.Int32 // consecutive sessions that ended with an error
 
 	deliveries sync.WaitGroup
 	retired    sync.WaitGroup // replaced links, which close after their last message
-	pings      sync.WaitGroup // of the standby
+	pings      sync.WaitGroup // the running pings of the standby link
 }
 
 func (r *receiveLoop) run(ctx context.Context) error {
@@ -109,9 +109,9 @@ func (r *receiveLoop) cancelAfterGrace(ctx context.Context, stop context.CancelC
 	}
 }
 
-// creditLimit limits one receive call. While the CPUs are saturated, calls return later, so
-// the backlog stays in the queue instead of filling every slot with a task that cannot run. At
-// a round trip of 10 ms, it allows each CPU about 3,000 messages per second.
+// creditLimit returns the most messages that one receive call may request. While the CPUs are saturated, the calls
+// become less frequent. The backlog then stays in the queue, instead of filling every slot with a task that cannot
+// run. At a round trip of 10 ms, the limit allows each CPU about 3,000 messages per second.
 func creditLimit() int { return 32 * max(runtime.GOMAXPROCS(0), 2) }
 
 // receive requests messages for the free slots, until ctx is cancelled (S1).
@@ -143,9 +143,10 @@ func (r *receiveLoop) receive(ctx, work context.Context) {
 	}
 }
 
-// reserve occupies up to limit slots for the next receive call, and returns their number: 0 when ctx
-// is cancelled. It waits for a free slot and an open gate only if the link has no credit. Credit cannot
-// be withdrawn, and the SDK releases what arrives between calls, which a throttling broker rejects (S1).
+// reserve occupies up to limit concurrency slots for the next receive call, and returns their number: 0 when ctx
+// is cancelled. It waits for a free slot and for Gate only if the link has no outstanding credit. Otherwise
+// receiving must continue (servicebus/S1): credit cannot be withdrawn, the SDK releases messages that arrive between
+// calls, and Service Bus rejects those releases while it is throttling.
 func (r *receiveLoop) reserve(ctx context.Context, limit int) int {
 	credit, wait := r.link.credit, ctx
 	if credit > 0 {
@@ -164,7 +165,8 @@ func (r *receiveLoop) reserve(ctx context.Context, limit int) int {
 	return wanted
 }
 
-// passesGate does not hold back a receiver that is not attached, so that it becomes ready.
+// passesGate reports whether Gate allows a receive call. A receiver that is not attached always passes, so that it
+// can attach and become ready.
 func (r *receiveLoop) passesGate(ctx context.Context) bool {
 	return r.Gate == nil || !r.attached.Load() || r.Gate(ctx)
 }
@@ -240,7 +242,7 @@ func (r *receiveLoop) receiveMessages(ctx context.Context, limit int) ([]*azserv
 		return messages, nil
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
-	case errors.Is(wait.Err(), context.Canceled): // to yield
+	case errors.Is(wait.Err(), context.Canceled): // the call was interrupted to let other receivers get the next messages
 		return nil, nil
 	case wait.Err() != nil:
 		return nil, r.checkIdle(ctx, timeout)

@@ -30,17 +30,17 @@ const Linger = time.Millisecond
 // its fields and call Run.
 type Receiver struct {
 	Client              *Client
-	Queue               string // a queue, or
-	Topic, Subscription string // a topic's subscription
+	Queue               string // set either Queue, or Topic and Subscription
+	Topic, Subscription string
 
 	// Sessions allows the entity to require sessions. The receiver detects whether it does.
 	Sessions bool
 
-	// RetryQueue receives scheduled retries; the default is Queue. A message of a
-	// session, or one whose retry cannot be sent, is retried in place instead.
+	// RetryQueue receives scheduled retries; the default is Queue. A message of a session, or one whose retry
+	// cannot be sent, is retried in place instead: it stays locked, and the handler is called again.
 	RetryQueue string
-	// RetryInPlace makes a subscription without a RetryQueue retry in place. Otherwise
-	// its messages wait and are then abandoned, which spends a delivery.
+	// RetryInPlace makes a subscription without a RetryQueue keep a message locked between retries. Otherwise
+	// the message waits and is then abandoned, which raises its delivery count.
 	RetryInPlace bool
 	// AnyBody passes empty bodies, AMQP values and sequences to the handler.
 	AnyBody bool
@@ -52,10 +52,10 @@ type Receiver struct {
 	Yield func() bool
 
 	Slots         int           // maximum number of concurrent deliveries, and of sessions
-	LockDuration  time.Duration // the entity's, or an upper limit: a shorter lock is detected
+	LockDuration  time.Duration // the entity's lock duration, or an upper limit: a shorter lock is detected
 	LockRenewal   time.Duration // zero means a third of the lock duration
-	SettleTimeout time.Duration // of one settlement; zero means DefaultSettleTimeout
-	Grace         time.Duration // from the cancellation of Run's context to that of the handlers; may be zero
+	SettleTimeout time.Duration // limits one settlement; zero means DefaultSettleTimeout
+	Grace         time.Duration // how long handlers may continue after Run's context is cancelled; may be zero
 
 	// IdleTimeout is the longest that a link may be idle before it is replaced, because a link can
 	// fail without an error. Each replacement costs a handshake. Zero means DefaultIdleTimeout.

@@ -63,7 +63,9 @@ func TestLock_UpperBoundIsNeverTooLow(t *testing.T) {
 	})
 }
 
-func TestLock_IsRenewedUntilSettlement(t *testing.T) { // S2, S3
+// Invariant servicebus/S2: a lock is renewed from the time that the message is received.
+// Invariant servicebus/S3: lock renewal stops before the message is settled.
+func TestLock_IsRenewedUntilSettlement(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
 			time.Sleep(12 * time.Minute)
@@ -74,7 +76,7 @@ func TestLock_IsRenewedUntilSettlement(t *testing.T) { // S2, S3
 		if e := w.settled("long"); e.Disposition != "completed" || e.Delivery != 1 {
 			t.Errorf("settled: %+v", e)
 		}
-		// Every 100 s: at 100, 200, … 700 of 720 s.
+		// The handler runs for 720 s, and the lock is renewed every 100 s.
 		if n := w.count("lock-renewed", nil); n != 7 {
 			t.Errorf("%d renewals, want 7", n)
 		}
@@ -85,7 +87,8 @@ func TestLock_IsRenewedUntilSettlement(t *testing.T) { // S2, S3
 	})
 }
 
-func TestRetry_SpendsNoDeliveryCount(t *testing.T) { // S4
+// Invariant servicebus/S4: a scheduled retry does not raise the delivery count.
+func TestRetry_SpendsNoDeliveryCount(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		deliveries := make(chan delivery.Delivery, 8)
 		var at []time.Time
@@ -202,7 +205,8 @@ func TestSettle_LeaveAndZeroSettlementLetLockExpire(t *testing.T) {
 	})
 }
 
-func TestSlots_LimitHeldMessages(t *testing.T) { // S1
+// Invariant servicebus/S1: a message is requested only when a concurrency slot is free.
+func TestSlots_LimitHeldMessages(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		const slots, messages = 3, 30
 		var j callLog
@@ -250,7 +254,7 @@ func TestSlots_LimitHeldMessages(t *testing.T) { // S1
 	})
 }
 
-// Most tasks arrive alone, at a process with many free slots.
+// The receiver must not wait to fill a batch: most tasks arrive alone, at a process with many free slots.
 func TestReceiver_DoesNotDelayLoneMessage(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		got := make(chan time.Time, 1)

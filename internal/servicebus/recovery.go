@@ -12,10 +12,10 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-// replaceEvery is how long a link that is still open, or a spare connection, is used at least.
+// replaceEvery is the minimum age at which a failing but open link, or a spare connection, is replaced.
 const replaceEvery = 10 * time.Second
 
-// use is a kind of call.
+// use is the kind of an SDK call. It determines which errors count as a failure of the link.
 type use int
 
 const (
@@ -23,13 +23,13 @@ const (
 	useSend               // a transfer
 	useReceive            // a wait for messages
 	useAccept             // a wait for a session
-	useRenew              // a renewal on a management link of its own
-	useSettle             // a settlement there
+	useRenew              // a lock renewal on a separate management link
+	useSettle             // a settlement on a separate management link
 	useShared             // a renewal or settlement that must not disturb a receiving link
 )
 
-// patience returns how long a call may outlast its context. Whatever an abandoned receive or accept
-// returns stays locked, so it is abandoned only together with its connection.
+// patience returns how long a call may outlast its context before it is abandoned. A receive or accept is abandoned
+// only together with its connection, because any message or session that it returned later would stay locked.
 func (u use) patience() time.Duration {
 	if u == useReceive || u == useAccept {
 		return stuckAfter
@@ -37,8 +37,8 @@ func (u use) patience() time.Duration {
 	return abandonAfter
 }
 
-// disproves reports whether a success of u ends the failures of another call. A link that attaches
-// may still be unable to receive.
+// disproves reports whether a successful call of kind u shows that calls of kind failed work again. For example, a
+// successful attach does not show that the link can receive.
 func (u use) disproves(failed use) bool {
 	return u == failed || u == useAccept && failed == useAttach || u == useRenew && failed == useSettle
 }
@@ -62,7 +62,7 @@ func (u use) failed(err error) bool {
 		return true
 	case u == useSend && (errors.Is(err, azservicebus.ErrMessageTooLarge) || rejectsMessage[conditionOf(err)]):
 		return false
-	case u == useSettle && errors.Is(err, context.DeadlineExceeded): // the SDK waits so long after throttling
+	case u == useSettle && errors.Is(err, context.DeadlineExceeded): // the SDK's backoff after throttling outlasts the timeout
 		return false
 	}
 	return !busy(err)
@@ -73,8 +73,8 @@ func (u use) attachTimedOut(err error) bool {
 	return (u == useAttach || u == useAccept) && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errAbandoned))
 }
 
-// mayHaveClosed reports whether a failure may have closed the link. An error that has a code of the
-// SDK hides its cause.
+// mayHaveClosed reports whether a failure may have closed the link. That is assumed of any error with an
+// azservicebus.Code, because such an error hides its cause.
 func (u use) mayHaveClosed(err error) bool {
 	return deadLink(err) || u == useReceive || codeOf(err) != "" || errors.Is(err, errMaybeDetached)
 }
@@ -84,7 +84,7 @@ var rejectsMessage = map[amqp.ErrCond]bool{
 	amqp.ErrCondNotAllowed: true, amqp.ErrCondDecodeError: true, amqp.ErrCondNotImplemented: true,
 }
 
-// errClosed has the SDK's code, without its text.
+// errClosed wraps an SDK error with CodeClosed. The verb %.0w omits that error's text.
 var errClosed = fmt.Errorf("the link or its client is closed%.0w", &azservicebus.Error{Code: azservicebus.CodeClosed})
 
 // sdkLink is a sender or receiver of the SDK that is replaced after a failure (S14). The calls in
@@ -92,8 +92,8 @@ var errClosed = fmt.Errorf("the link or its client is closed%.0w", &azservicebus
 type sdkLink[T closer] struct {
 	client  *sdkClient
 	purpose string                                // the client counts failures under this name
-	open    func(*azservicebus.Client) (T, error) // does no I/O
-	stays   atomic.Bool                           // on a superseded connection, while it works
+	open    func(*azservicebus.Client) (T, error) // creates the sender or receiver, without any I/O
+	stays   atomic.Bool                           // keep the link while it works, even if its connection has been superseded
 
 	mu      sync.Mutex   // guards the fields below; never held over I/O
 	current *instance[T] // nil until the next call
@@ -106,12 +106,12 @@ type instance[T closer] struct {
 	conn      *connection
 	opened    time.Time
 	attached  atomic.Bool   // a call has succeeded
-	attaching chan struct{} // semaphore of the calls until then
+	attaching chan struct{} // lets only one call run at a time until the link is attached
 	closed    chan struct{} // closed when closeErr is set
 	closeErr  error
 
 	// The link's mutex guards the fields below.
-	users     int // calls in progress, and the link while this is its current instance
+	users     int // the calls in progress, plus one while this is the link's current instance
 	failed    bool
 	throttled time.Time
 }
@@ -147,7 +147,7 @@ func (l *sdkLink[T]) call(ctx context.Context, u use, f func(T) error) error {
 // callOn is call on an instance that has been acquired.
 func (l *sdkLink[T]) callOn(ctx context.Context, in *instance[T], u use, f func(T) error) error {
 	started := time.Now()
-	first := u != useReceive && !in.attached.Load() // a receive waits for messages
+	first := u != useReceive && !in.attached.Load() // a receive may wait long for messages, so it must not block other calls
 	if first {
 		select {
 		case in.attaching <- struct{}{}:
@@ -235,7 +235,8 @@ func (l *sdkLink[T]) finish(ctx context.Context, in *instance[T], u use, started
 		if busy(err) {
 			in.throttled = time.Now()
 		}
-	case errors.Is(err, context.DeadlineExceeded) && time.Since(in.throttled) < replaceEvery: // while the SDK backs off
+	// A timeout shortly after throttling is not a link failure: the SDK was backing off.
+	case errors.Is(err, context.DeadlineExceeded) && time.Since(in.throttled) < replaceEvery:
 	default:
 		in.failed = true
 		l.client.record(l.purpose, u, in.conn, started, err)
@@ -277,14 +278,14 @@ func (l *sdkLink[T]) release(ctx context.Context, in *instance[T]) {
 	}
 }
 
-// isAttached reports whether the current instance has had a link.
+// isAttached reports whether a call has succeeded on the current instance, and the instance need not be replaced.
 func (l *sdkLink[T]) isAttached() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.current != nil && l.current.attached.Load() && !l.isDue(l.current)
 }
 
-// Close does not wait for the calls in progress, which then return.
+// Close closes the link without waiting for the calls in progress. Closing makes those calls return.
 func (l *sdkLink[T]) Close(ctx context.Context) error {
 	l.mu.Lock()
 	in := l.current

@@ -31,7 +31,9 @@ func (i *issuer) GetToken(context.Context, policy.TokenRequestOptions) (azcore.A
 }
 
 // Each outage lasts an hour, and nothing notifies the receiver of its end.
-func TestReceiver_RecoversFromHourLongOutage(t *testing.T) { // S6, S8
+// Invariant servicebus/S6: the receiver keeps running after any Service Bus error.
+// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
+func TestReceiver_RecoversFromHourLongOutage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
@@ -104,7 +106,9 @@ func TestReceiver_RecoversFromHourLongOutage(t *testing.T) { // S6, S8
 
 // The broker restarts with its data. A message being handled is settled by token if its lock
 // is still valid, and is otherwise redelivered.
-func TestReceiver_RecoversFromBrokerRestart(t *testing.T) { // S6, S8
+// Invariant servicebus/S6: the receiver keeps running after any Service Bus error.
+// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
+func TestReceiver_RecoversFromBrokerRestart(t *testing.T) {
 	for name, c := range map[string]struct {
 		away       time.Duration
 		deliveries int
@@ -154,7 +158,8 @@ func TestReceiver_RecoversFromBrokerRestart(t *testing.T) { // S6, S8
 
 // A message sent on an unresponsive link waits until the link is replaced, or until its lock
 // expires if the broker counts it as delivered.
-func TestLink_UnresponsiveDelaysMessageWithinLimit(t *testing.T) { // S8
+// Invariant servicebus/S8: a link that delivers nothing is replaced within IdleTimeout.
+func TestLink_UnresponsiveDelaysMessageWithinLimit(t *testing.T) {
 	for when, c := range map[string]struct {
 		bound      time.Duration
 		deliveries int
@@ -181,7 +186,8 @@ func TestLink_UnresponsiveDelaysMessageWithinLimit(t *testing.T) { // S8
 }
 
 // Links are replaced and tokens renewed without any log line above debug level.
-func TestReceiver_IdleDayLogsAndLeaksNothing(t *testing.T) { // S8
+// Invariant servicebus/S8: a link that delivers nothing is replaced within IdleTimeout.
+func TestReceiver_IdleDayLogsAndLeaksNothing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
@@ -216,7 +222,7 @@ func TestReceiver_IdleDayLogsAndLeaksNothing(t *testing.T) { // S8
 		}
 		stop()
 		w.loggedTimes(0, "level=WARN")
-		w.loggedTimes(1, "level=INFO") // receiving
+		w.loggedTimes(1, "level=INFO") // only the "receiving" line at the start
 		w.loggedTimes(2, "level=DEBUG", "msg=settled")
 	})
 }
@@ -252,9 +258,12 @@ func TestManage_RepeatsOnlyACallThatTheSDKCancels(t *testing.T) {
 	}
 }
 
-// The SDK returns the messages that it has, and no error. On the same receiver, the next call would
-// race with their settlements to open a link, and the loser's link would keep its credit.
-func TestRecovery_NoticesADetachThatFollowsMessages(t *testing.T) { // S1 S14
+// If a link detaches just after it has delivered messages, the SDK returns those messages and no error. Unless the
+// receiver notices the detach, its next receive call and the settlements each open a link, and one of those links
+// is leaked with its credit.
+// Invariant servicebus/S1: a message that was requested is handled or given back, and is not left locked.
+// Invariant servicebus/S14: after a failover, links move to a new connection within a minute.
+func TestRecovery_NoticesADetachThatFollowsMessages(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		ids := []string{"a", "b", "c"}
 		for _, id := range ids {

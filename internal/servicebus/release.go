@@ -16,7 +16,7 @@ import (
 // Only the link that delivered a message can release it, and Service Bus may then deliver it to that
 // link again. So the receiver keeps releasing what arrives until the link's credit is used up.
 
-// vacateQuiet is the time without an arrival after which other receivers have the released messages.
+// vacateQuiet is how long vacate waits for released messages to come back. If none does, other receivers have them.
 const vacateQuiet = 300 * time.Millisecond
 
 // releases reports whether the receiver gives messages back without spending a delivery.
@@ -45,9 +45,9 @@ func (r *receiveLoop) returns(d *lockedMessage) bool {
 	return r.releases() && (d.Stopping() || d.Releasable() && (r.link.vacated.Err() != nil || r.yield.resting()))
 }
 
-// waitInPlace waits for a retry, and reports whether it is due. A message whose link is replaced stops
-// waiting, so that it returns on a link which can release it. One that is about to expire stays, because
-// Service Bus does not expire a locked message.
+// waitInPlace keeps a message locked until its retry, and reports whether the retry is due. The wait ends early if
+// the message's link is being replaced, because only that link can release it. A message that is about to expire
+// keeps waiting, because Service Bus does not expire a locked message.
 func (r *receiveLoop) waitInPlace(ctx context.Context, d *lockedMessage, s delivery.Settlement) bool {
 	expires := !d.ExpiresAt.IsZero() && d.ExpiresAt.Before(d.BrokerNow().Add(s.Delay+r.IdleTimeout))
 	if d.session == nil && r.releases() && !s.InPlace && !expires && d.Offerable() && d.link.vacated.Err() == nil {

@@ -17,8 +17,8 @@ import (
 
 const (
 	removePage     = 100              // messages per receive
-	removeTimeout  = 30 * time.Second // to settle one message by its token
-	removeWait     = 2 * time.Second  // for the next messages, which a non-empty queue delivers at once
+	removeTimeout  = 30 * time.Second // the longest timeout for settling one message by its lock token
+	removeWait     = 2 * time.Second  // how long a receive waits; a queue that has messages delivers them at once
 	settleParallel = 20
 
 	// overshoot is how many messages are received past the position of the last one wanted. A
@@ -33,12 +33,12 @@ const (
 
 // Remove deletes dead letters, and returns those that remain. If the error is
 // delivery.ErrRemovalUnconfirmed, they may be gone. Service Bus cannot receive them by sequence
-// number, so the messages ahead are locked too, and then abandoned. Each message is identified
-// while it is locked, so one that has only the number of a Ref stays.
+// number, so the messages ahead are locked too, and then abandoned. Each message is compared with its Ref
+// while it is locked, so a different message with the same sequence number is not deleted.
 func (q *DeadLetterQueue) Remove(ctx context.Context, refs []delivery.Ref) (left []delivery.Ref, err error) {
 	left = slices.Compact(slices.SortedFunc(slices.Values(refs), compareRefs))
 	for failures, unconfirmed := 0, false; len(left) > 0; {
-		s, peekErr := q.planSweep(ctx, left) // which also shows what an interrupted sweep has removed
+		s, peekErr := q.planSweep(ctx, left) // its peek also shows what an interrupted sweep has removed
 		switch {
 		case peekErr != nil && unconfirmed:
 			return left, fmt.Errorf("%w: %w", delivery.ErrRemovalUnconfirmed, peekErr)
@@ -53,7 +53,7 @@ func (q *DeadLetterQueue) Remove(ctx context.Context, refs []delivery.Ref) (left
 		err = s.run(ctx)
 		switch left, unconfirmed = slices.SortedFunc(maps.Keys(s.wanted), compareRefs), s.unconfirmed; {
 		case len(left) == 0:
-		case unconfirmed: // its completions have had their attempts
+		case unconfirmed: // the sweep has already retried its failed completions, so give up unless it has removed something
 			failures = requestAttempts
 		case s.interrupted:
 			failures++
@@ -77,12 +77,13 @@ type lockedLetter struct {
 	*azservicebus.ReceivedMessage
 }
 
-// sweep is one pass from the head of the queue.
+// sweep is one pass of Remove. It receives from the head of the queue, completes the wanted dead letters, and
+// abandons the others.
 type sweep struct {
 	q           *DeadLetterQueue
-	wanted      map[delivery.Ref]bool     // those that are still to be removed
-	reach       int                       // the position of the last one
-	obstacle    error                     // why reach ends before the last one, if it does
+	wanted      map[delivery.Ref]bool     // the dead letters that are still to be removed
+	reach       int                       // the position in the queue of the last wanted dead letter that can be reached
+	obstacle    error                     // why some wanted dead letters cannot be reached, or nil
 	locks       map[delivery.Ref][16]byte // tokens of the messages that were received and not settled
 	interrupted bool                      // a receive or a completion has failed
 	unconfirmed bool                      // a completion has failed, and may have been applied
@@ -119,14 +120,14 @@ func (s *sweep) run(ctx context.Context) error {
 	if s.reach == 0 {
 		return nil
 	}
-	defer func() { _ = s.settleByToken(ctx, delivery.Abandon) }() // after a failure, a lock expires
+	defer func() { _ = s.settleByToken(ctx, delivery.Abandon) }() // if an abandon fails, the lock expires by itself
 	limit := s.reach
 	if !s.q.Forwarded() {
 		limit += overshoot
 	}
 	return s.q.withReceiver(ctx, func(sdk *sdkReceiver) error {
 		for seen, repeated, attached := 0, 0, false; len(s.wanted) > 0 && seen < limit && ctx.Err() == nil; {
-			if !attached { // an attach during a receive may outlast it, and look like the end of the queue
+			if !attached { // attach first: a slow attach would make the receive time out, as if the queue were empty
 				if err := attachForCommand(ctx, sdk); err != nil {
 					return err
 				}
@@ -143,7 +144,7 @@ func (s *sweep) run(ctx context.Context) error {
 			if s.interrupted = err != nil; s.interrupted || received == 0 {
 				return err
 			}
-			attached = received == size // the SDK does not report that a link has closed after a message
+			attached = received == size // after a short page, the link may have closed without the SDK reporting it
 			// A message whose lock expires returns to the head, and receiving it locks it anew.
 			if seen, repeated = seen+fresh, repeated+received-fresh; repeated > 0 && s.q.Forwarded() || fresh == 0 && repeated > 2*len(s.locks) {
 				return errLocksExpire
@@ -156,9 +157,9 @@ func (s *sweep) run(ctx context.Context) error {
 	})
 }
 
-// pace waits for the credits of the next page, and returns its size. The locks obstruct other
-// removals, so even one in the background has the pace of a command. From s.hurry on it does not
-// wait, because it could never finish once its first locks have expired.
+// pace waits until the credit budget allows the next page, and returns the page's size. It always uses the faster
+// budget of commands, because a sweep's locks block other removals. From s.hurry on it does not wait, because the
+// sweep could never finish once its first locks have expired.
 func (s *sweep) pace(ctx context.Context, size int) (int, error) {
 	b := &s.q.client.budgets.commands
 	if !s.hurry.IsZero() && time.Now().After(s.hurry) {
@@ -189,8 +190,8 @@ func (s *sweep) step(ctx context.Context, sdk *sdkReceiver, size int) (received,
 			wanted = append(wanted, lockedLetter{ref, m})
 		}
 	}
-	// One attempt each. The SDK would repeat it for 44 seconds on a link that has failed, and its
-	// repeat of a throttled settlement reports a false success.
+	// The short timeout allows the SDK only one attempt per message. It would otherwise retry for 44 seconds on a
+	// failed link, and its retry of a throttled settlement reports a false success.
 	completed, err := settleEach(ctx, sdk, delivery.Complete, wanted, firstSettleTimeout)
 	if s.forget(delivery.Complete, completed); err != nil {
 		err = s.settleByToken(ctx, delivery.Complete)
@@ -211,8 +212,8 @@ func receivePage(ctx context.Context, sdk *sdkReceiver, size int) ([]*azserviceb
 	return page, err
 }
 
-// settleByToken completes the wanted messages that are locked, or abandons all that are. Each round
-// has a new link without credit: their own may have failed, or would lock the messages again at once.
+// settleByToken settles locked messages by their lock tokens: it completes the wanted ones, or abandons all. Each round
+// uses a new link without credit. The link that received them may have failed, or would lock them again at once.
 func (s *sweep) settleByToken(ctx context.Context, action delivery.Action) (err error) {
 	ctx = context.WithoutCancel(ctx)
 	for failures, timeout := 0, firstResponse; failures < requestAttempts; timeout = min(2*timeout, removeTimeout) {
@@ -242,7 +243,8 @@ func (s *sweep) settleByToken(ctx context.Context, action delivery.Action) (err 
 	return err
 }
 
-// responds tells an outage from throttling, which the SDK's settlements report as a timeout.
+// responds reports whether Service Bus responds to a peek. That distinguishes an outage from throttling, which the
+// SDK's settlements report as a timeout.
 func responds(ctx context.Context, sdk *sdkReceiver) bool {
 	ctx, cancel := context.WithTimeout(ctx, browseTimeout)
 	defer cancel()

@@ -9,7 +9,8 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-func TestRemove_ContinuesAfterItsLinkHasClosed(t *testing.T) { // S14
+// Invariant servicebus/S14: a peek or a removal of dead letters continues on a new link if its link fails.
+func TestRemove_ContinuesAfterItsLinkHasClosed(t *testing.T) {
 	for _, do := range []string{"detach", "end", "close"} {
 		for _, when := range []string{"before", "after"} {
 			t.Run(do+"/"+when, func(t *testing.T) {
@@ -24,7 +25,7 @@ func TestRemove_ContinuesAfterItsLinkHasClosed(t *testing.T) { // S14
 					start := time.Now()
 					_ = w.wantRemove(sequences)
 					w.wantDeadLetters(ids[0])
-					if _ = w.wantRemove([]int64{1}); time.Since(start) > 2*firstResponse { // it is not left locked
+					if _ = w.wantRemove([]int64{1}); time.Since(start) > 2*firstResponse { // the first removal must not leave message 1 locked
 						t.Errorf("the removals took %v", time.Since(start))
 					}
 				})
@@ -34,7 +35,8 @@ func TestRemove_ContinuesAfterItsLinkHasClosed(t *testing.T) { // S14
 }
 
 // The lock token is lost with the delivery, so nothing can release the message before its lock expires.
-func TestRemove_ReportsADeliveryThatWasLost(t *testing.T) { // S14
+// Invariant servicebus/S14: a peek or a removal of dead letters continues on a new link if its link fails.
+func TestRemove_ReportsADeliveryThatWasLost(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.deadLetter("OutcomeUnknown", "a")
 		w.arm(control.Rule{Do: "close", When: "after", Condition: condBusy, Times: 1, Match: control.Match{Operation: "deliver"}})
@@ -48,7 +50,8 @@ func TestRemove_ReportsADeliveryThatWasLost(t *testing.T) { // S14
 	})
 }
 
-func TestRemove_SaysWhetherItKnowsWhatRemains(t *testing.T) { // S14
+// Invariant servicebus/S14: a peek or a removal of dead letters continues on a new link if its link fails.
+func TestRemove_SaysWhetherItKnowsWhatRemains(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.deadLetter("OutcomeUnknown", "a")
 		rule := w.arm(control.Rule{Do: "close", Condition: condBusy, Match: control.Match{Operation: "complete"}})

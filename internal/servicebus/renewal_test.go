@@ -18,11 +18,12 @@ func tokenRenewers() int {
 
 // The SDK leaks token renewers when calls are in progress on a link that closes. They end only at
 // their next renewal after the SDK's client has been closed.
-func TestRecovery_FreesLeakedTokenRenewers(t *testing.T) { // S14
+// Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
+func TestRecovery_FreesLeakedTokenRenewers(t *testing.T) {
 	for _, fault := range []control.Rule{{Do: "detach", Condition: "amqp:link:detach-forced"}, {Do: "reset"}} {
 		t.Run(fault.Do, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
-				const tokenLife = 2 * time.Hour // of the SDK's shared access signatures
+				const tokenLife = 2 * time.Hour // the lifetime of the SDK's shared access signatures
 				defer w.run(Receiver{Client: w.client, Queue: "orders", Slots: 64, LockDuration: time.Minute}, complete)()
 				burst := func(messages int) {
 					var sends sync.WaitGroup

@@ -32,7 +32,8 @@ func (w *world) behindAlias() (c *Client, move func()) {
 	return c, func() { close(moved) }
 }
 
-func TestRecovery_FollowsAMovedAlias(t *testing.T) { // S14
+// Invariant servicebus/S14: after a failover, links move to a new connection within a minute.
+func TestRecovery_FollowsAMovedAlias(t *testing.T) {
 	receive := func(r Receiver, c *Client, w *world) {
 		r.Client = c
 		defer w.run(r, complete)()
@@ -76,7 +77,8 @@ func TestRecovery_FollowsAMovedAlias(t *testing.T) { // S14
 	}
 }
 
-func TestRecovery_MissingEntityDoesNotDisturbOtherLinks(t *testing.T) { // S14
+// Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
+func TestRecovery_MissingEntityDoesNotDisturbOtherLinks(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		const outage = 4 * time.Minute
 		defer w.run(w.sessions(1), func(context.Context, delivery.Delivery) delivery.Settlement {
@@ -98,7 +100,8 @@ func TestRecovery_MissingEntityDoesNotDisturbOtherLinks(t *testing.T) { // S14
 	})
 }
 
-func TestRecovery_DoesNotBlameTheConnectionForAMissingEntity(t *testing.T) { // S14
+// Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
+func TestRecovery_DoesNotBlameTheConnectionForAMissingEntity(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		rule := w.arm(control.Rule{Do: "answer", Condition: "amqp:not-found", Match: control.Match{Operation: "attach", Entity: "tasks"}})
 		defer w.run(w.receiver(), complete)()
@@ -111,8 +114,9 @@ func TestRecovery_DoesNotBlameTheConnectionForAMissingEntity(t *testing.T) { // 
 	})
 }
 
-// The SDK reports these detaches as it reports the rejections.
-func TestSend_TellsADetachFromARejection(t *testing.T) { // S14
+// For these conditions, the SDK returns the same error whether the link was detached or the message was rejected.
+// Invariant servicebus/S14: throttling and the rejection of one message are not link failures.
+func TestSend_TellsADetachFromARejection(t *testing.T) {
 	for _, condition := range []string{"amqp:unauthorized-access", "amqp:link:message-size-exceeded"} {
 		t.Run(condition, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
@@ -130,8 +134,9 @@ func TestSend_TellsADetachFromARejection(t *testing.T) { // S14
 	}
 }
 
-// A namespace of the Standard tier rejects requests like this whenever its credits are spent.
-func TestRecovery_ThrottlingOpensNoConnection(t *testing.T) { // S14
+// A Standard namespace throttles requests whenever its credits are spent. That must not cause new connections.
+// Invariant servicebus/S14: throttling and the rejection of one message are not link failures.
+func TestRecovery_ThrottlingOpensNoConnection(t *testing.T) {
 	for _, operation := range []string{"put-token", "attach", "peek", "send", "renew-lock", "renew-session-lock", "complete"} {
 		t.Run(operation, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
@@ -172,7 +177,8 @@ func (w *world) attaches() func() int {
 	}
 }
 
-func TestRecovery_KeepsLinksThatRespond(t *testing.T) { // S14
+// Invariant servicebus/S14: throttling and the rejection of one message are not link failures.
+func TestRecovery_KeepsLinksThatRespond(t *testing.T) {
 	large := task("large")
 	large.Body = make([]byte, 300<<10)
 	for name, c := range map[string]struct {
@@ -210,7 +216,8 @@ func TestRecovery_KeepsLinksThatRespond(t *testing.T) { // S14
 	}
 }
 
-func TestRecovery_FailedManagementLinkKeepsTheReceivingLink(t *testing.T) { // S14
+// Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
+func TestRecovery_FailedManagementLinkKeepsTheReceivingLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()
 		r.Slots = 2
@@ -233,7 +240,9 @@ func TestRecovery_FailedManagementLinkKeepsTheReceivingLink(t *testing.T) { // S
 	})
 }
 
-func TestReceiver_IsNotReceivingWhileItsLinksKeepClosing(t *testing.T) { // S8 S14
+// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
+// Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
+func TestReceiver_IsNotReceivingWhileItsLinksKeepClosing(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()
 		r.Client, r.Attachment = w.dial("worker-2"), &Attachment{}

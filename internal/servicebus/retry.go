@@ -14,16 +14,17 @@ import (
 )
 
 const (
-	// sendPause is how long retries stay in place after one could not be scheduled, so
-	// that not every message spends a send timeout in its slot.
+	// sendPause is how long no retry is scheduled after scheduling one has failed. Messages stay locked and wait in
+	// this process instead, so that they do not each block a concurrency slot for a send timeout.
 	sendPause    = 30 * time.Second
 	maxSendPause = 8 * time.Minute
 )
 
-// schedulingPause keeps retries in place. After it, one retry is scheduled as a probe.
+// schedulingPause is a period in which no retries are scheduled, and messages wait locked in this process instead.
+// After it, one retry is scheduled as a probe.
 //
-// It also follows a retry whose original could not be completed, because both are then delivered.
-// It doubles with each such duplicate, and with each retry that may have arrived although its send
+// A pause starts when a retry cannot be sent, or when its original cannot be completed, so that both are delivered.
+// The pause doubles with each such duplicate, and with each retry that may have arrived although its send
 // failed. Otherwise a throttled queue could gain duplicates as fast as it loses them.
 type schedulingPause struct {
 	since  time.Time
@@ -48,12 +49,13 @@ func (r *receiveLoop) scheduleRetry(ctx context.Context, d *lockedMessage, s del
 		return false
 	}
 	err := r.sendRetry(ctx, d, s)
-	if pause != nil && (err == nil || errors.Is(err, message.ErrUnknown)) { // until the original is completed
+	// The probe may have created a duplicate, so double the pause. Completing the original ends the pause.
+	if pause != nil && (err == nil || errors.Is(err, message.ErrUnknown)) {
 		r.pause.Store(&schedulingPause{time.Now(), min(2*pause.length, maxSendPause)})
 	}
 	if err != nil {
 		level := slog.LevelDebug
-		d.tooLarge = errors.Is(err, delivery.ErrTooLarge) // which does not pause the retries of others
+		d.tooLarge = errors.Is(err, delivery.ErrTooLarge) // one oversized message does not pause scheduling for the others
 		if d.tooLarge || r.pauseScheduling() {
 			level = slog.LevelWarn
 		}
@@ -62,17 +64,19 @@ func (r *receiveLoop) scheduleRetry(ctx context.Context, d *lockedMessage, s del
 	return err == nil
 }
 
-// startProbe reports whether the pause has ended, and repeats it for every other caller.
+// startProbe reports whether the pause has ended and the caller may schedule one retry as a probe. It restarts the
+// pause, so that only one caller does.
 func (r *receiveLoop) startProbe(pause *schedulingPause) bool {
 	return time.Since(pause.since) >= pause.length && r.pause.CompareAndSwap(pause, &schedulingPause{time.Now(), pause.length})
 }
 
-// pauseScheduling starts a pause, and reports whether there was none.
+// pauseScheduling starts a pause unless one is in effect, and reports whether it did.
 func (r *receiveLoop) pauseScheduling() bool {
 	return r.pause.CompareAndSwap(nil, &schedulingPause{time.Now(), sendPause})
 }
 
-// recordOriginal takes the result of completing a message whose retry is scheduled.
+// recordOriginal records the result of completing a message whose retry was scheduled. A failure pauses the
+// scheduling of retries, and a success resumes it.
 func (r *receiveLoop) recordOriginal(ctx context.Context, d *lockedMessage, err error) {
 	switch {
 	case err != nil && r.pauseScheduling():

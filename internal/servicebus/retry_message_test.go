@@ -40,7 +40,9 @@ func (w *world) sdkSend(m *azservicebus.AMQPAnnotatedMessage) {
 	}
 }
 
-func TestRetry_KeepsTraceAndIdentityHundredTimes(t *testing.T) { // S4, S7
+// Invariant servicebus/S4: a scheduled retry does not raise the delivery count.
+// Invariant servicebus/S7: the trace context is sent as traceparent, tracestate and Diagnostic-Id.
+func TestRetry_KeepsTraceAndIdentityHundredTimes(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		const retries = 100
 		origin := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled})
@@ -82,7 +84,8 @@ func TestRetry_KeepsTraceAndIdentityHundredTimes(t *testing.T) { // S4, S7
 	})
 }
 
-func TestRetry_KeepsBodyAndProperties(t *testing.T) { // S4
+// Invariant servicebus/S4: a retry is a new scheduled message, which is sent before the original is completed.
+func TestRetry_KeepsBodyAndProperties(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.RetryAfter(time.Minute) })
 		sent := w.taskMessage("82f3")
@@ -113,7 +116,8 @@ func TestRetry_KeepsBodyAndProperties(t *testing.T) { // S4
 	})
 }
 
-func TestRetry_CarriesConsecutiveFailures(t *testing.T) { // S4
+// Invariant servicebus/S4: a scheduled retry carries the number of consecutive failures, for backoff.
+func TestRetry_CarriesConsecutiveFailures(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		counts := []int{1, 2, 0, 1 << 30, 0}
 		deliveries := make(chan delivery.Delivery, len(counts)+1)
@@ -146,7 +150,8 @@ func TestRetry_CarriesConsecutiveFailures(t *testing.T) { // S4
 }
 
 // The correlation id may be missing or unrelated, so the retry's id comes from the body.
-func TestRetry_IsNamedAfterTaskInBody(t *testing.T) { // S4
+// Invariant servicebus/S4: a retry is a new scheduled message, which is sent before the original is completed.
+func TestRetry_IsNamedAfterTaskInBody(t *testing.T) {
 	for correlation, given := range map[string]*string{"none": nil, "unrelated": new("of-another"), "not an execution id": new("a/b c")} {
 		t.Run(correlation, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
@@ -174,8 +179,9 @@ func TestRetry_IsNamedAfterTaskInBody(t *testing.T) { // S4
 	}
 }
 
-// Both messages are then delivered, and their claim prevents a second effect.
-func TestRetry_CrashBeforeCompletionLeavesTwoMessages(t *testing.T) { // S4
+// After the crash, both the original and its retry are delivered. In a worker, the claim prevents a second effect.
+// Invariant servicebus/S4: a retry is a new scheduled message, which is sent before the original is completed.
+func TestRetry_CrashBeforeCompletionLeavesTwoMessages(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		rule := w.arm(control.Rule{Do: "hold", Match: control.Match{Operation: "complete", Client: "worker-1"}})
 		handle := func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.RetryAfter(time.Minute) }
@@ -197,7 +203,7 @@ func TestRetry_CrashBeforeCompletionLeavesTwoMessages(t *testing.T) { // S4
 			return delivery.Done()
 		})
 		defer stop()
-		retry, original := <-got, <-got // the retry after a minute, the original after its lock
+		retry, original := <-got, <-got // the retry arrives after a minute, and the original when its lock expires
 		if !strings.HasPrefix(retry.MessageID, "82f3/copy/") || retry.Count != 1 {
 			t.Errorf("first delivery: %+v", retry)
 		}
@@ -213,7 +219,7 @@ func TestBody_JoinsDataSections(t *testing.T) {
 	whole := `{"task":"82f3"}`
 	for name, c := range map[string]struct {
 		body        azservicebus.AMQPAnnotatedMessageBody
-		description string // of the dead letter; empty if the body is readable
+		description string // the expected dead-letter description; empty if the body is readable
 	}{
 		"one":             {azservicebus.AMQPAnnotatedMessageBody{Data: [][]byte{[]byte(whole)}}, ""},
 		"cut anywhere":    {azservicebus.AMQPAnnotatedMessageBody{Data: [][]byte{[]byte(whole[:5]), {}, []byte(whole[5:])}}, ""},
@@ -258,7 +264,8 @@ func TestBody_JoinsDataSections(t *testing.T) {
 
 // Service Bus redelivers the message, so a retry would be a duplicate, and for a failed task a
 // second dead letter.
-func TestRetry_IsNotScheduledAfterLockExpiry(t *testing.T) { // S4
+// Invariant servicebus/S4: no retry is scheduled after the lock has expired.
+func TestRetry_IsNotScheduledAfterLockExpiry(t *testing.T) {
 	for why, broken := range map[string]control.Rule{
 		"it was lost":                 {Do: "lose-lock", Nth: 1},
 		"no renewal is ever answered": {Do: "silence"},

@@ -34,7 +34,8 @@ func (w *world) produce(entity string, m *azservicebus.Message) {
 	}
 }
 
-func TestRetry_GoesToRetryQueueWithOriginalMetadata(t *testing.T) { // S4
+// Invariant servicebus/S4: a scheduled retry is never sent to a topic.
+func TestRetry_GoesToRetryQueueWithOriginalMetadata(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		sent := time.Now()
 		check := func(m delivery.Metadata) {
@@ -69,7 +70,9 @@ func TestRetry_GoesToRetryQueueWithOriginalMetadata(t *testing.T) { // S4
 	})
 }
 
-func TestRetry_InPlaceSpendsNoDeliveryAndNoSlot(t *testing.T) { // S1 S4
+// Invariant servicebus/S1: a message frees its concurrency slot while it waits, or once its work is recorded.
+// Invariant servicebus/S4: if a retry cannot be scheduled, the message stays locked and is handled again.
+func TestRetry_InPlaceSpendsNoDeliveryAndNoSlot(t *testing.T) {
 	for name, c := range map[string]struct{ condition, remedy string }{
 		"no retry queue": {},
 		"no send rights": {"amqp:unauthorized-access", "Data Sender"},
@@ -112,7 +115,8 @@ func TestRetry_InPlaceSpendsNoDeliveryAndNoSlot(t *testing.T) { // S1 S4
 }
 
 // Each retry whose original is not completed adds a message to the queue.
-func TestRetry_PausesLongerWhileOriginalsAreNotCompleted(t *testing.T) { // S4
+// Invariant servicebus/S4: if a retry cannot be scheduled, the message stays locked and is handled again.
+func TestRetry_PausesLongerWhileOriginalsAreNotCompleted(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		failure := control.Rule{Do: "answer", Condition: "com.microsoft:message-lock-lost", Match: control.Match{Operation: "complete"}}
 		rule := w.arm(failure)
@@ -143,7 +147,8 @@ func TestRetry_PausesLongerWhileOriginalsAreNotCompleted(t *testing.T) { // S4
 }
 
 // Without duplicate detection, each attempt to send a retry adds a message.
-func TestRetry_PausesLongerWhileSendsAreNotAcknowledged(t *testing.T) { // S4
+// Invariant servicebus/S4: if a retry cannot be scheduled, the message stays locked and is handled again.
+func TestRetry_PausesLongerWhileSendsAreNotAcknowledged(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("orders", "82f3")
 		w.arm(control.Rule{Do: "detach", When: "after", Condition: condBusy, Match: control.Match{Operation: "send"}})
@@ -163,7 +168,8 @@ func TestRetry_PausesLongerWhileSendsAreNotAcknowledged(t *testing.T) { // S4
 	})
 }
 
-func TestRetry_KeepsOrderOnSessionQueue(t *testing.T) { // S11
+// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+func TestRetry_KeepsOrderOnSessionQueue(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		for _, id := range []string{"a1", "a2", "b1"} {
 			w.produce("ordered", &azservicebus.Message{MessageID: &id, SessionID: new(id[:1]), Body: []byte("x")})
@@ -186,7 +192,8 @@ func TestRetry_KeepsOrderOnSessionQueue(t *testing.T) { // S11
 	})
 }
 
-func TestWait_LimitsWaitingAndRunningMessages(t *testing.T) { // S1
+// Invariant servicebus/S1: a message frees its concurrency slot while it waits, or once its work is recorded.
+func TestWait_LimitsWaitingAndRunningMessages(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()
 		r.Slots = 4
@@ -212,7 +219,8 @@ func TestWait_LimitsWaitingAndRunningMessages(t *testing.T) { // S1
 	})
 }
 
-func TestLock_FollowsShorterDuration(t *testing.T) { // S2
+// Invariant servicebus/S2: a lock is renewed from the time that the message is received.
+func TestLock_FollowsShorterDuration(t *testing.T) {
 	for name, c := range map[string]struct{ age, skew time.Duration }{
 		"new message":             {},
 		"backlog":                 {age: time.Hour},
@@ -243,7 +251,8 @@ func TestLock_FollowsShorterDuration(t *testing.T) { // S2
 	}
 }
 
-func TestAttachment_NamesMissingEntity(t *testing.T) { // S8
+// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
+func TestAttachment_NamesMissingEntity(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()
 		r.Queue, r.Attachment = "odrers", &Attachment{}
@@ -257,7 +266,8 @@ func TestAttachment_NamesMissingEntity(t *testing.T) { // S8
 	})
 }
 
-func TestSend_ServerBusyThrottlesReceivers(t *testing.T) { // S9
+// Invariant servicebus/S9: throttling halves the concurrency, which recovers when the throttling stops.
+func TestSend_ServerBusyThrottlesReceivers(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()
 		r.Slots = 8

@@ -27,16 +27,16 @@ type sdkClient struct {
 	abandoned *atomic.Int32
 
 	current      atomic.Pointer[connection] // changed under mu
-	replacements atomic.Int64               // of stuck connections
+	replacements atomic.Int64               // how many stuck connections were replaced
 
-	endPeekFailure atomic.Pointer[error] // of a peek at LastSequence, until a plain one is tried
-	endPeekStrikes atomic.Int32          // consecutive failures after which the plain one succeeded
+	endPeekFailure atomic.Pointer[error] // the error of ping's peek at LastSequence, until it peeks at the first message
+	endPeekStrikes atomic.Int32          // consecutive pings in which only the peek at the first message succeeded
 
 	mu       sync.Mutex          // guards the fields below; never held over I/O
-	users    map[*connection]int // of each open connection: its links, and its role as current or spare
+	users    map[*connection]int // reference counts: one per link, and one for being current or spare
 	spare    *connection         // may be nil
-	serial   int                 // of the newest connection
-	failures map[string]failures // by purpose
+	serial   int                 // the serial number of the newest connection
+	failures map[string]failures // by the link's purpose, such as "receiver of orders"
 	closed   bool
 }
 
@@ -44,23 +44,24 @@ type sdkClient struct {
 type failures struct {
 	count       int
 	first, last time.Time
-	silent      bool  // the last one was an attach that waited silentAfter for a response
-	use         use   // of the last one
-	err         error // of the last one
+	silent      bool  // the last failure was an attach that got no response for silentAfter
+	use         use   // the kind of the last failed call
+	err         error // the error of the last failed call
 }
 
 // forgetAfter is how long a failure counts.
 const forgetAfter = 15 * time.Minute
 
-// wornAfter is the age from which one failure replaces a connection. When a link closes under several
-// calls, the SDK leaks links and their token renewers, which end only after its client is closed.
+// wornAfter is the age from which a connection is replaced after a single failure. When a link closes during several
+// calls, the SDK leaks links and their token-renewal goroutines. Only closing the SDK's client frees them.
 const wornAfter = time.Hour
 
-// silentAfter is how long an attach must have had no response for one failure to suffice. A second one
-// on the same connection could take the rest of the minute in which work must resume.
+// silentAfter is how long an attach must go unanswered for the link to move to a spare connection at once. A second
+// attempt on the same connection could use up the minute within which a receiver must recover.
 const silentAfter = 8 * time.Second
 
-// needsSpare reports whether replacing the link has had its chance, or the connection is worn.
+// needsSpare reports whether the link should be tried on a spare connection: either it keeps failing on the current
+// connection, or that connection is older than wornAfter.
 func (f failures) needsSpare(current *connection) bool {
 	persistent := f.silent || f.count >= 2 && time.Since(f.first) >= replaceEvery
 	return (persistent || f.last.Sub(current.opened) >= wornAfter) && time.Since(f.last) < forgetAfter
@@ -76,7 +77,7 @@ func newSDKClient(o Options, log *slog.Logger, abandoned *atomic.Int32) (*sdkCli
 // another returns a client with a connection of its own.
 func (c *sdkClient) another() (*sdkClient, error) { return newSDKClient(c.options, c.log, c.abandoned) }
 
-// open prepares a connection that has one user, without any I/O.
+// open creates a connection with a reference count of one, without any I/O.
 func (c *sdkClient) open() (conn *connection, err error) {
 	c.serial++
 	conn = &connection{options: c.options, serial: c.serial, opened: time.Now()}
@@ -169,8 +170,8 @@ func (c *sdkClient) dropSpare(conn *connection) {
 
 // replaceCurrent makes a new connection the current one. The caller holds the mutex.
 func (c *sdkClient) replaceCurrent() {
-	c.dropSpare(c.spare)                   // it is older than the next connection
-	if conn, err := c.open(); err == nil { // the same options have been accepted before
+	c.dropSpare(c.spare)                   // the spare would be older than the new current connection
+	if conn, err := c.open(); err == nil { // open should not fail: it has accepted the same options before
 		c.releaseLocked(c.current.Swap(conn))
 	}
 }
@@ -266,10 +267,10 @@ func (c *sdkClient) AcceptSession(ctx context.Context, entity string, accept fun
 type connection struct {
 	*Watchdog
 	options Options
-	serial  int // higher for a newer one
+	serial  int // a newer connection has a higher number
 	opened  time.Time
 	sdk     *azservicebus.Client
-	socket  atomic.Pointer[watchedSocket] // the newest
+	socket  atomic.Pointer[watchedSocket] // the socket that was opened last
 }
 
 // watchedSocket records that it has been closed. go-amqp closes it before it reports the end of its

@@ -18,8 +18,8 @@ import (
 // also returns that error for every message after a detach with message-size-exceeded.
 var errMaybeDetached = errors.New("rejected by Service Bus")
 
-// untransferred is the error of a send that cannot have reached Service Bus. No error of the SDK
-// shows that: it repeats a transfer silently, even with retries off, and reports only the last one.
+// untransferred marks the error of a send that certainly has not reached Service Bus. An error of the SDK alone never
+// proves that: the SDK repeats a transfer silently, even with retries off, and reports only the last attempt.
 type untransferred struct{ error }
 
 func (e untransferred) Unwrap() error { return e.error }
@@ -29,13 +29,13 @@ func isUntransferred(err error) bool { return errors.As(err, new(untransferred))
 type sdkSender struct{ sdkLink[*azservicebus.Sender] }
 
 func (s *sdkSender) SendAMQPAnnotatedMessage(ctx context.Context, m *azservicebus.AMQPAnnotatedMessage, o *azservicebus.SendAMQPAnnotatedMessageOptions) error {
-	if !s.isAttached() { // so that other sends wait only for the attach
+	if !s.isAttached() { // attach separately, so that concurrent sends need not wait for this whole send
 		if _, err := s.NewMessageBatch(ctx, nil); err != nil {
 			return untransferred{err}
 		}
 	}
 	return s.send(ctx, func(sdk *azservicebus.Sender) error {
-		limit, err := sdk.NewMessageBatch(ctx, nil) // of the link that the first try uses
+		limit, err := sdk.NewMessageBatch(ctx, nil) // an empty batch holds the size limit of the current link
 		if err != nil {
 			return untransferred{err}
 		}
@@ -49,9 +49,9 @@ func (s *sdkSender) SendAMQPAnnotatedMessage(ctx context.Context, m *azservicebu
 	})
 }
 
-// exceeds reports whether m is certainly larger than a link's limit. The SDK reveals that limit only
-// as the capacity of an empty batch, and a batch of m is larger than m. So exceeds measures m, and tries
-// a filler with which the whole batch has that size.
+// exceeds reports whether m is certainly larger than a link's size limit. The SDK reveals that limit only as the
+// capacity of an empty batch, and a batch that contains m is larger than m. So exceeds measures m, and tests the
+// capacity with a filler message that makes the whole batch as large as m.
 func exceeds(ctx context.Context, sdk *azservicebus.Sender, m *azservicebus.AMQPAnnotatedMessage, limit *azservicebus.MessageBatch) bool {
 	const (
 		minFiller   = 256 // from this length on, AMQP's length fields have a fixed size
@@ -70,7 +70,7 @@ func exceeds(ctx context.Context, sdk *azservicebus.Sender, m *azservicebus.AMQP
 	}
 	size := scale.NumBytes() - smallest - entryHeader
 	return size > smallest && limit.AddAMQPAnnotatedMessage(filler(size-smallest), nil) != nil &&
-		limit.AddAMQPAnnotatedMessage(filler(0), nil) == nil // the batch of a link without a limit accepts nothing
+		limit.AddAMQPAnnotatedMessage(filler(0), nil) == nil // rules out a link without a limit, whose batch accepts nothing
 }
 
 // NewMessageBatch attaches the link, and sends nothing. It repeats a rejected attach once, because
@@ -108,10 +108,10 @@ func (s *sdkSender) send(ctx context.Context, transfer func(*azservicebus.Sender
 // renews and settles by token on a second receiver, which has no credit.
 type sdkReceiver struct {
 	messages, locks sdkLink[*azservicebus.Receiver]
-	separate        atomic.Bool // locks is in use
-	ownerRepeats    bool        // a peek that fails is not repeated here
+	separate        atomic.Bool // renewals and settlements by token use r.locks instead of r.messages
+	ownerRepeats    bool        // PeekMessages does not retry, because the caller does
 
-	lastManaged atomic.Pointer[time.Time] // the last success on the management link of messages
+	lastManaged atomic.Pointer[time.Time] // when a request last succeeded on the management link of r.messages
 }
 
 // managementIdle is a minute less than the time after which Service Bus closes an idle link. Receiving
@@ -127,7 +127,7 @@ func (r *sdkReceiver) recordManaged(err error) {
 }
 
 func (r *sdkReceiver) ReceiveMessages(ctx context.Context, limit int, o *azservicebus.ReceiveMessagesOptions) ([]*azservicebus.ReceivedMessage, error) {
-	r.messages.stays.Store(true) // it has credit from now on
+	r.messages.stays.Store(true) // the link now has credit, so replacing it could leave messages in transit locked
 	return resultOf(ctx, &r.messages, useReceive, func(sdk *azservicebus.Receiver) ([]*azservicebus.ReceivedMessage, error) {
 		return orDeadLink(sdk.ReceiveMessages(ctx, limit, o))
 	})
@@ -164,7 +164,8 @@ func (r *sdkReceiver) manage(ctx context.Context, u use, f func(*azservicebus.Re
 	return r.locks.call(ctx, u, f)
 }
 
-// RenewMessageLock does not update m, which an abandoned call would do at any time.
+// RenewMessageLock renews m's lock, but does not update m. The SDK gets a copy, because an abandoned call could
+// otherwise write to m at any later time.
 func (r *sdkReceiver) RenewMessageLock(ctx context.Context, m *azservicebus.ReceivedMessage, o *azservicebus.RenewMessageLockOptions) error {
 	return r.manage(ctx, useRenew, func(sdk *azservicebus.Receiver) error { return sdk.RenewMessageLock(ctx, new(*m), o) })
 }

@@ -74,8 +74,8 @@ func (s *Sender) sendTraced(ctx context.Context, m *azservicebus.AMQPAnnotatedMe
 	return err
 }
 
-// transmit retries until m is sent, rejected or out of time. A scheduled retry does not wait
-// for room in a full queue, which only drains if its slot is freed.
+// transmit retries until m is sent, rejected or out of time. A scheduled retry does not wait for room in a full
+// queue, because it occupies a concurrency slot that is needed to drain that queue.
 func (s *Sender) transmit(ctx context.Context, m *azservicebus.AMQPAnnotatedMessage, isRetry bool) error {
 	ctx, cancel := message.Within(ctx, s.client.sendTimeout)
 	defer cancel()
@@ -88,7 +88,7 @@ func (s *Sender) transmit(ctx context.Context, m *azservicebus.AMQPAnnotatedMess
 		return nil
 	case errors.Is(batchErr, message.ErrUnknown), errors.Is(batchErr, message.ErrTransient):
 		before = batchErr
-	} // a batch may be rejected for another message, so each is then sent alone
+	} // another message may have caused the batch to fail, so send this one alone
 	for retries := 0; ; retries++ {
 		err := s.attempt(ctx, m)
 		if err == nil {

@@ -48,7 +48,7 @@ func TestSend_RetriesUntilSuccessOrTimeout(t *testing.T) {
 		times int
 		limit time.Duration
 		want  error
-		took  time.Duration // at most
+		took  time.Duration // the longest that the send may take
 	}{
 		{"a busy broker twice", busy, 2, time.Minute, nil, 3 * time.Second},
 		{"a busy broker for longer than the SDK tries", busy, 12, 0, nil, DefaultSendTimeout},
@@ -139,7 +139,7 @@ func TestSend_SurvivesProtocolError(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		done := func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() }
 		stop := w.run(w.receiver(), done)
-		defer func() { stop() }() // the last one
+		defer func() { stop() }() // stop is reassigned below, so this stops the last receiver
 		w.send("tasks", "one")
 		for range 5 {
 			time.Sleep(time.Until(time.Now().Truncate(5 * time.Minute).Add(5 * time.Minute)))
@@ -275,7 +275,7 @@ func laterFaults() map[string]control.Rule {
 }
 
 func TestSendMessage_IsUnknownAfterAnyTransfer(t *testing.T) {
-	for _, when := range []string{"before", "after"} { // the first try is applied
+	for _, when := range []string{"before", "after"} { // the fault comes before or after the first try is applied
 		for _, loss := range []control.Rule{{Do: "drop"}, {Do: "silence"}, {Do: "detach", Condition: "amqp:link:detach-forced"}, {Do: "answer", Condition: "com.microsoft:timeout"}} {
 			for name, later := range laterFaults() {
 				t.Run(when+"/"+loss.Do+"/"+name, func(t *testing.T) {
@@ -284,7 +284,7 @@ func TestSendMessage_IsUnknownAfterAnyTransfer(t *testing.T) {
 						loss.When, loss.Match.Operation, loss.Times = when, "send", 1
 						lost := w.arm(loss)
 						if when == "after" && later.Match.Operation == "send" {
-							later.Nth = 2 // it would otherwise reject the first try
+							later.Nth = 2 // the later fault must hit the SDK's retry, not the first try
 						}
 						w.arm(later)
 						err := w.client.SendTo(t.Context(), "orders", &azservicebus.Message{MessageID: new("m")})

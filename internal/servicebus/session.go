@@ -17,9 +17,9 @@ import (
 const (
 	// sessionWait is how long Service Bus waits for a session that has messages.
 	sessionWait = 20 * time.Second
-	// shortestAccept spaces the accepts if Service Bus reports a timeout without waiting.
+	// shortestAccept is the minimum time between accepts, in case Service Bus reports a timeout without waiting.
 	shortestAccept = time.Second
-	// sessionResponse is how much longer its response may take. See earlyDeadline.
+	// sessionResponse is how much longer than sessionWait the response to an accept may take. See earlyDeadline.
 	sessionResponse = sessionWait / 2
 	// sessionIdle is how long an empty session is kept, in addition to two round trips.
 	// It is short, because the session occupies a slot.
@@ -37,16 +37,16 @@ type session struct {
 	link        atomic.Pointer[sdkSession] // changed only by the renewer
 	delivering  *sdkSession                // the link that delivered the current message
 	unconfirmed atomic.Bool                // a renewal is in progress, or has failed
-	offers      chan *sdkSession           // see handOver
+	offers      chan *sdkSession           // receives a new link for this session, if another goroutine has accepted it (see handOver)
 	id          string
-	accepted    time.Time     // by this process's clock
+	accepted    time.Time     // when the session was accepted, by this process's clock
 	lockedAt    time.Time     // broker time at which the lock was acquired
 	lockedUntil time.Time     // broker time at which the first lock expires
 	lock        time.Duration // the lock duration
 	wait        time.Duration // how long to wait for the next message
 	lost        context.Context
 	lose        context.CancelFunc
-	received    int // messages
+	received    int // the number of messages received
 }
 
 // heldSessions are the sessions that a receiver is working on, by id.
@@ -55,10 +55,10 @@ type heldSessions struct {
 	byID map[string]*session
 
 	failures int   // consecutive receive calls that have failed, in any session
-	failure  error // of the last one
+	failure  error // the error of the last receive call
 }
 
-// recordReceive takes the result of a receive call.
+// recordReceive counts a failed receive call, or resets the count after a successful one.
 func (h *heldSessions) recordReceive(err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -74,15 +74,15 @@ func (h *heldSessions) closed() (int, error) {
 	return h.failures, h.failure
 }
 
-// get returns the holder of an id, or nil.
+// get returns the held session with the given id, or nil.
 func (h *heldSessions) get(id string) *session {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.byID[id]
 }
 
-// add records s and marks an earlier holder of its id as lost. That holder may not find
-// out otherwise, because its renewals succeed while its connection has the new lock.
+// add records s. If an earlier session with the same id is still held, add marks it as lost. Its goroutine might not
+// notice the loss otherwise, because its renewals succeed as long as the same connection has the new lock.
 func (h *heldSessions) add(s *session) (remove func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -104,8 +104,8 @@ var errNoSession = errors.New("no session has messages")
 // errUnsettled releases a session, because the state of its last message is unknown.
 var errUnsettled = errors.New("a message of the session was not settled")
 
-// startSession accepts a session and starts its goroutine. Finding none is not an error, and
-// proves that Service Bus is reachable. An accept proves nothing while sessions keep closing.
+// startSession accepts a session and starts its goroutine. Finding none is not an error, and proves that Service Bus
+// is reachable. A successful accept does not end an outage while the accepted sessions keep failing to receive.
 func (r *receiveLoop) startSession(ctx, work context.Context) (started int, err error) {
 	s, err := r.accept(ctx, r.Client.sdk)
 	if err != nil && !errors.Is(err, errNoSession) {
@@ -115,7 +115,7 @@ func (r *receiveLoop) startSession(ctx, work context.Context) (started int, err 
 		r.sessions.recordReceive(nil)
 	}
 	if r.outage.closed, err = r.sessions.closed(); r.outage.keepsClosing() {
-		r.reportOutage(ctx, err) // each session backs off in its own slot
+		r.reportOutage(ctx, err) // the returned backoff is ignored, because each failed session backs off itself
 	} else {
 		r.reportReceiving(ctx)
 	}
@@ -136,9 +136,9 @@ func (e earlyDeadline) Deadline() (time.Time, bool) {
 	return deadline.Add(-time.Until(deadline) / 3), ok
 }
 
-// acceptAttempts covers an idle connection. Service Bus closes one that has had no link for a
-// minute, and a pending accept is not a link. The SDK does not retry: the first attempt may be
-// interrupted, and the second finds the connection closed and replaces it.
+// acceptAttempts is enough for an accept to recover from the closing of an idle connection. Service Bus closes a
+// connection that has had no link for a minute, and a pending accept is not a link. The SDK does not retry: the first
+// attempt may be interrupted, and the second finds the connection closed and replaces it.
 const acceptAttempts = 3
 
 // interrupted reports whether an accept may have lost its connection. If the SDK reconnects between
@@ -184,7 +184,7 @@ func (r *receiveLoop) accept(ctx context.Context, client *sdkClient) (*session, 
 func (r *receiveLoop) runSession(ctx, work context.Context, s *session) {
 	if holder := r.sessions.get(s.id); holder != nil && s.handOver(holder) {
 		r.slots.Free(1)
-		<-holder.lost.Done() // an acceptor closes its connection after its sessions
+		<-holder.lost.Done() // wait for holder, or acceptAll might close the connection that its new link uses
 		return
 	}
 	defer r.slots.Free(1)
@@ -205,8 +205,8 @@ func (r *receiveLoop) runSession(ctx, work context.Context, s *session) {
 	_ = message.Pause(ctx, reconnect.Delay(int(r.sessionFailures.Add(1))-1))
 }
 
-// receiveSession delivers a session's messages in order. It returns nil when the session is empty,
-// lost or given away, has used its time or exceeds a throttled limit.
+// receiveSession delivers a session's messages in order. It returns nil when the session is empty, lost, left to
+// another receiver or older than maxSessionTime, or when throttling has reduced the concurrency limit.
 func (r *receiveLoop) receiveSession(ctx, work context.Context, s *session) error {
 	var renewer sync.WaitGroup
 	defer renewer.Wait()
@@ -258,7 +258,7 @@ func (r *receiveLoop) nextInSession(ctx context.Context, s *session) (*azservice
 	return nil, translate("receive from a session of "+r.entity, err)
 }
 
-// lockedInSession wraps a message of a session. Only the first one limits the lock duration, because
+// lockedInSession wraps a message of a session. Only the first message is used to estimate the lock duration, because
 // only it is known to have been enqueued before the session was locked.
 func (r *receiveLoop) lockedInSession(ctx context.Context, m *azservicebus.ReceivedMessage, s *session) *lockedMessage {
 	d := r.newLockedMessage(m, time.Now())

@@ -16,7 +16,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestSession_UnsettledMessageIsRedeliveredFirst(t *testing.T) { // S3 S11
+// Invariant servicebus/S3: a failed settlement is reported, and redelivery repairs it.
+// Invariant servicebus/S11: a session's unsettled message is redelivered before later ones.
+func TestSession_UnsettledMessageIsRedeliveredFirst(t *testing.T) {
 	for name, rule := range map[string]control.Rule{
 		"refused":              {Do: "answer", Condition: "com.microsoft:server-busy"},
 		"no response":          {Do: "silence"},
@@ -50,7 +52,8 @@ func TestSession_UnsettledMessageIsRedeliveredFirst(t *testing.T) { // S3 S11
 }
 
 // A handler that returns no settlement must not cause a hot loop.
-func TestSession_IsKeptWhileLockExpires(t *testing.T) { // S11
+// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+func TestSession_IsKeptWhileLockExpires(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var calls atomic.Int32
 		stop := w.run(w.sessions(1), func(context.Context, delivery.Delivery) delivery.Settlement {
@@ -66,7 +69,10 @@ func TestSession_IsKeptWhileLockExpires(t *testing.T) { // S11
 	})
 }
 
-func TestSession_RecoversFromOutage(t *testing.T) { // S6 S8 S11
+// Invariant servicebus/S6: the receiver keeps running after any Service Bus error.
+// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
+// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+func TestSession_RecoversFromOutage(t *testing.T) {
 	refusing := func(do, condition string) func(*world) (end func()) {
 		return func(w *world) func() {
 			rule := w.arm(control.Rule{Do: do, Condition: condition, Match: control.Match{Client: "worker-1", Operation: "attach", Entity: inventory}})
@@ -125,7 +131,9 @@ func TestSession_RecoversFromOutage(t *testing.T) { // S6 S8 S11
 }
 
 // Each interrupted message is redelivered before later ones.
-func TestSession_SurvivesLostConnection(t *testing.T) { // S6 S11
+// Invariant servicebus/S6: the receiver keeps running after any Service Bus error.
+// Invariant servicebus/S11: a session's unsettled message is redelivered before later ones.
+func TestSession_SurvivesLostConnection(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var j callLog
 		r := w.sessions(2)
@@ -152,7 +160,9 @@ func TestSession_SurvivesLostConnection(t *testing.T) { // S6 S11
 	})
 }
 
-func TestSession_ShutdownIsTimely(t *testing.T) { // S5 S11
+// Invariant servicebus/S5: Run returns once its context is cancelled and everything that it started has stopped.
+// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+func TestSession_ShutdownIsTimely(t *testing.T) {
 	for name, c := range map[string]struct {
 		works  time.Duration
 		within time.Duration
@@ -198,8 +208,9 @@ func TestSession_ShutdownIsTimely(t *testing.T) { // S5 S11
 	}
 }
 
-// Detection is repeated when the subscription is recreated.
-func TestSession_RequirementIsDetected(t *testing.T) { // S11
+// The receiver detects again whether sessions are required each time that the subscription is recreated.
+// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+func TestSession_RequirementIsDetected(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		stop := w.run(w.sessions(1), complete)
 		defer stop()
@@ -222,7 +233,8 @@ func TestSession_RequirementIsDetected(t *testing.T) { // S11
 	})
 }
 
-func TestSession_LockIsNotUnderestimated(t *testing.T) { // S11
+// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+func TestSession_LockIsNotUnderestimated(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var mu sync.Mutex
 		seen := map[string]delivery.Delivery{}
@@ -251,8 +263,8 @@ func TestSession_LockIsNotUnderestimated(t *testing.T) { // S11
 	})
 }
 
-// Every accept succeeds, so only the sessions themselves show the outage.
-func TestSession_AcceptThatTimesOutAtOnceIsNotRepeatedAtOnce(t *testing.T) { // S11
+// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+func TestSession_AcceptThatTimesOutAtOnceIsNotRepeatedAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.sessions(1)
 		w.client = w.dial("sender")
@@ -270,7 +282,9 @@ func TestSession_AcceptThatTimesOutAtOnceIsNotRepeatedAtOnce(t *testing.T) { // 
 	})
 }
 
-func TestSession_IsNotReadyWhileItsLinksKeepClosing(t *testing.T) { // S8
+// Every accept succeeds, so only the sessions' failing receive calls show the outage.
+// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
+func TestSession_IsNotReadyWhileItsLinksKeepClosing(t *testing.T) {
 	for _, do := range []string{"detach", "end", "close"} {
 		for _, slots := range []int{1, 8} {
 			t.Run(fmt.Sprint(do, "/", slots), func(t *testing.T) {

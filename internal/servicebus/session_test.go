@@ -88,7 +88,9 @@ func numbered(session string, n int) (ids []string) {
 	return ids
 }
 
-func TestSession_IsOrderedAndUsesOneSlot(t *testing.T) { // S1 S11
+// Invariant servicebus/S1: a message is requested only when a concurrency slot is free.
+// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+func TestSession_IsOrderedAndUsesOneSlot(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var j callLog
 		stop := w.run(w.sessions(3), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
@@ -131,7 +133,8 @@ func TestSession_IsOrderedAndUsesOneSlot(t *testing.T) { // S1 S11
 	})
 }
 
-func TestSession_IsReleasedWhenEmpty(t *testing.T) { // S11
+// Invariant servicebus/S11: a session is released when it is empty, or has used its share of time.
+func TestSession_IsReleasedWhenEmpty(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		stop := w.run(w.sessions(1), complete)
 		defer stop()
@@ -143,7 +146,7 @@ func TestSession_IsReleasedWhenEmpty(t *testing.T) { // S11
 		if took := time.Since(start); took > 2*sessionIdle {
 			t.Errorf("an empty session kept the slot for %v", took)
 		}
-		time.Sleep(20 * time.Minute) // the sender's idle link closes, which leaves the connection without any
+		time.Sleep(20 * time.Minute) // Service Bus closes the sender's idle link, which leaves the connection without links
 		stop()
 		if n := w.count("session-released", nil); n != 2 {
 			t.Errorf("%d sessions were released, want 2", n)
@@ -152,7 +155,8 @@ func TestSession_IsReleasedWhenEmpty(t *testing.T) { // S11
 	})
 }
 
-func TestSession_BusyOneYieldsToOthers(t *testing.T) { // S11
+// Invariant servicebus/S11: a session is released when it is empty, or has used its share of time.
+func TestSession_BusyOneYieldsToOthers(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var j callLog
 		w.sendTo("hot", numbered("hot", 60)...)
@@ -173,7 +177,9 @@ func TestSession_BusyOneYieldsToOthers(t *testing.T) { // S11
 	})
 }
 
-func TestSession_LockIsRenewed(t *testing.T) { // S2 S11
+// Invariant servicebus/S2: a lock is renewed from the time that the message is received.
+// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+func TestSession_LockIsRenewed(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		// One failed renewal must not lose the session.
 		w.arm(control.Rule{Match: control.Match{Operation: "renew-session-lock"}, Do: "answer", Status: 500, Nth: 2})
@@ -190,8 +196,11 @@ func TestSession_LockIsRenewed(t *testing.T) { // S2 S11
 	})
 }
 
-// The handler continues. Its message is redelivered first, to the session's next receiver.
-func TestSession_LossRedeliversCurrentMessageFirst(t *testing.T) { // S2 S3 S11
+// When a session's lock is lost, the handler continues. The session's next receiver gets the same message first.
+// Invariant servicebus/S2: losing a lock does not interrupt the handler.
+// Invariant servicebus/S3: a failed settlement is reported, and redelivery repairs it.
+// Invariant servicebus/S11: a session's unsettled message is redelivered before later ones.
+func TestSession_LossRedeliversCurrentMessageFirst(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var j callLog
 		var cancelled atomic.Bool
@@ -228,7 +237,8 @@ func TestSession_LossRedeliversCurrentMessageFirst(t *testing.T) { // S2 S3 S11
 	})
 }
 
-func TestSession_WaitingMessageIsNotOvertaken(t *testing.T) { // S11
+// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+func TestSession_WaitingMessageIsNotOvertaken(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var j callLog
 		w.sendTo("a", "a1", "a2")
@@ -248,8 +258,9 @@ func TestSession_WaitingMessageIsNotOvertaken(t *testing.T) { // S11
 	})
 }
 
-// Another process handles the message by then, so the slot is freed.
-func TestSession_LossEndsWait(t *testing.T) { // S11
+// When a session's lock is lost, its waiting message stops waiting and frees its slot: another process has it by then.
+// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+func TestSession_LossEndsWait(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Match: control.Match{Operation: "renew-session-lock", Client: "worker-1"}, Do: "lose-lock", Nth: 1})
 		handle := func(_ context.Context, d delivery.Delivery) delivery.Settlement {

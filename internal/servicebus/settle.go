@@ -59,9 +59,9 @@ func maySucceedLater(err error) bool {
 
 var settleBackoff = backoff.Policy{Min: throttledWait, Max: 4 * throttledWait, Late: 0.5}
 
-// repeatSettlement repeats a settlement for one lock duration, or until shutdown (S3, S9). The
-// message keeps its slot. Otherwise new deliveries could spend every credit, and none be settled.
-// A session's message is left to its next receiver, which gets it first.
+// repeatSettlement retries a failed settlement for one lock duration, or until shutdown (servicebus/S3, S9). The
+// message keeps its concurrency slot. Otherwise new deliveries could use up all throttling credits, and leave none
+// for settling. A session's message is left to the session's next receiver, which gets it first.
 func (r *receiveLoop) repeatSettlement(ctx context.Context, d *lockedMessage, action delivery.Action, s delivery.Settlement, err error) error {
 	if action == delivery.ScheduleRetry {
 		action = delivery.Complete
@@ -145,13 +145,14 @@ func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.T
 			defer r.Client.stranded.release(d.sdk.LockToken)()
 		}
 		first = d.settleOn(ctx, min(firstSettleTimeout, r.SettleTimeout/2), l.sdk, d.sdk, action, s)
-		if !errors.Is(first, message.ErrUnknown) && codeOf(first) == "" { // a code may hide that the link has closed
+		if !errors.Is(first, message.ErrUnknown) && codeOf(first) == "" { // an error with an SDK code may hide a closed link
 			return first
 		}
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	if action == delivery.Abandon && d.link.vacated.Err() != nil { // its link would get it back, and spend another delivery
+	// Wait until the old link is drained. It would otherwise get the message back, which raises the delivery count.
+	if action == delivery.Abandon && d.link.vacated.Err() != nil {
 		l.release()
 		select {
 		case <-d.link.drained.Done():

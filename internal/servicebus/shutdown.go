@@ -19,8 +19,8 @@ import (
 const (
 	// standbyRefresh is half the time after which Service Bus closes an idle link.
 	standbyRefresh = 5 * time.Minute
-	// drainStart, plus a round trip, lets the last receive call start before its link
-	// closes. The SDK does not signal that it has.
+	// drainStart, plus a round trip, is the time that the last receive call gets to start before its link is
+	// closed. The SDK does not signal when the call has started.
 	drainStart = 10 * time.Millisecond
 )
 
@@ -65,8 +65,8 @@ func (r *receiveLoop) stopReceiving(work context.Context) {
 	r.dispatch(work, r.late)
 }
 
-// withdrawCredit makes sure that the current link delivers nothing more. It returns the messages
-// that are left to dispatch, of those given and those in transit.
+// withdrawCredit makes sure that the current link delivers nothing more. It returns the messages that the caller must
+// still dispatch: those in late and those that were in transit, unless it has released them.
 func (r *receiveLoop) withdrawCredit(work context.Context, late []*azservicebus.ReceivedMessage) []*azservicebus.ReceivedMessage {
 	defer r.link.setDrained()
 	if r.releases() {

@@ -28,7 +28,8 @@ func (c beforeDetach) Write(frame []byte) (int, error) {
 	return c.Conn.Write(frame)
 }
 
-func TestShutdown_ReturnsMessagesInTransit(t *testing.T) { // S5
+// Invariant servicebus/S5: a message that is in transit at shutdown is returned, not left locked.
+func TestShutdown_ReturnsMessagesInTransit(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var do atomic.Pointer[func()]
 		w.send("tasks", "running")
@@ -43,7 +44,7 @@ func TestShutdown_ReturnsMessagesInTransit(t *testing.T) { // S5
 		late := numbered("late", 3)
 		do.Store(new(func() {
 			w.send("tasks", late...)
-			synctest.Wait() // the broker has transmitted them
+			synctest.Wait() // until the broker has transmitted the late messages
 		}))
 		stop()
 		if e := w.settled("running"); e.Disposition != "completed" || e.Delivery != 1 {

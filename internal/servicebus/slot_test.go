@@ -11,7 +11,8 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-func TestRelease_FreesSlotUpToLimit(t *testing.T) { // S1
+// Invariant servicebus/S1: a message frees its concurrency slot while it waits, or once its work is recorded.
+func TestRelease_FreesSlotUpToLimit(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		const slots, messages = 3, 30
 		w.send("tasks", numbered("m", messages)...)
@@ -26,7 +27,7 @@ func TestRelease_FreesSlotUpToLimit(t *testing.T) { // S1
 			time.Sleep(time.Second)
 			end()
 			d.Slot.Release()
-			d.Slot.Release() // frees nothing more
+			d.Slot.Release() // a second Release must not free another slot
 			<-topic
 			return delivery.Done()
 		})()
@@ -43,7 +44,8 @@ func TestRelease_FreesSlotUpToLimit(t *testing.T) { // S1
 	})
 }
 
-func TestRelease_RetryInPlaceNeedsSlotAgain(t *testing.T) { // S1
+// Invariant servicebus/S1: a message frees its concurrency slot while it waits, or once its work is recorded.
+func TestRelease_RetryInPlaceNeedsSlotAgain(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		const slots, messages = 2, 12
 		w.send("tasks", numbered("m", messages)...)

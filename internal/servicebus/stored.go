@@ -11,8 +11,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Encode returns the message in AMQP's encoding, with its stand-ins, its original id and its
-// first enqueue time. The SDK does not export its own conversion.
+// Encode returns the message in AMQP's encoding, with its original id and first enqueue time. Values that amqpfilter
+// has replaced with stand-in strings stay replaced. The SDK does not export its own conversion.
 func (d *lockedMessage) Encode() ([]byte, error) {
 	m := d.sdk.RawAMQPMessage
 	p := value(m.Properties)
@@ -44,7 +44,7 @@ func (c *Client) SendStored(ctx context.Context, queue string, encoded []byte, p
 	if err != nil {
 		return err
 	}
-	d.Properties = map[string]any{} // Resubmit takes the others from the message itself
+	d.Properties = map[string]any{} // Resubmit copies the other properties from the raw message
 	for name, text := range properties {
 		d.Properties[name] = text
 	}
@@ -73,6 +73,6 @@ func (*Client) ReadStored(encoded []byte) (delivery.Dead, error) {
 	received := &azservicebus.ReceivedMessage{ApplicationProperties: m.ApplicationProperties, Subject: p.Subject, ContentType: p.ContentType, SessionID: p.GroupID, RawAMQPMessage: raw}
 	d := delivery.Dead{Metadata: metadataOf(received), CorrelationID: correlationIDOf(received), Raw: raw}
 	d.OriginalEnqueuedAt = timeProperty(received, delivery.PropertyOriginalEnqueuedAt)
-	d.Body, _ = anyBodyOf(received) // the worker has read it
+	d.Body, _ = anyBodyOf(received) // the worker could read this body before it stored the message
 	return d, nil
 }

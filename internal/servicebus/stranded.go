@@ -21,11 +21,11 @@ import (
 // A message is stranded if it arrived between two receive calls, and the SDK's release
 // failed. No receiver has it, so it would stay locked for a lock duration (S1).
 
-// strandedMessages passes their lock tokens from a client's connections to its receivers.
+// strandedMessages passes the lock tokens of stranded messages from a client's connections to its receivers.
 type strandedMessages struct {
 	mu     sync.Mutex
 	tokens map[string]chan [16]byte // by entity, in lower case
-	closed map[string][][16]byte    // likewise: the unsettled messages of the link that closed last
+	closed map[string][][16]byte    // by entity: the delivery tags that were unsettled on the link that closed last
 
 	releasing sync.Map // the delivery tags that are being released
 }
@@ -52,7 +52,7 @@ func reordered(id [16]byte) [16]byte {
 func (s *strandedMessages) Stranded(entity string, tag [16]byte) {
 	select {
 	case s.of(entity) <- reordered(tag):
-	default: // its lock expires
+	default: // the channel is full, so the message stays locked until its lock expires
 	}
 }
 
@@ -63,7 +63,8 @@ func (s *strandedMessages) Closed(entity string, tags [][16]byte) {
 	s.closed[strings.ToLower(entity)] = tags
 }
 
-// release makes abandoning a message on its link a release, until done is called.
+// release makes amqpfilter turn an abandon of this message into an AMQP release, which does not raise the delivery
+// count. That lasts until done is called.
 func (s *strandedMessages) release(token [16]byte) (done func()) {
 	s.releasing.Store(reordered(token), true)
 	return func() { s.releasing.Delete(reordered(token)) }
@@ -75,9 +76,9 @@ func (s *strandedMessages) Releases(tag [16]byte) bool {
 	return ok
 }
 
-// linkClosed reports whether the link of a message has closed. A receive call that has messages does not
-// report that. The next call and a settlement would then each open a link, and the SDK would forget one
-// of them with its credit.
+// linkClosed reports whether the link that delivered m has closed. The SDK does not report that from a receive call
+// that returns messages. If it went unnoticed, the next receive call and a settlement would each open a link, and the
+// SDK would leak one of them with its credit.
 func (s *strandedMessages) linkClosed(entity string, m *azservicebus.ReceivedMessage) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,10 +103,10 @@ func (r *receiveLoop) returnStranded(work context.Context) {
 		case <-r.stopping:
 		}
 	}
-	_ = returning.Wait() // none returns an error
+	_ = returning.Wait() // no goroutine returns an error
 }
 
-// strandedBackoff does not grow, because a task is waiting.
+// strandedBackoff spaces the attempts to abandon a stranded message. It does not grow, because a task is waiting.
 var strandedBackoff = backoff.Policy{Min: throttledWait, Max: throttledWait, Late: 0.5}
 
 // abandonStranded tries for one lock duration, or until the grace period expires. It uses its own

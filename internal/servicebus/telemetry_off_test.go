@@ -47,7 +47,8 @@ func disabledTelemetry(t testing.TB) func() {
 	}
 }
 
-func TestTelemetry_DisabledAllocatesNothing(t *testing.T) { // S10
+// Invariant servicebus/S10: with telemetry off, no telemetry data is created.
+func TestTelemetry_DisabledAllocatesNothing(t *testing.T) {
 	if made := testing.AllocsPerRun(1000, disabledTelemetry(t)); made > 0 {
 		t.Errorf("%v allocations for a delivery, want none", made)
 	}

@@ -15,7 +15,8 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-func TestThrottle_HalvesConcurrencyAndRecovers(t *testing.T) { // S9
+// Invariant servicebus/S9: throttling halves the concurrency, which recovers when the throttling stops.
+func TestThrottle_HalvesConcurrencyAndRecovers(t *testing.T) {
 	const slots = 8
 	for name, overload := range map[string]func(w *world, throttle *Throttle){
 		"server-busy on attach": func(w *world, _ *Throttle) {
@@ -60,7 +61,7 @@ func TestThrottle_HalvesConcurrencyAndRecovers(t *testing.T) { // S9
 				}
 				w.send("tasks", "trigger")
 				w.settled("trigger")
-				w.cut() // what was requested earlier keeps its slots until the link ends (S1)
+				w.cut() // drop the link: credit issued before the throttling keeps its slots until then (servicebus/S1)
 				time.Sleep(10 * time.Second)
 				if n := load("fewer", slots); n < slots/2 || n > slots/2+1 {
 					t.Errorf("%d at once after throttling, want %d or one more", n, slots/2)
@@ -77,7 +78,8 @@ func TestThrottle_HalvesConcurrencyAndRecovers(t *testing.T) { // S9
 	}
 }
 
-func TestThrottle_SettlementIsRepeatedBeforeMoreIsReceived(t *testing.T) { // S9
+// Invariant servicebus/S9: a throttled settlement is repeated for one lock duration, or until shutdown.
+func TestThrottle_SettlementIsRepeatedBeforeMoreIsReceived(t *testing.T) {
 	for operations, s := range map[string]delivery.Settlement{
 		"complete": delivery.Done(), "complete renew-lock": delivery.Done(),
 		"dead-letter": delivery.Reject("Rejected", ""), "dead-letter renew-lock": delivery.Reject("Rejected", ""),
@@ -115,7 +117,8 @@ func TestThrottle_SettlementIsRepeatedBeforeMoreIsReceived(t *testing.T) { // S9
 	}
 }
 
-func TestThrottle_UnconfirmedSettlementStaysUnknownWhenItsLockIsLost(t *testing.T) { // S9
+// Invariant servicebus/S9: a throttled settlement is repeated for one lock duration, or until shutdown.
+func TestThrottle_UnconfirmedSettlementStaysUnknownWhenItsLockIsLost(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "complete"}})
 		r := w.receiver()
@@ -131,7 +134,8 @@ func TestThrottle_UnconfirmedSettlementStaysUnknownWhenItsLockIsLost(t *testing.
 	})
 }
 
-func TestThrottle_SettlementIsRepeatedForOneLockDurationOrUntilShutdown(t *testing.T) { // S9
+// Invariant servicebus/S9: a throttled settlement is repeated for one lock duration, or until shutdown.
+func TestThrottle_SettlementIsRepeatedForOneLockDurationOrUntilShutdown(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		for _, throttled := range []string{"complete", "renew-lock"} {
 			w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: throttled}})
@@ -157,7 +161,8 @@ func TestThrottle_SettlementIsRepeatedForOneLockDurationOrUntilShutdown(t *testi
 	})
 }
 
-func TestThrottle_RequestedMessagesAreNotLeftLocked(t *testing.T) { // S1
+// Invariant servicebus/S1: a message that was requested is handled or given back, and is not left locked.
+func TestThrottle_RequestedMessagesAreNotLeftLocked(t *testing.T) {
 	const slots = 8
 	for name, stall := range map[string]func(*Throttle, *atomic.Bool){
 		"no slot is free":    func(throttle *Throttle, _ *atomic.Bool) { throttle.Signal() },
@@ -196,7 +201,8 @@ func TestThrottle_RequestedMessagesAreNotLeftLocked(t *testing.T) { // S1
 	}
 }
 
-func TestThrottle_MessageWhoseReleaseIsRejectedIsAbandoned(t *testing.T) { // S1
+// Invariant servicebus/S1: a message that was requested is handled or given back, and is not left locked.
+func TestThrottle_MessageWhoseReleaseIsRejectedIsAbandoned(t *testing.T) {
 	for name, source := range map[string]func(*world) Receiver{"queue": (*world).receiver, "subscription": (*world).subscriber} {
 		for _, stops := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, " stops ", stops), func(t *testing.T) {

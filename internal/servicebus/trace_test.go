@@ -25,7 +25,8 @@ func parent() trace.SpanContext {
 
 const parentText = "00-ab000000000000000000000000000001-cd00000000000001-01"
 
-func TestTrace_PropagatesWithTelemetryOff(t *testing.T) { // S7
+// Invariant servicebus/S7: the trace context is sent as traceparent, tracestate and Diagnostic-Id.
+func TestTrace_PropagatesWithTelemetryOff(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		got := make(chan trace.SpanContext, 2)
 		stop := w.run(w.receiver(), func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
@@ -49,7 +50,8 @@ func TestTrace_PropagatesWithTelemetryOff(t *testing.T) { // S7
 	})
 }
 
-func TestTrace_WritesThreeProperties(t *testing.T) { // S7
+// Invariant servicebus/S7: the trace context is sent as traceparent, tracestate and Diagnostic-Id.
+func TestTrace_WritesThreeProperties(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		s := w.sender("tasks")
 		if err := s.Send(trace.ContextWithSpanContext(t.Context(), parent()), task("82f3")); err != nil {
@@ -75,7 +77,8 @@ func TestTrace_WritesThreeProperties(t *testing.T) { // S7
 	})
 }
 
-func TestTrace_PrefersTraceparent(t *testing.T) { // S7
+// Invariant servicebus/S7: the trace context is sent as traceparent, tracestate and Diagnostic-Id.
+func TestTrace_PrefersTraceparent(t *testing.T) {
 	c, err := Dial(Options{ConnectionString: connectionString})
 	if err != nil {
 		t.Fatal(err)
@@ -115,7 +118,8 @@ func (w *world) traced() func() map[string][]sdktrace.ReadOnlySpan {
 	}
 }
 
-func TestTrace_CoversSendProcessAndSettle(t *testing.T) { // S10
+// Invariant servicebus/S10: each send, delivery and settlement has its own span.
+func TestTrace_CoversSendProcessAndSettle(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		spans := w.traced()
 		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {
@@ -165,7 +169,9 @@ func wantSpan(t *testing.T, s sdktrace.ReadOnlySpan, kind trace.SpanKind, common
 }
 
 // The retry's send is a child of the delivery that scheduled it, and the parent of the next.
-func TestTrace_ContinuesThroughRetry(t *testing.T) { // S7, S10
+// Invariant servicebus/S7: the trace context is sent as traceparent, tracestate and Diagnostic-Id.
+// Invariant servicebus/S10: each send, delivery and settlement has its own span.
+func TestTrace_ContinuesThroughRetry(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		spans := w.traced()
 		stop := w.run(w.receiver(), func(_ context.Context, d delivery.Delivery) delivery.Settlement {
@@ -195,7 +201,8 @@ func TestTrace_ContinuesThroughRetry(t *testing.T) { // S7, S10
 	})
 }
 
-func TestTrace_ZeroSettlementFailsSpan(t *testing.T) { // S3
+// Invariant servicebus/S3: a failed settlement is reported, and redelivery repairs it.
+func TestTrace_ZeroSettlementFailsSpan(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		spans := w.traced()
 		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Settlement{} })
@@ -214,7 +221,8 @@ func TestTrace_ZeroSettlementFailsSpan(t *testing.T) { // S3
 	})
 }
 
-func TestTrace_OmitsPrivateDescription(t *testing.T) { // S10
+// Invariant servicebus/S10: each send, delivery and settlement has its own span.
+func TestTrace_OmitsPrivateDescription(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		spans := w.traced()
 		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement {

@@ -110,8 +110,8 @@ func (w *Watchdog) run(p *pendingCall, call func() error) {
 	}
 }
 
-// finish hides the class of an error that closing a stuck client may have caused. It is not a
-// response from Service Bus, so it must not count as a rejection.
+// finish recycles p and returns the call's error. If the client is stuck, it returns errStuck with only the text of
+// err. Closing the stuck client may have caused err, so err must not count as a rejection by Service Bus.
 func (w *Watchdog) finish(p *pendingCall, err error) error {
 	w.idle.Put(p)
 	if err != nil && w.isStuck() {
@@ -152,7 +152,7 @@ func (w *Watchdog) close(ctx context.Context, sdk closer) error {
 	return w.Call(ctx, func() error { return sdk.Close(ctx) })
 }
 
-// closeInBackground counts as an abandoned call until Close returns.
+// closeInBackground closes a link or client in a new goroutine, which counts as an abandoned call until it returns.
 func (w *Watchdog) closeInBackground(ctx context.Context, sdk closer) {
 	w.abandoned.Add(1)
 	go func() {

@@ -20,7 +20,8 @@ func blockedCall(t *testing.T, w *Watchdog, patience time.Duration, release <-ch
 	return w.callWithin(ctx, patience, func() error { <-release; return nil })
 }
 
-func TestWatchdog_AbandonsACallAndThenItsConnection(t *testing.T) { // S13
+// Invariant servicebus/S13: a blocked SDK call is abandoned, and its connection is replaced if it stays blocked.
+func TestWatchdog_AbandonsACallAndThenItsConnection(t *testing.T) {
 	for _, patience := range []time.Duration{abandonAfter, useReceive.patience()} {
 		synctest.Test(t, func(t *testing.T) {
 			start, release, stuck := time.Now(), make(chan struct{}), make(chan time.Duration, 1)
@@ -42,7 +43,8 @@ func TestWatchdog_AbandonsACallAndThenItsConnection(t *testing.T) { // S13
 	}
 }
 
-func TestWatchdog_KeepsTheConnectionOfASlowCall(t *testing.T) { // S13
+// Invariant servicebus/S13: a blocked SDK call is abandoned, and its connection is replaced if it stays blocked.
+func TestWatchdog_KeepsTheConnectionOfASlowCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, release := NewWatchdog(), make(chan struct{})
 		wantErr(t, blockedCall(t, w, abandonAfter, release), errAbandoned)
@@ -54,7 +56,8 @@ func TestWatchdog_KeepsTheConnectionOfASlowCall(t *testing.T) { // S13
 	})
 }
 
-func TestWatchdog_DoesNotReportARejectionAfterGivingUp(t *testing.T) { // S13
+// Invariant servicebus/S13: a blocked SDK call is abandoned, and its connection is replaced if it stays blocked.
+func TestWatchdog_DoesNotReportARejectionAfterGivingUp(t *testing.T) {
 	w := NewWatchdog()
 	err := translate("send", w.Call(t.Context(), func() error {
 		w.giveUp()
@@ -65,7 +68,8 @@ func TestWatchdog_DoesNotReportARejectionAfterGivingUp(t *testing.T) { // S13
 	}
 }
 
-func TestWatchdog_LimitsAbandonedCalls(t *testing.T) { // S13
+// Invariant servicebus/S13: a blocked SDK call is abandoned, and its connection is replaced if it stays blocked.
+func TestWatchdog_LimitsAbandonedCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, release := NewWatchdog(), make(chan struct{})
 		w.abandoned.Store(maxAbandoned - 1)

@@ -153,7 +153,7 @@ func (w *world) subscriber() Receiver {
 	return Receiver{Client: w.client, Topic: "task-events", Subscription: "orchestrator", Slots: 1, LockDuration: lock, Grace: 10 * time.Second}
 }
 
-// run starts a receiver. stop returns when Run has.
+// run starts a receiver. stop cancels it, and waits until Run has returned.
 func (w *world) run(r Receiver, handle Handle) (stop func()) {
 	return w.Go(func(ctx context.Context) error { return r.Run(ctx, handle) })
 }

@@ -12,41 +12,42 @@ import (
 )
 
 const (
-	// After a burst of yieldBurst, a receiver yields once per yieldInterval. Attaching a link
-	// spends credits.
+	// A receiver may yield (see yielder) yieldBurst times in quick succession, and then once per yieldInterval.
+	// Each yield attaches a new link, which spends throttling credits.
 	yieldBurst    = 10
 	yieldInterval = 5 * time.Second
-	// yieldBatch makes the messages that arrived together cause one yield.
+	// yieldBatch is the minimum time between yields, so that messages that arrived together cause only one.
 	yieldBatch = 200 * time.Millisecond
-	// yieldRest outlasts the delay of a task that is handed on.
+	// yieldRest is a little longer than the one-second retry delay of a task that is left to another worker.
 	yieldRest = 1500 * time.Millisecond
 )
 
-// handOnRest is at least twice the delay of a task that is handed on, and varies. Otherwise two
-// receivers can stay in step, so that each task returns while its own worker rests.
+// handOnRest is how long a receiver takes no messages after it has left a task to another worker. It is at least
+// twice that task's retry delay, and is random. Otherwise two receivers could stay in step, so that each task is
+// retried just while the worker that can run it is resting.
 var handOnRest = backoff.Policy{Min: 2 * time.Second, Max: 2 * time.Second, Late: 0.25}
 
-// yielder lets a receiver give up its place among those that wait for messages. Service Bus
-// promises no rotation, so a receiver that always has credit might get every task, although it
+// yielder lets a receiver yield: give up its place among the receivers that wait for messages. Service Bus
+// guarantees no rotation, so a receiver that always has credit might get every task, although it
 // cannot run them. Credit cannot be withdrawn, so the receiver replaces its link.
 //
-// A receiver that has lately had only the tasks of others also rests. Otherwise it would take
-// most of a burst, because handing a task on is faster than running it.
+// A receiver that has recently got only other workers' tasks also rests: it briefly requests no messages. Otherwise it
+// would take most of a burst, because passing a task on is faster than running it.
 type yielder struct {
-	own atomic.Int64 // the Unix nanoseconds at which the last message arrived that it did not give away
+	own atomic.Int64 // when the last message that this receiver kept arrived, in Unix nanoseconds
 
 	mu        sync.Mutex
-	spentAt   time.Time // the burst is whole again after it
+	spentAt   time.Time // when all yieldBurst yields will be available again
 	lastAt    time.Time
 	restUntil time.Time
 	requested bool
-	interrupt context.CancelFunc // of the last receive call
+	interrupt context.CancelFunc // cancels the latest receive call
 }
 
-// yieldAfter makes the receiver yield if a settled message calls for that.
+// yieldAfter lets other receivers get the next messages, if the settlement or Receiver.Yield asks for that.
 func (r *receiveLoop) yieldAfter(d *lockedMessage, s delivery.Settlement) {
 	if d.session == nil && r.releases() {
-		return // a new link could not release the messages that wait
+		return // yielding replaces the link, but only the current link can release its waiting messages
 	}
 	if !s.Yield {
 		r.yield.own.Store(d.Received.UnixNano())
@@ -56,8 +57,8 @@ func (r *receiveLoop) yieldAfter(d *lockedMessage, s delivery.Settlement) {
 	}
 }
 
-// request makes the receiver yield, unless it has done so too often. It may rest only if it has
-// given a message away.
+// request makes the receiver yield, unless it has done so too often. If it has given a message away and has kept
+// none recently, it also stops receiving for handOnRest.
 func (y *yielder) request(gaveAway bool) {
 	y.mu.Lock()
 	defer y.mu.Unlock()
@@ -75,7 +76,7 @@ func (y *yielder) request(gaveAway bool) {
 	}
 }
 
-// stepAside makes the receiver rest from now on. It keeps its link, on which other messages wait.
+// stepAside makes the receiver take no new messages for handOnRest. It keeps its link, on which other messages wait.
 func (y *yielder) stepAside() {
 	y.mu.Lock()
 	defer y.mu.Unlock()
@@ -88,7 +89,8 @@ func (y *yielder) resting() bool {
 	return time.Now().Before(y.restUntil)
 }
 
-// due reports whether the receiver must yield before a receive call, which a later request interrupts.
+// due reports whether a yield was requested since the last receive call. It stores interrupt, with which a later
+// request cancels the next receive call.
 func (y *yielder) due(interrupt context.CancelFunc) bool {
 	y.mu.Lock()
 	defer y.mu.Unlock()

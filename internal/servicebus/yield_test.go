@@ -44,7 +44,9 @@ func TestYield_ReleasesASessionWithoutSpendingADelivery(t *testing.T) {
 	})
 }
 
-func TestYield_ReleasesAMessageWithoutSpendingADelivery(t *testing.T) { // S15
+// Invariant servicebus/S15: without a retry queue, a waiting message is given back by an AMQP release. That does not
+// raise its delivery count, unless the release fails.
+func TestYield_ReleasesAMessageWithoutSpendingADelivery(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var yields, count atomic.Int32
 		r, other := w.subscriber(), w.subscriber()
@@ -88,7 +90,9 @@ func TestYield_LeavesABacklogToABusyReceiver(t *testing.T) {
 	}
 }
 
-func TestRelease_SpendsOneDeliveryIfItIsThrottled(t *testing.T) { // S15
+// Invariant servicebus/S15: without a retry queue, a waiting message is given back by an AMQP release. That does not
+// raise its delivery count, unless the release fails.
+func TestRelease_SpendsOneDeliveryIfItIsThrottled(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var count atomic.Int32
 		r := w.subscriber()
@@ -108,7 +112,9 @@ func TestRelease_SpendsOneDeliveryIfItIsThrottled(t *testing.T) { // S15
 	})
 }
 
-func TestRelease_LeavesAnIdleLinkUnlessTheMessageWouldExpire(t *testing.T) { // S15
+// Invariant servicebus/S15: without a retry queue, a waiting message is given back by an AMQP release. That does not
+// raise its delivery count, unless the release fails.
+func TestRelease_LeavesAnIdleLinkUnlessTheMessageWouldExpire(t *testing.T) {
 	for ttl, want := range map[time.Duration]int32{5 * time.Minute: 1, 24 * time.Hour: 2} {
 		inBubble(t, func(t *testing.T, w *world) {
 			var arrivals atomic.Int32
@@ -132,11 +138,14 @@ func TestRelease_LeavesAnIdleLinkUnlessTheMessageWouldExpire(t *testing.T) { // 
 	}
 }
 
-// Quick messages keep the receiving link open, and send nothing on its management link.
-func TestRelease_OutlivesAnIdleManagementLink(t *testing.T) { // S15
+// Messages that are settled quickly keep the receiving link open, but need no renewals. So Service Bus closes the
+// management link as idle.
+// Invariant servicebus/S15: without a retry queue, a waiting message is given back by an AMQP release. That does not
+// raise its delivery count, unless the release fails.
+func TestRelease_OutlivesAnIdleManagementLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.subscriber()
-		r.RetryInPlace, r.IdleTimeout = true, 2*time.Hour // the message stays on its link
+		r.RetryInPlace, r.IdleTimeout = true, 2*time.Hour // keeps the message's link from being replaced as idle
 		stop := w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 			if d.MessageID == "waits" {
 				return delivery.RetryAfter(time.Hour)
