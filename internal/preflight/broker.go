@@ -15,20 +15,20 @@ import (
 	"oneeffect/internal/servicebus"
 )
 
-// broker is the queue that is asked.
+// broker is the Service Bus queue that the probes test, with its clients.
 type broker struct {
 	options  servicebus.Options
 	client   *azservicebus.Client
-	watchdog *servicebus.Watchdog // of every call into client and its links
+	watchdog *servicebus.Watchdog // abandons a call into the SDK that blocks
 	sender   *azservicebus.Sender
 	receiver *azservicebus.Receiver
 	dead     *azservicebus.Receiver
-	manager  *servicebus.Manager // nil unless it created the queue
+	manager  *servicebus.Manager // nil unless this run created the queue
 	nonce    string
 	queue    string
-	supplied bool // by the caller, so an application may use it
+	supplied bool // the caller supplied the queue, so an application may be using it
 
-	throttled atomic.Bool // since the current probe started
+	throttled atomic.Bool // Service Bus has throttled a request since the current probe started
 }
 
 func openBroker(ctx context.Context, o Options, nonce string) (_ *broker, err error) {
@@ -66,7 +66,7 @@ func openBroker(ctx context.Context, o Options, nonce string) (_ *broker, err er
 	return b, nil
 }
 
-// make makes the probes' queue.
+// make creates a temporary queue for the probes.
 func (b *broker) make(ctx context.Context, o Options, queue string) error {
 	manager, err := servicebus.Manage(o.Broker)
 	if err != nil {
@@ -86,8 +86,8 @@ func (b *broker) make(ctx context.Context, o Options, queue string) error {
 	return err
 }
 
-// retries end after about ten seconds. The SDK's default would outlast a probe, which could then
-// report only its timeout.
+// retries makes the SDK give up after about ten seconds. Its default retries would outlast a probe, which could then
+// report only a timeout instead of the cause.
 var retries = azservicebus.RetryOptions{MaxRetries: 5, RetryDelay: 250 * time.Millisecond, MaxRetryDelay: 4 * time.Second}
 
 func (b *broker) dial(retries azservicebus.RetryOptions) (*azservicebus.Client, error) {
@@ -106,7 +106,7 @@ func (b *broker) close(ctx context.Context) {
 	if b.client != nil {
 		_ = b.watchdog.Call(ctx, func() error { return b.client.Close(ctx) })
 	}
-	if b.manager != nil { // an entity that remains deletes itself when it is idle
+	if b.manager != nil { // errors are ignored, because Service Bus deletes these entities once they are idle
 		_ = errors.Join(b.manager.DeleteQueue(ctx, b.queue), b.manager.DeleteTopic(ctx, b.queue+plainTopic), b.manager.DeleteTopic(ctx, b.queue+sessionTopic))
 	}
 }
@@ -141,7 +141,7 @@ func (b *broker) send(ctx context.Context, id string, at *time.Time) error {
 	return b.sender.SendMessage(ctx, m, nil)
 }
 
-// receive receives a probe's own message within a time, nil if there is none.
+// receive waits for the probe message with the given id. It returns nil if that does not arrive in time.
 func (b *broker) receive(ctx context.Context, from *azservicebus.Receiver, id string, within time.Duration) (*azservicebus.ReceivedMessage, error) {
 	if b.supplied {
 		return b.receiveAfterPeek(ctx, from, id, within)
@@ -151,7 +151,7 @@ func (b *broker) receive(ctx context.Context, from *azservicebus.Receiver, id st
 
 const maxCloses = 3
 
-// receiveNow is receive without a peek. It removes what another probe has left.
+// receiveNow is like receive, but does not peek first. It removes any messages that other probes have left behind.
 func (b *broker) receiveNow(ctx context.Context, from *azservicebus.Receiver, id string, within time.Duration) (*azservicebus.ReceivedMessage, error) {
 	bounded, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -179,7 +179,7 @@ func (b *broker) receiveNow(ctx context.Context, from *azservicebus.Receiver, id
 	return nil, fmt.Errorf("the receiving link was closed %d times by Service Bus", maxCloses)
 }
 
-// must is receive of a message that has to be there.
+// must is like receive, but returns an error if the message does not arrive.
 func (b *broker) must(ctx context.Context, from *azservicebus.Receiver, id string) (*azservicebus.ReceivedMessage, error) {
 	m, err := b.receive(ctx, from, id, 15*time.Second)
 	switch {
@@ -373,7 +373,7 @@ func duplicateWindow(ctx context.Context, b *broker) (string, bool, error) {
 const scheduleAhead = 5 * time.Second
 
 func scheduledCopy(ctx context.Context, b *broker) (string, bool, error) {
-	// What the broker's clock shows, it tells with a message.
+	// Send and receive a message first, to learn the broker's time from it.
 	_, m, err := b.sent(ctx, "scheduled-clock")
 	received := time.Now()
 	if err == nil {

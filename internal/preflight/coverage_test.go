@@ -44,7 +44,8 @@ func probedKinds(t *testing.T) map[string]string {
 		bus.NewConn, bus.Management = probed.dial(bus.NewConn), probed.management(bus.Management)
 		direct, recorded := store.Transport, probed.cosmos(store.Transport)
 		store.Transport = transportFunc(func(r *http.Request) (*http.Response, error) {
-			if deadline, ok := r.Context().Deadline(); ok && time.Until(deadline) <= 10*time.Second { // a probe has a minute
+			// A timeout of ten seconds identifies a cleanup request, since a probe has a minute.
+			if deadline, ok := r.Context().Deadline(); ok && time.Until(deadline) <= 10*time.Second {
 				return direct.Do(r)
 			}
 			return recorded.Do(r)
@@ -54,7 +55,8 @@ func probedKinds(t *testing.T) map[string]string {
 	return probed.seen
 }
 
-func TestProbes_CoverTheRequestsOfAWorkload(t *testing.T) { // F5
+// Invariant preflight/F5: every kind of request that the services and the operator's tools make is probed.
+func TestProbes_CoverTheRequestsOfAWorkload(t *testing.T) {
 	var made kinds
 	namespace := fixture.Deployed(t)
 	namespace.Namespace.Queues = append(namespace.Namespace.Queues,
@@ -65,10 +67,10 @@ func TestProbes_CoverTheRequestsOfAWorkload(t *testing.T) { // F5
 		w.consume("orders")
 		w.consume("ordered")
 		w.commit()
-		time.Sleep(21 * time.Minute) // for the relays, sweeps and the reconciler
+		time.Sleep(21 * time.Minute) // lets the relays, the sweeps and the reconciler run
 		w.operate()
 	})
-	for _, kind := range []string{ // the workload has not become narrower
+	for _, kind := range []string{ // checks that the workload still makes these kinds of request
 		"patch: condition with c._etag", "patch: condition with IS_NULL", "batch Patch: condition with WHERE", "batch Replace: If-Match", "batch Delete",
 		"batch: content in the response", "query across partitions: ARRAY_CONTAINS", "GET /dbs/*/colls/*/docs: A-Im",
 		"com.microsoft:renew-session-lock", "com.microsoft:renew-lock", "com.microsoft:update-disposition: abandoned", "send: x-opt-scheduled-enqueue-time",
@@ -87,7 +89,8 @@ func TestProbes_CoverTheRequestsOfAWorkload(t *testing.T) { // F5
 }
 
 // TestProbes_CoverTheRequestsInTheSource finds a new query or SDK call that the workload does not reach.
-func TestProbes_CoverTheRequestsInTheSource(t *testing.T) { // F5
+// Invariant preflight/F5: every kind of request that the services and the operator's tools make is probed.
+func TestProbes_CoverTheRequestsInTheSource(t *testing.T) {
 	probed := map[string]bool{}
 	for kind := range probedKinds(t) {
 		probed[kind[strings.LastIndex(kind, " ")+1:]] = true
@@ -172,7 +175,7 @@ func (w workload) newWorker(id string, cfg oneeffect.Config) *oneeffect.Worker {
 	return oneeffect.NewWorker(cfg)
 }
 
-// perform does what its payload specifies.
+// perform is a handler that fails, retries, runs slowly or succeeds, depending on its payload.
 func perform(_ context.Context, task oneeffect.Task[string]) (string, error) {
 	switch {
 	case task.Payload == "fail":
@@ -180,7 +183,7 @@ func perform(_ context.Context, task oneeffect.Task[string]) (string, error) {
 	case task.Payload == "retry" && task.Attempt == 1:
 		return "", errors.New("timed out")
 	case task.Payload == "slow":
-		time.Sleep(50 * time.Second) // its lock is renewed
+		time.Sleep(50 * time.Second) // long enough for the message's lock to be renewed
 	}
 	return "done", nil
 }
@@ -222,7 +225,7 @@ func (w workload) orchestrate() {
 	must(api.Submit(ctx, client.Submission{ExecutionID: "fan-out", Tasks: slices.Repeat([]client.Task{{Type: "task", Payload: []byte(`""`)}}, execution.GroupSize+1)}))
 	time.Sleep(25 * time.Minute)
 
-	w.RejectForms(http.StatusBadRequest) // so that the plain forms are sent too
+	w.RejectForms(http.StatusBadRequest) // makes the product send its simpler fallback requests too
 	_, err = api.Signal(ctx, "signalled", client.Signal{Name: "approval", Value: "yes"})
 	w.Must(err)
 	must(api.Cancel(ctx, "cancelled", "test"))
@@ -264,7 +267,7 @@ func (w workload) consume(queue string) {
 	}
 }
 
-// commit uses package outbox. Its entry for a missing queue stays for the relay.
+// commit writes batches with package outbox. One entry cannot be sent, so it stays for the relay.
 func (w workload) commit() {
 	db := w.open().Cosmos
 	items, err := db.Webhooks().Container(w.Context())

@@ -44,7 +44,7 @@ func query(ctx context.Context, s *store) (string, bool, error) {
 		if err != nil {
 			return "", false, err
 		}
-		now, _ = http.ParseTime(response.RawResponse.Header.Get("Date")) // without one, the queries find nothing
+		now, _ = http.ParseTime(response.RawResponse.Header.Get("Date")) // if the header is missing, the queries find nothing
 	}
 	if err := message.Pause(ctx, replication); err != nil {
 		return "", false, err
@@ -66,8 +66,8 @@ func query(ctx context.Context, s *store) (string, bool, error) {
 		within == 2 && across == 2 && old == 0, errors.Join(acrossErr, oldErr)
 }
 
-// feedHeaders is a context key and a policy. It sets the position of a change feed request
-// by header, as the orchestrator does.
+// feedHeaders is an SDK pipeline policy, and the context key of its headers. It sets the position of a change feed
+// request through those headers, as the orchestrator does.
 type feedHeaders struct{}
 
 func (feedHeaders) Do(r *policy.Request) (*http.Response, error) {
@@ -103,7 +103,7 @@ func changeFeed(ctx context.Context, s *store) (string, bool, error) {
 	return fmt.Sprintf("values %v, then %v", first, second), slices.Equal(first, []int{1}) && slices.Equal(second, []int{2}), err
 }
 
-// changes advances the positions until the feed has items of this probe, for up to ten seconds.
+// changes reads the change feed from the given positions until it finds items of this probe, for up to ten seconds.
 func (p *partition) changes(ctx context.Context, positions map[azcosmos.FeedRange]http.Header) (values []int, err error) {
 	for deadline := time.Now().Add(10 * time.Second); err == nil && len(values) == 0 && time.Now().Before(deadline); {
 		for r, position := range positions {

@@ -19,14 +19,14 @@ import (
 // The probes of this file use every construct of the product's patches and queries (F5). They
 // cannot call the product's stores, whose items have other partition keys and outlive a run.
 
-// Conditions that hold for the sample, but not after its patch.
+// Patch conditions that are true for the item that upsertSample writes, and false once it has been patched.
 const (
 	stateCondition = "FROM c WHERE c.number = 1 AND c.status = 'RUNNING'"
 	fieldCondition = stateCondition + " AND IS_NULL(c.slots[0]) AND c.slots[1].run <= 1 AND (NOT IS_DEFINED(c.missing) OR c.missing = 1)"
 	etagCondition  = "FROM c WHERE c.status = 'RUNNING' AND (c._etag = '$etag' OR c.missing = '$etag')"
 )
 
-// unsupported reports whether a status makes the product try a request's plain form (cosmos/K11).
+// unsupported reports whether a status makes oneeffect fall back to a simpler, equivalent request (cosmos/K11).
 func unsupported(code int) bool {
 	return code == http.StatusBadRequest || code == http.StatusMethodNotAllowed || code == http.StatusInternalServerError || code == http.StatusNotImplemented
 }
@@ -106,12 +106,13 @@ func patchForm(name string, send patchSender, condition string) func(context.Con
 		patch.AppendAdd("/slots/-", 5)
 		patched, err := send(p, ctx, patch, &etag)
 		if code, _ := status(azcosmos.ItemResponse{}, err); condition != "" && (unsupported(code) || code == http.StatusPreconditionFailed) {
-			err = conditionRejected(code) // another probe sends the same patch without one
+			err = conditionRejected(code) // another probe sends the same patch without a condition
 		}
 		if err != nil {
 			return "", false, err
 		}
-		applied := hasFields(patched, `"new":1,"number":2,"origin":{"run":2}`, `"slots":[3,{"run":4},5]`) // "old" would sort before "origin"
+		// The field "old" would sort between "number" and "origin", so this also checks that it was removed.
+		applied := hasFields(patched, `"new":1,"number":2,"origin":{"run":2}`, `"slots":[3,{"run":4},5]`)
 		late.AppendSet("/number", 9)
 		_, err = send(p, ctx, late, unchanged)
 		if code, _ := status(azcosmos.ItemResponse{}, err); code != http.StatusPreconditionFailed {
@@ -121,7 +122,7 @@ func patchForm(name string, send patchSender, condition string) func(context.Con
 	}
 }
 
-// queries each return one row of the sample, which has the given fragment.
+// queries pairs each query with a fragment of the one row that it must return for the sample item.
 var queries = [][2]string{
 	{"SELECT * FROM c WHERE c.origin.run > 0 AND c.number >= 1 AND c.number + 1 < 3 AND c.status != 'FAILED'", `"number":1`},
 	{"SELECT VALUE c.origin FROM c WHERE IS_STRING(c.status) AND NOT IS_DEFINED(c.missing)", `{"run":1}`},
@@ -156,7 +157,8 @@ func queryForms(ctx context.Context, s *store) (string, bool, error) {
 	return "each query returned its row", true, nil
 }
 
-// primaryToken tests the assumption of cosmos/K9. A batch with a missing item is rolled back.
+// primaryToken checks that a read-only batch returns a session token that is at least as new as the last write, even
+// if a missing item rolls the batch back. oneeffect relies on that to avoid reads from a lagging replica (cosmos/K9).
 func primaryToken(ctx context.Context, s *store) (string, bool, error) {
 	p, remove := s.partition("primary-token", "item")
 	defer remove(ctx)
@@ -188,7 +190,7 @@ func primaryToken(ctx context.Context, s *store) (string, bool, error) {
 	return p.latestToken(ctx)
 }
 
-// latestToken makes the request with which a bulk cancel collects the token of every partition.
+// latestToken patches a missing item, which is how a bulk cancel gets the latest session token of each partition.
 func (p *partition) latestToken(ctx context.Context) (string, bool, error) {
 	var nothing azcosmos.PatchOperations
 	nothing.AppendIncrement("/value", 0)

@@ -15,7 +15,7 @@ func containing(operation, pointer, text string) control.Match {
 	return control.Match{Service: "cosmos", Operation: operation, Contains: map[string]string{pointer: text}}
 }
 
-// rejectable are the requests for which the product has a plain form, with the probes that report them.
+// rejectable lists the requests that oneeffect can replace with simpler ones, and the probes that report that fallback.
 var rejectable = []struct {
 	match    control.Match
 	statuses []int
@@ -28,7 +28,8 @@ var rejectable = []struct {
 	{control.Match{Service: "servicebus", Operation: "peek", Body: map[string]any{"/from-sequence-number": servicebus.LastSequence}}, []int{400}, []string{"peek"}},
 }
 
-func TestRun_ReportsAFallbackWithoutFailing(t *testing.T) { // F6
+// Invariant preflight/F6: a rejected request fails its probe, unless oneeffect can fall back to a simpler one.
+func TestRun_ReportsAFallbackWithoutFailing(t *testing.T) {
 	for _, form := range rejectable {
 		for _, status := range form.statuses {
 			t.Run(fmt.Sprint(form.probes[0], "/", status), func(t *testing.T) {
@@ -46,7 +47,8 @@ func TestRun_ReportsAFallbackWithoutFailing(t *testing.T) { // F6
 	}
 }
 
-func TestRun_FailsOnARequestWithoutAPlainForm(t *testing.T) { // F6
+// Invariant preflight/F6: a rejected request fails its probe, unless oneeffect can fall back to a simpler one.
+func TestRun_FailsOnARequestWithoutAPlainForm(t *testing.T) {
 	for want, match := range map[string]control.Match{
 		"patch-operations": containing("patch", "/operations/*/path", "/-"),
 		"batch-operations": containing("batch", "/*/operationType", "Patch"),
@@ -67,7 +69,8 @@ func TestRun_FailsOnARequestWithoutAPlainForm(t *testing.T) { // F6
 	}
 }
 
-func TestRun_FailsIfAConditionIsIgnored(t *testing.T) { // F6
+// Invariant preflight/F6: a rejected request fails its probe, unless oneeffect can fall back to a simpler one.
+func TestRun_FailsIfAConditionIsIgnored(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.Must(w.Hub.Switch("cosmos.patch-condition", true))
 		want := []string{"batch-patch-condition", "conditional-patch", "patch-condition", "patch-etag-condition"}
@@ -77,7 +80,8 @@ func TestRun_FailsIfAConditionIsIgnored(t *testing.T) { // F6
 	})
 }
 
-func TestPrimaryToken_FailsIfABatchReturnsAnOlderToken(t *testing.T) { // F1
+// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
+func TestPrimaryToken_FailsIfABatchReturnsAnOlderToken(t *testing.T) {
 	for name, test := range map[string]struct {
 		status int
 		token  string

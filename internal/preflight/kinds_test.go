@@ -169,7 +169,7 @@ func (k *kinds) management(next policy.Transporter) policy.Transporter {
 	})
 }
 
-// entityKind does not distinguish a queue from a topic, because an address does not.
+// entityKind classifies an AMQP address. Queues and topics get the same kind, because their addresses look alike.
 func entityKind(address string) string {
 	address, kind := strings.ToLower(address), "entity"
 	if strings.Contains(address, "/subscriptions/") {
@@ -205,7 +205,7 @@ func (c *tappedConn) Write(p []byte) (int, error) {
 			size = 8
 		} else if size > len(c.pending) {
 			break
-		} else if frame, err := amqp.DecodeFrame(c.pending[:size]); err == nil { // not SASL
+		} else if frame, err := amqp.DecodeFrame(c.pending[:size]); err == nil { // SASL frames do not decode, and are skipped
 			c.kinds.addFrame(frame)
 		}
 		c.pending = c.pending[size:]
@@ -241,7 +241,7 @@ func (k *kinds) addFrame(f amqp.Frame) {
 		}
 		k.add("", fmt.Sprintf("settle as %T", b.State), features...)
 	case *amqp.Transfer:
-		if m, err := amqp.SplitMessage(f.Payload); err == nil { // not a fragment
+		if m, err := amqp.SplitMessage(f.Payload); err == nil { // a frame with only part of a message is skipped
 			k.addMessage(b, m)
 		}
 	}

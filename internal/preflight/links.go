@@ -14,13 +14,14 @@ import (
 	"oneeffect/internal/servicebus"
 )
 
-// peekBeyondEnd has a client without retries, which would outlast the probe after a rejection.
+// peekBeyondEnd probes a peek past the last message. It uses a client without retries, because retrying a rejected
+// peek would outlast the probe.
 func peekBeyondEnd(ctx context.Context, b *broker) (string, bool, error) {
 	client, err := b.dial(azservicebus.RetryOptions{MaxRetries: -1})
 	if err != nil {
 		return "", false, err
 	}
-	defer func() { _ = client.Close(ctx) }() // it locks nothing
+	defer func() { _ = client.Close(ctx) }() // this client locks no message, so a failed close is harmless
 	r, err := client.NewReceiverForQueue(b.queue, nil)
 	if err != nil {
 		return "", false, err
@@ -29,7 +30,7 @@ func peekBeyondEnd(ctx context.Context, b *broker) (string, bool, error) {
 		found, err := r.PeekMessages(ctx, 1, &azservicebus.PeekMessagesOptions{FromSequenceNumber: &from})
 		return len(found), err
 	}
-	if _, err := peek(0); err != nil { // the plain form; it also connects before a message is locked
+	if _, err := peek(0); err != nil { // tests the fallback peek, and connects before a message is locked
 		return "", false, err
 	}
 	_, m, err := b.sent(ctx, "peek")

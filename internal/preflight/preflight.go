@@ -17,7 +17,7 @@ import (
 	"oneeffect/internal/servicebus"
 )
 
-// Options say which endpoints are asked.
+// Options select the Cosmos DB account and the Service Bus namespace to probe.
 type Options struct {
 	Store  cosmos.Options
 	Broker servicebus.Options
@@ -35,42 +35,42 @@ type Options struct {
 	Standalone bool
 }
 
-// What the probes' queue must have.
+// The lock duration and MaxDeliveryCount that the probes' queue must have.
 const (
 	LockFor     = 5 * time.Second
 	MaxDelivery = 3
 )
 
-// Verdict is what one probe came to.
+// Verdict is the result of one probe.
 type Verdict struct {
 	Probe    string `json:"probe"`
-	Reliance string `json:"reliance"` // what is relied on
+	Reliance string `json:"reliance"` // the behaviour that oneeffect relies on
 	Sent     string `json:"sent"`
 	Expected string `json:"expected"`
 	Seen     string `json:"seen"`
 	Holds    bool   `json:"holds"`
 
-	NotChecked bool `json:"notChecked,omitzero"` // with Options.Standalone, or if Optional
-	Optional   bool `json:"-"`                   // it did not run because of Options.Queue, and is no evidence
-	Fallback   bool `json:"fallback,omitzero"`   // the request was rejected, and it Holds because oneeffect has a plain form
+	NotChecked bool `json:"notChecked,omitzero"` // the probe did not run; see Options.Standalone and Optional
+	Optional   bool `json:"-"`                   // the probe cannot run with Options.Queue, so it neither passes nor fails
+	Fallback   bool `json:"fallback,omitzero"`   // the request was rejected, but Holds is true because oneeffect has a fallback
 
 	Unavailable string `json:"-"` // the cause and the fix, if the endpoint was too busy or unreachable for a result
 }
 
-// probe is one question to an endpoint.
+// probe is one check of the behaviour of Service Bus or Cosmos DB.
 type probe[on any] struct {
 	name, reliance, sent, expected string
 	ask                            func(ctx context.Context, endpoint on) (seen string, holds bool, err error)
 }
 
-// errFallback reports a rejected request that the product replaces with a plain form (F6).
+// errFallback marks a rejected request that oneeffect can replace with a simpler one, so its probe passes (preflight/F6).
 var errFallback = errors.New("fallback")
 
-// limit bounds one probe (F4).
+// limit is the timeout of one probe (preflight/F4).
 const limit = time.Minute
 
-// Run asks both endpoints everything. An error says that the options are of no use, such as
-// ErrUnusableQueue; whatever an endpoint does is in its verdicts.
+// Run runs every probe against Cosmos DB and Service Bus. It returns an error, such as ErrUnusableQueue, only if the
+// options cannot be used. Failures of the endpoints are reported in the verdicts.
 func Run(ctx context.Context, o Options) ([]Verdict, error) {
 	o.Store.Database = cmp.Or(o.Store.Database, cosmos.DefaultDatabase)
 	nonce := rand.Text()
@@ -111,7 +111,7 @@ func askStore(ctx context.Context, o Options, s *store) (verdicts []Verdict) {
 	return verdicts
 }
 
-// askBroker returns no error but ErrUnusableQueue.
+// askBroker runs the Service Bus probes. The only error that it returns is ErrUnusableQueue.
 func askBroker(ctx context.Context, o Options, nonce string) (verdicts []Verdict, _ error) {
 	b, err := openBroker(ctx, o, nonce)
 	switch response, ok := errors.AsType[*azcore.ResponseError](err); {
@@ -170,7 +170,7 @@ func notChecked[on any](probes []probe[on], why string) []Verdict {
 	return verdicts
 }
 
-// unasked are the verdicts of probes that had nothing to ask (F1).
+// unasked returns a verdict for each probe that could not run. Such a probe does not pass, and reports why (preflight/F1).
 func unasked[on any](probes []probe[on], why error) []Verdict {
 	var verdicts []Verdict
 	unavailable := servicebus.WhyUnavailable(why)

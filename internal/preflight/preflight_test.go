@@ -95,7 +95,7 @@ func TestRun_StandaloneProbesWithoutARightAreNotChecked(t *testing.T) {
 	})
 }
 
-// fail are the probes that do not hold, other than those that a supplied queue excludes.
+// fail returns the names of the probes that failed. It omits those that cannot run on a supplied queue.
 func fail(verdicts map[string]preflight.Verdict) (names []string) {
 	for name, v := range verdicts {
 		if !v.Holds && !v.Optional {
@@ -106,7 +106,10 @@ func fail(verdicts map[string]preflight.Verdict) (names []string) {
 	return names
 }
 
-func TestRun_PassesOnEmulators(t *testing.T) { // F1 F2 F3
+// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
+// Invariant preflight/F2: a probe touches only the items and entities that it has created.
+// Invariant preflight/F3: a probe deletes what it has created, even if it is interrupted.
+func TestRun_PassesOnEmulators(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for _, queue := range []string{"", "probes"} {
 			w.options.Queue = queue
@@ -137,7 +140,8 @@ func TestRun_PassesOnEmulators(t *testing.T) { // F1 F2 F3
 }
 
 // The interrupt comes while probes are waiting, so their items and their queue still exist.
-func TestRun_CleansUpAfterInterrupt(t *testing.T) { // F3
+// Invariant preflight/F3: a probe deletes what it has created, even if it is interrupted.
+func TestRun_CleansUpAfterInterrupt(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ctx, interrupt := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
@@ -157,7 +161,7 @@ func TestRun_CleansUpAfterInterrupt(t *testing.T) { // F3
 	})
 }
 
-// wantNothingLeft fails if something is left of the runs, which are so many.
+// wantNothingLeft checks that the given number of runs took place, and that they left nothing behind.
 func (w *world) wantNothingLeft(runs int) {
 	w.t.Helper()
 	if n := len(w.nonces()); n != runs {
@@ -168,7 +172,7 @@ func (w *world) wantNothingLeft(runs int) {
 	}
 }
 
-// nonces are what the runs put into every name: each message's ends with it.
+// nonces returns the random nonce of each run, which it reads from the end of the run's message ids.
 func (w *world) nonces() (all []string) {
 	for _, e := range w.Hub.Events(0) {
 		if id, ok := strings.CutPrefix(e.Key, "preflight-"); ok && e.Kind == "enqueued" {
@@ -179,7 +183,7 @@ func (w *world) nonces() (all []string) {
 	return slices.Compact(all)
 }
 
-// left is what there is of the runs at this moment: items, and queues of their own.
+// left returns the items and temporary queues of the runs that still exist.
 func (w *world) left() (found []string) {
 	w.t.Helper()
 	key, err := azcosmos.NewKeyCredential(w.options.Store.Key)
@@ -223,7 +227,8 @@ func (w *world) left() (found []string) {
 }
 
 // The test switches off each emulator rule that oneeffect relies on, and expects the matching probe to fail.
-func TestRun_DetectsEachDisabledRule(t *testing.T) { // F1
+// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
+func TestRun_DetectsEachDisabledRule(t *testing.T) {
 	for off, want := range map[string]string{
 		"cosmos.if-match":                "batch-if-match",
 		"cosmos.batch-atomic":            "batch-rollback",
@@ -258,11 +263,11 @@ func TestRun_DetectsEachDisabledRule(t *testing.T) { // F1
 					t.Fatal(err)
 				}
 				switch off {
-				case "cosmos.session-read": // there must be a past to be shown
+				case "cosmos.session-read": // the fault shows only if a replica lags
 					if err := w.Hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
 						t.Fatal(err)
 					}
-				case "cosmos.one-clock": // and another clock
+				case "cosmos.one-clock": // the fault shows only if the clocks differ
 					w.Hub.Jump(time.Hour)
 				}
 				verdicts := w.run()
@@ -276,7 +281,8 @@ func TestRun_DetectsEachDisabledRule(t *testing.T) { // F1
 }
 
 // If Cosmos DB ignores If-Match, exactly the probes that use it fail.
-func TestRun_IgnoredIfMatchFailsEveryConditionalProbe(t *testing.T) { // F1
+// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
+func TestRun_IgnoredIfMatchFailsEveryConditionalProbe(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		if err := w.Hub.Switch("cosmos.if-match", true); err != nil {
 			t.Fatal(err)
@@ -288,7 +294,9 @@ func TestRun_IgnoredIfMatchFailsEveryConditionalProbe(t *testing.T) { // F1
 }
 
 // A probe whose request is rejected or gets no response is inconclusive, and must not pass.
-func TestRun_FailsProbesWhoseRequestsFail(t *testing.T) { // F1 F4
+// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
+// Invariant preflight/F4: every probe has a timeout.
+func TestRun_FailsProbesWhoseRequestsFail(t *testing.T) {
 	for name, test := range map[string]struct {
 		change func(w *world)
 		want   string
@@ -330,7 +338,7 @@ func TestRun_FailsProbesWhoseRequestsFail(t *testing.T) { // F1 F4
 	}
 }
 
-// send sends a message that is none of the probes'.
+// send sends a message as an application would, rather than a probe.
 func (w *world) send(queue, id string) {
 	w.t.Helper()
 	bus, err := servicebus.Dial(w.options.Broker)
@@ -346,7 +354,8 @@ func (w *world) send(queue, id string) {
 	}
 }
 
-func TestRun_PrefersItsOwnContainer(t *testing.T) { // F2
+// Invariant preflight/F2: a probe touches only the items and entities that it has created.
+func TestRun_PrefersItsOwnContainer(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		options := w.options.Store
 		options.Containers.Inventory = "preflight"
@@ -365,7 +374,8 @@ func TestRun_PrefersItsOwnContainer(t *testing.T) { // F2
 	})
 }
 
-func TestRun_RejectedPeeksFail(t *testing.T) { // F1
+// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
+func TestRun_RejectedPeeksFail(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		time.AfterFunc(time.Second, func() { // after the check that the queue is empty
 			w.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "peek"}, Do: "answer", Status: http.StatusUnauthorized})

@@ -20,7 +20,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// store is the account that is asked.
+// store is the Cosmos DB account that the probes test.
 type store struct {
 	client *azcosmos.Client
 	items  *azcosmos.ContainerClient // partitioned by /sku
@@ -42,7 +42,7 @@ func (s *store) Do(r *policy.Request) (*http.Response, error) {
 // without write access to product data. Without it, they use the inventory container.
 const ownContainer = "preflight"
 
-// keep is how long an item of a probe lives, in seconds, if nobody deletes it (F3).
+// keep is the TTL of a probe's items in seconds, in case the probe fails to delete them (preflight/F3).
 const keep = 300
 
 func openStore(ctx context.Context, o cosmos.Options, nonce string, standalone bool) (*store, error) {
@@ -63,7 +63,7 @@ func openStore(ctx context.Context, o cosmos.Options, nonce string, standalone b
 	if err == nil {
 		s.items, err = s.client.NewContainer(o.Database, ownContainer)
 	}
-	if err != nil || standalone { // its container "inventory" would be the user's own
+	if err != nil || standalone { // no fallback in standalone mode, where a container "inventory" would be the user's own
 		return s, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -74,7 +74,7 @@ func openStore(ctx context.Context, o cosmos.Options, nonce string, standalone b
 	return s, err
 }
 
-// unusable returns why the probes have no container to write to, or "". They report any other error.
+// unusable returns why the probes have no container to write to, or "". Other errors are left for the probes to report.
 func (s *store) unusable(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -89,7 +89,7 @@ func (s *store) unusable(ctx context.Context) string {
 	return ""
 }
 
-// item is an item of a probe.
+// item is a document that a probe writes.
 type item struct {
 	ID    string `json:"id"`
 	SKU   string `json:"sku"`
@@ -98,8 +98,8 @@ type item struct {
 	Stamp int64  `json:"_ts,omitzero"`
 }
 
-// partition is the key of one probe's items, and what is known of their session: a
-// read without it may see the past, which is no rule that is broken.
+// partition holds the partition key of one probe's items, and the session token of their last write. A read without
+// that token may return old data, which would fail the probe although Cosmos DB behaves correctly.
 type partition struct {
 	*store
 	sku string
@@ -109,7 +109,7 @@ type partition struct {
 	token *string
 }
 
-// wrote notes the session of a write.
+// wrote stores the session token of a successful write.
 func (p *partition) wrote(token *string, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -118,7 +118,7 @@ func (p *partition) wrote(token *string, err error) {
 	}
 }
 
-// partition is of one probe, and nobody else's (F2). remove takes away what is in it.
+// partition returns a partition that only this probe uses (preflight/F2). remove deletes the items with the given ids.
 func (s *store) partition(probe string, ids ...string) (p *partition, remove func(context.Context)) {
 	sku := "preflight." + s.nonce + "." + probe
 	p = &partition{store: s, sku: sku, key: azcosmos.NewPartitionKeyString(sku)}
@@ -126,7 +126,7 @@ func (s *store) partition(probe string, ids ...string) (p *partition, remove fun
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
 		for _, id := range ids {
-			_, _ = s.items.DeleteItem(ctx, p.key, id, nil) // it expires otherwise
+			_, _ = s.items.DeleteItem(ctx, p.key, id, nil) // if this fails, the item's TTL removes it
 		}
 	}
 }
@@ -134,7 +134,7 @@ func (s *store) partition(probe string, ids ...string) (p *partition, remove fun
 func (p *partition) body(id string, value, ttl int) []byte {
 	text, err := json.Marshal(item{ID: id, SKU: p.sku, Value: value, TTL: ttl})
 	if err != nil {
-		panic(err) // strings and numbers
+		panic(err) // encoding strings and numbers cannot fail
 	}
 	return text
 }
@@ -155,7 +155,7 @@ func (p *partition) replace(ctx context.Context, id string, value int, unchanged
 	return answer, err
 }
 
-// read reads an item, in the session of the last write or in the one that is given.
+// read reads an item with the given session token or, if that is nil, with the token of the last write.
 func (p *partition) read(ctx context.Context, id string, session *string) (item, azcosmos.ItemResponse, error) {
 	answer, err := p.items.ReadItem(ctx, p.key, id, &azcosmos.ItemOptions{SessionToken: cmp.Or(session, p.token)})
 	var found item
@@ -165,8 +165,8 @@ func (p *partition) read(ctx context.Context, id string, session *string) (item,
 	return found, answer, err
 }
 
-// status is that of an answer, also of one that is an error; 0 with the error if
-// there was none.
+// status returns the HTTP status of a response, including an error response. If there was no response, it returns
+// 0 and an error.
 func status(answer azcosmos.ItemResponse, err error) (int, error) {
 	if refused, ok := errors.AsType[*azcore.ResponseError](err); ok {
 		return refused.StatusCode, nil
@@ -177,7 +177,7 @@ func status(answer azcosmos.ItemResponse, err error) (int, error) {
 	return answer.RawResponse.StatusCode, nil
 }
 
-// batch sends a batch and tells the status of each operation.
+// batch sends a transactional batch, and returns the status of each operation.
 func (p *partition) batch(ctx context.Context, fill func(*azcosmos.TransactionalBatch)) ([]int32, error) {
 	b := p.items.NewTransactionalBatch(p.key)
 	fill(&b)
@@ -193,7 +193,7 @@ func (p *partition) batch(ctx context.Context, fill func(*azcosmos.Transactional
 	return all, nil
 }
 
-// refusedBatch looks at what a refused batch has left.
+// refusedBatch sends a batch that must fail with the status want, and checks that it has changed nothing.
 func (p *partition) refusedBatch(ctx context.Context, fill func(*azcosmos.TransactionalBatch), want int32) (string, bool, error) {
 	results, err := p.batch(ctx, fill)
 	if err != nil {
@@ -442,7 +442,7 @@ func session(ctx context.Context, s *store) (string, bool, error) {
 	return fmt.Sprintf("values %d and %d; new token: %t", one.Value, two.Value, risen), one.Value == 1 && two.Value == 2 && risen, nil
 }
 
-// clockSkew is what gateway and replica may differ by, and what an answer takes.
+// clockSkew is the tolerance for the clock difference between a gateway and a replica, plus the response time.
 const clockSkew = 5 * time.Second
 
 func clock(ctx context.Context, s *store) (string, bool, error) {
@@ -478,7 +478,7 @@ func clock(ctx context.Context, s *store) (string, bool, error) {
 		rose >= 2*time.Second && rose < 3*time.Second+clockSkew && age > 2*time.Second-clockSkew && age < 2*time.Second+clockSkew, nil
 }
 
-// optional is nil for a token that there is none of.
+// optional returns a pointer to token, or nil if it is empty.
 func optional(token string) *string {
 	if token == "" {
 		return nil

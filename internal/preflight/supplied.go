@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/servicebus"
 )
 
-// ErrUnusableQueue means that the probes stopped, because Options.Queue is not theirs alone (F2).
+// ErrUnusableQueue means that the probes stopped, because an application may be using Options.Queue (preflight/F2).
 var ErrUnusableQueue = errors.New("the probes cannot use queue")
 
 const (
@@ -23,7 +23,7 @@ const (
 	peekInterval = 250 * time.Millisecond
 )
 
-// probeMessage expires, because a run that stops may have to leave it in the queue.
+// probeMessage returns a message with a short time to live, because a run that stops may have to leave it in the queue.
 func probeMessage(id string) *azservicebus.Message {
 	return &azservicebus.Message{MessageID: &id, Body: []byte(probeBody), TimeToLive: new(limit)}
 }
@@ -59,7 +59,7 @@ func (b *broker) checkSettings(ctx context.Context, o Options) error {
 	return nil
 }
 
-// checkEmpty rejects a queue that has a message or a foreign dead letter, or rejects a peek.
+// checkEmpty returns an error if the queue has a message, has a dead letter that no probe sent, or cannot be peeked.
 func (b *broker) checkEmpty(ctx context.Context) error {
 	left, err := b.peekProbes(ctx, b.receiver)
 	switch {
@@ -71,8 +71,8 @@ func (b *broker) checkEmpty(ctx context.Context) error {
 	return err
 }
 
-// checkFirstDelivery finds signs of an application without reading the queue's settings.
-// elapsed is the time since m was sent.
+// checkFirstDelivery returns an error if m's delivery count or lock duration suggests that an application uses the
+// queue. It needs no management rights. elapsed is the time since m was sent.
 func (b *broker) checkFirstDelivery(m *azservicebus.ReceivedMessage, elapsed time.Duration) error {
 	if m.DeliveryCount > 1 {
 		return b.taken(m.MessageID)
@@ -85,7 +85,7 @@ func (b *broker) checkFirstDelivery(m *azservicebus.ReceivedMessage, elapsed tim
 	return nil
 }
 
-// peekProbes returns the messages of from. It fails if the queue or its dead-letter queue has one
+// peekProbes peeks at the messages of the receiver from. It fails if the queue or its dead-letter queue has a message
 // that no probe sent.
 func (b *broker) peekProbes(ctx context.Context, from *azservicebus.Receiver) (found []*azservicebus.ReceivedMessage, _ error) {
 	for _, r := range []*azservicebus.Receiver{b.receiver, b.dead} {

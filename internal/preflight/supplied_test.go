@@ -69,7 +69,8 @@ func (w *world) wantUntouched(id string) {
 	}
 }
 
-func TestSuppliedQueue_RejectedBeforeTheFirstProbe(t *testing.T) { // F2
+// Invariant preflight/F2: the probes stop at the first sign that an application uses the supplied queue.
+func TestSuppliedQueue_RejectedBeforeTheFirstProbe(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.wantUnusable("tasks", "used by oneeffect itself", 0)
 		w.wantUnusable("orders", "LockDuration 1m0s and MaxDeliveryCount 10", 0)
@@ -87,7 +88,8 @@ func TestSuppliedQueue_RejectedBeforeTheFirstProbe(t *testing.T) { // F2
 	})
 }
 
-func TestSuppliedQueue_WithoutTheManageRight(t *testing.T) { // F2
+// Invariant preflight/F2: the probes stop at the first sign that an application uses the supplied queue.
+func TestSuppliedQueue_WithoutTheManageRight(t *testing.T) {
 	t.Run("a scratch queue with an earlier run's dead letter", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			w.dropManageRight()
@@ -112,7 +114,8 @@ func TestSuppliedQueue_WithoutTheManageRight(t *testing.T) { // F2
 	})
 }
 
-func TestSuppliedQueue_StopsAtTheFirstProbeThatAnotherReceiverTakes(t *testing.T) { // F2
+// Invariant preflight/F2: the probes stop at the first sign that an application uses the supplied queue.
+func TestSuppliedQueue_StopsAtTheFirstProbeThatAnotherReceiverTakes(t *testing.T) {
 	for name, settle := range map[string]func(context.Context, *azservicebus.Receiver, *azservicebus.ReceivedMessage) error{
 		"completed": func(ctx context.Context, r *azservicebus.Receiver, m *azservicebus.ReceivedMessage) error {
 			return r.CompleteMessage(ctx, m, nil)
@@ -143,13 +146,14 @@ func TestSuppliedQueue_StopsAtTheFirstProbeThatAnotherReceiverTakes(t *testing.T
 	}
 }
 
-// The times fall in the probes' pauses and in their waits for a message that must not arrive.
-func TestSuppliedQueue_DoesNotReceiveAMessageThatArrivesLater(t *testing.T) { // F2
+// An application's message arrives while a probe pauses, or waits for a message that must not arrive.
+// Invariant preflight/F2: the probes stop at the first sign that an application uses the supplied queue.
+func TestSuppliedQueue_DoesNotReceiveAMessageThatArrivesLater(t *testing.T) {
 	for _, seconds := range []time.Duration{1, 8, 13, 16, 20, 25, 28, 31} {
 		after := seconds*time.Second + 100*time.Millisecond
 		t.Run(after.String(), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				const id = "preflight-checklist" // an application's, despite its prefix
+				const id = "preflight-checklist" // an application's message, although its id has the probes' prefix
 				w.options.Queue = "probes"
 				ended := make(chan error, 1)
 				go func() {

@@ -8,8 +8,9 @@ import (
 	"oneeffect/internal/servicebus"
 )
 
-// Throttling says nothing about how the broker behaves, whatever the SDK makes of it.
-func TestRun_NamesThrottling(t *testing.T) { // F1
+// A throttled probe is inconclusive. It must name throttling as the cause, whichever error the SDK reports.
+// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
+func TestRun_NamesThrottling(t *testing.T) {
 	for _, c := range []struct{ operation, do string }{
 		{"complete", "answer"}, {"send", "answer"}, {"renew-lock", "answer"}, {"peek", "answer"}, {"admin-create", "answer"},
 		{"deliver", "detach"}, {"send", "detach"}, {"attach", "detach"}, {"put-token", "close"},
@@ -24,12 +25,16 @@ func TestRun_NamesThrottling(t *testing.T) { // F1
 	}
 }
 
-func TestRun_ThrottledEndPeekIsNoFallback(t *testing.T) { // F1 F6
+// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
+// Invariant preflight/F6: a rejected request fails its probe, unless oneeffect can fall back to a simpler one.
+func TestRun_ThrottledEndPeekIsNoFallback(t *testing.T) {
 	end := control.Match{Service: "servicebus", Operation: "peek", Body: map[string]any{"/from-sequence-number": servicebus.LastSequence}}
 	wantUnavailable(t, control.Rule{Match: end, Do: "answer", Status: 503, Condition: "com.microsoft:server-busy", Times: 1}, "throttled")
 }
 
-func TestRun_DoesNotReattachWithoutLimit(t *testing.T) { // F1 F4
+// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
+// Invariant preflight/F4: every probe has a timeout.
+func TestRun_DoesNotReattachWithoutLimit(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "deliver"}, Do: "detach", Condition: "amqp:link:detach-forced"})
 		if v := w.run()["lock-expiry"]; v.Holds || !strings.Contains(v.Seen, "link was closed 3 times") {
@@ -38,7 +43,8 @@ func TestRun_DoesNotReattachWithoutLimit(t *testing.T) { // F1 F4
 	})
 }
 
-func TestRun_TellsAnUnavailableEndpointFromABrokenOne(t *testing.T) { // F1
+// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
+func TestRun_TellsAnUnavailableEndpointFromABrokenOne(t *testing.T) {
 	for want, rule := range map[string]control.Rule{
 		"Cosmos DB is throttled": {Match: control.Match{Service: "cosmos", Operation: "create"}, Do: "answer", Status: 429},
 		"namespace is throttled": {Match: control.Match{Service: "servicebus", Operation: "admin-create"}, Do: "answer", Status: 503},
@@ -49,7 +55,7 @@ func TestRun_TellsAnUnavailableEndpointFromABrokenOne(t *testing.T) { // F1
 	}
 }
 
-// wantUnavailable checks that rule fails some probes, and that each names the cause. "" means none.
+// wantUnavailable checks that rule fails some probes, and that each names the cause. If cause is "", none may name one.
 func wantUnavailable(t *testing.T, rule control.Rule, cause string) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.Arm(rule)

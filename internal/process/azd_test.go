@@ -13,7 +13,8 @@ import (
 // azd environment or write to it.
 func exportedByAzd(t *testing.T) (names []string) {
 	use := regexp.MustCompile(`ONEEFFECT_\w+`)
-	notOfAzd := regexp.MustCompile(`"ONEEFFECT_\w+":|ONEEFFECT_\w+: |name: 'ONEEFFECT_\w+'`) // a container's variable
+	// This matches the definition of a container's environment variable, which azd does not export.
+	notOfAzd := regexp.MustCompile(`"ONEEFFECT_\w+":|ONEEFFECT_\w+: |name: 'ONEEFFECT_\w+'`)
 	for _, pattern := range []string{"../../infra/*.parameters.json", "../../infra/*.bicep", "../../infra/scripts/*.sh", "../devtool/template/*"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {

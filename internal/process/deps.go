@@ -24,7 +24,7 @@ type Deps struct {
 	Getenv     func(string) string // resolves the variables in handlers.yaml
 
 	Dial            func(context.Context) (net.Conn, error) // opens AMQP connections
-	Management      policy.Transporter                      // of the management API of Service Bus
+	Management      policy.Transporter                      // carries requests to the management API of Service Bus
 	CosmosTransport policy.Transporter
 	HTTPTransport   http.RoundTripper // downstream calls
 }

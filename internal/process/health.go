@@ -13,36 +13,37 @@ import (
 )
 
 const (
-	// A process is stalled once a streak has minFailures failures, over failingFor.
+	// A process is stalled once at least minFailures deliveries in a row have failed, over at least failingFor.
 	minFailures = 3
 	failingFor  = 5 * time.Minute
-	// failuresExpire exceeds the longest backoff of a failed delivery. After it, no message is being retried here.
+	// failuresExpire is how long a failure counts. It exceeds the longest retry backoff, so after it this process is
+	// no longer retrying the message.
 	failuresExpire = 11 * time.Minute
 
-	// confirmAfter is the time between the two checks that a registration needs to report a stall.
+	// confirmAfter is the time between two health checks. A stall is registered only if both find it.
 	confirmAfter = 5 * time.Second
-	// maxCause limits a registered cause, because all registrations share one item.
+	// maxCause limits the length of a stall's cause in a registration, because all registrations share one item.
 	maxCause = 400
 )
 
 // Health decides whether a process is stalled: it is not ready, or deliveries fail and no work finishes.
 // It is safe for concurrent use.
 type Health struct {
-	Ready func(context.Context) error // of everything that the process needs to finish work
+	Ready func(context.Context) error // checks everything that the process needs to finish work
 
 	// CheckSend, if set, checks the destinations before each renewal of the registration.
 	CheckSend func(context.Context) *registry.SendCheck
 
 	mu         sync.Mutex
-	deliveries streak // since any delivery succeeded
-	retries    streak // of messages that had failed before, since a delivery finished work
+	deliveries streak // the failures since any delivery succeeded
+	retries    streak // the repeated failures of messages, since a delivery last finished work
 }
 
 // streak is a series of failed deliveries.
 type streak struct {
 	failures    int
 	first, last time.Time
-	cause       error // of the last failure; nil after recovered
+	cause       error // the error of the last failure; Health.recovered clears it
 }
 
 func (s *streak) add(err error) {
@@ -56,9 +57,9 @@ func (s *streak) stalled() bool {
 	return s.cause != nil && s.failures >= minFailures && s.last.Sub(s.first) >= failingFor && time.Since(s.last) <= failuresExpire
 }
 
-// Handled records a delivery, as a servicebus.Receiver reports it.
+// Handled records the result of a delivery, as a servicebus.Receiver reports it.
 // A success that finished no work, such as a duplicate, may not have needed the operation that fails.
-// It therefore excuses an occasional error, but not a message that keeps failing.
+// So it resets the count of failed deliveries, but not the count of messages that fail repeatedly.
 func (h *Health) Handled(repeated, finished bool, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -75,8 +76,8 @@ func (h *Health) Handled(repeated, finished bool, err error) {
 	}
 }
 
-// recovered ends a stall by failed deliveries, after other evidence that their cause is gone. Such
-// evidence can be wrong, so the failures still count if the next delivery fails too.
+// recovered clears a stall that failed deliveries have caused. Call it when something else suggests that their cause
+// is gone. That may be wrong, so the earlier failures still count if the next delivery fails too.
 func (h *Health) recovered() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -20,14 +20,14 @@ func TestHealth_StalledByFailingDeliveries(t *testing.T) {
 		"xXXnxnxnx":          false, // one short outage
 		"xxxxxx":             true,
 		"xx...x":             true,
-		"xxxxx":              false, // too short
-		"x.....x":            false, // too few
+		"xxxxx":              false, // the failures span less than five minutes
+		"x.....x":            false, // too few failures
 		"xxxoxxxx":           false,
 		"xxxxxxo":            false,
 		"xxxxxxr":            false,
 		"xxxxxxr...x":        true,
 		"xxxxxx.........":    true,
-		"xxxxxx............": false, // another process has the message
+		"xxxxxx............": false, // no failure for so long that another process must have the message
 		"xxxxxx...........x": false,
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -20,7 +20,7 @@ func TestInstrument_OnlyPropagatesWithTelemetryOff(t *testing.T) {
 	}
 	measured, traced := off, off
 	measured.Metrics = struct{ nometric.MeterProvider }{} // any provider other than the disabled one
-	traced.Traces = notrace.NewTracerProvider()           // likewise
+	traced.Traces = notrace.NewTracerProvider()           // any provider other than the disabled one
 	for name, test := range map[string]struct {
 		telemetry    telemetry.Providers
 		instrumented bool

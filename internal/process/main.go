@@ -24,7 +24,7 @@ func Main(name string, run func(ctx context.Context, args []string, env Environm
 	}
 }
 
-// gcPercent lets the heap grow to five times its live size. That is only a few megabytes, so
+// gcPercent lets the heap grow to five times its live size. The live heap is only a few megabytes, so
 // at Go's default the orchestrator spends a quarter of its CPU time on collection.
 const gcPercent = 400
 
@@ -36,12 +36,12 @@ func TuneGC(env Environment) {
 	}
 }
 
-// LimitGarbage is for a process whose heap is large at times, and would then grow to five
-// times that. It sets a soft memory limit that follows the memory in use, and never
-// exceeds GOMEMLIMIT. A percentage that followed it would take effect too late.
+// LimitGarbage is for a process whose live heap is large at times, when gcPercent would let the heap grow to five
+// times that. It sets a soft memory limit that follows the memory in use, and never exceeds GOMEMLIMIT.
+// Adjusting the GC percentage instead would take effect too late.
 func LimitGarbage() { adjustLimit(debug.SetMemoryLimit(-1)) }
 
-// adjustLimit runs again after each collection.
+// adjustLimit sets the soft memory limit from the memory in use, and runs again after each garbage collection.
 func adjustLimit(configured int64) {
 	inUse := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
 	metrics.Read(inUse)
@@ -51,8 +51,8 @@ func adjustLimit(configured int64) {
 	runtime.AddCleanup(new([16]byte), adjustLimit, configured)
 }
 
-// softLimit stays at 208 MiB while up to 200 MiB are in use, which covers the largest jq
-// evaluation, so that the process fits in 256 MiB.
+// softLimit returns the memory limit for the memory in use. It is at most 208 MiB while up to 200 MiB are in use,
+// which covers the largest jq evaluation, so that the process fits in 256 MiB.
 func softLimit(inUse, configured int64) int64 {
 	grown := inUse * 7 / 4
 	return min(max(160<<20, min(grown, 208<<20), grown-144<<20), configured)

@@ -32,7 +32,7 @@ type Settings struct {
 	LogLevel   slog.Level
 	Namespace  string // Service Bus host name, used with a credential
 	WebSockets bool   // carry AMQP over WebSockets
-	Credits    int    // of the namespace, per second
+	Credits    int    // the Service Bus namespace's throttling credits per second
 	Endpoint   string // Cosmos DB account URL
 	Database   string
 	StoreLimit time.Duration // timeout of one Cosmos DB operation

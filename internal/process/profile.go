@@ -83,7 +83,8 @@ func recording(defaultSeconds string, start func(io.Writer) error, stop func()) 
 			http.Error(w, "seconds must be a positive number", http.StatusBadRequest)
 			return
 		}
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(length + time.Minute)) // otherwise the server's own applies
+		// Extend the server's write timeout, which could cut a long recording short.
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(length + time.Minute))
 		if err := start(w); err != nil {
 			http.Error(w, err.Error(), http.StatusConflict)
 			return

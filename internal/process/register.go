@@ -26,13 +26,13 @@ func (s *Settings) KeepRegistered(ctx context.Context, db *cosmos.Database, setu
 	registrar, warned := db.Registrar(setup, s.ID, Version()), false
 	registrar.SetBuild(CurrentBuild().Registered())
 	retry, renewed := registerRetry, time.Now()
-	namespaces := 1 // of the consumer, the most so far
+	namespaces := 1 // the most namespaces seen so far that use this consumer name
 	renew := func(limit time.Duration) (next time.Duration) {
 		limited, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		err := registrar.Renew(limited)
 		if err == nil {
-			if time.Since(renewed) > registry.LiveFor { // the process was lost, and can write again
+			if time.Since(renewed) > registry.LiveFor { // the registration had lapsed, and Cosmos DB now accepts writes again
 				health.recovered()
 			}
 			hosts := registrar.Namespaces()
@@ -81,7 +81,8 @@ func (s *Settings) KeepRegistered(ctx context.Context, db *cosmos.Database, setu
 	}
 }
 
-// registerShutdown never cancels a write early, because it could then be applied after the next one.
+// registerShutdown writes a shutdown state to the registration. It ignores the cancellation of ctx, because a
+// cancelled write could still be applied after the next one.
 func registerShutdown(ctx context.Context, write func(context.Context) error, log *slog.Logger) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), registerTimeout)
 	defer cancel()

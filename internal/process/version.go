@@ -22,7 +22,7 @@ func VersionVariable() string { return reflect.TypeFor[Build]().PkgPath() + ".ve
 
 // Build identifies the code of a process.
 type Build struct {
-	Version  string // of the program: as set by the linker, or else of its main module
+	Version  string // the program's version: as set by the linker, or else that of its main module
 	Revision string // the program's VCS revision; empty if the build recorded none
 	Library  string // the version of oneeffect
 }
@@ -62,7 +62,7 @@ func buildOf(info *debug.BuildInfo, library, linked string) Build {
 			}
 		}
 	}
-	if b.Library == "" || strings.Trim(b.Library, "()") == "devel" { // from Go, or the Dockerfile's default
+	if b.Library == "" || strings.Trim(b.Library, "()") == "devel" { // "devel" is the placeholder of Go and of the Dockerfile
 		b.Library = SourceVersion
 	}
 	var changed string

@@ -16,14 +16,14 @@ const (
 
 // The values of Activity.State.
 const (
-	ActivityRunning  = "running"  // it is live, or was killed lately
-	ActivityDraining = "draining" // it has stopped receiving, and has not recorded its exit
-	ActivityExited   = "exited"   // it has exited or is lost, and a write that it sent may still be applied
-	ActivityJoined   = "joined"   // it reads another source, and may have erased the entry of a draining worker
+	ActivityRunning  = "running"  // the worker is live, or was killed recently
+	ActivityDraining = "draining" // the worker has stopped receiving, and has not recorded its exit
+	ActivityExited   = "exited"   // the worker has exited or is lost, but one of its writes may still be applied
+	ActivityJoined   = "joined"   // a 0.3.0 worker of another source has started, which erases draining workers' entries
 	ActivityLeased   = "leased"   // a claim whose lease has not expired
 )
 
-// Activity is a worker or claim because of which a call or a write may be in flight.
+// Activity is a worker or claim that may still have a downstream call or a Cosmos DB write in flight.
 type Activity struct {
 	State  string    `json:"state"`
 	Worker string    `json:"worker"`
@@ -32,8 +32,8 @@ type Activity struct {
 	Until  time.Time `json:"until"` // when it ends at the latest, unless the worker writes again
 }
 
-// quietAt returns when the worker can have no call or write in flight, unless it writes again.
-// A worker of 0.3.0 records no exit. LiveFor exceeds its drain, which the platform ends after two minutes.
+// quietAt returns the time after which the worker can have no call or write in flight, unless it renews its
+// registration. A worker of 0.3.0 records no exit. LiveFor covers its drain, which the platform ends after two minutes.
 func (w Worker) quietAt() time.Time {
 	end := w.LastSeen
 	if !w.Exited {
@@ -44,8 +44,8 @@ func (w Worker) quietAt() time.Time {
 
 // Active returns the workers of a source that may have a call or a write in flight. An empty source selects all.
 //
-// A worker of 0.3.0 removes the draining workers of every source when it joins. Its start
-// therefore counts as the moment at which one of them began to drain.
+// When a worker of 0.3.0 starts, it erases the registrations of draining workers, of every source. So Active assumes
+// that a worker of this source began to drain at that moment.
 func (r Record) Active(source string, now time.Time) (active []Activity) {
 	for _, w := range r.Workers {
 		a := Activity{State: ActivityExited, Worker: w.ID, Source: r.Setups[w.Setup].Source(), Until: w.quietAt()}

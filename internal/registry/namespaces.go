@@ -60,7 +60,7 @@ func (f Fleet) In(namespace string) Fleet {
 	return seen
 }
 
-// Everywhere undoes In, for what concerns the whole database. The other namespaces come last.
+// Everywhere returns the registrations of all namespaces, including those that In has moved to Elsewhere, which come last.
 func (f Fleet) Everywhere() Fleet {
 	f.Registrations, f.Elsewhere = slices.Concat(f.Registrations, f.Elsewhere), nil
 	return f
@@ -91,7 +91,7 @@ func (f Fleet) withCurrentConsumer() []Registration {
 	})
 }
 
-// replaces reports whether the workers of r have taken the place of those of old.
+// replaces reports whether r's workers have replaced old's workers, as in a deployment.
 func (r Registration) replaces(old Registration, now time.Time) bool {
 	started := r.Workers[0].StartedAt
 	if old.Live(now) { // a killed worker still counts as live, but writes no more

@@ -30,9 +30,10 @@ type Record struct {
 type StoredSetup struct {
 	Setup
 	Last  Worker    `json:"last"`
-	Since time.Time `json:"since,omitzero"` // when its first worker started; a worker of 0.3.0 erases it
+	Since time.Time `json:"since,omitzero"` // when the first worker with this Setup started; a 0.3.0 worker erases it
 
-	// Resumed is when its source first had a worker again, after all had stopped. Its own next write erases it.
+	// Resumed is when a worker of the same source started after all had stopped. The next write of a worker with
+	// this Setup clears it.
 	Resumed time.Time `json:"resumed,omitzero"`
 }
 
@@ -47,7 +48,7 @@ type Entry struct {
 	Process string // random, because the workers of one host have the same default id
 	Setup   Setup
 	Worker  Worker
-	Since   time.Time // see Record.Since
+	Since   time.Time // when the first known worker with this Setup started
 }
 
 // SetupID is the same for equal setups.
@@ -125,7 +126,7 @@ func (s StoredSetup) since() time.Time { return cmp.Or(s.Since, s.Last.StartedAt
 
 func (s StoredSetup) expired(now time.Time) bool { return now.Sub(s.Last.LastSeen) > Retention }
 
-// liveWorkers returns them by the id of their setup, the most recently seen first.
+// liveWorkers returns the live workers by the id of their setup, the most recently seen first.
 func (r Record) liveWorkers(now time.Time) map[string][]Worker {
 	live := map[string][]Worker{}
 	for _, w := range slices.SortedFunc(maps.Values(r.Workers), func(a, b StoredWorker) int {

@@ -45,14 +45,14 @@ type Setup struct {
 
 	Format    string `json:"format"`
 	Consumer  string `json:"consumer,omitzero"`  // empty for FormatTask
-	Namespace string `json:"namespace,omitzero"` // of a standalone worker; a worker of 0.3.0 erases it
+	Namespace string `json:"namespace,omitzero"` // a standalone worker's Service Bus host; a 0.3.0 worker erases the field
 	Key       string `json:"key,omitzero"`
-	KeyFunc   bool   `json:"keyFunc,omitzero"` // Go code derives the key, so no tool can
+	KeyFunc   bool   `json:"keyFunc,omitzero"` // Go code derives the key, so tools cannot compute it
 	Type      string `json:"type,omitzero"`
 	TypeFrom  string `json:"typeFrom,omitzero"`
 
-	Types       []string           `json:"types,omitempty"`           // of its handlers, sorted
-	SendTo      []string           `json:"sendTo,omitempty"`          // sorted
+	Types       []string           `json:"types,omitempty"`           // the task types of the worker's handlers, sorted
+	SendTo      []string           `json:"sendTo,omitempty"`          // the queues and topics of -send-to, sorted
 	Projections []Projection       `json:"projections,omitempty"`     // their messages have receipts instead of claims
 	Requires    map[string]int     `json:"requires,omitempty"`        // by type: the database format version, if above 1
 	Deadlines   map[string]float64 `json:"deadlineSeconds,omitempty"` // by type: the handler's own deadline, if it sets one
@@ -96,10 +96,11 @@ type Worker struct {
 	SendCheck *SendCheck `json:"sendCheck,omitzero"` // nil before the first check
 }
 
-// SendCheck is a worker's last check of Setup.SendTo. It may send to the destinations that are not listed.
+// SendCheck is the result of a worker's last check that it may send to Setup.SendTo. It lists only the destinations
+// that did not pass.
 type SendCheck struct {
 	Rejected []string `json:"rejected,omitempty"`
-	Cause    string   `json:"cause,omitzero"`    // of the first rejection only, to keep the record small
+	Cause    string   `json:"cause,omitzero"`    // the cause of only the first rejection, to keep the record small
 	Unknown  []string `json:"unknown,omitempty"` // Service Bus was unreachable or throttled
 }
 
@@ -124,7 +125,7 @@ type Registration struct {
 	Setup
 	Workers []Worker  // the live ones, or else the last one; never empty; the most recently seen first
 	Since   time.Time // when its first known worker started
-	Resumed time.Time // see StoredSetup
+	Resumed time.Time // when a worker of the source started after all had stopped
 }
 
 // Live reports whether a worker with this Setup is running.
@@ -135,7 +136,7 @@ type Fleet struct {
 	Now           time.Time      // when it was read, by the clock of Cosmos DB
 	Format        int            // the database format version; 0 if none is recorded
 	Registrations []Registration // by source; within a source, the most recently seen first
-	Elsewhere     []Registration // of other namespaces that use the database; see In
+	Elsewhere     []Registration // the registrations of other namespaces that use the database; see In
 }
 
 // Sources returns the paths of the existing queues and subscriptions, without task queues.

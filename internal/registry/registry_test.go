@@ -13,7 +13,7 @@ import (
 
 var now = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// ran returns the entry of a worker that started and last wrote so long ago.
+// ran returns a worker's entry. started and seen are how long ago it started and last wrote its registration.
 func ran(id string, s registry.Setup, started, seen time.Duration) registry.Entry {
 	return registry.Entry{Process: id, Setup: s, Worker: registry.Worker{ID: id, StartedAt: now.Add(-started), LastSeen: now.Add(-seen)}}
 }

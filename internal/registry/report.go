@@ -16,7 +16,8 @@ const (
 	StateLost    = "lost" // it stopped renewing its registration without shutting down
 )
 
-// lostCause is all that is known of a lost worker: one that cannot write to Cosmos DB cannot register that.
+// lostCause is the cause shown for a lost worker. Nothing more is known, because a worker that cannot write to
+// Cosmos DB cannot register the reason.
 const lostCause = "it crashed, or cannot write to the claims container: if it is running, check its Cosmos DB role and its log"
 
 // Report is what taskctl workers, GET /v1/workers and the dashboard show.

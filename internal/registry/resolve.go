@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Resolve completes what an operator has given for a source from its current registrations: the
-// consumer, the retry queue and an events topic.
+// Resolve fills in the consumer, retry queue and events topic that an operator has left out of given. It takes them
+// from the source's current registrations.
 func (f Fleet) Resolve(source string, given Setup) (Setup, error) {
 	var consumerErr, retryErr error
 	if given.Consumer == "" {

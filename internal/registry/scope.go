@@ -4,7 +4,7 @@ package registry
 // key. Workers record the scopes that they see, so that tools can find a key without a scan.
 type Scope struct {
 	Consumer  string `json:"consumer"`
-	Type      string `json:"type,omitzero"`      // of the message, not of its handler
+	Type      string `json:"type,omitzero"`      // the message's type, not its handler's name
 	KeyPrefix string `json:"keyPrefix,omitzero"` // a CloudEvent's source or an Event Grid topic, and a space
 }
 

@@ -29,7 +29,7 @@ type Alarm = wire.Unserved
 // Serves reports whether a live worker reads the source and has the type, unless that is empty.
 func (f Fleet) Serves(source, taskType string) bool { return f.CountLive(source, taskType) > 0 }
 
-// CountLive returns the number of workers that Serves looks for.
+// CountLive returns how many live workers read the source and have the type. An empty type matches every worker.
 func (f Fleet) CountLive(source, taskType string) (n int) {
 	for _, r := range f.having(source, taskType) {
 		if r.Live(f.Now) {
@@ -39,9 +39,9 @@ func (f Fleet) CountLive(source, taskType string) (n int) {
 	return n
 }
 
-// Expects reports whether a worker that has the type may be restarting. It has run beside the caller's Setup
-// or a live one, which therefore is not its replacement. Its Grace starts when it stops, and once more when
-// the source has a worker again.
+// Expects reports whether a stopped worker that has the type may be restarting. That worker must have run at the same
+// time as the caller's Setup or a live one, which shows that it was not simply replaced. It is expected for Grace
+// after it stops, and for Grace again when a worker of the source starts after all had stopped.
 func (f Fleet) Expects(own Setup, taskType string) bool {
 	source := own.Source()
 	others := slices.DeleteFunc(f.Of(source), func(r Registration) bool { return !r.Live(f.Now) && !bytes.Equal(r.encoded(), own.encoded()) })
@@ -54,8 +54,9 @@ func (f Fleet) Expects(own Setup, taskType string) bool {
 	})
 }
 
-// Resume sets Resumed as a registration would, for a worker of the source that has not written its own.
-// previous is that worker's last result, so that Grace starts once even if it never can.
+// Resume returns the fleet with Registration.Resumed set as if the calling worker had registered, for a worker that
+// has not yet done so. previous is the caller's last result. Its times are kept, so that Grace does not restart at
+// every call if the worker can never register.
 func (f Fleet) Resume(source string, previous Fleet) Fleet {
 	if f.Serves(source, "") {
 		return f
@@ -83,9 +84,9 @@ func (s Setup) has(name string) bool {
 	return slices.Contains(s.Types, name) || slices.ContainsFunc(s.Projections, func(p Projection) bool { return p.Type == name })
 }
 
-// Unserved reports whether the work has no worker. It does not while one may be starting. Workers
-// of earlier releases do not register, and may run below format version 3. There it reports only
-// work whose workers have registered before.
+// Unserved reports whether the work has no worker, and none may be starting. Below database format version 3, workers
+// of earlier releases may be running without a registration. Unserved then reports only work whose workers have
+// registered before.
 func (f Fleet) Unserved(w Work) (_ Alarm, unserved bool) {
 	a := Alarm{Source: w.Source, Type: w.Type, Since: w.Since}
 	if registered := f.having(w.Source, w.Type); len(registered) > 0 {

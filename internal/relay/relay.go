@@ -3,7 +3,8 @@
 //
 //	survey ─▶ one round per lane ─▶ page ─▶ shuffle ─▶ reserve ─▶ send
 //
-// Lanes run independently, so one that is slow or failing delays no other.
+// A lane is a group of entries, a survey is a poll for the lanes that have entries, and a round is one pass over a
+// lane. Lanes run independently, so one that is slow or failing delays no other.
 package relay
 
 import (
@@ -40,17 +41,17 @@ type Source[L comparable, E any] interface {
 
 // Survey is the result of one poll.
 type Survey[L comparable] struct {
-	Lanes  []L           // that have entries to send now
+	Lanes  []L           // the lanes that have entries to send now
 	Oldest time.Duration // age of the oldest entry, unless Send reports that
 }
 
 // Config holds the settings of a relay. Every field is required.
 type Config struct {
-	Poll        backoff.Policy // time between surveys, by the number of them since an entry was last sent
+	Poll        backoff.Policy // the time between surveys, which grows while no entry is sent
 	Reservation time.Duration  // how long Reserve hides an entry
-	ReserveFrom int            // number of entries in a round from which each is reserved
-	Concurrency int            // sends of one lane
-	MaxLanes    int            // rounds at a time
+	ReserveFrom int            // a round starts to reserve entries once it has read this many
+	Concurrency int            // the most concurrent sends in one lane
+	MaxLanes    int            // the most lanes that are processed at once
 	Log         *slog.Logger
 
 	// ReportAge receives the age of the oldest entry, or 0, after each survey and round. While
@@ -67,11 +68,11 @@ type relay[L comparable, E any] struct {
 
 	mu     sync.Mutex // guards the fields below, and the lanes
 	lanes  map[L]*lane
-	oldest time.Duration // of the last survey that succeeded
+	oldest time.Duration // the age of the oldest entry at the last successful survey
 	unread time.Time     // since when all surveys have failed, or zero
 }
 
-// lane is what one round leaves for the next.
+// lane is the state of one group of entries, which is kept from one pass over them (a round) to the next.
 type lane struct {
 	running, again bool // again: a survey found entries during the round
 	cursor         string

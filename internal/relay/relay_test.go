@@ -59,7 +59,7 @@ func (b *backlog) Send(context.Context, int) (time.Duration, error) {
 	return 0, nil
 }
 
-// drain gives each replica one round on n entries.
+// drain fills b with n entries, and lets each relay replica make one pass over them.
 func drain(t *testing.T, b *backlog, n, replicas int) {
 	for i := range n {
 		b.due = append(b.due, i)

@@ -13,11 +13,11 @@ import (
 
 // round collects the results of one pass over a lane.
 type round struct {
-	read int // entries
+	read int // the number of entries read
 
 	mu           sync.Mutex
 	sent, failed int
-	err          error         // the first one
+	err          error         // the first error
 	oldest       time.Duration // the longest that an entry has waited
 }
 
@@ -39,7 +39,8 @@ func (r *round) add(waited time.Duration, err error) {
 // cursor after it: an outage costs one page per round, and entries that can never be sent
 // block no others.
 func (r *relay[L, E]) drain(ctx context.Context, lane L, from string, result *round) string {
-	// A round wraps around once if it started in the middle or left a page to another replica.
+	// After the last page, start again from the first one once, if this pass began in the middle or left a page to
+	// another replica.
 	for wrap, wrapped := from != "", false; ctx.Err() == nil; {
 		entries, next, err := r.source.Page(ctx, lane, from)
 		if err != nil { // the cursor may have expired
@@ -61,9 +62,9 @@ func (r *relay[L, E]) drain(ctx context.Context, lane L, from string, result *ro
 	return from
 }
 
-// sendPage sends the entries that it can reserve. Replicas read the same pages, so if mayLeave
-// is set, the page is left to the replica that reserves its first entry. Until a send has
-// succeeded, they share a page instead, which makes an outage cheaper.
+// sendPage sends the entries that it can reserve. All replicas read the same pages, so if mayLeave is set, the whole
+// page is left to the replica that reserves its first entry. Until a send has succeeded, the replicas share a page
+// instead, so that an outage does not cost one page of failed sends for each.
 func (r *relay[L, E]) sendPage(ctx context.Context, entries []E, mayLeave bool, result *round) (left bool) {
 	result.read += len(entries)
 	reserve, reserved := result.read >= r.ReserveFrom, 0

@@ -46,7 +46,7 @@ func rows(register func(*flag.FlagSet)) (rows []string) {
 }
 
 func TestConfigurationPage_ListsEveryFlag(t *testing.T) {
-	worker, _ := workersvc.Parse(nil, nil, io.Discard) // for the command's defaults; the endpoints are missing
+	worker, _ := workersvc.Parse(nil, nil, io.Discard) // only the defaults are needed, so missing endpoints do not matter
 	orchestrator, projector := orchestratorsvc.Defaults(), projectorsvc.Defaults()
 	common := rows(new(process.Settings).Register)
 	table := func(title string, rows []string) string {

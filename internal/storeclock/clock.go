@@ -23,8 +23,8 @@ type Clock struct {
 // Now estimates the time of Cosmos DB from the responses to Query.
 func (c *Clock) Now() time.Time { return time.Now().Add(time.Duration(c.offset.Load())) }
 
-// Query replaces a parameter's value of these types with the time that long before @now. An index
-// serves a comparison with a parameter, which is not documented for one with arithmetic.
+// SecondsAgo and TextAgo are values for query parameters. Query replaces each with the time that long before @now.
+// Cosmos DB can use an index to compare a field with a parameter, which is not documented for @now minus a duration.
 type (
 	SecondsAgo time.Duration // in Unix seconds, like _ts
 	TextAgo    time.Duration // in UTC and RFC 3339, which compares correctly to within a second

@@ -257,7 +257,8 @@ func TestConsole_ConcurrentActionsEmptyTheQueue(t *testing.T) {
 	})
 }
 
-// A compensated task is inert like an unreadable message, but no change of the worker lets it run again.
+// A compensated task has the verdict "inert", like an unreadable message. But unlike that message, it cannot run again
+// after a fix to the worker.
 func TestConsole_OffersNoReplayOfACompensatedTask(t *testing.T) {
 	withConsole(t, func(c *console) {
 		const list, button, inert = "/dead-letters?source=orders", "Replay…", "Replay the inert ones"

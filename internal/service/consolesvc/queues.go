@@ -31,7 +31,7 @@ type Queues struct {
 	process.Connections
 	Given       []Given
 	Registered  bool   // also serve every source that a worker has registered
-	Name        string // who acts
+	Name        string // the operator's name, which is recorded with each action
 	StoreLimit  time.Duration
 	ReplayDelay time.Duration
 	Log         *slog.Logger
@@ -43,14 +43,15 @@ type Queues struct {
 // Sources returns the given sources, and then the other registered ones.
 func (q *Queues) Sources(ctx context.Context) ([]dashboard.Source, error) {
 	fleet, err := q.Cosmos.Fleet(ctx)
-	if !q.Registered && errors.Is(err, message.ErrRefused) { // a projection needs no claims container
+	// The registrations are in the claims container, which need not exist if the worker has only projections.
+	if !q.Registered && errors.Is(err, message.ErrRefused) {
 		q.warnedOfFleet.Do(func() {
 			q.Log.Warn("only the flags describe the worker, because its registration cannot be read", "err", err)
 		})
 	} else if err != nil {
 		return nil, fmt.Errorf("read the registered workers: %w", err)
 	}
-	all := slices.DeleteFunc(slices.Clone(q.Given), func(g Given) bool { // a retry queue belongs to its source
+	all := slices.DeleteFunc(slices.Clone(q.Given), func(g Given) bool { // a registered retry queue is not listed as a source of its own
 		return q.Registered && len(fleet.Of(g.Entity())) == 0 && slices.ContainsFunc(fleet.Registrations, func(r registry.Registration) bool { return r.Reads(g.Queue) })
 	})
 	for _, r := range fleet.Registrations {

@@ -154,7 +154,8 @@ func (c *Config) lock() time.Duration { return cmp.Or(c.Lock, constraints.MaxLoc
 
 // Constraints returns the values that the configuration constraints apply to.
 func (c *Config) Constraints() constraints.Settings {
-	suffix := len(message.CopyMessageID("", rand.Text())) // the longest; a run or a fence has at most 19 digits
+	// A retry's MessageId has the longest suffix. The others contain a run or a fence, of at most 19 digits.
+	suffix := len(message.CopyMessageID("", rand.Text()))
 	return constraints.Settings{
 		Events: constraints.Entity{Lock: constraints.Is("-lock", c.lock())},
 		Orchestrator: constraints.Orchestrator{

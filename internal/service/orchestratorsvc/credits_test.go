@@ -18,7 +18,7 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// onNamespace runs a test on a namespace that throttles, and has so many dead letters.
+// onNamespace runs a test on a Standard namespace with the given credits per second and number of dead letters.
 func onNamespace(t *testing.T, credits, deadLetters int, test func(*testing.T, *fixture.Fixture)) {
 	t.Helper()
 	o := fixture.Options{ServiceBus: fixture.Deployed(t), Standard: true}
@@ -156,7 +156,7 @@ func TestCredits_ResendsUseAFortieth(t *testing.T) {
 	onNamespace(t, credits, 0, func(t *testing.T, f *fixture.Fixture) {
 		submitTasks(f, startAPI(f, credits), tasks)
 		peak := f.WatchCredits()
-		time.Sleep(21 * time.Minute) // -reconcile-age and a period
+		time.Sleep(21 * time.Minute) // longer than -reconcile-age plus one period of the reconciler
 		if sent := countEvents(f, sentTo("tasks")) - tasks; sent != tasks || peak() > credits/40 {
 			t.Errorf("%d resent, with up to %d credits a second; want %d with up to %d", sent, peak(), tasks, credits/40)
 		}
@@ -186,7 +186,7 @@ func TestCredits_ThrottledDiscardFinishes(t *testing.T) {
 	})
 }
 
-// At 20 credits a second, the last of 1,500 dead letters is further away than any request may take.
+// At 20 credits a second, reading all 1,500 dead letters takes longer than a request's deadline allows.
 func TestCredits_RequestsMeetTheirDeadlinesOnALongQueue(t *testing.T) {
 	onNamespace(t, 100, 1500, func(t *testing.T, f *fixture.Fixture) {
 		api := startAPI(f, 100)
@@ -206,7 +206,7 @@ func TestCredits_RequestsMeetTheirDeadlinesOnALongQueue(t *testing.T) {
 	})
 }
 
-// A bulk command has more time than a list.
+// A bulk command has a longer timeout than a list request, so it survives this much throttling.
 func TestCredits_DiscardOutlastsHalfAMinuteOfThrottling(t *testing.T) {
 	onNamespace(t, 1000, 60, func(t *testing.T, f *fixture.Fixture) {
 		api := startAPI(f, 1000)

@@ -138,7 +138,7 @@ func TestHTTP_DisconnectsClientThatDoesNotRead(t *testing.T) {
 	})
 }
 
-// serve checks how long the shutdown takes.
+// The assertion is in the helper serve, which checks how long the shutdown takes.
 func TestHTTP_SlowClientDoesNotBlockShutdown(t *testing.T) {
 	serve(t, func(t *testing.T, p *pipeListener) {
 		c := p.dial()
@@ -150,7 +150,7 @@ func TestHTTP_SlowClientDoesNotBlockShutdown(t *testing.T) {
 	})
 }
 
-// Each want an error response that names the fault, and creates no execution.
+// Each request must get an error response that names the fault, and must create no execution.
 func TestHTTP_RejectsMalformedRequests(t *testing.T) {
 	const body = `{"executionId":"bad","type":"t"}`
 	huge := strings.Repeat("x", 24<<10)

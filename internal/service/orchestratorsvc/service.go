@@ -41,7 +41,7 @@ type Service struct {
 	receiver  servicebus.Receiver
 	dashboard *dashboard.Server
 	health    process.Health
-	missing   atomic.Pointer[error] // set by checkStartup
+	missing   atomic.Pointer[error] // describes a missing container or queue; set by checkStartup
 	started   time.Time
 
 	listener net.Listener // nil until Listen

@@ -68,7 +68,7 @@ func (s *Service) checkQueue(ctx context.Context) (missing bool, err error) {
 	if errors.Is(err, message.ErrNotFound) {
 		return true, fmt.Errorf("queue %s does not exist in Service Bus: create it, or correct -queue", s.cfg.QueueName())
 	}
-	if errors.Is(err, delivery.ErrDeadLettersForwarded) { // tasks still run
+	if errors.Is(err, delivery.ErrDeadLettersForwarded) { // only a warning, because tasks still run
 		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "dead letters cannot be listed or reconciled", slog.Any("err", err))
 		return false, nil
 	}

@@ -25,7 +25,7 @@ type Config struct {
 
 	Lock, SettleTimeout, Grace time.Duration
 	KeepReceipts               time.Duration
-	// These three only validate KeepReceipts.
+	// These three durations are used only to check that KeepReceipts is long enough.
 	MessageTTL, ReplayAge, WebhookRetry time.Duration
 
 	WebhookSlots int
@@ -116,7 +116,7 @@ func (c *Config) check() error {
 	return errors.Join(append(errs, constraints.Errors(violations))...)
 }
 
-// maxWebhookBody leaves room in a document for what the store adds.
+// maxWebhookBody is the highest limit for a webhook's body. It leaves room for the other fields of its document.
 const maxWebhookBody = 1 << 20
 
 // constraints returns the settings that a projector can validate, named by their flags.
@@ -140,7 +140,7 @@ func (c *Config) constraints() constraints.Settings {
 // secretVariable begins the names of the variables that hold webhook secrets.
 const secretVariable = "WEBHOOK_SECRET_"
 
-// shortestSecret is what a secret must have at least, in bytes.
+// shortestSecret is the minimum length of a webhook secret, in bytes.
 const shortestSecret = 16
 
 var sourceName = regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)*$`)

@@ -10,7 +10,7 @@ import (
 	"oneeffect/test/settings"
 )
 
-// environment is that of a projector whose broker and store are not there.
+// environment has the required connection settings, with addresses on which nothing listens.
 var environment = process.Environment{
 	"SERVICEBUS_CONNECTION_STRING=Endpoint=sb://127.0.0.1:1;SharedAccessKeyName=n;SharedAccessKey=k;UseDevelopmentEmulator=true",
 	"COSMOS_KEY=a2V5",
@@ -19,7 +19,7 @@ var environment = process.Environment{
 
 func TestParse_RejectsInvalidSettings(t *testing.T) {
 	if _, err := Parse([]string{"-id=p", "-listen=0.0.0.0:8083"}, environment, io.Discard); err != nil {
-		t.Errorf("the defaults, offered to a network: %v", err) // webhooks are signed
+		t.Errorf("the defaults, offered to a network: %v", err) // a public address is allowed, because webhooks are signed
 	}
 	for flag, want := range map[string]string{
 		"-listen=8083":                  "host:port",

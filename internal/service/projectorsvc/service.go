@@ -27,7 +27,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// webhookBudget is shorter than the HTTP server's write timeout.
+// webhookBudget limits the recording of one webhook. It is shorter than the HTTP server's write timeout.
 const webhookBudget = 30 * time.Second
 
 // Service is a projector with its connections. It runs once.
@@ -38,7 +38,7 @@ type Service struct {
 	stores    []*cosmos.ReceiptStore
 	projector *projector.Projector
 	receiver  servicebus.Receiver
-	replays   servicebus.Attachment // of the retry queue's receiver
+	replays   servicebus.Attachment // whether the retry queue's receiver is attached
 	health    process.Health
 	mux       *http.ServeMux
 	unready   context.CancelFunc // fails /readyz from the start of a shutdown

@@ -32,9 +32,11 @@ type Config struct {
 	SendTo      string // queues and topics whose sender role is checked, separated by commas
 	Slots       int
 	MaxAttempts int
-	MaxDelivery int // of the queue; zero: unknown
+	MaxDelivery int // the queue's MaxDeliveryCount; zero: unknown
 
-	PausePoll time.Duration // zero: pauses and shared outages are ignored, and only a worker of an existing queue reports its breakers
+	// PausePoll is how often the worker reads pauses and other workers' outages. If it is zero, both are ignored,
+	// and only a worker of an existing queue reports its own circuit breakers.
+	PausePoll time.Duration
 
 	Clock claim.Clock // nil: the system clock
 
@@ -51,7 +53,7 @@ type Config struct {
 // Defaults returns the default configuration, with no handlers and no probe address.
 func Defaults() Config {
 	c := Config{Settings: process.Defaults("worker"), Slots: 8, MaxAttempts: 8, MaxDelivery: 10, PausePoll: admission.DefaultPoll}
-	c.StoreLimit = 0 // derived
+	c.StoreLimit = 0 // zero means that it is derived from the other durations
 	return c
 }
 

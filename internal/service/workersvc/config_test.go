@@ -169,7 +169,8 @@ func TestConfig_LeaseFitsExplicitDurations(t *testing.T) {
 	}
 }
 
-// 0.2.0 derived a lease as long as the lock, and at least 15 s. 0.1.0 had one of 5 minutes.
+// Settings that were valid with an earlier release's default lease must still be accepted. In 0.2.0 that lease was as
+// long as the lock, and at least 15 s. In 0.1.0 it was 5 minutes.
 func TestConfig_AcceptsWhatFitsTheLeaseOfARelease(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	accepted := 0
@@ -248,7 +249,8 @@ func TestParse_ReportsAllErrors(t *testing.T) {
 	}
 }
 
-func TestHandlers_StepResultsMustFitInAClaim(t *testing.T) { // constraints/H27
+// Invariant constraints/H27: IDs, messages and documents are within Azure's size limits.
+func TestHandlers_StepResultsMustFitInAClaim(t *testing.T) {
 	for steps, fits := range map[int]bool{8: true, 200: false} {
 		d := ordinary
 		for n := range steps {
@@ -260,7 +262,8 @@ func TestHandlers_StepResultsMustFitInAClaim(t *testing.T) { // constraints/H27
 	}
 }
 
-func TestHandlers_DeclarationMustMatchItsSteps(t *testing.T) { // W1
+// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+func TestHandlers_DeclarationMustMatchItsSteps(t *testing.T) {
 	keyed := message.Step{Name: "mail", Keyed: true, KeyWindow: 24 * time.Hour, Timeout: time.Second}
 	keyless := message.Step{Name: "letter", Timeout: time.Second}
 	for _, d := range []declared{

@@ -20,7 +20,8 @@ import (
 
 const (
 	overdueInterval = 5 * time.Minute
-	// overdueReserved is shorter, so that the worker that searched last is usually the next to search.
+	// overdueReserved is how long one worker's search stops the others from searching. It is a little shorter than
+	// overdueInterval, so that the same worker usually searches next.
 	overdueReserved = overdueInterval - 10*time.Second
 	overdueTimeout  = 4 * time.Minute
 )
@@ -63,7 +64,7 @@ func (s *Service) watchOverdue(ctx context.Context) (stop func(), err error) {
 	}, nil
 }
 
-// countOverdue returns nil if another worker has searched recently.
+// countOverdue returns the number of overdue claims, or nil if another worker has searched recently.
 func (s *Service) countOverdue(ctx context.Context) (*int64, error) {
 	ctx, cancel := context.WithTimeout(delivery.InBackground(ctx), overdueTimeout)
 	defer cancel()
@@ -77,7 +78,7 @@ func (s *Service) countOverdue(ctx context.Context) (*int64, error) {
 	if reserved, err := db.Finder().ReserveSearch(ctx, op.ConsumerName(), overdueReserved); !reserved {
 		return nil, err
 	}
-	overdue, err := op.OverdueWith(ctx, claim.StatusInProgress) // the dead-letter alert has reported the FAILED ones
+	overdue, err := op.OverdueWith(ctx, claim.StatusInProgress) // FAILED claims have already raised the dead-letter alert
 	if len(overdue) > 0 {
 		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "overdue claims", slog.Int("count", len(overdue)),
 			slog.String("remedy", "send their messages again; taskctl dead-letters list "+op.Source.Flags()+" shows the keys"))

@@ -36,7 +36,7 @@ type shop struct {
 	stops   []func()
 
 	open             atomic.Bool     // shipping succeeds
-	answer           handler.Outcome // of shipping until then
+	answer           handler.Outcome // the outcome of shipping while open is false
 	charged, shipped atomic.Int32
 	ignorePauses     bool
 }
@@ -172,7 +172,7 @@ const (
 	untilCounted = 5*time.Minute + 10*time.Second
 )
 
-// The new namespace is empty, and its sequence numbers start again.
+// After a failover, the new namespace is empty, and its sequence numbers start again.
 func TestOverdue_AfterAFailoverUntilTheResend(t *testing.T) {
 	for name, source := range shopSources {
 		t.Run(name, func(t *testing.T) {
@@ -204,7 +204,7 @@ func TestOverdue_ResendThatCannotContinueTheTask(t *testing.T) {
 	withShop(t, shopSources["duplicate detection"], func(s *shop) {
 		s.purge()
 		s.start()
-		s.send("first", `{"id":7}`)               // Service Bus drops it
+		s.send("first", `{"id":7}`)               // duplicate detection drops this message
 		s.send("edited", `{"id":7,"other":true}`) // the worker dead-letters it
 		s.expect(untilCounted, overdueOrder)
 		_, err := s.operator().Discard(s.Context(), standalone.Action{})
@@ -293,7 +293,7 @@ func TestOverdue_NotBehindABreakerWithoutPausePoll(t *testing.T) {
 	})
 }
 
-// failedOrder has no gauge, because no worker runs.
+// The expected states of a failed and of a lost order. The gauge is empty, because no worker is running.
 const (
 	failedOrder = "gauge [] keys [] charged 1 shipped 0"
 	lostOrder   = "gauge [] keys [7] charged 1 shipped 0"
@@ -339,7 +339,7 @@ func TestOverdue_LostDeadLetterIsListedWithoutAnAlert(t *testing.T) {
 	}
 }
 
-// The resend requests run 1, and the claim has failed in run 2.
+// The producer's resent message is for run 1, although the claim has since failed in run 2, a replay.
 func TestOverdue_LostReplayOfALaterRun(t *testing.T) {
 	withRejectedOrder(t, plainQueue, func(s *shop) {
 		s.open.Store(false)
@@ -407,7 +407,7 @@ func TestOverdue_DeadLetterIsLostOnlyAfterACompleteRead(t *testing.T) {
 		s.Must(err)
 		batch, err := sender.NewMessageBatch(s.Context(), nil)
 		s.Must(err)
-		for range 600 { // more than a worker's search reads
+		for range 600 { // more dead letters than a worker's search for overdue claims reads
 			s.Must(batch.AddMessage(&azservicebus.Message{Body: []byte("no JSON")}, nil))
 		}
 		s.Must(sender.SendMessageBatch(s.Context(), batch, nil))

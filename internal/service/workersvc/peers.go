@@ -21,10 +21,10 @@ type peers struct {
 	source string
 	log    *slog.Logger
 
-	lock    chan struct{} // has a value while the fields below are in use; a wait for it can be cancelled
+	lock    chan struct{} // guards the fields below; unlike with a mutex, waiting for it can be cancelled
 	fleet   registry.Fleet
 	askedAt time.Time // when the last read started
-	readAt  time.Time // and ended
+	readAt  time.Time // when the last read ended
 	readErr error
 }
 
@@ -38,7 +38,7 @@ func (p *peers) count(ctx context.Context, taskType string) (having, live int) {
 	return fleet.CountLive(p.source, taskType), fleet.CountLive(p.source, "")
 }
 
-// lookUp is count for a task that is to be handed on, so it includes a worker that may be restarting.
+// lookUp is like count, but includes a worker that may be restarting. It is for a task that this worker cannot run.
 func (p *peers) lookUp(ctx context.Context, taskType string, since time.Time) (having, live int, err error) {
 	fleet, err := p.readSince(ctx, since)
 	having, live = fleet.CountLive(p.source, taskType), fleet.CountLive(p.source, "")
@@ -48,8 +48,9 @@ func (p *peers) lookUp(ctx context.Context, taskType string, since time.Time) (h
 	return having, live, err
 }
 
-// readSince returns registrations that are no older than since. While Cosmos DB fails, it returns the
-// last result and the error. A refusal is no error: a worker with only projections needs no claims container.
+// readSince returns registrations that are no older than since. While Cosmos DB fails, it returns the last result and
+// the error. It ignores message.ErrRefused: the registrations are in the claims container, which a worker with only
+// projections does not need.
 func (p *peers) readSince(ctx context.Context, since time.Time) (registry.Fleet, error) {
 	select {
 	case p.lock <- struct{}{}:

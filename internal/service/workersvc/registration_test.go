@@ -189,7 +189,7 @@ func TestRegistration_BreakerIsNotSharedWithAnotherNamespace(t *testing.T) {
 			time.Sleep(20 * time.Second)
 			services.StartWorker(f, "a", func(c *workersvc.Config, d *process.Deps) {
 				c.Queue, c.Format, c.Key, c.Handlers = "orders", "json", ".body.id", []*handler.Handler{handler.Adapt(ship{})}
-				d.Log = slog.New(slog.NewTextHandler(f.Log, nil)) // an adoption is no warning
+				d.Log = slog.New(slog.NewTextHandler(f.Log, nil)) // "circuit breaker adopted" is logged below warning level
 			})
 			time.Sleep(20 * time.Second)
 			states, err := services.Open(f, "tool").Cosmos.Types().States(f.Context())

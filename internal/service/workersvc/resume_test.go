@@ -20,8 +20,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// packing separates a message's lock from the last write of its claim. The lock starts at the end
-// of a second and the lease at the start of the next, which is the worst case for a whole-second clock.
+// packing is the duration of the task's first step. It makes the message's lock start at the end of one second, and
+// the lease at the start of the next. That is the worst case for Cosmos DB's clock, which has whole seconds.
 const packing = 10 * time.Millisecond
 
 // slowShip has a short step, and one that runs until it is cancelled.

@@ -72,7 +72,7 @@ func (s *Service) outboxOf(p standalone.Projection, box *outgoing.Dispatcher) co
 			defer turn.End()
 			if committed {
 				impatient, cancel := context.WithCancel(ctx)
-				cancel() // the sends continue, and the entity's next event does not wait for them
+				cancel() // Dispatch then sends in the background, so the entity's next event need not wait
 				box.Dispatch(impatient, entries, turn)
 			}
 		}}, nil

@@ -60,7 +60,7 @@ type sendChecker struct {
 	broker servicebus.Options
 	names  []string
 	log    *slog.Logger
-	warned map[string]bool // by name, until an attach succeeds
+	warned map[string]bool // the destinations that were warned about; a successful attach clears one
 }
 
 func (s *Service) wireSendCheck() (err error) {

@@ -104,7 +104,8 @@ func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 	s.peers = s.newPeers()
 	options.Source, options.Consumer = s.setup().Source(), s.setup().Consumer
 	options.Rates, options.Peers = s.conns.Cosmos.Rates(), s.peers.count
-	if s.cfg.PausePoll > 0 || s.consumer != nil && len(s.handlers) > 0 { // the search for overdue claims needs the reports
+	// A worker of an existing queue always reports its circuit breakers: the search for overdue claims needs them.
+	if s.cfg.PausePoll > 0 || s.consumer != nil && len(s.handlers) > 0 {
 		options.Store, options.IgnorePauses = s.conns.Cosmos.Types(), s.cfg.PausePoll == 0
 	}
 	if s.admission, err = admission.New(options); err != nil {
@@ -123,7 +124,7 @@ func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 		LockDuration: cmp.Or(s.cfg.Lock, constraints.MaxLock), SettleTimeout: s.timing.SettleTimeout, Grace: s.timing.Drain(),
 		Gate: s.admission.Gate, Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
 	}
-	if s.cfg.PausePoll > 0 { // a worker that shares no outages acts alone
+	if s.cfg.PausePoll > 0 { // a worker that ignores other workers' outages does not leave messages to them either
 		s.receiver.Yield = s.admission.Yields
 	}
 	s.receiver.Handled, s.health.Ready = s.health.Handled, s.Ready

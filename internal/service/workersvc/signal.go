@@ -28,7 +28,8 @@ func (s *Service) Signal(ctx context.Context, to standalone.Address, r standalon
 }
 
 // Signal is Service.Signal for a process that runs no worker, and may have no handlers. It connects for this call.
-// No received message has proved its settings, so it checks them against those that the workers have registered.
+// Such a process receives no messages that would reveal wrong settings, so Signal checks its settings against those
+// that the workers have registered.
 func Signal(ctx context.Context, cfg Config, deps process.Deps, to standalone.Address, r standalone.SignalRequest) (none wire.SignalReceipt, _ error) {
 	if !cfg.Enabled() {
 		return none, errTaskQueue

@@ -45,7 +45,7 @@ func TestRegistration_ShowsAStallAndItsCause(t *testing.T) {
 				startShipping(f, "a")
 				time.Sleep(time.Second)
 				rule := f.Arm(c.fault)
-				if c.fault.Match.Operation == "attach" { // an attached link keeps its rights
+				if c.fault.Match.Operation == "attach" { // an attached link is not authorised again, so force a new attach
 					f.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "deliver"}, Do: "detach", Condition: c.fault.Condition, Times: 1})
 				}
 				sendOrders(f, 1)

@@ -69,7 +69,7 @@ func (c *Config) newConsumer(handlers map[string]*handler.Handler) (*standalone.
 // standaloneParts are the parts of a Service that are zero outside standalone mode.
 type standaloneParts struct {
 	consumer   *standalone.Consumer
-	retries    servicebus.Attachment           // of the retry queue's receiver
+	retries    servicebus.Attachment           // whether the retry queue's receiver is attached
 	stores     map[string]*cosmos.ReceiptStore // by container
 	projectors map[string]*projector.Projector // by container
 	outboxes   map[string]*outgoing.Dispatcher // by container, if a projection sends
@@ -107,8 +107,8 @@ func (s *Service) wireStandalone() error {
 	return errors.Join(err, s.wireOutboxes())
 }
 
-// warnOfLongNames reports the handlers that only an existing queue can reach. That is no error,
-// because a standalone worker may share the handlers file.
+// warnOfLongNames warns of handler names that are not valid types for a submitted task. They are not an error,
+// because a standalone worker, which accepts such names, may share the handlers file.
 func (s *Service) warnOfLongNames() {
 	for name := range s.handlers {
 		if err := message.CheckType(name); err != nil {
@@ -154,7 +154,7 @@ func (s *Service) awaitContainers(ctx context.Context) error {
 		for _, p := range s.cfg.Projections {
 			err := s.stores[p.Container].CheckContainer(ctx, s.deps.Log)
 			if p.CreateContainer && errors.Is(err, cosmos.ErrNoContainer) {
-				err = s.stores[p.Container].Create(ctx, outgoing.IndexedPath) // also for a projection that will send later
+				err = s.stores[p.Container].Create(ctx, outgoing.IndexedPath) // always index the outbox, in case the projection sends later
 			}
 			errs = append(errs, err)
 		}
