@@ -13,7 +13,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestHandle_CompletesAfterReceiptIsStored(t *testing.T) { // P1
+// Invariant projector/P1: a message is completed only after its event's receipt is stored.
+func TestHandle_CompletesAfterReceiptIsStored(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.deliver(count(t, 9, 100), 1, delivery.Complete)
 		w.deliver(reservation(t, "R-1001", 10), 1, delivery.Complete)
@@ -30,7 +31,9 @@ func TestHandle_CompletesAfterReceiptIsStored(t *testing.T) { // P1
 }
 
 // The effect may already be applied, but the message is retried until that is confirmed.
-func TestHandle_RetriesUnconfirmedWrite(t *testing.T) { // P1 P3
+// Invariant projector/P1: a message is completed only after its event's receipt is stored.
+// Invariant projector/P3: an event with an unknown result is retried, and its webhook gets a 503.
+func TestHandle_RetriesUnconfirmedWrite(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.deliver(count(t, 9, 100), 1, delivery.Complete)
 		lost := w.arm(control.Rule{Match: control.Match{Operation: "batch"}, When: "after", Do: "drop"})
@@ -43,7 +46,8 @@ func TestHandle_RetriesUnconfirmedWrite(t *testing.T) { // P1 P3
 	})
 }
 
-func TestHandle_DeadLettersWithReason(t *testing.T) { // P2
+// Invariant projector/P2: an event that cannot be applied is dead-lettered with its reason, and changes nothing.
+func TestHandle_DeadLettersWithReason(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.deliver(count(t, 9, 100), 1, delivery.Complete)
 		w.deliver(reservation(t, "R-1001", 10), 1, delivery.Complete)
@@ -85,7 +89,8 @@ func TestHandle_DeadLettersWithReason(t *testing.T) { // P2
 	})
 }
 
-func TestHandle_RetriesMissingItemAndOutage(t *testing.T) { // P3
+// Invariant projector/P3: an event with an unknown result is retried, and its webhook gets a 503.
+func TestHandle_RetriesMissingItemAndOutage(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		creation := count(t, 9, 100)
 		var late sync.WaitGroup
@@ -114,7 +119,9 @@ func TestHandle_RetriesMissingItemAndOutage(t *testing.T) { // P3
 }
 
 // The wait for a missing item grows with the delivery count.
-func TestHandle_WaitForMissingItemIsLimited(t *testing.T) { // P2 P3
+// Invariant projector/P2: an event that cannot be applied is dead-lettered with its reason, and changes nothing.
+// Invariant projector/P3: an event whose item is missing waits for a limited time.
+func TestHandle_WaitForMissingItemIsLimited(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for nth, least := range map[int]time.Duration{1: 9 * time.Second, 4: 130 * time.Second, 10: 45 * time.Minute} {
 			w.requests()
@@ -125,15 +132,16 @@ func TestHandle_WaitForMissingItemIsLimited(t *testing.T) { // P2 P3
 			if took := time.Since(start); took < least || took > least*5/4 {
 				t.Errorf("delivery %d waited for %v, want %v or a little more", nth, took, least)
 			}
-			if n := w.requests(); n > 3*(nth+1) { // receipt and item on each try, and sometimes the account
+			if n := w.requests(); n > 3*(nth+1) { // each try reads the receipt and the item, and sometimes the account
 				t.Errorf("delivery %d made %d Cosmos DB requests", nth, n)
 			}
 		}
 	})
 }
 
-// One message under many transport ids, and many events under one.
-func TestHandle_IgnoresMessageID(t *testing.T) { // P4
+// One event is delivered under many MessageIds, and many events under one MessageId.
+// Invariant projector/P4: a MessageId or webhook delivery id is stored for diagnosis, and affects no decision.
+func TestHandle_IgnoresMessageID(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.deliver(count(t, 9, 100), 1, delivery.Complete)
 		for _, id := range []string{"A", "B", "A", ""} {
@@ -155,11 +163,12 @@ func TestHandle_IgnoresMessageID(t *testing.T) { // P4
 	})
 }
 
-func TestHandle_DeadLettersStockOutOfRange(t *testing.T) { // P2
+// Invariant projector/P2: an event that cannot be applied is dead-lettered with its reason, and changes nothing.
+func TestHandle_DeadLettersStockOutOfRange(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.deliver(count(t, 1, 0), 1, delivery.Complete)
 		version := int64(1)
-		for range 1000 { // as many as fit
+		for range 1000 { // as many of the largest reservations as keep the stock in range
 			version++
 			body := reservation(t, "R", version, func(r *inventory.Reservation) {
 				r.EventKey, r.Quantity = r.EventKey+time.Duration(version).String(), inventory.MaxQuantity

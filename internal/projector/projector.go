@@ -16,7 +16,7 @@ import (
 // Projector applies the messages of one projection.
 type Projector struct {
 	Name      string // the oneeffect.source attribute of its metrics
-	Container string // of its receipts
+	Container string // the container of the projection's receipts
 	Recorder  *receipt.Recorder
 	Decode    func(delivery.Delivery) (receipt.Event, error) // used by Handle
 	Counters  *Counters
@@ -42,8 +42,8 @@ func (p *Projector) Apply(ctx context.Context, d delivery.Delivery, e receipt.Ev
 	e.Effect = untilExpiry(d, e.Effect)
 	decision, err := p.record(ctx, d, e)
 	if errors.Is(err, receipt.ErrNoItem) && d.Retries < d.Count {
-		// The event that creates the item may be behind this one. An outage may have
-		// delayed it as often as this one, so wait as long as those delays took.
+		// The event that creates the item may be queued behind this one. An outage may have failed its delivery as
+		// often as this one's, so wait as long as the backoffs of those deliveries took.
 		wait := delivery.Hold(d.Retries + 1).Delay
 		p.Log.LogAttrs(ctx, slog.LevelInfo, "waiting for the item to be created", slog.String("event", e.Key), slog.Duration("delay", wait))
 		return d.ByExpiry(delivery.InPlace(wait))
@@ -54,7 +54,7 @@ func (p *Projector) Apply(ctx context.Context, d delivery.Delivery, e receipt.Ev
 		s.Receipts = d.ReceiptsWith(p.ref(e.DecidedAs(decision)))
 	}
 	if s.Action != delivery.ScheduleRetry {
-		err = nil // a rejection is a result, and may quote the event
+		err = nil // a rejected event is not a failure of the process, and its error may quote the event
 	}
 	return s.WithResult(decision.Class == receipt.Applied, err)
 }

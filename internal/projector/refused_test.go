@@ -14,7 +14,10 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-func TestRefusedWrite_OnlyInvalidContentIsFinal(t *testing.T) { // P2 P3 P6
+// Invariant projector/P2: an event that cannot be applied is dead-lettered with its reason, and changes nothing.
+// Invariant projector/P3: an event with an unknown result is retried, and its webhook gets a 503.
+// Invariant projector/P6: a webhook whose content Cosmos DB refuses gets 422.
+func TestRefusedWrite_OnlyInvalidContentIsFinal(t *testing.T) {
 	for status, final := range map[int]bool{400: true, 413: true, 401: false, 403: false, 404: false, 408: false, 429: false, 503: false} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -58,7 +61,8 @@ func (w *world) useContainer(uniqueKey, document string) {
 	w.projector.Recorder.Store = w.db.Receipts(receipt.Layout{Container: "own", KeyField: "sku", StateField: inventory.Layout.StateField, Custom: true})
 }
 
-func TestRefusedWrite_UserContainer(t *testing.T) { // P2
+// Invariant projector/P2: an event that cannot be applied is dead-lettered with its reason, and changes nothing.
+func TestRefusedWrite_UserContainer(t *testing.T) {
 	for name, test := range map[string]struct {
 		uniqueKey, document string
 		applied             int64

@@ -8,7 +8,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestHandle_EditedDeadLetterReplacesItsOriginal(t *testing.T) { // receipt/R13
+// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+func TestHandle_EditedDeadLetterReplacesItsOriginal(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		misspelt := reservation(t, "r1", 2, func(r *inventory.Reservation) { r.EventKey = "inventory:sku-42:reservation:typo" })
 		rejected := w.deliver(misspelt, 1, delivery.DeadLetter)

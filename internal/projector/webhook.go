@@ -21,7 +21,7 @@ type Webhooks struct {
 	Recorder *receipt.Recorder
 	Secrets  map[string][][]byte // by source; several during a rotation
 	MaxBody  int64               // bytes
-	Timeout  time.Duration       // for recording one webhook
+	Timeout  time.Duration       // limits the recording of one webhook
 	Slots    chan struct{}       // its capacity limits concurrent webhooks
 	Counters *Counters
 	Log      *slog.Logger

@@ -20,13 +20,13 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// attempt is one try of a sender.
+// attempt is one webhook request.
 type attempt struct {
 	source, body        string
 	timestamp           string
 	signature, delivery string
 	path, method        string
-	ctx                 context.Context // of the request; nil: the test's
+	ctx                 context.Context // the request's context; nil means the test's
 }
 
 // attemptOf returns a valid attempt, signed now.
@@ -96,7 +96,9 @@ func (w *world) wantInvoice(state string, version int64) {
 	}
 }
 
-func TestWebhook_RetryIsReportedAsDuplicate(t *testing.T) { // P4 P6
+// Invariant projector/P4: a MessageId or webhook delivery id is stored for diagnosis, and affects no decision.
+// Invariant projector/P6: an applied, duplicate or stale webhook gets 200, and a conflicting one gets 409.
+func TestWebhook_RetryIsReportedAsDuplicate(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for i, want := range []response{
 			{Status: 200, Result: "applied", Class: "RECEIPT_COMMITTED_EFFECT_APPLIED", Version: 3},
@@ -118,7 +120,8 @@ func TestWebhook_RetryIsReportedAsDuplicate(t *testing.T) { // P4 P6
 	})
 }
 
-func TestWebhook_LowerVersionIsStale(t *testing.T) { // P6
+// Invariant projector/P6: an applied, duplicate or stale webhook gets 200, and a conflicting one gets 409.
+func TestWebhook_LowerVersionIsStale(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.post(attemptOf(paid, "A"))
 		for request, version := range map[string]string{"req-4402": "2", "req-4403": "3"} {
@@ -136,7 +139,8 @@ func TestWebhook_LowerVersionIsStale(t *testing.T) { // P6
 	})
 }
 
-func TestWebhook_ReusedRequestIDIsConflict(t *testing.T) { // P6
+// Invariant projector/P6: an applied, duplicate or stale webhook gets 200, and a conflicting one gets 409.
+func TestWebhook_ReusedRequestIDIsConflict(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.post(attemptOf(paid, "A"))
 		w.writes()
@@ -163,7 +167,8 @@ func TestWebhook_ReusedRequestIDIsConflict(t *testing.T) { // P6
 	})
 }
 
-func TestWebhook_RequiresValidSignature(t *testing.T) { // P5
+// Invariant projector/P5: a webhook is accepted only if its whole body and a recent timestamp are validly signed.
+func TestWebhook_RequiresValidSignature(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		at := func(d time.Duration) func(*attempt) {
 			return func(a *attempt) {
@@ -228,7 +233,8 @@ func TestWebhook_RequiresValidSignature(t *testing.T) { // P5
 	})
 }
 
-func TestWebhook_RejectsUnreadableRequest(t *testing.T) { // P5
+// Invariant projector/P5: a webhook is accepted only if its whole body and a recent timestamp are validly signed.
+func TestWebhook_RejectsUnreadableRequest(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.requests()
 		for body, want := range map[string]int{
@@ -253,7 +259,8 @@ func TestWebhook_RejectsUnreadableRequest(t *testing.T) { // P5
 	})
 }
 
-func TestWebhook_Responds503DuringOutage(t *testing.T) { // P3
+// Invariant projector/P3: an event with an unknown result is retried, and its webhook gets a 503.
+func TestWebhook_Responds503DuringOutage(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		down := w.arm(control.Rule{Do: "answer", Status: http.StatusServiceUnavailable})
 		start := time.Now()
@@ -284,7 +291,8 @@ func TestWebhook_FinishesAfterSenderDisconnects(t *testing.T) {
 	})
 }
 
-func TestWebhook_SanitizesDeliveryID(t *testing.T) { // P4
+// Invariant projector/P4: a MessageId or webhook delivery id is stored for diagnosis, and affects no decision.
+func TestWebhook_SanitizesDeliveryID(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.post(attemptOf(paid, "d\n\x00é-"+strings.Repeat("x", 200)))
 		r, err := w.db.Webhooks().Receipt(t.Context(), "billing:invoice-7", "webhook:billing:invoice-7:req-4401")
@@ -294,7 +302,8 @@ func TestWebhook_SanitizesDeliveryID(t *testing.T) { // P4
 	})
 }
 
-func TestWebhook_LimitsConcurrency(t *testing.T) { // P3
+// Invariant projector/P3: an event with an unknown result is retried, and its webhook gets a 503.
+func TestWebhook_LimitsConcurrency(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		rule, err := w.Hub.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read"}, Do: "hold"})
 		if err != nil {

@@ -36,7 +36,8 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	t.Helper()
 	fixture.Run(t, fixture.Options{Cosmos: emulator.Options{Partitions: 4}, NoDatabase: true}, func(t *testing.T, f *fixture.Fixture) {
 		w := &world{Fixture: f, t: t, db: f.OpenCosmos("projector-1"), log: &strings.Builder{}}
-		f.Must(w.db.Setup(t.Context())) // discovers the account, which ignores the timeouts under test (cosmos/K7)
+		// Make the SDK read the account now, because that first read ignores the timeouts under test (cosmos/K7).
+		f.Must(w.db.Setup(t.Context()))
 		counters, err := projector.NewCounters(noop.Meter{})
 		if err != nil {
 			t.Fatal(err)
@@ -85,7 +86,7 @@ func (w *world) deliver(body []byte, nth int, want delivery.Action) delivery.Set
 	w.t.Helper()
 	d := delivery.Delivery{MessageID: fmt.Sprint("delivery-", nth), Body: body, Count: nth}
 	s := w.projector.Handle(w.t.Context(), d)
-	for s == delivery.InPlace(s.Delay) { // as the receiver does
+	for s == delivery.InPlace(s.Delay) { // wait and call the handler again, as the receiver does
 		time.Sleep(s.Delay)
 		d.Retries++
 		s = w.projector.Handle(w.t.Context(), d)

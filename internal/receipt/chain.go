@@ -2,18 +2,18 @@ package receipt
 
 import "slices"
 
-// A repair may move an event to another entity or key, where the original's receipt does not
-// guard it, and no transaction spans two partitions. So the repair first writes a mark: a receipt
-// in the original's place that changes nothing and names the repair's place. If that repair is
+// A repair is an operator's edit of a rejected event. It may move the event to another place (entity and key), where
+// the original's receipt does not guard it, and no transaction spans two partitions. So the repair first writes a
+// mark: a receipt in the original's place that changes nothing and points to the repair's place. If that repair is
 // rejected, the next one marks its place in turn:
 //
 //	original ──mark──▶ rejected repair ──mark──▶ second repair: applied
 //
-// Every form of the event is recorded at the end of this chain, so only one can be applied (R13).
-// A rejected form writes nothing, so another event may take its place. The chain then continues
+// The original and every repair are recorded at the end of this chain, so only one can be applied (receipt/R13).
+// A rejected event writes nothing, so another event may take its place. The chain then continues
 // under a spare key in the same partition, as it does when it returns to one of its own marks.
 
-// Ref is the place of an event's receipt, and the digest of the event.
+// Ref identifies an event: the entity and key under which its receipt is stored, and the digest of its content.
 type Ref struct {
 	Entity string `json:"entity"`
 	Key    string `json:"key"`
@@ -25,22 +25,22 @@ func (e Event) Ref() Ref { return Ref{Entity: e.Entity, Key: e.Key, Digest: e.Di
 
 func (r Ref) samePlace(other Ref) bool { return r.Entity == other.Entity && r.Key == other.Key }
 
-// SpareKey returns the key under which the chain of an original starts if a repair has taken its key.
+// SpareKey returns the key under which an event's receipt is stored if the repair of another event has taken its key.
 func SpareKey(key string) string { return key + " (repaired)" }
 
-// Lookup returns the receipt or mark in a place, or nil.
+// Lookup returns the receipt that is stored under an entity and key, or nil. The receipt may be a repair's mark.
 type Lookup func(entity, key string) *Receipt
 
-// Chain is the result of following an event's marks.
+// Chain is the result of following an event's marks: the receipts that point from a rejected event to its repair.
 type Chain struct {
 	End       Ref      // where the event is or will be recorded
-	Receipt   *Receipt // at End, or nil
-	Contested bool     // Receipt is of another body that the producer sent under the original's key
+	Receipt   *Receipt // the receipt that is stored at End, or nil
+	Contested bool     // Receipt belongs to another body that the producer sent under the original's key
 
-	origin  Ref   // the RepairOf of the next receipt or mark
+	origin  Ref   // the value for RepairOf in the chain's next receipt or mark
 	origins []Ref // the RepairOf of each mark
-	form    Ref   // the original, or what the last mark names
-	marks   []Ref // the places of the marks
+	form    Ref   // the newest edit of the event: the repair that the last mark points to, or the original
+	marks   []Ref // where the marks are stored
 }
 
 // Follow follows the marks of an original. Receipts never change, so all callers find the same chain.
@@ -61,7 +61,7 @@ func Follow(original Ref, lookup Lookup) Chain {
 			}
 			c.marks, c.origins = append(c.marks, c.End), append(c.origins, c.origin)
 			c.End, c.form = *r.ReplacedBy, *r.ReplacedBy
-			spare = SpareKey(c.End.Key) + r.W // no other mark leads there
+			spare = SpareKey(c.End.Key) + r.W // the mark's nonce makes this key unique to the chain
 		case c.End.Key == spare, c.marks == nil && (r.RepairOf == nil || r.RepairOf.samePlace(original)):
 			c.Receipt, c.Contested = r, true
 			return c
@@ -71,7 +71,7 @@ func Follow(original Ref, lookup Lookup) Chain {
 	}
 }
 
-// owns reports whether a receipt or mark at the chain's end is of the chain's event.
+// owns reports whether r, which is stored at the chain's end, belongs to the chain's event rather than to another.
 func (c Chain) owns(r *Receipt) bool {
 	return r.Digest == c.form.Digest || r.RepairOf != nil && *r.RepairOf == c.origin
 }
@@ -83,15 +83,16 @@ type Status int
 
 // The statuses.
 const (
-	Unrecorded Status = iota // it can be replayed or repaired
-	KeyTaken                 // unrecorded, but another event has its key: it can only be repaired
-	Recorded                 // a duplicate of it is recorded
-	Replaced                 // another form of it is recorded
+	Unrecorded Status = iota // the event has no receipt, so it can be replayed or repaired
+	KeyTaken                 // another event has its key, so it can only be repaired
+	Recorded                 // a duplicate of the event has a receipt
+	Replaced                 // its original, or another repair of that, has a receipt
 	Contested                // the producer sent another body under the original's key, perhaps a correction
 )
 
 // StatusOf returns the status of a rejected event. edit is nil unless the event is a repair of original.
-// A mark alone records nothing: the rejected event may have written it, and be the only copy.
+// A mark, which only points to a repair, does not count as a receipt: the rejected repair may have written it, and
+// its dead letter may be the only copy of the event.
 func StatusOf(original Ref, edit *Ref, lookup Lookup) Status {
 	form := original
 	if edit != nil {
@@ -106,7 +107,7 @@ func StatusOf(original Ref, edit *Ref, lookup Lookup) Status {
 	case c.Receipt != nil:
 		return Replaced
 	case r == nil, r.ReplacedBy != nil && (edit != nil || r.Digest == form.Digest):
-		return Unrecorded // only a repair passes another event's mark
+		return Unrecorded // another event's mark under this key blocks a replay, but not a repair
 	}
 	return KeyTaken
 }

@@ -17,9 +17,10 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Three events are duplicated, replayed and repaired onto each other's places. Deliveries interrupt
-// each other at any request, and responses are lost. Then an operator finishes the dead letters.
-func TestRepair_AnyHistoryAppliesEachEventOnce(t *testing.T) { // R13
+// Three events are duplicated, replayed, and repaired to each other's entities and keys. Deliveries interrupt
+// each other at any request, and responses are lost. Then an operator clears the dead letters.
+// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+func TestRepair_AnyHistoryAppliesEachEventOnce(t *testing.T) {
 	for seed := range uint64(1000) {
 		synctest.Test(t, func(t *testing.T) {
 			h := &repairHistory{t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 13)), receipts: map[[2]string]*receipt.Receipt{}, items: map[string]receipt.Stored{}}
@@ -48,12 +49,12 @@ type form struct {
 	edited   bool
 }
 
-// repairHistory is the operator, the broker and the store.
+// repairHistory simulates the operator, Service Bus and Cosmos DB for one random run.
 type repairHistory struct {
 	t         *testing.T
 	seed      uint64
 	random    *rand.Rand
-	steps     int // that remain; faults end with them
+	steps     int // the random steps that remain; no faults are injected after the last
 	forms     int
 	originals []form
 	dead      []form
@@ -85,7 +86,7 @@ func (h *repairHistory) step() {
 		h.deliver(restored, accept)
 	case n < 4 && len(h.dead) > 0: // a replay, which removes the dead letter
 		i := h.random.IntN(len(h.dead))
-		if f := h.dead[i]; f.edited { // a replay of a marked original is a duplicate, which the other cases cover
+		if f := h.dead[i]; f.edited { // replaying an unedited original equals a duplicate, which other cases cover
 			h.dead = slices.Delete(h.dead, i, i+1)
 			h.deliver(f, accept)
 		}
@@ -128,7 +129,7 @@ func (h *repairHistory) deliver(f form, accept bool) {
 	h.t.Fatalf("seed %d: %v is never decided", h.seed, f)
 }
 
-// status returns a dead letter's status, which must be done exactly if its event is applied.
+// status returns a dead letter's status, and checks that it shows the event as recorded exactly if it was applied.
 func (h *repairHistory) status(f form) receipt.Status {
 	var edit *receipt.Ref
 	if f.edited {

@@ -47,7 +47,10 @@ func event(t *testing.T, m inventory.StockEvent) receipt.Event {
 	return e
 }
 
-func TestDecide_AppliesOnlyGreaterVersion(t *testing.T) { // R2 R3 R8
+// Invariant receipt/R2: an item is written only in one atomic batch with an "applied" receipt.
+// Invariant receipt/R3: an event whose version is not above the item's is stale, and changes nothing.
+// Invariant receipt/R8: a receipt records skipped versions as a gap.
+func TestDecide_AppliesOnlyGreaterVersion(t *testing.T) {
 	item := &receipt.Item{State: inventory.State(100), Version: 9}
 	for _, test := range []struct {
 		name    string
@@ -84,7 +87,8 @@ func TestDecide_AppliesOnlyGreaterVersion(t *testing.T) { // R2 R3 R8
 	}
 }
 
-func TestDecide_ReservationCreatesItemOnlyAtVersion1(t *testing.T) { // R8
+// Invariant receipt/R8: an event's effect decides whether it may create the item.
+func TestDecide_ReservationCreatesItemOnlyAtVersion1(t *testing.T) {
 	for _, version := range []int64{2, 10, message.MaxVersion} {
 		if _, _, err := receipt.Decide(nil, reservation(t, version)); !errors.Is(err, receipt.ErrNoItem) {
 			t.Errorf("version %d of a sku that is not known: %v, want ErrNoItem", version, err)
@@ -107,7 +111,10 @@ func TestDecide_StockStaysInRange(t *testing.T) {
 	}
 }
 
-func TestClassify_ByDigestAndNonce(t *testing.T) { // R4 R5 R6
+// Invariant receipt/R4: an event is identified only by its key, and is applied once however often it arrives.
+// Invariant receipt/R5: the same key with different content is a conflict, and nothing is written.
+// Invariant receipt/R6: after a lost response, the receipt is read back, and its nonce shows who wrote it.
+func TestClassify_ByDigestAndNonce(t *testing.T) {
 	e := reservation(t, 10)
 	_, mine, err := receipt.Decide(&receipt.Item{State: inventory.State(100), Version: 9}, e)
 	if err != nil {
@@ -137,7 +144,9 @@ func TestClassify_ByDigestAndNonce(t *testing.T) { // R4 R5 R6
 	}
 }
 
-func TestDigest_IgnoresJSONFormatting(t *testing.T) { // R4 R5
+// Invariant receipt/R4: an event is identified only by its key, and is applied once however often it arrives.
+// Invariant receipt/R5: the same key with different content is a conflict, and nothing is written.
+func TestDigest_IgnoresJSONFormatting(t *testing.T) {
 	read := func(data string) receipt.Event {
 		t.Helper()
 		m, err := inventory.ParseStockEvent([]byte(`{"specversion":"1.0","id":"x","source":"s","type":"ReservationAccepted","data":` + data + `}`))
@@ -157,7 +166,8 @@ func TestDigest_IgnoresJSONFormatting(t *testing.T) { // R4 R5
 	}
 }
 
-func TestID_IsUniqueAndValid(t *testing.T) { // R1
+// Invariant receipt/R1: an event has one receipt, which is stored under its key and never changes.
+func TestID_IsUniqueAndValid(t *testing.T) {
 	seen := map[string]string{}
 	for _, key := range []string{"item", "inventory:a/b:1", "inventory:a:1", "inventory:a:1 ", "INVENTORY:A:1", "r:", "../item", "#?"} {
 		id := receipt.ID(key)
@@ -173,7 +183,8 @@ func TestID_IsUniqueAndValid(t *testing.T) { // R1
 	}
 }
 
-func TestFromWebhook_KeysAndEntitiesAreUnique(t *testing.T) { // R1
+// Invariant receipt/R1: an event has one receipt, which is stored under its key and never changes.
+func TestFromWebhook_KeysAndEntitiesAreUnique(t *testing.T) {
 	keys, entities := map[string]string{}, map[string]string{}
 	for _, source := range []string{"a", "a-b"} {
 		for _, resource := range []string{"r", "b", "r/req-1", "a b"} {

@@ -26,7 +26,8 @@ func add(key string, amount int64) receipt.Event {
 	}}
 }
 
-func TestRecord_UnversionedReceiptNeverExpires(t *testing.T) { // R10
+// Invariant receipt/R10: an event without a version is never stale, and its receipt never expires.
+func TestRecord_UnversionedReceiptNeverExpires(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		b := w.recorder("projector-1")
 		w.record(b, add("a", 5), "A", receipt.Applied)
@@ -37,14 +38,15 @@ func TestRecord_UnversionedReceiptNeverExpires(t *testing.T) { // R10
 	})
 }
 
-func TestRecord_RejectsOnlyFromCurrentData(t *testing.T) { // R11
+// Invariant receipt/R11: a rejection is final only if it is based on the latest item, and the event has no receipt.
+func TestRecord_RejectsOnlyFromCurrentData(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		if err := w.Hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
 			t.Fatal(err)
 		}
 		w.record(w.recorder("projector-1"), add("deposit", 5), "A", receipt.Applied)
-		w.record(w.recorder("projector-2"), add("withdrawal", -4), "B", receipt.Applied)   // its replica lacks the deposit
-		w.record(w.recorder("projector-3"), add("withdrawal", -4), "C", receipt.Duplicate) // the state no longer allows it
+		w.record(w.recorder("projector-2"), add("withdrawal", -4), "B", receipt.Applied)   // this process's replica still lacks the deposit
+		w.record(w.recorder("projector-3"), add("withdrawal", -4), "C", receipt.Duplicate) // a duplicate, though the effect would now reject it
 		_, err := w.recorder("projector-4").Record(t.Context(), add("overdraft", -4), receipt.Delivery{})
 		if r, ok := errors.AsType[*receipt.Rejection](err); !ok || r.Reason != "Negative" {
 			t.Errorf("got %v, want a rejection", err)
@@ -54,7 +56,9 @@ func TestRecord_RejectsOnlyFromCurrentData(t *testing.T) { // R11
 	})
 }
 
-func TestRecord_FindsFormerReceipt(t *testing.T) { // R12
+// Invariant receipt/R12: an event is not applied again if it has a receipt under the key that an earlier release or
+// setting gave it.
+func TestRecord_FindsFormerReceipt(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		if err := w.Hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
 			t.Fatal(err)
@@ -104,8 +108,11 @@ func (s *afterRead) HasReceipt(ctx context.Context, entity, key string) (bool, e
 	return s.Store.HasReceipt(ctx, entity, key)
 }
 
-// The write of a worker that was stopped for -type-from can land while its successor records the event.
-func TestRecord_FindsFormerReceiptThatLandsLate(t *testing.T) { // R12
+// A restart with -type-from changes an event's key. The stopped worker's write under the old key can still land while
+// its successor records the event.
+// Invariant receipt/R12: an event is not applied again if it has a receipt under the key that an earlier release or
+// setting gave it.
+func TestRecord_FindsFormerReceiptThatLandsLate(t *testing.T) {
 	for _, earlier := range []int{0, 1} {
 		for _, reads := range []int{1, 2} {
 			t.Run(fmt.Sprintf("%d earlier events, after read %d", earlier, reads), func(t *testing.T) {
@@ -125,12 +132,16 @@ func TestRecord_FindsFormerReceiptThatLandsLate(t *testing.T) { // R12
 	}
 }
 
-// A former event equals the present one if a projection has its own key.
-func TestRecord_DoesNotTakeItsOwnReceiptForAFormerOne(t *testing.T) { // R6 R12
+// If a projection computes its own keys, an entry of Event.Formers can equal the event itself.
+// Invariant receipt/R6: after a lost response, the receipt is read back, and its nonce shows who wrote it.
+// Invariant receipt/R12: an event is not applied again if it has a receipt under the key that an earlier release or
+// setting gave it.
+func TestRecord_DoesNotTakeItsOwnReceiptForAFormerOne(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		e := add("same", 5)
 		e.Formers = []receipt.Former{{Event: e}}
-		w.arm(control.Rule{Match: control.Match{Operation: "batch"}, When: "after", Do: "drop", Nth: 2}) // the first one is the search
+		// Lose the response to the second batch, the write. The first batch looks for the former receipt.
+		w.arm(control.Rule{Match: control.Match{Operation: "batch"}, When: "after", Do: "drop", Nth: 2})
 		w.record(w.recorder("projector-1"), e, "A", receipt.Applied)
 		w.wantStock(5, 0, 1)
 	})

@@ -11,13 +11,13 @@ import (
 // Its receipt is never written, but one that exists decides the event (R12).
 type Former struct {
 	Event
-	// SameKey reports that Key stands for the event's present key. A receipt with other
-	// content is then a conflict. A key that was misread may belong to an unrelated event.
+	// SameKey reports that Key corresponds only to the event's current key. A receipt with other content is then
+	// a conflict. Otherwise an earlier release has misread the key, and that receipt may be an unrelated event's.
 	SameKey bool
 }
 
-// findFormer returns the decision of a former receipt, or the zero Decision if none applies.
-// It reads the item first: a former event that is applied after the search then fails the write.
+// findFormer looks for a receipt under the event's former keys, and returns the zero Decision if none applies. It reads
+// the item first. If the event is applied under a former key after the search, this recording's write then fails.
 func (r *recording) findFormer(ctx context.Context) (d Decision, err error) {
 	if len(r.event.Formers) > 0 && r.current == nil {
 		if err := r.item(ctx); err != nil {
@@ -29,18 +29,18 @@ func (r *recording) findFormer(ctx context.Context) (d Decision, err error) {
 		switch {
 		case err != nil:
 			return Decision{}, fmt.Errorf("read the former receipt %q: %w", f.Key, err)
-		case !exists, stored.W == r.w: // a former key may equal the present one
+		case !exists, stored.W == r.w: // ignore this recording's own receipt: a former key may equal the current one
 		case Classify(stored, f.Event, r.w) == Duplicate:
 			return Decision{Class: Duplicate, Receipt: stored}, stored.check()
-		case f.SameKey: // unless a later one matches
+		case f.SameKey: // a conflict, unless a later entry of Formers matches as a duplicate
 			d = Decision{Class: Conflict, Receipt: stored}
 		}
 	}
 	return d, nil
 }
 
-// primaryReceipt reads a receipt. No write will reveal a lagging replica, so the primary
-// replica decides whether one exists (R7).
+// primaryReceipt reads a receipt, and asks the primary replica whether it exists. No write to that receipt follows
+// that would reveal a read from a lagging replica (receipt/R7).
 func (rec *Recorder) primaryReceipt(ctx context.Context, e Event) (r Receipt, exists bool, err error) {
 	limited, cancel := context.WithTimeout(ctx, rec.Timeout)
 	defer cancel()
@@ -50,7 +50,7 @@ func (rec *Recorder) primaryReceipt(ctx context.Context, e Event) (r Receipt, ex
 	return r, exists, err
 }
 
-// presentRef returns the place in which a duplicate of a rejected original is recorded now.
+// presentRef returns original with the key that it has under the current configuration.
 func (e Event) presentRef(original Ref) Ref {
 	if e.PresentKey != nil {
 		original.Key = e.PresentKey(original.Key)
@@ -58,8 +58,9 @@ func (e Event) presentRef(original Ref) Ref {
 	return original
 }
 
-// moveChain joins the chain of an original that was rejected under a former key to the chain of its present
-// key, unless it ends at a receipt. Duplicates and later dead letters of the event know only that one (R13).
+// moveChain is for an original that was rejected under a former key. Unless its chain of repairs ends at a receipt, it
+// adds a mark that points to the current key. Duplicates and later dead letters know only the current key, and at
+// most one of them all may be applied (receipt/R13).
 func (r *chainReader) moveChain(ctx context.Context, original, present Ref, d Delivery) (Chain, error) {
 	for range maxAttempts {
 		c := Follow(original, func(entity, key string) *Receipt { return r.read(ctx, entity, key) })
@@ -74,7 +75,7 @@ func (r *chainReader) moveChain(ctx context.Context, original, present Ref, d De
 	return Chain{}, errors.New("gave up marking it")
 }
 
-// unmarked returns the formers whose places have no mark of the chain.
+// unmarked returns the formers, except those whose receipt is one of the chain's own marks.
 func (c Chain) unmarked(formers []Former) []Former {
 	return slices.DeleteFunc(slices.Clone(formers), func(f Former) bool { return c.marked(f.Ref()) })
 }

@@ -15,7 +15,7 @@ import (
 
 // arrival is one delivery of a reservation. Two equal arrivals are the same event.
 type arrival struct {
-	id       string // of the reservation, in its key
+	id       string // the reservation's id, which is part of the event's key
 	version  int64
 	quantity int64
 }
@@ -71,7 +71,7 @@ var small = [][]arrival{
 // lossyStore loses the response to one write, before or after applying it.
 type lossyStore struct {
 	receipt.Store
-	nth     int // of the writes, from 1; 0: none
+	nth     int // which write loses its response, from 1; 0: none
 	applied bool
 	writes  int
 }
@@ -101,15 +101,25 @@ func (l *lossyStore) Reject(ctx context.Context, entity string, r receipt.Receip
 	return message.ErrUnknown
 }
 
-func TestRecord_EveryOrderMatchesModel(t *testing.T) { // R1 R2 R3 R4 R5
+// Invariant receipt/R1: an event has one receipt, which is stored under its key and never changes.
+// Invariant receipt/R2: an item is written only in one atomic batch with an "applied" receipt.
+// Invariant receipt/R3: an event whose version is not above the item's is stale, and changes nothing.
+// Invariant receipt/R4: an event is identified only by its key, and is applied once however often it arrives.
+// Invariant receipt/R5: the same key with different content is a conflict, and nothing is written.
+func TestRecord_EveryOrderMatchesModel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &memory{items: map[string]receipt.Stored{}, receipts: map[string]receipt.Receipt{}}
 		playAll(t, sets, 7560, store, store.documents)
 	})
 }
 
-// This catches what the in-memory store gets wrong about Cosmos DB.
-func TestRecord_EveryOrderMatchesModelInCosmos(t *testing.T) { // R1 R2 R3 R4 R5
+// This test uses the Cosmos DB emulator, to catch behaviour that the in-memory store gets wrong.
+// Invariant receipt/R1: an event has one receipt, which is stored under its key and never changes.
+// Invariant receipt/R2: an item is written only in one atomic batch with an "applied" receipt.
+// Invariant receipt/R3: an event whose version is not above the item's is stale, and changes nothing.
+// Invariant receipt/R4: an event is identified only by its key, and is applied once however often it arrives.
+// Invariant receipt/R5: the same key with different content is a conflict, and nothing is written.
+func TestRecord_EveryOrderMatchesModelInCosmos(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		playAll(t, small, 180, w.OpenCosmos("projector").Receipts(inventory.Layout), w.documents)
 	})
@@ -117,7 +127,7 @@ func TestRecord_EveryOrderMatchesModelInCosmos(t *testing.T) { // R1 R2 R3 R4 R5
 
 type documentsFunc func(sku string) (item *document, receipts map[string]document)
 
-// playAll plays every order of the sets, and checks that there are all cases. In each, at
+// playAll delivers each set in every order, and checks that the number of orders equals all. In each order, at
 // most one write loses its response.
 func playAll(t *testing.T, sets [][]arrival, all int, store receipt.Store, documents documentsFunc) {
 	t.Helper()

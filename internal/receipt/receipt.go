@@ -36,14 +36,14 @@ const (
 type Event struct {
 	Key     string // the event's identity, the same in every delivery
 	Entity  string // the partition key of the item that it changes
-	Version int64  // of the entity, or Unversioned
+	Version int64  // the entity's version after the event, or Unversioned
 	Digest  string // sha256:… over its canonical content
 	Digits  string // message.Digits of the content, if Digest rounds a number
 	Delta   int64  // optional: the amount it adds, recorded so that a stale event can be corrected
 	Effect  Effect
-	Formers []Former // under which the event may already have a receipt
+	Formers []Former // older identities under which the event may already have a receipt
 
-	// PresentKey, if set, returns the key that an event with a former key has now, and any other key unchanged.
+	// PresentKey, if set, converts a key from an earlier configuration to the current one. It leaves other keys unchanged.
 	PresentKey func(key string) string
 
 	// Outgoing, if set, returns the messages that belong to the state which Effect returned last.
@@ -59,7 +59,7 @@ type Outgoing struct {
 	AMQP   []byte
 
 	Session string // the SessionId, if any
-	Ordered bool   // it follows the messages of earlier events; the same for all of an event
+	Ordered bool   // send it after the messages of earlier events; equal for all messages of one event
 }
 
 // Unversioned is the version of an event without a version rule. It is never stale.
@@ -90,9 +90,9 @@ type Receipt struct {
 	Schema   int            `json:"v"`
 	Unknown  jsontext.Value `json:",embed"`
 
-	// No partition key can have these JSON names.
+	// These JSON names have a hyphen, so that they cannot collide with a container's partition key field.
 	RepairOf   *Ref `json:"repair-of,omitzero"`   // the original, if a repair wrote the receipt
-	ReplacedBy *Ref `json:"replaced-by,omitzero"` // makes the receipt a repair's mark
+	ReplacedBy *Ref `json:"replaced-by,omitzero"` // if set, the receipt is only a mark that points to a repair
 
 	Outgoing []Outgoing `json:"-"` // written in the receipt's batch, as documents of their own
 }

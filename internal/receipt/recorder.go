@@ -13,8 +13,8 @@ import (
 // Recorder applies events and stores their receipts. Each process needs its own.
 type Recorder struct {
 	Store     Store
-	Timeout   time.Duration // of one store operation, including its retries (T_w)
-	Retention time.Duration // of a versioned event's receipt
+	Timeout   time.Duration // limits one store operation, including its retries
+	Retention time.Duration // how long a versioned event's receipt is retained
 
 	locks entityLocks
 }
@@ -61,7 +61,7 @@ type recording struct {
 	readReceipt   bool    // the next attempt starts by reading the receipt
 	receiptExists bool    // a write reported that the receipt exists, so a 404 may be replica lag
 	current       *Stored // the item, or nil if it must be read
-	synced        bool    // confirm is deciding from current data
+	synced        bool    // confirm has read the latest data, so a rejection is final
 	races         int
 
 	itemExists bool // creating the item reported a conflict
@@ -125,9 +125,9 @@ func (r *recording) attempt(ctx context.Context) (Decision, error) {
 	return r.write(ctx)
 }
 
-// checkConflict explains a conflict with a document that the next read did not find. If
-// the primary replica has the document, that read lagged. Otherwise the document has just
-// been deleted or, the second time, a unique key caused the conflict.
+// checkConflict is called when a write has conflicted with a document that the next read did not find. If the primary
+// replica has the document, that read lagged. Otherwise the document has just been deleted or, if this happens a
+// second time, the write violates a unique key.
 func (r *recording) checkConflict(ctx context.Context, exists *bool, has func(context.Context) (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
@@ -177,7 +177,7 @@ func (r *recording) write(ctx context.Context) (Decision, error) {
 	receipt.W, receipt.Delivery, receipt.Trace = r.w, r.delivery.ID, r.delivery.Trace
 	receipt.RepairOf, receipt.TTL = r.event.repairOf, int(r.Retention/time.Second)
 	if r.event.Version == Unversioned || r.event.repairOf != nil {
-		receipt.TTL = -1 // only the receipt prevents a second application
+		receipt.TTL = -1 // never expire: only the receipt prevents a second application
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
@@ -198,9 +198,9 @@ func (r *recording) write(ctx context.Context) (Decision, error) {
 	return Decision{}, r.writeFailed(err)
 }
 
-// confirm decides a rejected event again from current data. A rejection makes no
-// write that would reveal an outdated item, or that the state already includes this
-// event. The receipt is read after the item, so that it is at least as new.
+// confirm runs a rejected event's effect again on the latest data. The rejection may have come from an outdated item,
+// or from a state that already includes this event, and it made no write that would reveal either.
+// The receipt is read after the item, so that it is at least as new.
 func (r *recording) confirm(ctx context.Context) (Decision, error) {
 	bounded, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
@@ -217,7 +217,7 @@ func (r *recording) confirm(ctx context.Context) (Decision, error) {
 
 // writeFailed records what a failed write reveals, for the next attempt.
 func (r *recording) writeFailed(err error) error {
-	r.current = nil // it may be outdated
+	r.current = nil // the cached item may be outdated
 	switch {
 	case errors.Is(err, message.ErrExists):
 		r.readReceipt, r.receiptExists = true, true

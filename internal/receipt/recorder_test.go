@@ -31,7 +31,9 @@ func withStock(t *testing.T, test func(t *testing.T, w *world, b *receipt.Record
 	})
 }
 
-func TestRecord_AppliesOnceUnderAnyTransportID(t *testing.T) { // R1 R4
+// Invariant receipt/R1: an event has one receipt, which is stored under its key and never changes.
+// Invariant receipt/R4: an event is identified only by its key, and is applied once however often it arrives.
+func TestRecord_AppliesOnceUnderAnyTransportID(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		e := reservation(t, 10)
 		w.record(b, e, "delivery-A", receipt.Applied)
@@ -51,7 +53,8 @@ func TestRecord_AppliesOnceUnderAnyTransportID(t *testing.T) { // R1 R4
 	})
 }
 
-func TestRecord_CostsOneReadAndOneBatch(t *testing.T) { // R9
+// Invariant receipt/R9: recording an event takes a limited number of attempts.
+func TestRecord_CostsOneReadAndOneBatch(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		e := reservation(t, 10)
 		w.resetRequests()
@@ -74,7 +77,9 @@ func TestRecord_CostsOneReadAndOneBatch(t *testing.T) { // R9
 	})
 }
 
-func TestRecord_StaleEventWritesOnlyReceipt(t *testing.T) { // R2 R3
+// Invariant receipt/R2: an item is written only in one atomic batch with an "applied" receipt.
+// Invariant receipt/R3: an event whose version is not above the item's is stale, and changes nothing.
+func TestRecord_StaleEventWritesOnlyReceipt(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
 		late := reservation(t, 9, named("R-1000"))
@@ -91,7 +96,8 @@ func TestRecord_StaleEventWritesOnlyReceipt(t *testing.T) { // R2 R3
 	})
 }
 
-func TestRecord_ConflictChangesNothing(t *testing.T) { // R5
+// Invariant receipt/R5: the same key with different content is a conflict, and nothing is written.
+func TestRecord_ConflictChangesNothing(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
 		_, before := w.documents("sku-42")
@@ -116,7 +122,8 @@ func TestRecord_ConflictChangesNothing(t *testing.T) { // R5
 	})
 }
 
-func TestRecord_StoresGapInNextReceipt(t *testing.T) { // R8
+// Invariant receipt/R8: a receipt records skipped versions as a gap.
+func TestRecord_StoresGapInNextReceipt(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.record(b, reservation(t, 13), "A", receipt.Applied)
 		if _, receipts := w.documents("sku-42"); receipts[key].Gap != 3 || receipts[key].Found != 9 {
@@ -127,7 +134,8 @@ func TestRecord_StoresGapInNextReceipt(t *testing.T) { // R8
 	})
 }
 
-func TestRecord_LaterVersionDoesNotCreateItem(t *testing.T) { // R8
+// Invariant receipt/R8: an event's effect decides whether it may create the item.
+func TestRecord_LaterVersionDoesNotCreateItem(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		b := w.recorder("projector-1")
 		if _, err := b.Record(t.Context(), reservation(t, 2), receipt.Delivery{}); !errors.Is(err, receipt.ErrNoItem) {
@@ -143,7 +151,9 @@ func TestRecord_LaterVersionDoesNotCreateItem(t *testing.T) { // R8
 	})
 }
 
-func TestRecord_ReadsReceiptAfterLostResponse(t *testing.T) { // R2 R6
+// Invariant receipt/R2: an item is written only in one atomic batch with an "applied" receipt.
+// Invariant receipt/R6: after a lost response, the receipt is read back, and its nonce shows who wrote it.
+func TestRecord_ReadsReceiptAfterLostResponse(t *testing.T) {
 	for _, when := range []string{"before", "after"} {
 		for _, version := range []int64{9, 10} {
 			t.Run(fmt.Sprintf("%s it was applied, version %d", when, version), func(t *testing.T) {
@@ -165,7 +175,10 @@ func TestRecord_ReadsReceiptAfterLostResponse(t *testing.T) { // R2 R6
 
 // The first batch is still in flight when it times out and is retried. Whichever arrives
 // first is applied, and the other is not.
-func TestRecord_LateWriteIsNotSecondEffect(t *testing.T) { // R2 R4 R6
+// Invariant receipt/R2: an item is written only in one atomic batch with an "applied" receipt.
+// Invariant receipt/R4: an event is identified only by its key, and is applied once however often it arrives.
+// Invariant receipt/R6: after a lost response, the receipt is read back, and its nonce shows who wrote it.
+func TestRecord_LateWriteIsNotSecondEffect(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, Do: "hold", Late: true, Nth: 1})
 		w.record(b, reservation(t, 10), "A", receipt.Applied) // by a second batch, after the first times out
@@ -179,25 +192,27 @@ func TestRecord_LateWriteIsNotSecondEffect(t *testing.T) { // R2 R4 R6
 }
 
 // Another process may have recorded the same event while the response was lost.
-func TestRecord_IdentifiesOwnReceiptByNonce(t *testing.T) { // R6
+// Invariant receipt/R6: after a lost response, the receipt is read back, and its nonce shows who wrote it.
+func TestRecord_IdentifiesOwnReceiptByNonce(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, Do: "hold", Nth: 1})
 		other, e := w.recorder("projector-2"), reservation(t, 10)
 		wait := w.whenReached(rule, func() { w.record(other, e, "A", receipt.Applied) }, control.Release{Action: "drop"})
-		w.record(b, e, "A", receipt.Duplicate) // the transport id is the same, too
+		w.record(b, e, "A", receipt.Duplicate) // although both deliveries have the same id
 		wait()
 		w.wantStock(97, 10, 2)
 	})
 }
 
-func TestRecord_NoResultUntilReceiptIsRead(t *testing.T) { // R6
+// Invariant receipt/R6: after a lost response, the receipt is read back, and its nonce shows who wrote it.
+func TestRecord_NoResultUntilReceiptIsRead(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		lost := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, When: "after", Do: "drop"})
 		unreadable := w.arm(control.Rule{Match: control.Match{Operation: "read", Client: "projector-1", Key: receipt.ID(key)}, Do: "answer", Status: http.StatusServiceUnavailable})
 		if d, err := b.Record(t.Context(), reservation(t, 10), receipt.Delivery{}); err == nil {
 			t.Errorf("got %s, want an error", d.Class)
 		}
-		w.wantStock(97, 10, 2) // it was applied all the same
+		w.wantStock(97, 10, 2) // the event was applied despite the error
 		for _, rule := range []string{lost, unreadable} {
 			if err := w.Hub.Disarm(rule); err != nil {
 				t.Fatal(err)
@@ -208,7 +223,9 @@ func TestRecord_NoResultUntilReceiptIsRead(t *testing.T) { // R6
 	})
 }
 
-func TestRecord_DecidesAgainAfterWriteConflict(t *testing.T) { // R3 R7
+// Invariant receipt/R3: an event whose version is not above the item's is stale, and changes nothing.
+// Invariant receipt/R7: an outdated read can delay a decision, but cannot make it wrong.
+func TestRecord_DecidesAgainAfterWriteConflict(t *testing.T) {
 	for _, test := range []struct {
 		name     string
 		other    int64
@@ -237,7 +254,9 @@ func TestRecord_DecidesAgainAfterWriteConflict(t *testing.T) { // R3 R7
 	}
 }
 
-func TestRecord_ConcurrentCreatesMakeOneItem(t *testing.T) { // R2 R7
+// Invariant receipt/R2: an item is written only in one atomic batch with an "applied" receipt.
+// Invariant receipt/R7: an outdated read can delay a decision, but cannot make it wrong.
+func TestRecord_ConcurrentCreatesMakeOneItem(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, Do: "hold", Nth: 1})
 		other, e := w.recorder("projector-2"), count(t, 9, 100)
@@ -249,7 +268,8 @@ func TestRecord_ConcurrentCreatesMakeOneItem(t *testing.T) { // R2 R7
 	})
 }
 
-func TestRecord_CorrectWithLaggingReplica(t *testing.T) { // R7
+// Invariant receipt/R7: an outdated read can delay a decision, but cannot make it wrong.
+func TestRecord_CorrectWithLaggingReplica(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		// From now on, a client without a session token reads old data.
 		if err := w.Hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
@@ -274,7 +294,8 @@ func TestRecord_CorrectWithLaggingReplica(t *testing.T) { // R7
 	})
 }
 
-func TestRecord_RetriesThrottledWrites(t *testing.T) { // R9
+// Invariant receipt/R9: recording an event takes a limited number of attempts.
+func TestRecord_RetriesThrottledWrites(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.arm(control.Rule{Match: control.Match{Client: "projector-1", Operation: "batch"}, Do: "answer", Status: http.StatusTooManyRequests, RetryAfter: control.Duration(20 * time.Millisecond), Times: 30})
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
@@ -282,7 +303,8 @@ func TestRecord_RetriesThrottledWrites(t *testing.T) { // R9
 	})
 }
 
-func TestRecord_GivesUpDuringOutage(t *testing.T) { // R9
+// Invariant receipt/R9: recording an event takes a limited number of attempts.
+func TestRecord_GivesUpDuringOutage(t *testing.T) {
 	for _, status := range []int{http.StatusTooManyRequests, http.StatusServiceUnavailable, 449} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
@@ -303,7 +325,9 @@ func TestRecord_GivesUpDuringOutage(t *testing.T) { // R9
 
 // The item is near the size limit, so Cosmos DB rejects the whole batch. That is not
 // retried.
-func TestRecord_OversizedBatchChangesNothing(t *testing.T) { // R2 R9
+// Invariant receipt/R2: an item is written only in one atomic batch with an "applied" receipt.
+// Invariant receipt/R9: recording an event takes a limited number of attempts.
+func TestRecord_OversizedBatchChangesNothing(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		large := fmt.Sprintf(`{"id":"item","sku":"sku-42","stock":100,"version":9,"note":%q}`, strings.Repeat("x", 2<<20-400))
 		if _, err := w.raw.ReplaceItem(t.Context(), azcosmos.NewPartitionKeyString("sku-42"), "item", []byte(large), nil); err != nil {
@@ -352,7 +376,8 @@ func TestRecord_RejectsUnknownReceiptOutcome(t *testing.T) {
 	})
 }
 
-func TestRecord_DuplicateIsStaleAfterReceiptExpires(t *testing.T) { // R3
+// Invariant receipt/R3: an event whose version is not above the item's is stale, and changes nothing.
+func TestRecord_DuplicateIsStaleAfterReceiptExpires(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.record(b, reservation(t, 10), "A", receipt.Applied)
 		w.Hub.Jump(retention + time.Second)
@@ -368,7 +393,10 @@ func TestRecord_DuplicateIsStaleAfterReceiptExpires(t *testing.T) { // R3
 
 // Events arrive in no order, so some are stale. The applied ones add up, and none is
 // applied twice.
-func TestRecord_HotEntityInTwoProcesses(t *testing.T) { // R2 R3 R9
+// Invariant receipt/R2: an item is written only in one atomic batch with an "applied" receipt.
+// Invariant receipt/R3: an event whose version is not above the item's is stale, and changes nothing.
+// Invariant receipt/R9: within a process, an entity's events are recorded one at a time, lowest version first.
+func TestRecord_HotEntityInTwoProcesses(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, _ *receipt.Recorder) {
 		const events = 60
 		recorders := []*receipt.Recorder{w.recorder("projector-1"), w.recorder("projector-2")}
@@ -377,7 +405,7 @@ func TestRecord_HotEntityInTwoProcesses(t *testing.T) { // R2 R3 R9
 		classes := map[receipt.Class]int{}
 		for i := range events {
 			e := reservation(t, int64(10+i), named(fmt.Sprint("R-", i)))
-			for _, b := range recorders { // each event is delivered in both
+			for _, b := range recorders { // each event is delivered to both processes
 				all.Go(func() {
 					d, err := b.Record(t.Context(), e, receipt.Delivery{})
 					if err != nil {
@@ -412,7 +440,8 @@ type panickingStore struct{ receipt.Store }
 func (panickingStore) Item(context.Context, string) (receipt.Stored, error) { panic("out of order") }
 
 // An HTTP server recovers from a handler's panic, so the process continues to record.
-func TestRecord_ReleasesLockAfterPanic(t *testing.T) { // R9
+// Invariant receipt/R9: within a process, an entity's events are recorded one at a time, lowest version first.
+func TestRecord_ReleasesLockAfterPanic(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		healthy := b.Store
 		b.Store = panickingStore{healthy}
@@ -434,7 +463,8 @@ func TestRecord_ReleasesLockAfterPanic(t *testing.T) { // R9
 }
 
 // Within a process no write conflicts, and only the first recording reads the item.
-func TestRecord_SerialisesEntityByVersion(t *testing.T) { // R9
+// Invariant receipt/R9: within a process, an entity's events are recorded one at a time, lowest version first.
+func TestRecord_SerialisesEntityByVersion(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "read", Client: "projector-1"}, Do: "hold", Nth: 1})
 		w.resetRequests()

@@ -9,8 +9,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// MaxMarks limits how often rejected repairs move an event. Redeliveries can use it up, so it never
-// stops a repair that the effect accepts.
+// MaxMarks limits how often rejected repairs can move an event to another entity or key. Redeliveries can use up the
+// limit, so it does not apply to a repair that the effect accepts.
 const MaxMarks = 20
 
 var (
@@ -18,8 +18,8 @@ var (
 	errKeyInUse  = &Rejection{Reason: message.RepairRejected, Err: errors.New("the edited event has the entity and key of another event: repair it again with an unused key")}
 )
 
-// Repair records e in place of a rejected original, unless the original or another repair of it has
-// been recorded. A mark never decides a repair: its writer may be rejected, and the event must not
+// Repair records e in place of a rejected original, unless the original or another repair of it has been recorded.
+// A mark that only points to another repair does not stop e: that repair may be rejected, and the event must not
 // be lost. Errors are those of Record.
 func (rec *Recorder) Repair(ctx context.Context, original Ref, e Event, d Delivery) (Decision, error) {
 	reader := &chainReader{Recorder: rec, found: map[Ref]*Receipt{}}
@@ -36,7 +36,7 @@ func (rec *Recorder) Repair(ctx context.Context, original Ref, e Event, d Delive
 	}
 	for range maxAttempts {
 		c := Follow(original, lookup)
-		var target *Receipt // in e's own place
+		var target *Receipt // the receipt under e's own entity and key, if any
 		if c.Receipt == nil && !c.End.samePlace(e.Ref()) {
 			target = lookup(e.Entity, e.Key)
 		}
@@ -100,8 +100,8 @@ func (rec *Recorder) recordAtEnd(ctx context.Context, c Chain, e Event, d Delive
 	return decision, err
 }
 
-// mark tries to extend a chain; the next read shows whose write has won. The mark's outcome is "stale",
-// which release 0.2.0 knows, so that release suppresses the replaced event too.
+// mark tries to write a receipt at the chain's end that points to the repair to. Another repair may win, which the next
+// read shows. The mark has the outcome "stale", so that release 0.2.0 also suppresses the replaced event.
 func (rec *Recorder) mark(ctx context.Context, c Chain, to Ref, d Delivery) error {
 	ctx, cancel := context.WithTimeout(ctx, rec.Timeout)
 	defer cancel()
@@ -115,10 +115,10 @@ func (rec *Recorder) mark(ctx context.Context, c Chain, to Ref, d Delivery) erro
 	return err
 }
 
-// chainReader reads each receipt of a chain once. After an error it finds no more.
+// chainReader reads and caches the receipts of a chain. After an error, which it stores in err, it finds no more.
 type chainReader struct {
 	*Recorder
-	found map[Ref]*Receipt // by place
+	found map[Ref]*Receipt // by entity and key
 	err   error
 }
 

@@ -20,7 +20,8 @@ func addTo(entity, key string, amount int64) receipt.Event {
 
 var original = addTo("a", "t1", 1)
 
-// batchesOfARepair are two checks for a receipt, the mark, two more checks, and the effect.
+// batchesOfARepair is how many batches one repair sends: two checks for a receipt, the mark that points to the
+// repair, two more checks, and the effect.
 const batchesOfARepair = 6
 
 // repair returns the class of a repair of original in a new process, or the reason of its rejection.
@@ -56,7 +57,8 @@ func (w *world) wantTotal(want int64) {
 	}
 }
 
-func TestRepair_ExcludesTheOriginalAndOtherRepairsForever(t *testing.T) { // R13
+// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+func TestRepair_ExcludesTheOriginalAndOtherRepairsForever(t *testing.T) {
 	versioned := addTo("b", "t1", 10)
 	versioned.Version = 3
 	for _, moved := range []receipt.Event{addTo("b", "t1", 10), addTo("a", "t2", 10), versioned} {
@@ -75,8 +77,10 @@ func TestRepair_ExcludesTheOriginalAndOtherRepairsForever(t *testing.T) { // R13
 	}
 }
 
-// The rival runs while one batch of the repair is held. Reads of the primary replica are batches too.
-func TestRepair_RaceHasOneWinner(t *testing.T) { // R13
+// The original, or a rival repair, runs while the test delays one of the repair's batches. Reads of the primary
+// replica are batches too.
+// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+func TestRepair_RaceHasOneWinner(t *testing.T) {
 	for rival, amount := range map[string]int64{"original": 1, "repair": 100} {
 		winners := map[string]bool{}
 		for nth := 1; nth <= batchesOfARepair; nth++ {
@@ -109,7 +113,8 @@ func TestRepair_RaceHasOneWinner(t *testing.T) { // R13
 	}
 }
 
-func TestRepair_SurvivesALostResponseAtEveryBatch(t *testing.T) { // R13
+// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+func TestRepair_SurvivesALostResponseAtEveryBatch(t *testing.T) {
 	for nth := 1; nth <= batchesOfARepair; nth++ {
 		for _, when := range []string{"before", "after"} {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -124,7 +129,8 @@ func TestRepair_SurvivesALostResponseAtEveryBatch(t *testing.T) { // R13
 	}
 }
 
-func TestRepair_RejectedOneCanBeRepairedAnywhere(t *testing.T) { // R13
+// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+func TestRepair_RejectedOneCanBeRepairedAnywhere(t *testing.T) {
 	for _, last := range []receipt.Event{original, addTo("b", "t1", 1), addTo("c", "t1", 1), addTo("c", "t9", 1)} {
 		inWorld(t, func(t *testing.T, w *world) {
 			for _, entity := range []string{"b", "a", "c"} {
@@ -139,7 +145,10 @@ func TestRepair_RejectedOneCanBeRepairedAnywhere(t *testing.T) { // R13
 	}
 }
 
-func TestRepair_IgnoresItsMarkUnderAFormerKey(t *testing.T) { // R12 R13
+// Invariant receipt/R12: an event is not applied again if it has a receipt under the key that an earlier release or
+// setting gave it.
+// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+func TestRepair_IgnoresItsMarkUnderAFormerKey(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		renamed := original
 		renamed.Key, renamed.Formers = "type/t1", []receipt.Former{{Event: original, SameKey: true}}
@@ -148,7 +157,8 @@ func TestRepair_IgnoresItsMarkUnderAFormerKey(t *testing.T) { // R12 R13
 	})
 }
 
-func TestRepair_OntoAnotherEventWritesNothing(t *testing.T) { // R13
+// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+func TestRepair_OntoAnotherEventWritesNothing(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.record(w.recorder("projector"), addTo("b", "t2", 100), "other", receipt.Applied)
 		w.wantRepair(addTo("b", "t2", 10), message.RepairRejected)
@@ -157,20 +167,23 @@ func TestRepair_OntoAnotherEventWritesNothing(t *testing.T) { // R13
 	})
 }
 
-func TestRepair_LimitsItsMarks(t *testing.T) { // R13
+// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+func TestRepair_LimitsItsMarks(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for i := range receipt.MaxMarks {
 			w.wantRepair(addTo("b", fmt.Sprint(i), -1), "Negative")
 		}
 		w.wantRepair(addTo("c", "t1", -1), message.RepairRejected)
-		w.wantRepair(addTo("b", fmt.Sprint(receipt.MaxMarks-1), -1), "Negative") // still the last place
+		w.wantRepair(addTo("b", fmt.Sprint(receipt.MaxMarks-1), -1), "Negative") // the last key again, which needs no new mark
 		w.wantRepair(addTo("c", "t1", 1), receipt.Applied)
 		w.wantTotal(1)
 	})
 }
 
-// The overtaking repair may be a delivery whose lock is lost, so it cannot be trusted to finish.
-func TestRepair_OvertakenIsUndecided(t *testing.T) { // R13
+// A repair that another one overtakes must be retried, not dropped. The other repair's delivery may have lost its
+// lock, so it cannot be trusted to finish.
+// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+func TestRepair_OvertakenIsUndecided(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		moved := addTo("b", "t1", 10)
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "read", Client: "slow", Key: "item"}, Do: "hold", Nth: 1})
@@ -184,7 +197,8 @@ func TestRepair_OvertakenIsUndecided(t *testing.T) { // R13
 	})
 }
 
-func TestRepair_RefusedAfterTheProducersCorrection(t *testing.T) { // R13
+// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+func TestRepair_RefusedAfterTheProducersCorrection(t *testing.T) {
 	correction := addTo("a", "t1", 10)
 	for _, moved := range []bool{false, true} {
 		inWorld(t, func(t *testing.T, w *world) {
@@ -200,7 +214,8 @@ func TestRepair_RefusedAfterTheProducersCorrection(t *testing.T) { // R13
 }
 
 // The producer sends the body of a rejected repair. It is rejected too, and then repaired.
-func TestRepair_SharesTheChainOfAnIdenticalEvent(t *testing.T) { // R13
+// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+func TestRepair_SharesTheChainOfAnIdenticalEvent(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		resent := addTo("b", "t1", -5)
 		w.wantRepair(resent, "Negative")
@@ -215,7 +230,8 @@ func TestRepair_SharesTheChainOfAnIdenticalEvent(t *testing.T) { // R13
 	})
 }
 
-func TestRepair_AtItsLimitLeavesATakenPlace(t *testing.T) { // R13
+// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+func TestRepair_AtItsLimitLeavesATakenPlace(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for i := range receipt.MaxMarks {
 			w.wantRepair(addTo("b", fmt.Sprint(i), -1), "Negative")

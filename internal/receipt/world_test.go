@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	timeout   = 10 * time.Second // of one operation of the store (T_w)
+	timeout   = 10 * time.Second // limits one store operation
 	retention = 60 * 24 * time.Hour
 )
 
@@ -27,7 +27,7 @@ const (
 type world struct {
 	*fixture.Fixture
 	t    *testing.T
-	mark uint64 // requests counts the events after it
+	mark uint64 // the requests method lists only the events after this sequence number
 	raw  *azcosmos.ContainerClient
 }
 
