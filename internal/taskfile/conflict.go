@@ -10,18 +10,19 @@ import (
 	"oneeffect/internal/message"
 )
 
-// recentKeys is how many keys of JSON Lines are remembered at least. It far exceeds a batch, whose
-// rows race with each other. Between batches, the API rejects the later row.
+// recentKeys is the minimum number of keys that are remembered to find conflicts in a JSON Lines file. It far exceeds
+// one batch, whose rows are submitted concurrently. For rows in different batches, the API rejects the later one.
 const recentKeys = 250_000
 
-// conflicts finds rows that have the id or key of an earlier row, and other values. It stores hashes.
+// conflicts finds rows that repeat the id or key of an earlier row with different values. It stores only hashes.
 type conflicts struct {
 	seed          maphash.Seed
-	limit         int // of recent; 0: none
+	limit         int // the maximum size of recent; 0: no limit
 	recent, older map[uint64]firstRow
 }
 
-// firstRow is small, because there is one per key. If values collide, the API still rejects one row.
+// firstRow is the line of a key's first row, and a hash of its values. The hash is short to save memory: if a
+// collision hides a conflict, the API still rejects one of the rows.
 type firstRow struct{ line, values uint32 }
 
 func newConflicts(limit int) *conflicts {
@@ -34,7 +35,7 @@ func (c *conflicts) check(r Row) error {
 	if value == "" {
 		name, value = "key", r.Submission.IdempotencyKey
 		if unquoted, err := strconv.Unquote(value); err == nil && value[0] == '"' {
-			value = unquoted // as the API reads it
+			value = unquoted // the API also removes the quotes around a key
 		}
 	}
 	if r.Err != nil || value == "" {

@@ -17,9 +17,9 @@ import (
 type sheet struct {
 	Options
 	table
-	header  record   // line is 0 with Options.Columns
+	header  record   // its line is 0 if the names come from Options.Columns
 	columns []string // "" for a column without a name
-	width   int      // up to the last column with a name
+	width   int      // the number of columns up to the last one that has a name
 }
 
 func (o Options) openCSV(ctx context.Context, text []byte, ends *lineEnds) (*File, error) {
@@ -33,7 +33,7 @@ func (o Options) openCSV(ctx context.Context, text []byte, ends *lineEnds) (*Fil
 	base := table{text: text, start: start, cancelled: func() bool { return ctx.Err() != nil }}
 	f := &File{}
 	s, err := o.readSheet(base, separators)
-	if err != nil { // a table that can be read from its first line has no title
+	if err != nil { // look for title lines only if the table cannot be read from its first line
 		title := o.findTitle(base, separators)
 		if title == nil {
 			return nil, errors.Join(err, doubtJSON(text))
@@ -79,7 +79,7 @@ func (o Options) readSheet(base table, separators string) (s sheet, err error) {
 	}
 	return s, s.eachRow(func(r record) (bool, error) {
 		if isDecoration(r.names()) && !s.Accept.has(r.line) {
-			return true, nil // checkDoubts names it, with the other doubtful rows
+			return true, nil // checkDoubts reports this row later, together with the other doubtful rows
 		}
 		return true, s.checkRow(r)
 	})
@@ -115,7 +115,8 @@ func (s sheet) checkRow(r record) error {
 	return nil
 }
 
-// suspect returns the line to skip if r does not fit: a header of one column may be a title.
+// suspect returns the line that an error should suggest skipping if r does not fit the columns. That is r itself, or
+// a header of one column, which may really be a title.
 func (s sheet) suspect(r record) record {
 	if len(r.values) > len(s.columns) && len(s.header.values) == 1 && s.header.line > 0 {
 		return s.header

@@ -60,9 +60,10 @@ func detect(base table, separators string) (table, error) {
 	case len(even) == 1:
 		return even[0], nil
 	case len(splitting) > 0:
-		return splitting[0], nil // reading it reports the uneven row
+		return splitting[0], nil // reading the table will report the row that does not fit
 	}
-	for _, t := range all { // one column, unless the header is missing or lies under a title
+	// No separator splits the first line. The table has one column, unless its header is missing or below a title.
+	for _, t := range all {
 		if _, isEven := t.measure(); !isEven && t.splitsARow() {
 			return t, nil
 		}
@@ -70,7 +71,7 @@ func detect(base table, separators string) (table, error) {
 	return all[0], nil
 }
 
-// measure sets the options that the text needs. It returns the number of columns in the
+// measure sets t.padded and t.bareQuotes if the text needs them. It returns the number of columns in the
 // header, and whether every row has as many.
 func (t *table) measure() (width int, even bool) {
 	even = true
@@ -110,7 +111,7 @@ func (t table) splitsARow() (splits bool) {
 // record is a row of a table that is not empty.
 type record struct {
 	line, lastLine int
-	end            int64 // the offset in the file's text
+	end            int64 // the offset of the record's end in the file's text
 	values         []string
 }
 
@@ -165,5 +166,5 @@ func (t table) firstRecords(n int) (first []record) {
 	return first
 }
 
-// lines returns the record's lines as a flag names them.
+// lines returns the record's line numbers in the syntax of --skip-lines.
 func (r record) lines() string { return Lines{{r.line, r.lastLine}}.String() }

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	maxDoubts    = 10 // rows that one error names
-	maxNameWords = 8  // of a column's name, which are compared with its values
+	maxDoubts    = 10 // the most rows that one error lists
+	maxNameWords = 8  // how many words of a column's name are compared with its values
 )
 
 // checkDoubts returns an error that names the rows that may not be tasks. Each rule needs
@@ -35,7 +35,7 @@ func (s sheet) checkDoubts() error {
 	doubts := s.doubtAlignment(sample)
 	above := tally{columns: make([]columnTally, s.width)}
 	err = s.eachRow(func(r record) (bool, error) {
-		values, kind := r.names()[:min(s.width, len(r.values))], "" // only a decoration may be shorter
+		values, kind := r.names()[:min(s.width, len(r.values))], "" // only a row of dashes or a row count can be too short
 		switch {
 		case s.Accept.has(r.line):
 		case isDecoration(values):
@@ -61,8 +61,8 @@ func (s sheet) checkDoubts() error {
 	return errors.Join(append(doubts, err)...)
 }
 
-// doubtAlignment reports a table that was printed for reading. Its blanks depend on the widest value,
-// so the same row would be another task in the next export.
+// doubtAlignment reports a table whose columns are aligned with blanks. The number of blanks depends on the widest
+// value, so the same row would have another payload, and be another task, in the next export.
 func (s sheet) doubtAlignment(sample []record) []error {
 	padded := func(v string) bool { return strings.HasSuffix(v, " ") || strings.Contains(v, "  ") }
 	for i, name := range s.header.values[:s.width] {
@@ -89,7 +89,8 @@ var (
 	missing = regexp.MustCompile(`(?i)^(|-+|\?|n/?a|#n/a|nan|null|none|nil|unknown|tbd|\\N)$`)
 )
 
-// describesColumns reports whether the first row has labels, or words where the other rows have numbers.
+// describesColumns reports whether the first row looks like a second header: it has labels, or words where the other
+// rows have numbers.
 func (s sheet) describesColumns(first []string, rest []record) bool {
 	words, contrasts := 0, 0
 	for i, value := range first {
@@ -135,7 +136,7 @@ func totalLabel(text string) (is, contains bool) {
 	return contains && len(words) == 1, contains
 }
 
-// tally describes the rows so far.
+// tally holds statistics of the rows read so far, with which totals and footers are recognised.
 type tally struct {
 	rows, sinceTotal int
 	columns          []columnTally
@@ -168,7 +169,8 @@ func (t *tally) add(values []string) {
 	t.rows, t.sinceTotal = t.rows+1, t.sinceTotal+1
 }
 
-// isTotal weighs a row's label, its sums, and the values that it alone lacks.
+// isTotal reports whether a row looks like a total. The evidence is a label such as "Total", values that are the sums
+// of their columns, and gaps in columns that all other rows fill.
 func (t *tally) isTotal(values []string, isLast bool) bool {
 	var label string
 	var sums, gaps, textGaps, texts int
@@ -201,10 +203,11 @@ func (t *tally) isTotal(values []string, isLast bool) bool {
 	case sums > 0:
 		return unnamed && texts <= 1
 	}
-	return unnamed && isLast && t.rows > 1 && textGaps > 0 && texts == 0 // such as an average
+	return unnamed && isLast && t.rows > 1 && textGaps > 0 && texts == 0 // a summary that is not a sum, such as an average
 }
 
-// isFooter reports whether a row is only a phrase, below identifiers or beside columns that are otherwise full.
+// isFooter reports whether a row looks like a footer: its only value is a phrase in the first column, although the rows
+// above have identifiers there or fill the other columns.
 func (t *tally) isFooter(values []string) bool {
 	c, phrase := t.columns[0], values[0]
 	if t.rows < 2 || c.withBlank > 0 || len(filled(values)) > 1 || !strings.Contains(phrase, " ") {

@@ -192,7 +192,7 @@ func TestOpen_NamesEveryDecorationAtOnce(t *testing.T) {
 
 func TestOpen_AcceptsOrdinaryOddities(t *testing.T) {
 	for _, text := range []string{
-		"id,who,note\n1,Ada,x\n2,Bo,y\n3,Cy,\n", // 1 + 2 = 3
+		"id,who,note\n1,Ada,x\n2,Bo,y\n3,Cy,\n", // the last id is the sum of those above, but is not a total
 		"id,who,n\nP1,Ada,1\nP2,Bo,1\nP3,,2\n",
 		"who,n\nAda,1\nBo,1\nCy,2\n",
 		"firm,n\nAda,5\nTotal,7\nBo,1\n",

@@ -29,8 +29,8 @@ func listWarning(payload []byte) string {
 	return ""
 }
 
-// enclosedList returns the largest array of objects, or object with the row "0", that is not
-// inside an object with an id.
+// enclosedList returns the largest list inside value, and its path. A list is an array of objects, or an object with
+// numbered rows, starting at "0". Lists inside an object that has an id are ignored.
 func enclosedList(value jsontext.Value, nesting int) (path []string, list jsontext.Value) {
 	if value.Kind() == '[' && jsontext.Value(trim(value)[1:]).Kind() == '{' {
 		return nil, value

@@ -31,8 +31,8 @@ const (
 type Options struct {
 	Type      string   // --type: each row is a payload of this type
 	KeyColumn string   // --key-column: the column or field that has the idempotency key
-	Separator string   // --separator: of CSV; detected if empty
-	Encoding  string   // --encoding: of a file that is not Unicode
+	Separator string   // --separator: the CSV separator; detected if empty
+	Encoding  string   // --encoding: the encoding of a file that is not Unicode
 	Columns   []string // --columns: the names for a CSV file without a header
 	Skip      Lines    // --skip-lines: read as if they were empty
 	Accept    Lines    // --accept-lines: read as they are, although they are doubtful
@@ -44,9 +44,9 @@ type Row struct {
 	Submission client.Submission
 	Text       []byte // the row's JSON; nil if the row is only a payload
 	Err        error  // why this row is not a task; the other rows are unaffected
-	Warning    string // why this task may not be one
+	Warning    string // why the row may not be meant as one task
 	KeyColumn  string // the field that its key is from, if any
-	List       *List  // if it is an object around a list
+	List       *List  // set if the payload is an object that wraps a list
 	Offset     int64  // the bytes of decoded text up to the end of the row
 
 	// PayloadLF is the payload with LF for each line end, if a CSV value has CR or CRLF.
@@ -70,10 +70,10 @@ func (e ReadError) Unwrap() error { return e.error }
 
 // File is a file whose format is known.
 type File struct {
-	Format  string   // for a reader, such as "JSON Lines"
-	Columns []string // of CSV
-	Notes   []string // what was left out or split without being requested
-	Whole   *Row     // the object as one task, if the rows are the elements of its list
+	Format  string   // the format's name for display, such as "JSON Lines"
+	Columns []string // the column names of a CSV file
+	Notes   []string // tell the user what was skipped or split automatically
+	Whole   *Row     // if the rows come from a list inside an object: that object, read as one task
 
 	rows func(yield func(Row) bool) error
 }
@@ -151,7 +151,7 @@ func (o Options) openLines(text *bufio.Reader) *File {
 		seen := newConflicts(recentKeys)
 		return o.lineRows(text, func(r Row) bool {
 			if err := seen.check(r); err != nil {
-				r.Err, r.List = err, nil // neither reading is a task
+				r.Err, r.List = err, nil // neither the object nor the elements of its list may be submitted
 			}
 			return yield(r)
 		})
@@ -180,7 +180,7 @@ func isJSONDocument(text []byte) bool {
 		return err == nil
 	}
 	value, err := d.ReadValue()
-	if errors.Is(err, io.ErrUnexpectedEOF) && len(text) > maxLine/2 { // it continues after the part that was read
+	if errors.Is(err, io.ErrUnexpectedEOF) && len(text) > maxLine/2 { // text is only the start of a large file
 		value, err = text, nil
 	}
 	return err == nil && value.Kind() == '{' && bytes.ContainsRune(value, '\n')

@@ -271,8 +271,8 @@ func BenchmarkOpen_WideHeader(b *testing.B) {
 	}
 }
 
-// A line's key derives from its submission, so each line that the releases accepted must
-// keep its meaning. A file error must come before any row.
+// A line's key is derived from its submission, so each line that earlier releases accepted must
+// keep its meaning. An error about the whole file must come before any row.
 func FuzzRows(f *testing.F) {
 	for _, seed := range []string{
 		`{"type":"t","payload":null,"runAt":"2030-01-31T09:00:00+01:00"}`, `{"tasks":[{"type":"t","payload":[1.0]}],"previousKeys":["k"]}`,

@@ -13,11 +13,11 @@ import (
 
 const (
 	maxTitleRows = 5
-	sampleRows   = 100 // are compared with the header and with the first row
+	sampleRows   = 100 // how many rows are compared with the header and with the first row
 )
 
-// findTitle returns the rows above the header, or nil unless it is clear that they are a title:
-// they are narrower than the header, they are no table themselves, and the header is plainly one.
+// findTitle returns the title rows above the header, or nil if it is not certain. Title rows must be narrower than the
+// header and must not form a table themselves, and the row below them must clearly be a header.
 func (o Options) findTitle(base table, separators string) (title []record) {
 	if len(o.Columns) > 0 {
 		return nil
@@ -67,7 +67,7 @@ func (o Options) namesKey(r record) bool {
 	return o.KeyColumn != "" && slices.ContainsFunc(r.names(), func(name string) bool { return strings.EqualFold(name, o.KeyColumn) })
 }
 
-// checkHeader validates the names, and spells KeyColumn as they do.
+// checkHeader validates the column names, and changes KeyColumn to the header's spelling.
 func (s *sheet) checkHeader() error {
 	names, where := filled(s.columns), fmt.Sprint("line ", s.header.line)
 	switch {
@@ -107,7 +107,7 @@ func (s sheet) headerAdvice() string {
 
 // doubtHeader returns an error if the header may be a title, or the first task of a file without a header.
 func (s sheet) doubtHeader(sample []record) error {
-	if s.KeyColumn != "" || len(s.Columns) > 0 || s.Accept.has(s.header.line) { // the caller has confirmed it
+	if s.KeyColumn != "" || len(s.Columns) > 0 || s.Accept.has(s.header.line) { // each of these flags confirms the header
 		return nil
 	}
 	if err := doubtJSON(s.text); err != nil && s.width == 1 {
@@ -150,13 +150,14 @@ func (o Options) doubtArrayHeader(f *File) error {
 	if len(sample) < 2 || o.Accept.has(sample[0].line) || !o.isHeader(sample[0], sample[1:]) {
 		return nil
 	}
-	if len(sample) == 2 && !slices.ContainsFunc(sample[0].names(), usualName.MatchString) { // one number below a word is no evidence
+	// A single data row is too little evidence of a header, unless the first row has a typical column name.
+	if len(sample) == 2 && !slices.ContainsFunc(sample[0].names(), usualName.MatchString) {
 		return nil
 	}
 	return fmt.Errorf("line %d: the first row looks like a header, %s: remove it or save the table as CSV, or pass --accept-lines %[1]d if it is a task", sample[0].line, sample[0].excerpt())
 }
 
-// jsonStart cannot match in a quoted value, which doubles its quotes.
+// jsonStart matches a line that starts a JSON object. It cannot match inside a quoted CSV value, which doubles its quotes.
 var jsonStart = regexp.MustCompile(`(?m)^(\[\s*)?\{\s*"[^"]`)
 
 // doubtJSON returns an error if text may be JSON below a comment or a title.

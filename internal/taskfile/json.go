@@ -18,7 +18,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// lenient finds the end of a value whose content is checked later, so that it fails alone.
+// lenient lets a decoder pass over duplicate names and invalid UTF-8. Each row is validated later, so that a bad row
+// does not fail the whole file.
 var lenient = []json.Options{jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)}
 
 var errTooLong = errors.New("longer than 1 MiB: put the data elsewhere and submit a reference to it")
@@ -132,7 +133,7 @@ func (o Options) fill(row *Row, text []byte) {
 	switch {
 	case !isPayload || o.Accept.has(row.Line) || row.KeyColumn != "":
 	case row.List != nil && row.List.IsPage:
-		// Both steps keep the object, from which the keys of both readings can be derived.
+		// Both suggestions keep the enclosing object, from which the keys of the object and of its elements are derived.
 		row.Err = fmt.Errorf(`it looks like one page of a list: put it in a file of its own to submit each element of "value" or, if the object is one task, pass --accept-lines %d`, row.Line)
 	case jsontext.Value(text).Kind() == '{':
 		row.Warning = listWarning(text)

@@ -68,10 +68,10 @@ func (e lineEnd) String() string { return [...]string{lf: "\n", cr: "\r", crlf: 
 // lineEnds turns CR and CRLF into LF, and empties the lines to skip.
 type lineEnds struct {
 	skip     Lines
-	remember bool // append to original
+	remember bool // record each line's end in original
 
-	original []lineEnd // of each line
-	ended    int       // the number of lines
+	original []lineEnd // how each line ended in the file
+	ended    int       // the number of complete lines so far
 	afterCR  bool
 }
 

@@ -15,9 +15,9 @@ import (
 
 // wrapper is an object whose only content is the array "value", as Azure APIs return a list.
 type wrapper struct {
-	start, end int64 // of the array
-	objects    int   // its elements that are objects
-	others     int   // its other elements
+	start, end int64 // the offsets of the array
+	objects    int   // how many of the array's elements are objects
+	others     int   // how many of the array's elements are not objects
 	annotated  bool  // it has a field of OData or of Azure's paging
 	continues  bool  // it links to a next page
 }
@@ -42,7 +42,7 @@ func readWrapper(text []byte) (w wrapper, err error) {
 	return w, nil
 }
 
-// readObject reads an object that has the list, and otherwise only describes it.
+// readObject reads an object that has the array "value", and otherwise only metadata about that list.
 func (w *wrapper) readObject(d *jsontext.Decoder) error {
 	if open, err := d.ReadToken(); err != nil || open.Kind() != '{' {
 		return errNoWrapper
@@ -96,8 +96,8 @@ func mayWrapList(head []byte) bool {
 	return err == nil || errors.Is(err, io.ErrUnexpectedEOF) && w.objects > 0
 }
 
-// openJSON reads an array, a sequence of objects, or the array in {"value":[…]}. An array under
-// another name could be the list or a part of one payload.
+// openJSON reads an array, a sequence of objects, or the array in {"value":[…]}. It does not split an array under
+// another name, because that could just as well be part of one payload.
 func (o Options) openJSON(text []byte) (*File, error) {
 	f, from := &File{Format: "JSON"}, int64(0)
 	line := lineOf(text, int64(max(0, bytes.IndexByte(text, '{'))))
@@ -106,13 +106,13 @@ func (o Options) openJSON(text []byte) (*File, error) {
 	if object := trim(text); split && len(object) <= maxLine {
 		f.Whole = &Row{Line: line}
 		o.fill(f.Whole, object)
-		split = f.Whole.KeyColumn == "" // such a key identifies the object itself
+		split = f.Whole.KeyColumn == "" // an object that has the key column is itself the task
 	}
 	if !split {
 		f.Whole = nil
 	} else {
 		f.Format, text, from = `JSON, the array in "value"`, text[:w.end], w.start
-		if o.KeyColumn == "" { // otherwise the key is the elements' own, and the object has none
+		if o.KeyColumn == "" { // with --key-column, only the elements have a key, so the split needs no note
 			f.Notes = []string{fmt.Sprintf(`line %d: each element of "value" is a task: --accept-lines %[1]d keeps the object one task`, line)}
 		}
 		if w.continues {
@@ -132,22 +132,24 @@ func (f *File) Join() {
 	}
 }
 
-// List has both readings of an object around a list. Their tasks have different keys, but do the same work.
+// List describes an object that wraps a list. It can be submitted as one task, or as one task per element. Those tasks
+// have different keys, but would do the same work.
 type List struct {
 	Whole  Row  // the object as one task, identified by its values if it lacks the key column
-	IsPage bool // the object is a wrapper
+	IsPage bool // the object has the form {"value":[…]}, like a page from an Azure API
 
 	array     []byte
 	keyColumn string
 }
 
-// list returns nil unless a row's payload is a wrapper, or encloses an array in a row without a key.
+// list returns the list in a row's payload, or nil. The payload must have the form {"value":[…]} or, if the row has
+// no key, enclose another array.
 func (o Options) list(whole Row) *List {
 	l, payload := List{Whole: whole, keyColumn: o.KeyColumn}, jsontext.Value(whole.Submission.Payload)
 	if payload.Kind() != '{' || !bytes.ContainsRune(payload, '[') || whole.Submission.ExecutionID != "" {
 		return nil
 	}
-	if w, err := readWrapper(payload); err == nil && (w.annotated || w.objects > 0) { // the last page has no link
+	if w, err := readWrapper(payload); err == nil && (w.annotated || w.objects > 0) { // the last page of a list has no nextLink, so objects suffice
 		l.array, l.IsPage = payload[w.start:w.end], true
 	} else if whole.Submission.IdempotencyKey == "" {
 		_, l.array = enclosedList(payload, maxNesting)
@@ -158,8 +160,8 @@ func (o Options) list(whole Row) *List {
 	return &l
 }
 
-// Elements returns the elements under each key that they may have been submitted with: their values, and the
-// key column. The first also appears under each of its other fields, which an earlier --key-column may have named.
+// Elements returns a row for each key under which an element may have been submitted: the key derived from its values,
+// and its key column. The first element also gets a row for each other field, in case an earlier --key-column named it.
 func (l *List) Elements() (rows []Row) {
 	_ = Options{Type: l.Whole.Submission.Type}.jsonRows(l.array, 0, func(r Row) bool { // the array is valid
 		if r.List != nil {

@@ -63,7 +63,7 @@ func (a Auth) prefix() string {
 	return "Bearer "
 }
 
-// auth never quotes an invalid value, which may be the secret itself.
+// auth parses the auth field. Its errors never quote an invalid value, which may be the secret itself.
 func (p *parser) auth(n *yaml.Node) (a Auth) {
 	n = resolve(n)
 	switch kind, rest, _ := strings.Cut(n.Value, ":"); {
@@ -120,7 +120,7 @@ func fixedToken(token string) tokenFunc {
 	return func(context.Context) (string, error) { return token, nil }
 }
 
-// throttledError is a failure to get a token that only asks to wait.
+// throttledError means that the token endpoint has asked the client to wait.
 type throttledError struct {
 	status int
 	until  time.Time

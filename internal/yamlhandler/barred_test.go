@@ -7,7 +7,8 @@ import (
 	"oneeffect/internal/handler"
 )
 
-func TestCall_BarredAfterItsWaitSendsNothing(t *testing.T) { // worker/W6
+// Invariant worker/W6: a stopping worker starts no call, and releases the claim between steps.
+func TestCall_BarredAfterItsWaitSendsNothing(t *testing.T) {
 	h, urls := fixedResponse(t, `request: {url: "https://a.example"}`, env("", ""), 201, `{}`)
 	call := task(`{}`)
 	call.Barred = func() string { return "the worker is stopping" }

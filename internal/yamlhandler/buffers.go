@@ -11,16 +11,16 @@ import (
 
 // Limits of the bodies that one worker's calls have in memory at the same time.
 const (
-	unreserved      = 128 << 10 // of each body, and the unit in which a response reserves more
+	unreserved      = 128 << 10 // this much of each body is not counted; a response reserves more in units of this size
 	requestBuffers  = 16 << 20
 	responseBuffers = 16 << 20
 )
 
 var errNoMemory = errors.New("other calls were using the memory for large bodies")
 
-// bufferLimits makes calls with large bodies wait for each other, whatever the number
-// of slots. A response waits for only half of its call's remaining time, and then exceeds
-// the limit: the effect has happened, and other calls must not make its outcome unknown.
+// bufferLimits makes calls with large bodies wait for each other, whatever the concurrency limit. A response waits
+// for at most half of its call's remaining time, and is then read despite the memory limit: the effect has happened,
+// and a timeout would make its outcome unknown.
 type bufferLimits struct {
 	requests *semaphore.Weighted
 	units    chan struct{} // reserved as a response arrives, so a slow one reserves little
@@ -31,16 +31,16 @@ func newBufferLimits() *bufferLimits {
 	return &bufferLimits{semaphore.NewWeighted(requestBuffers), make(chan struct{}, responseBuffers/unreserved), make(chan struct{}, 1)}
 }
 
-// reservation is one exchange's share of the limits.
+// reservation is the memory that one request and its response have reserved.
 type reservation struct {
 	limits      *bufferLimits
-	deadline    time.Time // of the exchange
+	deadline    time.Time // when the request times out
 	done        <-chan struct{}
 	waitTimeout <-chan time.Time // set by the first wait of the response
 	request     int64
 	units       int
 	overflow    bool
-	exempt      bool // the response has waited long enough
+	exempt      bool // the response has waited long enough, and may exceed the limit
 	read        int
 }
 
@@ -111,7 +111,7 @@ func (r *reservation) grow() {
 		r.overflow = true
 	case <-r.waitTimeout:
 		r.exempt = true
-	case <-r.done: // reading fails, unless the body has arrived
+	case <-r.done: // the call was cancelled: stop waiting, in case the body has already arrived
 		r.exempt = true
 	}
 }

@@ -81,7 +81,8 @@ func TestCall_LargeBodiesWaitForEachOther(t *testing.T) {
 	}
 }
 
-func TestCall_InterruptedExpressionIsRetried(t *testing.T) { // D6
+// Invariant yamlhandler/D6: a request that cannot be built in time is retried, not blamed on its payload.
+func TestCall_InterruptedExpressionIsRetried(t *testing.T) {
 	for _, honoured := range []string{"true", "false"} {
 		s := script(t, `request: {url: "http://api", json: '{a: 1}'}, idempotency: {honoured: `+honoured+`}`)
 		ctx, cancel := context.WithDeadline(t.Context(), time.Now())

@@ -95,8 +95,8 @@ type exchange struct {
 	handler.Call
 	secrets secrets // the declared ones, and the token that was sent
 	buffers *reservation
-	token   string // that was sent, if any
-	status  int    // of the response, or 0
+	token   string // the access token that was sent, if any
+	status  int    // the response's status, or 0
 }
 
 // wrap gives each exchange its timeout, and removes secrets from its outcome.
@@ -143,8 +143,8 @@ func (h *caller) call(ctx context.Context, x *exchange) handler.Outcome {
 		defer raw.Body.Close()
 		o = h.classify(ctx, x, raw, request.url, in)
 	}
-	// The first failure is final. A workflow leaves that to the journal, which must first tell a
-	// rejection from a request to wait.
+	// The first failure of a non-idempotent call is final. In a workflow, package journal applies that rule instead,
+	// because it must first distinguish a rejection from a request to wait.
 	if !d.Idempotent && o.Cause != handler.NotSent && !h.inWorkflow {
 		if o.Retry = handler.Final; o.Cause == handler.Conflict {
 			o.Cause = 0
@@ -239,7 +239,8 @@ func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*respo
 	if in == nil { // a health check has no task
 		in = input{}
 	}
-	got, _, _ := h.receive(ctx, x, raw, r.name, r.result, in, true) // a condition that fails was written for the call's body
+	// Ignore a condition that cannot be evaluated: it was written for the response to the call, not to this GET.
+	got, _, _ := h.receive(ctx, x, raw, r.name, r.result, in, true)
 	return got, o
 }
 

@@ -114,7 +114,8 @@ func TestCall_SendsKeyCredentialsAndTraceContext(t *testing.T) {
 	}
 }
 
-func TestCall_NonIdempotentSendsNoKey(t *testing.T) { // D2
+// Invariant yamlhandler/D2: a non-idempotent call carries no idempotency key, and uses a new connection.
+func TestCall_NonIdempotentSendsNoKey(t *testing.T) {
 	var got http.Header
 	o := call(t, nonIdempotentAt("http://print/letters"), Options{Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
 		got = r.Header
@@ -182,7 +183,8 @@ func TestAuth_RequestsATokenForTheDeclaredScope(t *testing.T) {
 	}
 }
 
-func TestCall_ReportsItsTimeoutOrCancellation(t *testing.T) { // D3
+// Invariant yamlhandler/D3: a call is "not applied" only if it was never sent or its response rejects it.
+func TestCall_ReportsItsTimeoutOrCancellation(t *testing.T) {
 	errLost := errors.New("the lease is lost")
 	hang := roundTripFunc(func(r *http.Request) (*http.Response, error) {
 		<-r.Context().Done()
@@ -277,7 +279,8 @@ func TestFind_FollowsRFC6901(t *testing.T) {
 	}
 }
 
-func TestCall_DoesNotFollowARedirect(t *testing.T) { // D1
+// Invariant yamlhandler/D1: a call sends at most one request, without redirects or resends.
+func TestCall_DoesNotFollowARedirect(t *testing.T) {
 	target := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("followed") }))
 	defer target.Close()
 	for status, kind := range map[int]handler.Kind{302: handler.Unknown, 303: handler.Unknown, 307: handler.NotApplied, 308: handler.NotApplied} {
@@ -288,7 +291,8 @@ func TestCall_DoesNotFollowARedirect(t *testing.T) { // D1
 	}
 }
 
-func TestResponse_EndlessBodyIsReadUpToTheLimit(t *testing.T) { // D4
+// Invariant yamlhandler/D4: a response is read up to a size limit, and within the call's timeout.
+func TestResponse_EndlessBodyIsReadUpToTheLimit(t *testing.T) {
 	stopped := make(chan struct{}, 2)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Location", "/customers/7")
@@ -310,7 +314,8 @@ func TestResponse_EndlessBodyIsReadUpToTheLimit(t *testing.T) { // D4
 	}
 }
 
-func TestResponse_TruncatedBodyDoesNotChangeTheOutcome(t *testing.T) { // D4
+// Invariant yamlhandler/D4: unless a rule needs the body, an unreadable body does not change what the status means.
+func TestResponse_TruncatedBodyDoesNotChangeTheOutcome(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Length", "100")
 		w.WriteHeader(201)

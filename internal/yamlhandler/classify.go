@@ -15,8 +15,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// receive reads a response, and applies the rules that give it another status. It returns the
-// one that matched or failed. Unless the response is evaluated, in may be nil.
+// receive reads a response, and applies response.throttled and response.unauthorized, which may change its status.
+// It also returns the condition that matched or could not be evaluated. in may be nil if evaluated is false.
 func (h *caller) receive(ctx context.Context, x *exchange, raw *http.Response, name, pointer string, in input, evaluated bool) (r *response, c *condition, err error) {
 	r = readResponse(raw, pointer, x.buffers, evaluated)
 	r.description = name + ": " + httpcall.StatusText(r.Status)
@@ -39,7 +39,7 @@ func (h *caller) classify(ctx context.Context, x *exchange, raw *http.Response, 
 	r, matched, err := h.receive(ctx, x, raw, h.target, d.Result, in, rules.declared() || d.poll != nil)
 	polls := d.poll != nil && r.startsOperation()
 	if polls {
-		rules.success = nil // the poll decides
+		rules.success = nil // the poll decides whether the operation succeeded
 	}
 	if matched == nil {
 		matched, err = r.first(ctx, in, rules.success, rules.rejected, rules.retry)
@@ -126,7 +126,8 @@ func (r *response) applied(description, ref, pointer string) handler.Outcome {
 // unevaluated is the outcome of an expression that failed on a response.
 func (r *response) unevaluated(description, name string, err error) handler.Outcome {
 	o := r.Failed(httpcall.UnknownRetry, description+": cannot evaluate "+name)
-	// Only the description is logged and stored with each attempt. A limit quotes no data.
+	// Description is logged and stored with each attempt, so it must not quote the response. Errors about limits
+	// quote no data, so they can go there.
 	if _, tooLarge := errors.AsType[bodyTooLarge](err); tooLarge {
 		o.Description += ": " + err.Error() + ": request a smaller response, or use only .status and .headers"
 	} else if errors.Is(err, jq.ErrLimit) {

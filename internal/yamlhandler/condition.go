@@ -21,8 +21,8 @@ type condition struct {
 	alternatives []alternative
 }
 
-// alternative is one side of an or. Each must be proof by itself, so that the first side of
-// '.status == 409 or .body.error == null' does not vouch for the second.
+// alternative is one operand of a condition's "or". Each is judged separately. Otherwise the status test in
+// '.status == 409 or .body.error == null' would make the body test trusted too, even on a gateway's error.
 type alternative struct {
 	*jq.Expr
 	statuses jq.Compared
@@ -55,7 +55,7 @@ type match int
 
 const (
 	unmatched match = iota
-	unproven        // the condition holds, but this response cannot prove its verdict
+	unproven        // the condition is true, but is ignored because a gateway may have written the response
 	proven
 )
 
@@ -74,7 +74,7 @@ func (c *condition) test(ctx context.Context, r *response, in input) (match, err
 		matches, err = holds(ctx, c.expr, in)
 	}
 	switch {
-	case err != nil && fromGateway(r.Status): // the condition was written for another body
+	case err != nil && fromGateway(r.Status): // the condition was written for the API's body, not for a gateway's error
 		return unmatched, nil
 	case err != nil || !matches:
 		return unmatched, err
@@ -84,7 +84,7 @@ func (c *condition) test(ctx context.Context, r *response, in input) (match, err
 	return unproven, nil
 }
 
-// proves reports whether the alternative holds for a reason that meets the requirement.
+// proves reports whether the alternative is true, and tests the part of the response that required names.
 func (a alternative) proves(ctx context.Context, required proof, r *response, in input) bool {
 	switch {
 	case !a.holdsWith(ctx, in, nil):
@@ -99,8 +99,8 @@ func (a alternative) proves(ctx context.Context, required proof, r *response, in
 	return a.needsStatusOrHeader(ctx, in) || required == bodyContent && a.needsBody(ctx, r, in)
 }
 
-// needsStatusOrHeader reports whether the same body would not match without headers, or with
-// another status. Trying that is exact where reading the syntax is not: .status may be a field
+// needsStatusOrHeader reports whether the match depends on the status or the headers. It evaluates the expression again
+// with other statuses and without headers. Inspecting the syntax would be unreliable: .status may be a field
 // of the body, or reach its comparison through a variable or a function.
 func (a alternative) needsStatusOrHeader(ctx context.Context, in input) bool {
 	others := slices.Concat([]int{0, 200, 999}, a.statuses.Equal, a.statuses.Unequal)
@@ -117,9 +117,9 @@ var otherValues = sync.OnceValues(func() (*jq.Expr, error) {
 // nothing wrong with it, as '.body.error == null' does.
 func (a alternative) needsBody(ctx context.Context, r *response, in input) bool {
 	if !a.MayRead("body") {
-		return r.successful() && !a.MayRead("headers") // as in done: true
+		return r.successful() && !a.MayRead("headers") // a constant such as "done: true" is trusted on a 2xx
 	}
-	var blank jq.Value = "" // of the same type as the body
+	var blank jq.Value = "" // an empty value of the same type as the body
 	if r.structured() {
 		blank = []jq.Value{}
 	}
@@ -127,7 +127,8 @@ func (a alternative) needsBody(ctx context.Context, r *response, in input) bool 
 	if !a.holdsWith(ctx, in, input{"body": input{}}) && (isObject || !a.holdsWith(ctx, in, input{"body": blank})) {
 		return true
 	}
-	// It may accept both no error and a certain one, as in 'IN(.body.error.code; null, "duplicate")'.
+	// The expression also matches an empty body, but may still recognise this one, as
+	// 'IN(.body.error.code; null, "duplicate")' does. To find out, evaluate it with the body's values changed.
 	change, err := otherValues()
 	if err != nil || !r.structured() || len(r.Body) > maxStored {
 		return false
@@ -156,8 +157,8 @@ func replace(in, fields input) input {
 
 // holds evaluates a condition.
 func holds(ctx context.Context, e *jq.Expr, in input) (bool, error) {
-	v, err := e.Eval(context.WithoutCancel(ctx), in) // waiting for other evaluations must not lose a response
-	// These are true in jq, but '.body.items | length' must not find an effect.
+	v, err := e.Eval(context.WithoutCancel(ctx), in) // a timeout while other evaluations run must not lose the response
+	// jq treats 0, "", [] and {} as true. Reject them, or '.body.items | length' would find an effect in an empty list.
 	if _, isBool := v.(bool); !isBool && slices.Contains([]string{`0`, `""`, `[]`, `{}`}, string(jq.Encode(v))) {
 		return false, errors.New("the condition is zero or empty, which is ambiguous: compare it, as in 'length > 0'")
 	}

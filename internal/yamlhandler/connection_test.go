@@ -79,7 +79,8 @@ func pooled(t *testing.T) wrappedPool {
 	return p
 }
 
-func TestConnection_RefusedIsNotApplied(t *testing.T) { // D3
+// Invariant yamlhandler/D3: a call is "not applied" only if it was never sent or its response rejects it.
+func TestConnection_RefusedIsNotApplied(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +104,8 @@ func TestConnection_RefusedIsNotApplied(t *testing.T) { // D3
 	}
 }
 
-func TestConnection_UnknownHostIsNotApplied(t *testing.T) { // D3
+// Invariant yamlhandler/D3: a call is "not applied" only if it was never sent or its response rejects it.
+func TestConnection_UnknownHostIsNotApplied(t *testing.T) {
 	errNoHost := &net.DNSError{Err: "no such host", Name: "crm.invalid", IsNotFound: true}
 	p := pooled(t)
 	p.DialContext = func(context.Context, string, string) (net.Conn, error) {
@@ -115,14 +117,17 @@ func TestConnection_UnknownHostIsNotApplied(t *testing.T) { // D3
 	})}), handler.NotApplied, handler.Free)
 }
 
-func TestConnection_ErrorOfACustomTransportIsUnknown(t *testing.T) { // D3
+// Invariant yamlhandler/D3: a call is "not applied" only if it was never sent or its response rejects it.
+func TestConnection_ErrorOfACustomTransportIsUnknown(t *testing.T) {
 	o := call(t, idempotentAt("http://h/"), Options{Transport: roundTripFunc(func(*http.Request) (*http.Response, error) {
 		return nil, errors.New("something broke")
 	})})
 	checkOutcome(t, o, handler.Unknown, handler.Counted)
 }
 
-func TestConnection_ResetAfterSendingIsUnknown(t *testing.T) { // D1, D3
+// Invariant yamlhandler/D1: a call sends at most one request, without redirects or resends.
+// Invariant yamlhandler/D3: a call is "not applied" only if it was never sent or its response rejects it.
+func TestConnection_ResetAfterSendingIsUnknown(t *testing.T) {
 	s := serve(t, func(int64, net.Conn, *http.Request) bool { return false })
 	checkOutcome(t, call(t, idempotentAt(s.url), Options{}), handler.Unknown, handler.Counted)
 	checkOutcome(t, call(t, nonIdempotentAt(s.url), Options{}), handler.Unknown, handler.Final)
@@ -131,7 +136,8 @@ func TestConnection_ResetAfterSendingIsUnknown(t *testing.T) { // D1, D3
 	}
 }
 
-func TestConnection_PartialStatusLineIsUnknown(t *testing.T) { // D3
+// Invariant yamlhandler/D3: a call is "not applied" only if it was never sent or its response rejects it.
+func TestConnection_PartialStatusLineIsUnknown(t *testing.T) {
 	s := serve(t, func(_ int64, c net.Conn, _ *http.Request) bool {
 		fmt.Fprint(c, "HTTP/1.1 20")
 		return false
@@ -139,7 +145,8 @@ func TestConnection_PartialStatusLineIsUnknown(t *testing.T) { // D3
 	checkOutcome(t, call(t, idempotentAt(s.url), Options{}), handler.Unknown, handler.Counted)
 }
 
-func TestCall_CancelledAfterSendingIsUnknown(t *testing.T) { // D3
+// Invariant yamlhandler/D3: a call is "not applied" only if it was never sent or its response rejects it.
+func TestCall_CancelledAfterSendingIsUnknown(t *testing.T) {
 	arrived := make(chan struct{})
 	s := serve(t, func(_ int64, c net.Conn, _ *http.Request) bool {
 		close(arrived)
@@ -158,8 +165,8 @@ func TestCall_CancelledAfterSendingIsUnknown(t *testing.T) { // D3
 	}
 }
 
-// The reason for D1: net/http resends a request that has a key and a rewindable body if
-// its reused connection is reset.
+// net/http resends a request that has an idempotency key and a rewindable body if its reused connection is reset.
+// This package must prevent that, because a call sends at most one request (yamlhandler/D1).
 func TestNetHTTP_ResendsARequestWithAKey(t *testing.T) {
 	s := serve(t, func(n int64, c net.Conn, _ *http.Request) bool { return n != 2 && respondOK(c) })
 	p := pooled(t)
@@ -180,7 +187,9 @@ func TestNetHTTP_ResendsARequestWithAKey(t *testing.T) {
 	}
 }
 
-func TestConnection_ResetOfAReusedOneCausesNoResend(t *testing.T) { // D1, D2
+// Invariant yamlhandler/D1: a call sends at most one request, without redirects or resends.
+// Invariant yamlhandler/D2: a non-idempotent call carries no idempotency key, and uses a new connection.
+func TestConnection_ResetOfAReusedOneCausesNoResend(t *testing.T) {
 	afterReset := map[string]handler.Retry{"idempotent": handler.Counted, "non-idempotent": handler.Final}
 	for name, declared := range map[string]func(string) Request{"idempotent": idempotentAt, "non-idempotent": nonIdempotentAt} {
 		t.Run(name, func(t *testing.T) {
@@ -196,7 +205,8 @@ func TestConnection_ResetOfAReusedOneCausesNoResend(t *testing.T) { // D1, D2
 	}
 }
 
-func TestConnection_NonIdempotentCallOpensItsOwn(t *testing.T) { // D2
+// Invariant yamlhandler/D2: a non-idempotent call carries no idempotency key, and uses a new connection.
+func TestConnection_NonIdempotentCallOpensItsOwn(t *testing.T) {
 	var closing atomic.Int64
 	s := serve(t, func(_ int64, c net.Conn, r *http.Request) bool {
 		if r.Close {
@@ -219,7 +229,8 @@ func TestConnection_NonIdempotentCallOpensItsOwn(t *testing.T) { // D2
 }
 
 // HTTP/2 shares its connections, and net/http resends a request whose stream was refused.
-func TestConnection_NonIdempotentCallUsesHTTP1(t *testing.T) { // D2
+// Invariant yamlhandler/D2: a non-idempotent call carries no idempotency key, and uses a new connection.
+func TestConnection_NonIdempotentCallUsesHTTP1(t *testing.T) {
 	var major atomic.Int64
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { major.Store(int64(r.ProtoMajor)) }))
 	server.EnableHTTP2 = true
@@ -241,7 +252,8 @@ func TestConnection_NonIdempotentCallUsesHTTP1(t *testing.T) { // D2
 
 // After a 101 the body is the connection. It has no end, and cancelling the call's
 // context does not close it.
-func TestResponse_SwitchingProtocolsDoesNotBlockTheCall(t *testing.T) { // D4
+// Invariant yamlhandler/D4: a response is read up to a size limit, and within the call's timeout.
+func TestResponse_SwitchingProtocolsDoesNotBlockTheCall(t *testing.T) {
 	done := make(chan struct{})
 	s := serve(t, func(_ int64, c net.Conn, _ *http.Request) bool {
 		fmt.Fprint(c, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n")

@@ -84,7 +84,7 @@ var tagNames = map[string]string{
 	"!!str": "text", "!!int": "a number", "!!float": "a decimal number", "!!bool": "a boolean", "!!seq": aList, "!!map": aMapping,
 }
 
-// fieldExamples has a valid value for each key. Any other key accepts free text.
+// fieldExamples has an example value for each YAML key, for error messages. Keys that are not listed accept any text.
 var fieldExamples = map[string]string{
 	"type": "customer.create", "method": "POST", "result": "/id", "bodyField": "/requestId", "scheme": "natural", "form": "uuid",
 	"go": "true", "honoured": "false", "results": "true", "attempts": "8", "concurrency": "4", "inProgress": "409",

@@ -24,9 +24,9 @@ const (
 // entry is a handler as written in the file. handlers.schema.json has the same fields.
 type entry struct {
 	Type  string      `yaml:"type"`
-	Go    *bool       `yaml:"go"`      // a Go handler, or
-	Call  callEntry   `yaml:",inline"` // one call, or
-	Steps []stepEntry `yaml:"steps"`   // several
+	Go    *bool       `yaml:"go"`      // set for a handler that is written in Go
+	Call  callEntry   `yaml:",inline"` // set for a handler that makes one call
+	Steps []stepEntry `yaml:"steps"`   // set for a handler that makes several calls
 	Retry struct {
 		Attempts *int          `yaml:"attempts"`
 		Backoff  durationRange `yaml:"backoff"`
@@ -39,7 +39,7 @@ type entry struct {
 }
 
 type callEntry struct {
-	Name        string           `yaml:"name"` // of a step or compensation
+	Name        string           `yaml:"name"` // the name of a step or compensation
 	Request     requestEntry     `yaml:"request"`
 	Idempotency idempotencyEntry `yaml:"idempotency"`
 	Auth        yaml.Node        `yaml:"auth"` // text or an Auth
@@ -191,8 +191,8 @@ func (p *parser) pointer(line int, text string) string {
 	return text
 }
 
-// retry reads the attempts of idempotent calls. The backoff also spaces requests for
-// a token. Polls and lookups have intervals of their own.
+// retry parses the retry field. Its attempts apply to idempotent calls. Its backoff also spaces the requests for
+// an access token. Polls and lookups have their own intervals.
 func (p *parser) retry(item *yaml.Node, e entry, d *Declared) {
 	waits := func(r Request) bool { return r.Idempotent || r.poll != nil || r.lookup != nil || r.Auth.methods() > 0 }
 	if slices.ContainsFunc(d.Requests, waits) {

@@ -16,7 +16,7 @@ import (
 )
 
 type header struct {
-	name  string // canonical
+	name  string // as returned by http.CanonicalHeaderKey
 	value *template
 }
 

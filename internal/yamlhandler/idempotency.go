@@ -62,7 +62,7 @@ func (p *parser) idempotency(item *yaml.Node, e idempotencyEntry, d *Request) {
 		if slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace}, d.Method) {
 			p.errorf(at(item, "request", "method"), "%s without a key may be sent twice by the HTTP client: declare another method", d.Method)
 		}
-		if e.Form == UUID { // for .key, as an id that lookup can find
+		if e.Form == UUID { // expressions can still send .key as a UUID, for a lookup to search for
 			d.Form = UUID
 		}
 		for _, name := range []string{"header", "bodyField", "scheme", "form", "window", "inProgress", "replayedHeader"} {
@@ -109,7 +109,8 @@ func (p *parser) idempotent(item *yaml.Node, e idempotencyEntry, d *Request) {
 	}
 }
 
-// mentionsKey matches text, not syntax, because it selects the headers of stored digests.
+// mentionsKey finds the headers that use .key, which digest includes. It matches text instead of parsing the
+// expression, and must stay that way, because claims store those digests.
 var mentionsKey = regexp.MustCompile(`\B\.(\[?")?key\b`)
 
 // digest hashes what identifies a request to the downstream. It uses the templates

@@ -136,7 +136,7 @@ func (l Loaded) Close() {
 type Declared struct {
 	Type     string
 	Go       bool      // the handler is written in Go, and the other fields are empty
-	Requests []Request // one, or one for each step, followed by its compensation if it has one
+	Requests []Request // the handler's one call, or each step followed by its compensation, if any
 	Retry    handler.RetryPolicy
 	Limits   message.Limits
 	Warnings []string // likely errors that do not prevent loading, each with its line
@@ -166,7 +166,7 @@ type Request struct {
 	Health string // URL that reports whether the downstream is available, if any
 
 	line     int
-	digest   string    // see parser.digest
+	digest   string    // a hash of the declared request, which detects a changed handler; see parser.digest
 	when     *jq.Expr  // nil if the step always runs
 	url      *template // nil if URL has no expressions
 	headers  []header

@@ -60,7 +60,8 @@ var problems = map[string]string{
 	simpleCall + `limits: {rate: 20}`:                                                             "not a rate",
 }
 
-func TestLoad_ReportsProblemWithFileAndLine(t *testing.T) { // D5
+// Invariant yamlhandler/D5: all errors in a handlers file are reported at once, each with its line.
+func TestLoad_ReportsProblemWithFileAndLine(t *testing.T) {
 	for fields, want := range problems {
 		loaded, err := Load("f.yaml", strings.NewReader("\n- {type: t, "+fields+"}"), Options{Getenv: variables})
 		if got := fmt.Sprint(err, loaded.Warnings); !strings.Contains(got, want) || !strings.Contains(got, "f.yaml: line 2: ") || strings.Contains(got, secret[:6]) {
@@ -143,7 +144,7 @@ func compareFields(t *testing.T, goType reflect.Type, s *jsonschema.Schema) {
 		for f := range goType.Fields() {
 			if name := f.Tag.Get("yaml"); s.Properties[name] != nil {
 				compareFields(t, f.Type, s.Properties[name])
-			} else if name != "" && name != ",inline" { // steps covers the inlined call
+			} else if name != "" && name != ",inline" { // the inlined call's fields are checked under "steps"
 				t.Errorf("%s lacks %s", s.Location, name)
 			}
 		}

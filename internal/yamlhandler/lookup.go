@@ -40,7 +40,7 @@ func (p *parser) lookup(item *yaml.Node, e *lookupEntry) *lookup {
 	}
 }
 
-// escapeLookup also rejects an empty query value, which many APIs treat as no filter.
+// escapeLookup is like escapeURL, but rejects an empty value, which many APIs treat as no filter.
 func escapeLookup(before, value string) (string, error) {
 	if value == "" {
 		return "", errors.New("the value is empty, and could match another task's effect")

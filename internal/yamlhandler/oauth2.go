@@ -30,9 +30,9 @@ type OAuth2 struct {
 const (
 	defaultTokenLifetime = 5 * time.Minute // if the response has no expires_in
 	tokenRetryDelay      = time.Second     // between token requests after a failure
-	maxTokenRetryDelay   = time.Hour       // if Retry-After asks for more
+	maxTokenRetryDelay   = time.Hour       // caps the Retry-After of the token endpoint
 
-	// maxReservation is how long a call without a response delays a refresh. By then, it has
+	// maxReservation is the longest that a running non-idempotent call delays a token refresh. By then, the call has
 	// connected and the API has checked its token.
 	maxReservation = 30 * time.Second
 	allCalls       = math.MaxInt32
@@ -53,7 +53,7 @@ type oauth2Source struct {
 	failure    error
 	retryAt    time.Time
 	superseded bool // a failed refresh may have revoked the cached token
-	noExpiry   bool // this server's expires_in of 0 does not mean "now"
+	noExpiry   bool // for this server, an expires_in of 0 means "no limit", not "expired"
 }
 
 type cachedToken struct {
@@ -128,8 +128,8 @@ func (s *oauth2Source) reserve(ctx context.Context) (token string, done func(), 
 	return token, func() { limit.Stop(); release() }, nil
 }
 
-// lock returns the latest start of a refresh, which leaves it half of the caller's time. A request
-// that is cut off may still reach the server, and revoke the token after it.
+// lock acquires s.refreshing. startBy is the latest time to start a refresh, which leaves the refresh half of the
+// caller's time. A token request that times out may still reach the server later, and revoke a newer token.
 func (s *oauth2Source) lock(ctx context.Context) (startBy time.Time, err error) {
 	deadline, _ := ctx.Deadline()
 	startBy = deadline.Add(-time.Until(deadline) / 2)
@@ -185,7 +185,8 @@ func (s *oauth2Source) refresh(ctx context.Context) (string, error) {
 	if s.superseded = s.superseded || request.mayHaveIssued; err != nil {
 		return "", err
 	}
-	// A server that repeats a token reports 0 in its last second. Others mean "no limit".
+	// An expires_in of 0 is ambiguous. A server that returns the same token until it expires reports 0 in its last
+	// second, while others mean "no limit". Ask again after a second to find out.
 	if request.expired && !s.noExpiry {
 		if s.noExpiry = true; message.Pause(ctx, time.Second) != nil {
 			return "", errTokenPending

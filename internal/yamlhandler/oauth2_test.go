@@ -24,10 +24,10 @@ import (
 type issuer struct {
 	mu       sync.Mutex
 	current  int
-	requests int // for a token
+	requests int // the number of token requests
 	rejected int // calls with a revoked token
 
-	travel time.Duration // of a call, before the API checks its token
+	travel time.Duration // how long a call takes to reach the API, which then checks its token
 	token  func(*issuer) (*http.Response, error)
 }
 
@@ -68,7 +68,8 @@ func (a *issuer) steps(t *testing.T) (atMostOnce, repeatable handler.Step) {
 	return loaded.Handlers[0].Steps[0], loaded.Handlers[1].Steps[0]
 }
 
-func TestOAuth2_RefreshRevokesNoTokenThatACallDependsOn(t *testing.T) { // D9
+// Invariant yamlhandler/D9: a non-idempotent call never starts with an OAuth2 token that this worker may have replaced.
+func TestOAuth2_RefreshRevokesNoTokenThatACallDependsOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := &issuer{travel: 700 * time.Millisecond}
 		atMostOnce, repeatable := api.steps(t)
@@ -114,7 +115,8 @@ func TestOAuth2_RefreshDoesNotStartAtTheEndOfItsTime(t *testing.T) {
 			group.Go(func() { expect(t, h.Call(t.Context(), task(`{}`)), "applied") })
 			time.Sleep(wait)
 		}
-		expect(t, h.Call(t.Context(), task(`{}`)), "not applied retry free notsent") // 9 of its 10 s would be gone
+		// No refresh starts, because waiting for the running calls would use 9 of the 10 s allowed for a token.
+		expect(t, h.Call(t.Context(), task(`{}`)), "not applied retry free notsent")
 		if group.Wait(); api.requests != 1 {
 			t.Errorf("%d token requests, want 1", api.requests)
 		}
@@ -132,7 +134,8 @@ func TestOAuth2_LifetimeOfZeroWithAShortTimeout(t *testing.T) {
 	})
 }
 
-func TestOAuth2_FailedRefreshMayHaveRevokedTheToken(t *testing.T) { // D9
+// Invariant yamlhandler/D9: a non-idempotent call never starts with an OAuth2 token that this worker may have replaced.
+func TestOAuth2_FailedRefreshMayHaveRevokedTheToken(t *testing.T) {
 	for _, status := range []int{0, 200, 500, 504} {
 		synctest.Test(t, func(t *testing.T) {
 			api := &issuer{}
@@ -155,7 +158,8 @@ func TestOAuth2_FailedRefreshMayHaveRevokedTheToken(t *testing.T) { // D9
 	}
 }
 
-func TestOAuth2_UnauthorizedReplacesTheToken(t *testing.T) { // D8
+// Invariant yamlhandler/D8: a match of response.throttled or response.unauthorized is treated as a 429 or 401.
+func TestOAuth2_UnauthorizedReplacesTheToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := &issuer{}
 		atMostOnce, _ := api.steps(t)

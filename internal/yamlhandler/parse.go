@@ -69,11 +69,11 @@ type parser struct {
 	errs    []lineError
 	unset   []int // lines that use a variable without a value
 
-	warnings []string // of the current entry
+	warnings []string // the warnings about the current entry
 	earlier  []string // the steps before the current call
 
-	exprs   []*jq.Expr // of the current call
-	secrets secrets    // of the current call
+	exprs   []*jq.Expr // the expressions of the current call
+	secrets secrets    // the secrets of the current call
 }
 
 func (p *parser) errorf(line int, format string, args ...any) {

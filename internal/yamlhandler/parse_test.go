@@ -104,7 +104,8 @@ func TestReadHandlers_ExplicitValuesOverrideDefaults(t *testing.T) {
 	}
 }
 
-func TestReadHandlers_GoEntryHasNoOtherFields(t *testing.T) { // D5
+// Invariant yamlhandler/D5: all errors in a handlers file are reported at once, each with its line.
+func TestReadHandlers_GoEntryHasNoOtherFields(t *testing.T) {
 	read := func(file string) ([]Declared, error) { return ReadHandlers(strings.NewReader(file), env()) }
 	declared, err := read("- type: report.write\n  go: true\n")
 	if err != nil || len(declared) != 1 || !declared[0].Go || declared[0].Type != "report.write" {
@@ -126,7 +127,8 @@ func TestReadHandlers_GoEntryHasNoOtherFields(t *testing.T) { // D5
 	}
 }
 
-func TestReadHandlers_ReportsAllErrorsWithTheirLines(t *testing.T) { // D5
+// Invariant yamlhandler/D5: all errors in a handlers file are reported at once, each with its line.
+func TestReadHandlers_ReportsAllErrorsWithTheirLines(t *testing.T) {
 	_, err := ReadHandlers(strings.NewReader(`# line 1
 - type: a b
   request: { method: GET, url: "ftp://x" }
@@ -225,7 +227,8 @@ func TestReadHandlers_ErrorDoesNotQuoteASecret(t *testing.T) {
 	}
 }
 
-func TestReadHandlers_RejectsAReservedHeaderForTheKey(t *testing.T) { // D5
+// Invariant yamlhandler/D5: all errors in a handlers file are reported at once, each with its line.
+func TestReadHandlers_RejectsAReservedHeaderForTheKey(t *testing.T) {
 	for _, header := range []string{"Host", "content-length", "Authorization", "Transfer-Encoding"} {
 		text := "- type: t\n  request: { url: \"http://h/\" }\n  idempotency: { honoured: true, header: " + header + " }\n"
 		if _, err := ReadHandlers(strings.NewReader(text), env()); err == nil || !strings.Contains(err.Error(), "line 3: "+header+" is a reserved header") {

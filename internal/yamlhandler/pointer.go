@@ -103,7 +103,7 @@ func (s *shortener) Read(p []byte) (kept int, err error) {
 	return kept, err
 }
 
-// keep never splits an escape sequence.
+// keep reports whether the next byte, b, is passed to the decoder. It never cuts a string inside an escape sequence.
 func (s *shortener) keep(b byte) bool {
 	const longest = (message.MaxRef + 1) * len(`\u0000`)
 	switch s.length++; {

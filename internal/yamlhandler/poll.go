@@ -32,8 +32,8 @@ type pollEntry struct {
 
 // poll describes how to wait for a long-running operation.
 type poll struct {
-	url          *template // builds the URL, or
-	link         *jq.Expr  // finds it in the response; otherwise a header has it
+	url          *template // if set, builds the poll URL
+	link         *jq.Expr  // if set, extracts the poll URL from the response; if neither is, a header has the URL
 	done, failed *condition
 	result       string
 	interval     time.Duration
@@ -108,7 +108,7 @@ func (p *poll) locate(ctx context.Context, r *response, sent *url.URL, in input)
 		return p.url.renderURL(ctx, in, escapeLookup)
 	}
 	link := r.monitor()
-	if p.link != nil { // it cannot see the payload, which must not choose a host
+	if p.link != nil { // the expression does not get the payload, so that a payload cannot choose the host
 		if link, err = evalText(ctx, p.link, input{"status": in["status"], "headers": in["headers"], "body": in["body"]}); err != nil {
 			return nil, err
 		}
@@ -134,15 +134,15 @@ func (p *poll) running(r *response, description string) handler.Outcome {
 	return handler.Outcome{Kind: handler.Accepted, After: after, Report: handler.Report{Description: description}}
 }
 
-// digestURL identifies a poll URL. It is too short to help in guessing a secret.
+// digestURL returns a hash of a poll URL. The hash is too short to help in guessing a secret in the URL.
 func digestURL(u url.URL) string {
 	u.Fragment, u.RawFragment = "", ""
 	sum := sha256.Sum256([]byte(u.String()))
 	return hex.EncodeToString(sum[:4])
 }
 
-// changedVariables returns the variables of the stored poll URL, unless u, which was built
-// with their current values, is known to be the URL that the downstream gave.
+// changedVariables returns the variables of the stored poll URL that may have changed. u is that URL with their current
+// values. The result is "" if u's digest shows that it is still the URL that the downstream gave.
 func changedVariables(c handler.Call, u url.URL) string {
 	stored, _, _ := strings.Cut(c.Operation, "#")
 	if c.OperationDigest == digestURL(u) {
@@ -173,7 +173,8 @@ func (h *caller) poll(ctx context.Context, x *exchange) handler.Outcome {
 		return o
 	}
 	description, failed := r.description, p.failed
-	if changed := changedVariables(x.Call, *u); changed != "" && !r.readable() { // the error may concern a URL that the operation never had
+	// A changed variable may have made the URL wrong, so an error does not show that the operation has failed.
+	if changed := changedVariables(x.Call, *u); changed != "" && !r.readable() {
 		description += fmt.Sprintf(" for a URL that depends on %s: restore the name and value that it had when the operation started", changed)
 		failed = nil
 	}

@@ -82,7 +82,8 @@ func TestLookup_Outcomes(t *testing.T) {
 	}
 }
 
-func TestPoll_FailedSeesOnlyTheErrorStatusesThatItTests(t *testing.T) { // D7
+// Invariant yamlhandler/D7: on an error status, poll.failed counts only if it names that status or its range.
+func TestPoll_FailedSeesOnlyTheErrorStatusesThatItTests(t *testing.T) {
 	for failed, want := range map[string][]int{
 		`.body.error`:                          nil,
 		`.body.status == 400`:                  nil,

@@ -24,7 +24,8 @@ func (p *parser) health(s scalar) string {
 	return s.value
 }
 
-// probe prefers the health URL: a proxy can accept connections while its backend is down.
+// probe checks whether the downstream is available. It prefers the health URL to a plain connect, because a proxy can
+// accept connections while its backend is down.
 func (h *caller) probe(ctx context.Context, after message.FailureClass) error {
 	switch {
 	case h.declared.Health != "":

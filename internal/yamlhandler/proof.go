@@ -17,21 +17,21 @@ const (
 	operationFailed                // poll.failed
 )
 
-// proof is what a condition must test before its match is believed. A condition that
-// compares .status with the response's own number meets all but the last.
+// proof is the part of a response that a condition must test for its match to be trusted. A condition that
+// compares .status with the response's exact status meets every requirement except impossible.
 type proof int
 
 const (
 	anyMatch       proof = iota
-	bodyContent          // a field or value of this body, or else statusOrHeader
+	bodyContent          // a field or value of the body; the status or a header also suffices
 	statusOrHeader       // the status, or a header that is present
 	statusRange          // a range of errors, as in .status >= 400
 	statusNumber         // the status itself, as in .status == 500
 	impossible
 )
 
-// requires is the rule for what a response can prove (D7). Conditions are written for the API's
-// own responses, but a gateway writes errors too, before or after the effect and in any format.
+// requires returns what a condition must test before this response is trusted to show v (yamlhandler/D7). Conditions
+// are written for the API's own responses, but a gateway writes errors too, before or after the effect and in any format.
 func (r *response) requires(v verdict) proof {
 	body := bytes.TrimSpace(r.Body)
 	empty := len(body) == 0 || string(body) == "null"
@@ -48,7 +48,8 @@ func (r *response) requires(v verdict) proof {
 		return r.requiresOfRead(empty)
 	case v == operationFailed && !r.readable():
 		return r.requiresOfPollError()
-	case r.Status == http.StatusRequestTimeout, r.Status >= 500, r.Status < 400 && empty: // it may follow the effect
+	// A gateway may send such a response after the call was applied.
+	case r.Status == http.StatusRequestTimeout, r.Status >= 500, r.Status < 400 && empty:
 		return statusOrHeader
 	case fromGateway(r.Status) && !r.structured(): // not the body that the condition was written for
 		return statusOrHeader
@@ -56,7 +57,8 @@ func (r *response) requires(v verdict) proof {
 	return anyMatch
 }
 
-// requiresOfRead is stricter than for a call, because the status of a read is not that of the effect.
+// requiresOfRead is requires for a poll or lookup. It is stricter than for a call, because the status describes only
+// the GET, and not the effect.
 func (r *response) requiresOfRead(empty bool) proof {
 	switch {
 	case !r.successful() || r.isHTML():
@@ -67,8 +69,8 @@ func (r *response) requiresOfRead(empty bool) proof {
 	return anyMatch
 }
 
-// requiresOfPollError is stricter, because the error may concern the poll request and not
-// the operation (worker/W4).
+// requiresOfPollError is requires for poll.failed on an error response. It is strict, because the error may concern the
+// poll request and not the operation. Such an error must never count as "not applied" (worker/W4).
 func (r *response) requiresOfPollError() proof {
 	switch {
 	case r.Status < 400, r.isHTML(), slices.Contains(pollErrors, r.Status):
@@ -96,7 +98,7 @@ var (
 	pollErrors = slices.Concat(gatewayErrors, []int{
 		http.StatusMisdirectedRequest, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout,
 	})
-	// ambiguousErrors are, like a 5xx, more often about the poll request or an expired monitor.
+	// ambiguousErrors, like a 5xx, more often mean a failed poll request or an expired poll URL than a failed operation.
 	ambiguousErrors = []int{
 		http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotAcceptable, http.StatusGone,
 		http.StatusRequestURITooLong, http.StatusRequestHeaderFieldsTooLarge,

@@ -17,7 +17,9 @@ func callWith(t *testing.T, rules string, r cannedResponse) handler.Outcome {
 	return script(t, simpleCall+`response: {`+rules+`}`, r).Call(t.Context(), task(`{}`))
 }
 
-func TestProof_BodyAloneMakesNoSuccessOfAGatewayError(t *testing.T) { // D7
+// Invariant yamlhandler/D7: a condition that tests only the body is not trusted on a response that a gateway may have
+// written.
+func TestProof_BodyAloneMakesNoSuccessOfAGatewayError(t *testing.T) {
 	for _, success := range []string{
 		`true`, `.body.code == "duplicate"`, `.body | .status != 1`, `any(.body; .status != 1)`, `.body.code != ".status"`, `.body.code # .headers`,
 		`def ok: .body.code; ok`, `try .body.code catch false`, `.status == 201 or .body.code`, `.status as $s | $s == 201 or .body.code`,
@@ -33,7 +35,9 @@ func TestProof_BodyAloneMakesNoSuccessOfAGatewayError(t *testing.T) { // D7
 	}
 }
 
-func TestProof_BodyAloneProvesNothingAfterAPossibleEffect(t *testing.T) { // D7
+// Invariant yamlhandler/D7: a condition that tests only the body is not trusted on a response that a gateway may have
+// written.
+func TestProof_BodyAloneProvesNothingAfterAPossibleEffect(t *testing.T) {
 	const failure = `{"error":"x"}`
 	for _, name := range []string{"rejected", "retry", "throttled", "unauthorized"} {
 		for _, r := range []cannedResponse{
@@ -49,7 +53,9 @@ func TestProof_BodyAloneProvesNothingAfterAPossibleEffect(t *testing.T) { // D7
 	}
 }
 
-func TestProof_OfOtherResponses(t *testing.T) { // D7
+// Invariant yamlhandler/D7: a condition that tests only the body is not trusted on a response that a gateway may have
+// written.
+func TestProof_OfOtherResponses(t *testing.T) {
 	const duplicate, applied, rejected = `{"error":"x","code":"duplicate"}`, "applied value", "not applied"
 	for _, c := range []struct {
 		rules string
@@ -106,7 +112,9 @@ func polled(t *testing.T, s *scripted) handler.Outcome {
 	return s.Poll(t.Context(), call)
 }
 
-func TestProof_EmptyResponseEndsNoPollOrLookup(t *testing.T) { // D7
+// Invariant yamlhandler/D7: a condition that tests only the body is not trusted on a response that a gateway may have
+// written.
+func TestProof_EmptyResponseEndsNoPollOrLookup(t *testing.T) {
 	const failed = `failed: '.body.id == null'`
 	expect(t, polled(t, script(t, simpleCall+`poll: {done: '.body.error == null', `+failed+`}`, respond(200, ``))), "unknown retry")
 	expect(t, polled(t, script(t, simpleCall+`poll: {done: '.status == 200', `+failed+`}`, respond(202, ``))), "accepted")
@@ -158,7 +166,8 @@ func TestProof_WarnsAboutAConditionThatAdmitsAGatewayError(t *testing.T) {
 	}
 }
 
-func TestResponse_DeclaredStatusTakesThePathOfTheRealOne(t *testing.T) { // D8
+// Invariant yamlhandler/D8: a match of response.throttled or response.unauthorized is treated as a 429 or 401.
+func TestResponse_DeclaredStatusTakesThePathOfTheRealOne(t *testing.T) {
 	requests := map[string]func(*scripted) handler.Outcome{
 		"call":   func(s *scripted) handler.Outcome { return s.Call(t.Context(), task(`{}`)) },
 		"lookup": func(s *scripted) handler.Outcome { return s.Lookup(t.Context(), task(`{}`)) },

@@ -12,7 +12,7 @@ import (
 // usualGatewayError has the fields of RFC 9457, API Management and other gateways.
 const usualGatewayError = `{"message":"Forbidden","statusCode":403,"status":403,"title":"Forbidden","detail":"Forbidden","requestId":"1"}`
 
-// checkGatewayResponses warns about a condition that would be believed on a gateway's response.
+// checkGatewayResponses warns if a gateway's response could match the condition and so decide the call's outcome.
 func (p *parser) checkGatewayResponses(line int, c *condition) {
 	switch status := c.believedError(); {
 	case c.expr.MayRead("id") && !c.expr.MayRead("status") && !c.expr.MayRead("headers") && !c.expr.MayRead("body"):
@@ -26,8 +26,8 @@ func (p *parser) checkGatewayResponses(line int, c *condition) {
 	}
 }
 
-// believedError returns a status with which a gateway's error would decide a call, or 0. A
-// condition may name any status but 504, which only a gateway sends.
+// believedError returns a status with which a gateway's error would match the condition and be trusted, or 0. It
+// ignores statuses that the condition names explicitly, except 504, which only a gateway sends.
 func (c *condition) believedError() int {
 	statuses, bodies := []int{504, 502, 503, 500, 408}, []string{``, `<html></html>`, usualGatewayError}
 	switch c.verdict {
@@ -51,7 +51,7 @@ func (c *condition) believedError() int {
 	return 0
 }
 
-// believes reports whether the condition would decide a gateway's response.
+// believes reports whether a gateway's response with this status and body would match the condition and be trusted.
 func (c *condition) believes(status int, body string) bool {
 	r, in := &response{Response: httpcall.Response{Status: status, Header: http.Header{}, Body: []byte(body)}}, input{}
 	if status != http.StatusOK {
@@ -62,7 +62,7 @@ func (c *condition) believes(status int, body string) bool {
 	return m == proven
 }
 
-// checkPollErrors warns about a test of .status in poll.failed that can never be believed.
+// checkPollErrors warns if poll.failed tests for a status that never counts as a failed operation.
 func (p *parser) checkPollErrors(line int, failed *condition) {
 	if failed == nil {
 		return
@@ -81,5 +81,5 @@ func (p *parser) checkPollErrors(line int, failed *condition) {
 	}
 }
 
-// readsStatus is false for an expression that may read any input, since it shows no intent.
+// readsStatus reports whether e specifically reads .status. It is false for an expression that may read the whole input.
 func readsStatus(e *jq.Expr) bool { return e.MayRead("status") && !e.MayRead("") }

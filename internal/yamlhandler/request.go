@@ -24,7 +24,7 @@ type input = map[string]jq.Value
 var (
 	requestInputs  = jq.Inputs{Fields: []string{"payload", "id", "key", "firstCallAt", "steps"}, Data: "payload"}
 	responseInputs = jq.Inputs{Fields: append([]string{"status", "headers", "body"}, requestInputs.Fields...), Data: "body"}
-	linkInputs     = jq.Inputs{Fields: []string{"status", "headers", "body"}, Data: "body"} // see poll.locate
+	linkInputs     = jq.Inputs{Fields: []string{"status", "headers", "body"}, Data: "body"} // for an expression that finds the poll URL
 )
 
 func (d Request) input(c handler.Call) input {
@@ -82,7 +82,7 @@ func (h *caller) prepare(ctx context.Context, x *exchange, in input) (outgoing, 
 	if err != nil || size <= len(x.Payload)+unreserved || x.buffers.tryRequest(size) {
 		return r, err
 	}
-	// The body is garbage during the wait, and is built again.
+	// Drop the body while waiting for memory, so that it can be collected, and build it again afterwards.
 	if err := x.buffers.awaitRequest(ctx, size); err != nil {
 		return outgoing{}, err
 	}
@@ -101,8 +101,8 @@ func unprepared(err error) handler.Outcome {
 	return unbuilt(o, err)
 }
 
-// unbuilt adds the error of building a request. Only a limit or an internal error goes into
-// the description, which is logged: the rest may quote the payload or a variable.
+// unbuilt adds err, from building a request, to o. Only an exceeded limit or an internal error goes into
+// the description, which is logged. Other errors may quote the payload or a variable.
 func unbuilt(o handler.Outcome, err error) handler.Outcome {
 	o.Detail = err.Error()
 	if errors.Is(err, jq.ErrLimit) {
@@ -150,8 +150,8 @@ type payloadCheck struct {
 	run  func(context.Context, input) error
 }
 
-// payloadChecks covers conditions, lookups and the calls after the first, except for those
-// that the payload skips and the expressions that need an earlier step's result.
+// payloadChecks returns the checks to run before the first call: of conditions, lookups and later calls. They leave out
+// steps that the payload skips, and expressions that need an earlier step's result.
 func (d Declared) payloadChecks() (checks []payloadCheck) {
 	for i, r := range d.Requests {
 		switch own := r.payloadChecks(i > 0); {
@@ -188,7 +188,7 @@ func (d Request) payloadChecks(withCall bool) (checks []payloadCheck) {
 	}
 	step := "step " + d.Step + ": "
 	if d.when != nil {
-		step = "" // the check of the condition names it
+		step = "" // the enclosing check of the step's condition adds the step's name
 	}
 	add(step+"url", d.url, escapeURL)
 	for _, h := range d.headers {

@@ -27,10 +27,10 @@ type response struct {
 	httpcall.Response
 	err    error  // why Body is incomplete
 	found  string // the value at the result pointer
-	digest string // of a body that is too large to retain
+	digest string // the hash of a body that is too large to retain
 
 	description string     // the request and the status that it received
-	unproven    *condition // the last one that matched and was not believed
+	unproven    *condition // the last condition that matched, but was ignored because a gateway may have responded
 }
 
 // bodyTooLarge is the limit, in bytes, that a body exceeds.

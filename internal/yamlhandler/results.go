@@ -50,7 +50,7 @@ func (d *Request) expect(exprs []*jq.Expr, later secrets) {
 			for _, part := range path {
 				if part.Element {
 					n = n.Item()
-				} else if later.redact(part.Name) == part.Name { // a variable may supply a name
+				} else if later.redact(part.Name) == part.Name { // a field name may come from a secret variable
 					n = n.Field(part.Name)
 				} else {
 					break
@@ -77,7 +77,8 @@ func (s secrets) readLater(path ...string) bool {
 	return slices.ContainsFunc(s.readers, func(reads reader) bool { return reads(path...) })
 }
 
-// redactRef hides only what is certain to be a secret, because a result is data.
+// redactRef hides secrets in a result's reference. It hides only values that are certainly secret, because
+// programs read the result.
 func (s secrets) redactRef(ref string) string {
 	all := httpcall.Masks(s.Credentials)
 	if !s.readLater("ref") {
@@ -134,7 +135,8 @@ func mapStrings(text string, rewrite func(path []string, raw string) string) str
 	}
 }
 
-// resultInput is an earlier result that a step reads, and that may show variables by name.
+// resultInput describes an earlier step's result that a step reads. In that result, a secret may have been replaced by
+// its variable's name.
 type resultInput struct {
 	step  string
 	names []string
@@ -155,7 +157,7 @@ func (d Request) hiddenInput(c handler.Call) string {
 					return raw
 				})
 			}
-			if hidden && !bytes.Contains(c.Payload, []byte(name)) { // otherwise it may be the user's text
+			if hidden && !bytes.Contains(c.Payload, []byte(name)) { // a name that is in the payload may just have been echoed
 				return fmt.Sprintf("the result of step %q was stored with the name %s in place of that secret, before this step read it: "+
 					"change this step to read only other fields and to take the value from the variable", in.step, name)
 			}

@@ -107,7 +107,7 @@ func TestResult_ChangedStepNeverReadsAVariablesName(t *testing.T) {
 		}
 	}
 
-	// The advised change, and a payload that has such a name as text.
+	// With the change that the error advises, the step runs, even if its payload contains the variable's name as text.
 	h, sent := twoSteps(t, `url: "https://b.example", json: '["${WEBHOOK_API}/\(.steps.a.value.id)", .payload.text?]'`)
 	callStep(t, h, "b", `{}`, a)
 	callStep(t, h, "b", `{"text":"${WEBHOOK_API}"}`, a)

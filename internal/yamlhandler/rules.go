@@ -18,7 +18,7 @@ type responseEntry struct {
 	RetryAfter   scalar `yaml:"retryAfter"`
 }
 
-// rules are the fields of response. Each may be nil.
+// rules are the compiled fields of a handler's response section. Each may be nil.
 type rules struct {
 	throttled, unauthorized  *condition // also tested on polls, lookups and health checks
 	success, rejected, retry *condition
@@ -45,7 +45,8 @@ func (p *parser) rules(e responseEntry) rules {
 
 func (s rules) declared() bool { return s != rules{} }
 
-// first returns the first condition that is proven or fails. It notes the unproven ones in r.
+// first returns the first condition that matches and is trusted, or that cannot be evaluated. It records a match that
+// is not trusted in r.unproven.
 func (r *response) first(ctx context.Context, in input, conditions ...*condition) (*condition, error) {
 	for _, c := range conditions {
 		switch m, err := c.test(ctx, r, in); {
@@ -58,9 +59,9 @@ func (r *response) first(ctx context.Context, in input, conditions ...*condition
 	return nil, nil
 }
 
-// translate gives a response the status and the Retry-After that the handler declares it to mean,
-// so that it takes their path from here on. It returns the condition that matched, or one that
-// failed on a 2xx. An error of another shape keeps its own meaning.
+// translate changes the status to 429 or 401 if response.throttled or response.unauthorized matches, and applies
+// response.retryAfter. The response is then handled like a real one with that status. translate returns the condition
+// that matched, or one that could not be evaluated on a 2xx. On any other status, evaluation errors are ignored.
 func (s rules) translate(ctx context.Context, r *response, in input) (c *condition, err error) {
 	for i, declared := range []*condition{s.throttled, s.unauthorized} {
 		matched, failure := r.first(ctx, in, declared)
@@ -78,8 +79,8 @@ func (s rules) translate(ctx context.Context, r *response, in input) (c *conditi
 	return c, err
 }
 
-// setRetryAfter replaces Retry-After by response.retryAfter, if that gives a wait. Many APIs send
-// the end of their quota period with every response, so it is only for one that asks to wait.
+// setRetryAfter replaces Retry-After by response.retryAfter, if that gives a wait. Call it only for a response that
+// asks to wait, because many APIs send the end of their quota period with every response.
 func (s rules) setRetryAfter(ctx context.Context, r *response, in input) {
 	if s.retryAfter == nil {
 		return

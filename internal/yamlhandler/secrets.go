@@ -13,19 +13,19 @@ import (
 
 var secretVariable = regexp.MustCompile(`(?i)(key|token|secret|password|pass|pwd|webhook)(_|$)`)
 
-// secrets adds the variables of a declaration to the secrets of its request.
+// secrets holds the values to hide for one declared request: its credentials, and the variables that it uses.
 type secrets struct {
 	httpcall.Secrets
 
-	variables map[string]string // suspects by their ${NAME}
-	parts     []urlPart         // of the variables in URLs
+	variables map[string]string // the values that may be secret, by their ${NAME}
+	parts     []urlPart         // the values of the variables in URLs, and parts of them
 	hosts     []hostAlias
 	address   string // the call's URL, as diagnostics show it
 
 	pathInHostVariable bool // the variable with the call's host also has a path
 
 	credentialVariables []string // the ${NAME} of each variable that is named like a credential
-	readers             []reader // of the later steps
+	readers             []reader // report which parts of this step's result the later steps read
 }
 
 func (p *parser) hideVariables(source string) {

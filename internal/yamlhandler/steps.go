@@ -66,7 +66,7 @@ func (p *parser) checkNames(item *yaml.Node, requests []Request) {
 	steps := make([]handler.Step, len(requests))
 	for i, r := range requests {
 		if message.CheckStep(r.Step) != nil {
-			return // it has its own error
+			return // the invalid name is reported elsewhere
 		}
 		steps[i].Name = r.Step
 	}

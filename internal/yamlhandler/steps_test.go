@@ -79,7 +79,8 @@ func TestSteps_EachSendsItsOwnRequest(t *testing.T) {
 	}
 }
 
-func TestSteps_ErrorsAreReportedWithTheirLines(t *testing.T) { // D5
+// Invariant yamlhandler/D5: all errors in a handlers file are reported at once, each with its line.
+func TestSteps_ErrorsAreReportedWithTheirLines(t *testing.T) {
 	for text, want := range map[string]string{
 		"- type: t\n  steps: []\n":                                                                    "line 2: steps must be a list of at least one call",
 		"- type: t\n  steps: 7\n":                                                                     "line 2: steps must be a list, not a number",

@@ -126,7 +126,7 @@ func (p *parser) checkInputs(line int, source string, inputs jq.Inputs, e *jq.Ex
 // fill returns the text with a placeholder for each expression.
 func (t *template) fill(placeholder string) string { return strings.Join(t.literals, placeholder) }
 
-// escaper makes a value safe at the position that follows the text before it.
+// escaper escapes a value for its position in a template. before is the text that precedes the value.
 type escaper func(before, value string) (string, error)
 
 func (t *template) render(ctx context.Context, in input, escape escaper) (string, error) {

@@ -27,8 +27,8 @@ const maxTokenResponse = 1 << 20
 type tokenRequest struct {
 	transport http.RoundTripper
 
-	throttled     error // ends the attempt
-	mayHaveIssued bool  // a request was not clearly refused
+	throttled     error // set if the server has asked to wait; no further request is then sent
+	mayHaveIssued bool  // the server may have issued a token, because it did not clearly refuse a request
 	expired       bool  // expires_in is less than a second
 }
 

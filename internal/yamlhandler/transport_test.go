@@ -86,7 +86,7 @@ func TestTransport_RedialsSilentHTTP2Connection(t *testing.T) {
 			client, server := net.Pipe()
 			t.Cleanup(func() { _ = server.Close() })
 			go func() { _, _ = io.Copy(io.Discard, server) }()
-			go func() { _, _ = server.Write([]byte{0, 0, 0, 4, 0, 0, 0, 0, 0}) }() // SETTINGS, then silence
+			go func() { _, _ = server.Write([]byte{0, 0, 0, 4, 0, 0, 0, 0, 0}) }() // an HTTP/2 SETTINGS frame, and nothing more
 			return client, nil
 		}
 		h := load(t, idempotent+`request: {url: "http://api", timeout: 2s}`, Options{Transport: via})

@@ -34,7 +34,7 @@ type urlPart struct {
 // its value. A URL that only the worker requests, such as a token's, is not in any result.
 func (p *parser) hideURL(source string, u *url.URL, inResults bool) {
 	s := &p.secrets
-	// Where URLs share a host, the last one decides how it is shown: that of the call.
+	// If several URLs share a host, the last one decides how the host is shown. The call's own URL comes last.
 	s.parts = slices.DeleteFunc(s.parts, func(part urlPart) bool {
 		return part.inHost && !part.inResults && strings.Contains(u.Scheme+"://"+u.Host, part.value)
 	})
@@ -66,7 +66,8 @@ func (p *parser) expandVariables(source string) string {
 	})
 }
 
-// splitVariable returns the parts of a value that starts in a URL's host, or after it.
+// splitVariable returns a variable's value and the parts of it that must be hidden separately, such as its host.
+// inHost reports whether the value starts in the URL's host.
 func splitVariable(name, value string, inHost, secret bool) []urlPart {
 	reference := "${" + name + "}"
 	parts, rest := []urlPart{{value: value, shown: reference, inHost: inHost, inResults: secret}}, value
@@ -78,7 +79,7 @@ func splitVariable(name, value string, inHost, secret bool) []urlPart {
 		end := strings.IndexAny(address+"/", "/?")
 		host, hostname := address[:end], (&url.URL{Host: address[:end]}).Hostname()
 		for _, form := range []string{scheme + host, host, hostname, strings.ToLower(hostname)} {
-			if strings.ContainsAny(form, ".:") { // a bare name, such as "orders", is also a word
+			if strings.ContainsAny(form, ".:") { // a bare host such as "orders" is not hidden, since it may be an ordinary word
 				parts = append(parts, urlPart{value: form, shown: reference, inHost: true, inResults: secret})
 			}
 		}

@@ -85,7 +85,7 @@ func (d Request) selected(ctx context.Context, c handler.Call) (bool, error) {
 	return runs, nil
 }
 
-// runs cannot be interrupted, so that its answer depends only on the input.
+// runs evaluates the step's when condition. It ignores cancellation, so that its result depends only on the input.
 func (d Request) runs(ctx context.Context, in input) (bool, error) {
 	runs, err := holds(ctx, d.when, input{"payload": in["payload"], "id": in["id"], "steps": in["steps"]})
 	if err != nil {

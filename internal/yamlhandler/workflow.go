@@ -66,7 +66,7 @@ func withResults(s handler.Step, results map[string]message.StepResult) handler.
 	return s
 }
 
-// describe adds to the step of request i what its place in the list implies.
+// describe sets the fields of step that depend on the position of its request, i, such as the names of later steps.
 func (d Declared) describe(step *handler.Step, i int) {
 	r, later := &d.Requests[i], slices.DeleteFunc(slices.Clone(d.Requests[i+1:]), func(r Request) bool { return r.Compensates != "" })
 	if step.Listed, step.Compensates = true, r.Compensates != ""; step.Compensates {

@@ -18,7 +18,8 @@ func stepsFile(steps ...string) string {
 	return "- type: t\n  steps:\n  - {" + strings.Join(steps, "}\n  - {") + "}\n"
 }
 
-func TestWorkflow_ProblemsAreReportedWithTheirLines(t *testing.T) { // D5
+// Invariant yamlhandler/D5: all errors in a handlers file are reported at once, each with its line.
+func TestWorkflow_ProblemsAreReportedWithTheirLines(t *testing.T) {
 	const a, b = "name: a, " + aCall, "name: b, " + aCall
 	const undo = ", compensate: {" + aCall + "}"
 	for text, want := range map[string]string{
