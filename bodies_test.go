@@ -35,7 +35,7 @@ type (
 
 func dataBody(data string) amqpBody { return amqpBody{Data: [][]byte{[]byte(data)}} }
 
-// bodiesOf returns every body that has the payload {"city":city}.
+// bodiesOf returns the payload {"city":city} in every supported body encoding.
 func bodiesOf(city string) []amqpBody {
 	text := `{"city":"` + city + `"}`
 	var compressed bytes.Buffer
@@ -73,7 +73,7 @@ func (p *parcels) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), err
 }
 
-// send gives each body a charset that must not be applied to it, and waits for its retry.
+// send sends each body with the charset ISO-8859-1, which is wrong for it, and waits for the task's retry.
 func (p *parcels) send(bodies ...amqpBody) {
 	sender, err := p.bus.NewSender("parcels", nil)
 	p.Must(err)
@@ -100,7 +100,7 @@ func (p *parcels) want(t *testing.T, deadLetters int, shipped ...string) []*azse
 	return dead
 }
 
-// withParcels runs test with a worker whose handler is in YAML if register is nil.
+// withParcels runs test with a worker. If register is nil, the worker uses a YAML handler.
 func withParcels(t *testing.T, key string, register func(*oneeffect.Worker), test func(*testing.T, *parcels)) {
 	namespace := broker.Config{Queues: []broker.QueueConfig{{Name: "parcels"}}}
 	fixture.Run(t, fixture.Options{ServiceBus: servicebus.Config{Namespace: namespace}}, func(t *testing.T, f *fixture.Fixture) {
@@ -136,7 +136,7 @@ func TestBodies_EveryFormIsOneMessage(t *testing.T) {
 				var want []string
 				for i := range bodiesOf("") {
 					city := fmt.Sprint("Zürich ", i)
-					p.send(bodiesOf(city)[i]) // runs, with a retry
+					p.send(bodiesOf(city)[i]) // this message runs the task, with one retry; the next is a duplicate
 					p.send(bodiesOf(city)[(i+1)%len(bodiesOf(""))])
 					want = append(want, `{"city":"`+city+`"}`)
 				}
@@ -193,7 +193,8 @@ func TestBodies_ObjectAndItsStringAreOneMessage(t *testing.T) {
 	}
 }
 
-// Release 0.2.0 read an AMQP string as a data section with the same bytes is read.
+// Release 0.2.0 decoded an AMQP string like a data section with the same bytes. So sending that data section first
+// creates the claim that 0.2.0 would have created for the string.
 func TestBodies_MisreadStringStaysADuplicate(t *testing.T) {
 	const text = `{"city":"Zürich"}`
 	for _, key := range []string{".body.city", ".properties.id"} {
@@ -213,7 +214,8 @@ func TestBodies_ProjectionAppliesEveryFormOnce(t *testing.T) {
 		}, func(n int, _ parcel) (int, error) { return n + 1, nil })
 	}, func(t *testing.T, p *parcels) {
 		p.send(bodiesOf("Zürich")...)
-		p.send(dataBody(`{"city":"Malmö"}`), amqpBody{Value: `{"city":"Malmö"}`}) // as 0.2.0 read it, then again
+		// The data section is decoded as release 0.2.0 decoded the string. The string itself is then a duplicate.
+		p.send(dataBody(`{"city":"Malmö"}`), amqpBody{Value: `{"city":"Malmö"}`})
 		p.want(t, 0)
 		if n, _, err := counts.Get(t.Context(), "all"); n != 2 || err != nil {
 			t.Errorf("%d events were applied, want 2: %v", n, err)

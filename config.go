@@ -115,7 +115,7 @@ func (c *Config) bindings(s *workersvc.Config) []binding {
 type binding struct {
 	load  func() // copies the service's value to the public field
 	store func() // copies the public field to the service
-	fill  func() // load, if the public field is zero
+	fill  func() // calls load if the public field is zero
 }
 
 func bind[T comparable](public, service *T) binding {

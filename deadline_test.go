@@ -58,7 +58,7 @@ func TestWithDeadline_RestartsWithAReplayAndAResume(t *testing.T) {
 	})
 }
 
-// Cosmos DB dates a replay with the whole second before it.
+// A replay's time comes from Cosmos DB, which rounds it down to a whole second.
 func TestWithDeadline_IsNotShortenedByAReplayLateInASecond(t *testing.T) {
 	const deadline = 2500 * time.Millisecond // calls are a second apart
 	o := oneeffecttest.Options{Downstream: responds(429), Register: func(w *oneeffect.Worker) {
@@ -86,7 +86,7 @@ func TestWithDeadline_AppliesToAnExistingQueue(t *testing.T) {
 	o := oneeffecttest.Options{Config: existingQueue, Register: withDeadline(2*time.Minute, idempotent), Downstream: responds(429)}
 	oneeffecttest.Run(t, o, func(t *testing.T, sys *oneeffecttest.System) {
 		enqueued := time.Now().UTC().Format(time.RFC3339)
-		for run := 1; run <= 3; run++ { // a replay's message has the original's age
+		for run := 1; run <= 3; run++ { // each replayed message keeps the original's enqueue time
 			wantDeadline(t, func() oneeffecttest.Result {
 				sys.Send(oneeffecttest.Message{Body: "1", Properties: map[string]any{"oneeffect-run": fmt.Sprint(run), "oneeffect-original-enqueued-at": enqueued}})
 				sys.Drain()

@@ -29,7 +29,7 @@ func (d *downstream) wrap(atMostOnce bool, m method) handler.Func {
 		ctx, requests := d.worker.calls.Begin(ctx, httpcall.Step{Task: c.Task, Name: d.name, AtMostOnce: atMostOnce})
 		defer func() {
 			requests.End(o)
-			switch p := recover(); p.(type) { // the worker logs a panic's text, with the original stack
+			switch p := recover(); p.(type) { // panic again with URLs redacted: the worker logs the text and the original stack
 			case nil:
 			case error, string:
 				panic(requests.Redact(fmt.Sprint(p)))
@@ -45,7 +45,7 @@ func (d *downstream) wrap(atMostOnce bool, m method) handler.Func {
 }
 
 func (d *downstream) noteUnreachable(requests *httpcall.Call) {
-	if d.atMostOnce && d.worker.cfg.HTTPTransport == nil { // a probe uses the default dialer
+	if d.atMostOnce && d.worker.cfg.HTTPTransport == nil { // probes use the default dialer, which a custom transport may not
 		d.unreachable.Store(new(requests.Unreachable()))
 	}
 }

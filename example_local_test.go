@@ -27,7 +27,7 @@ type localSystem struct {
 	ctx   context.Context // expires after a minute, so that a broken example does not hang
 	api   *client.Client
 	bus   *azservicebus.Client
-	queue string // the worker's
+	queue string // the queue that the worker reads
 	stop  func()
 }
 

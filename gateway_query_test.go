@@ -20,7 +20,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// Conditions that test the status leave the same records as those that were once believed without it.
+// The changelog's query finds tasks whose outcome an earlier release took from a gateway's error. To produce the same
+// records with the current release, this test uses conditions that name the status.
 func TestChangelog_QueryFindsTheVerdictsOfGatewayErrors(t *testing.T) {
 	changelog, err := os.ReadFile("CHANGELOG.md")
 	if err != nil {

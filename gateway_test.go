@@ -22,8 +22,8 @@ type vendorReply struct {
 	body   string
 }
 
-// dialect is how one vendor responds, with conditions that are right for all those responses.
-// An empty condition is not declared.
+// dialect is one vendor's responses, with YAML conditions that classify all of them correctly.
+// An empty condition is left out of the handler.
 type dialect struct {
 	applied, refused, quota      vendorReply
 	success, rejected, throttled []string
@@ -56,7 +56,7 @@ var dialects = []dialect{
 	},
 }
 
-// The statuses of a gateway that has not forwarded a request, and of one whose request was applied.
+// The statuses that a gateway may return before it forwards a request, and after the vendor has applied it.
 var (
 	beforeEffect = []int{302, 400, 401, 403, 404, 407, 408, 413, 425, 429, 500, 502, 503, 504}
 	afterEffect  = []int{200, 408, 500, 502, 503, 504}
@@ -134,7 +134,7 @@ func (v *gatewayVendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if v.effects[effect] > 0 && reply.status != 202 {
 			intervene(afterEffect)
 		} else {
-			intervene(afterEffect[1:]) // without its body or Location, this response would read as a success
+			intervene(afterEffect[1:]) // no 200: without its body or Location, it would look like a success
 		}
 		return
 	}
@@ -147,7 +147,7 @@ func (v *gatewayVendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (v *gatewayVendor) call(r *rand.Rand, step string, throttled bool) string {
 	url := func(read string) string { return `"http://api/` + step + read + `?order={{ .payload | tojson }}"` }
 	rejected := pick(r, []string{"rejected", "rejected", "retry"})
-	if !throttled { // the quota response would read as a refusal
+	if !throttled { // without a throttled condition, the quota response would look like a rejection
 		rejected = "rejected"
 	}
 	var conditions []string
@@ -168,10 +168,12 @@ func (v *gatewayVendor) call(r *rand.Rand, step string, throttled bool) string {
 
 var gatewaySeeds = flag.Int("gateway-seeds", 4, "random handlers in TestGateway_NoVerdictContradictsTheLedger")
 
-// enoughGatewaySeeds must show every effect. make test-long runs that many.
+// enoughGatewaySeeds is the number of seeds with which every kind of effect must occur. make test-long runs that many.
 const enoughGatewaySeeds = 32
 
-func TestGateway_NoVerdictContradictsTheLedger(t *testing.T) { // yamlhandler/D7
+// Invariant yamlhandler/D7: a condition that tests only the body is not trusted on a response that a gateway may have
+// written.
+func TestGateway_NoVerdictContradictsTheLedger(t *testing.T) {
 	outcomes := map[string]int{}
 	for seed := range uint64(*gatewaySeeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { playGateway(t, seed, outcomes) })
@@ -190,7 +192,7 @@ func playGateway(t *testing.T, seed uint64, outcomes map[string]int) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	v := &gatewayVendor{dialect: dialects[seed%uint64(len(dialects))], seed: seed, random: map[int]*rand.Rand{}, effects: map[string]int{}, log: map[int][]string{}}
 	v.polls = seed%uint64(len(dialects)) == 0 && r.IntN(2) == 0
-	throttled := v.polls || r.IntN(2) == 0 // on a poll, the quota response would read as a failed operation
+	throttled := v.polls || r.IntN(2) == 0 // without a throttled condition, a poll's quota response would look like a failure
 	steps, file := []string{"charge"}, "[{type: t, "+v.call(r, "charge", throttled)+"}]"
 	if seed%3 == 0 {
 		steps = []string{"charge", "ship"}
@@ -200,7 +202,7 @@ func playGateway(t *testing.T, seed uint64, outcomes map[string]int) {
 	oneeffecttest.Run(t, options, func(t *testing.T, sys *oneeffecttest.System) {
 		for n := range orders {
 			order := gatewayOrder{N: n, Faults: n >= 2}
-			if n%2 == 1 && !strings.Contains(file, "retry:") { // with retry, a refusal waits for a day
+			if n%2 == 1 && !strings.Contains(file, "retry:") { // under a retry condition, a refused order would be retried for a day
 				order.Refused = steps[len(steps)-1]
 			}
 			got := sys.Wait(sys.Submit("t", order))
@@ -213,7 +215,7 @@ func playGateway(t *testing.T, seed uint64, outcomes map[string]int) {
 				"partial": "charge 1 ship 0 refund 0", "compensated": "charge 1 ship 0 refund 1",
 			}[got.Effect]
 			wrong := want != "" && ledger != want || strings.Contains(ledger, "2") || strings.Contains(ledger, "ship 1 refund 1")
-			// Without the gateway, every verdict is definite: the conditions are right.
+			// An order without gateway faults must have a known and correct outcome, because the conditions are right.
 			if wrong || !order.Faults && (want == "" || (got.Status == "COMPLETED") != (order.Refused == "")) {
 				t.Errorf("order %+v: %s with effect %s (%s), but the ledger has %s\n%s\n%s", order, got.Status, got.Effect, got.Error, ledger, file, requests)
 			}

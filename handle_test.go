@@ -40,7 +40,7 @@ func TestHandle_ErrorDecidesTheOutcome(t *testing.T) {
 	plain, panics := errors.New("boom"), errors.New("panic")
 	for name, test := range map[string]struct {
 		idempotency oneeffect.Idempotency
-		err         error // of the first three calls
+		err         error // what the first three calls return
 		want        string
 	}{
 		"plain":                    {idempotent, plain, "FAILED unknown after 2"},
@@ -96,7 +96,7 @@ func TestHandle_UnencodableResultStillCompletes(t *testing.T) {
 
 func TestPostJSON_ClassifiesResponses(t *testing.T) {
 	for name, test := range map[string]struct {
-		status            int // of the first response; later ones are an empty 200
+		status            int // the status of the first response; later ones are an empty 200
 		contentType, body string
 		calls             int
 		want              string

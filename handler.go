@@ -26,7 +26,7 @@ type registration struct {
 	errs     []error // from adding steps; the worker reports them when it validates its handlers
 	funcs    []any   // the steps' functions, for Invoke, which alone knows their type arguments
 
-	lastResult shape.Example // of the newest step; it is expected only once a later step can read it
+	lastResult shape.Example // an example of the newest step's result; a resolve must fit it only if a later step is added
 }
 
 func (w *Worker) register(taskType string, opts []Option) *registration {
@@ -139,7 +139,7 @@ func newTask[P any](c handler.Call, client *http.Client, log *slog.Logger) (Task
 	return t, err
 }
 
-// decodePayload also accepts JSON inside a JSON string, unless P accepts the string.
+// decodePayload decodes text into P. If that fails and text is a JSON string that contains JSON, it decodes the latter.
 func decodePayload[P any](text []byte) (payload P, err error) {
 	if err = decode(text, &payload); err == nil {
 		return payload, nil

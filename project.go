@@ -88,7 +88,7 @@ func (p Projection[E]) event(payload []byte, effect receipt.Effect) (receipt.Eve
 	return e, message.CheckVersion(e.Version)
 }
 
-// effectOf decodes both arguments for every call, so that apply may modify them.
+// effectOf adapts apply to a receipt.Effect. It decodes the state and the event for every call, so apply may modify them.
 func effectOf[S, E any](apply func(S, E) (S, error), payload []byte) receipt.Effect {
 	return func(stored jsontext.Value) (jsontext.Value, error) {
 		var event E

@@ -57,7 +57,7 @@ func ProjectAndSend[S, E any](w *Worker, p Projection[E], apply func(state S, ev
 func encodeOutgoing(messages []Outgoing, ordered bool) (encoded []receipt.Outgoing, err error) {
 	limit := maxOutgoing
 	if ordered {
-		limit-- // for the counter
+		limit-- // the batch also writes the counter that orders the messages
 	}
 	if len(messages) > limit {
 		return nil, fmt.Errorf("the function returned %d messages, and one batch can store %d: send one message that its consumer splits", len(messages), limit)

@@ -144,7 +144,8 @@ func TestProjectAndSend_WorksWithoutTheIndex(t *testing.T) {
 		w.Must(err)
 		read, err := container.Read(w.Context(), nil)
 		w.Must(err)
-		read.ContainerProperties.IndexingPolicy.IncludedPaths = []azcosmos.IncludedPath{{Path: "/state/*"}} // as released
+		// This is the indexing policy of earlier releases.
+		read.ContainerProperties.IndexingPolicy.IncludedPaths = []azcosmos.IncludedPath{{Path: "/state/*"}}
 		_, err = container.Replace(w.Context(), *read.ContainerProperties, nil)
 		w.Must(err)
 		w.startWorker()

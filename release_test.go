@@ -26,9 +26,9 @@ type inPlaceWorld struct {
 	*fixture.Fixture
 	register func(w *oneeffect.Worker, call func(context.Context, intTask) (int, error), health oneeffect.Option)
 	workers  int
-	options  []oneeffect.Option // of the type "other"
+	options  []oneeffect.Option // the options of the handler for type "other"
 	second   bool               // workers also have the type "other", which always works
-	takes    time.Duration      // each request
+	takes    time.Duration      // how long each downstream request takes
 	down     atomic.Bool        // every request gets 503
 
 	mu       sync.Mutex
@@ -129,7 +129,8 @@ func (w *inPlaceWorld) finished() int {
 	return dead + completed
 }
 
-func TestInPlace_BrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) { // worker/W3
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestInPlace_BrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) {
 	const tasks = 30
 	for handler := range inPlaceHandlers {
 		for _, sessions := range []bool{false, true} {
@@ -148,7 +149,7 @@ func TestInPlace_BrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) { // worker
 							w.produce(tasks)
 						}
 						limit := 2 * time.Minute
-						if handler == "workflow" { // its claim records a backoff, which the next worker follows too
+						if handler == "workflow" { // a workflow's claim records a backoff, which the next worker must wait for too
 							limit += 5 * time.Minute
 						}
 						for end := time.Now().Add(limit); w.finished() < tasks && time.Now().Before(end); {
@@ -172,7 +173,8 @@ func TestInPlace_BrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) { // worker
 	}
 }
 
-func TestInPlace_RestartedBrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) { // worker/W3
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestInPlace_RestartedBrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) {
 	for _, handler := range []string{"idempotent", "health check"} {
 		for _, restarts := range []int{2, 4} {
 			inPlace(t, handler, false, func(w *inPlaceWorld) {
@@ -196,15 +198,17 @@ func TestInPlace_RestartedBrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) { 
 	}
 }
 
-func TestInPlace_NewWorkerGetsTheBacklogOfABrokenOne(t *testing.T) { // worker/W3
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestInPlace_NewWorkerGetsTheBacklogOfABrokenOne(t *testing.T) {
 	const tasks = 40
-	for _, handler := range []string{"idempotent", "non-idempotent", "health check"} { // a workflow's claim records its backoff
+	// Workflows are left out, because their claims record a backoff that the new worker must wait for.
+	for _, handler := range []string{"idempotent", "non-idempotent", "health check"} {
 		for _, sessions := range []bool{false, true} {
 			for _, returns := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s/sessions=%v/returns=%v", handler, sessions, returns), func(t *testing.T) {
 					t.Parallel()
 					inPlace(t, handler, sessions, func(w *inPlaceWorld) {
-						w.second = true // so the broken worker keeps receiving
+						w.second = true // a second, working type keeps the broken worker receiving
 						w.start(http.StatusUnauthorized)
 						w.produce(tasks / 2)
 						if time.Sleep(10 * time.Second); returns {
@@ -213,7 +217,7 @@ func TestInPlace_NewWorkerGetsTheBacklogOfABrokenOne(t *testing.T) { // worker/W
 							stop()
 						}
 						w.produceType("t", tasks/2, tasks/2)
-						time.Sleep(12 * time.Minute) // the deferrals are now at their longest
+						time.Sleep(12 * time.Minute) // by now, the tasks' backoff has reached its maximum
 						w.start(http.StatusOK)
 						if time.Sleep(45 * time.Second); w.finished() != tasks {
 							t.Errorf("%d of %d tasks have finished", w.finished(), tasks)
@@ -225,7 +229,8 @@ func TestInPlace_NewWorkerGetsTheBacklogOfABrokenOne(t *testing.T) { // worker/W
 	}
 }
 
-func TestInPlace_OutageSpendsNoDelivery(t *testing.T) { // worker/W3
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestInPlace_OutageSpendsNoDelivery(t *testing.T) {
 	for _, workers := range []int{1, 3} {
 		inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
 			for range workers {
@@ -248,7 +253,8 @@ func (w *inPlaceWorld) replaceWorkers(d time.Duration) {
 	}
 }
 
-func TestInPlace_WorkersThatComeAndGoLeaveDeliveries(t *testing.T) { // worker/W3
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestInPlace_WorkersThatComeAndGoLeaveDeliveries(t *testing.T) {
 	const tasks = 20
 	for name, c := range map[string]struct{ second, sessions bool }{"one type": {false, false}, "two types": {true, false}, "sessions": {true, true}} {
 		t.Run(name, func(t *testing.T) {
@@ -272,7 +278,8 @@ func TestInPlace_WorkersThatComeAndGoLeaveDeliveries(t *testing.T) { // worker/W
 	}
 }
 
-func TestInPlace_PauseAndRateLimitLeaveDeliveries(t *testing.T) { // worker/W3
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestInPlace_PauseAndRateLimitLeaveDeliveries(t *testing.T) {
 	for name, holdBack := range map[string]func(*inPlaceWorld){
 		"pause": func(w *inPlaceWorld) { w.pause("other", true) },
 		"rate":  func(w *inPlaceWorld) { w.options = append(w.options, oneeffect.WithFleetRate(1, 30*time.Second)) },
@@ -296,10 +303,11 @@ func TestInPlace_PauseAndRateLimitLeaveDeliveries(t *testing.T) { // worker/W3
 	}
 }
 
-func TestInPlace_RetriesLeaveDeliveries(t *testing.T) { // worker/W3
+// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+func TestInPlace_RetriesLeaveDeliveries(t *testing.T) {
 	inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
 		w.produce(10)
-		for range 14 { // 500 opens no breaker
+		for range 14 { // a 500 opens no circuit breaker, so the tasks keep retrying
 			stop := w.start(http.StatusInternalServerError)
 			time.Sleep(8 * time.Second)
 			stop()
@@ -343,14 +351,16 @@ func TestInPlace_FleetRateHoldsDuringRestarts(t *testing.T) {
 	})
 }
 
-func TestInPlace_RareRestartsSpendNoDelivery(t *testing.T) { // servicebus/S15
+// Invariant servicebus/S15: without a retry queue, a waiting message is given back by an AMQP release. That does not
+// raise its delivery count, unless the release fails.
+func TestInPlace_RareRestartsSpendNoDelivery(t *testing.T) {
 	inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
 		w.second = true
 		w.pause("t", true)
 		w.produce(3)
 		for range 4 {
 			stop := w.start(http.StatusOK)
-			time.Sleep(20 * time.Minute) // it replaces its idle link twice
+			time.Sleep(20 * time.Minute) // long enough for the worker to replace its idle link twice
 			stop()
 		}
 		if _, deliveries := w.settled(""); deliveries != 1 {
@@ -360,7 +370,7 @@ func TestInPlace_RareRestartsSpendNoDelivery(t *testing.T) { // servicebus/S15
 }
 
 func TestInPlace_FlappingDownstreamLeavesNoLongDeferral(t *testing.T) {
-	const tasks = 200 // more than can queue for the ramp
+	const tasks = 200 // more than can wait in the worker while it ramps up after an outage
 	inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
 		w.takes = 500 * time.Millisecond
 		w.down.Store(true)

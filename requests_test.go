@@ -97,7 +97,8 @@ func sendsThenFails(requests ...string) func(context.Context, intTask) (int, err
 	}
 }
 
-func TestPermanent_IsCheckedAgainstTheRequests(t *testing.T) { // httpcall/H2
+// Invariant httpcall/H2: a call is not reported as "not applied" if one of its requests may have been applied.
+func TestPermanent_IsCheckedAgainstTheRequests(t *testing.T) {
 	for name, test := range map[string]struct {
 		requests []string
 		effect   string
@@ -146,13 +147,14 @@ func TestPermanent_IsCheckedAgainstTheRequests(t *testing.T) { // httpcall/H2
 				if sys.API().ServeHTTP(response, replay); (response.Code == http.StatusOK) != (test.effect == "none") {
 					t.Errorf("replay under a new key: %d %s", response.Code, response.Body)
 				}
-				time.Sleep(time.Minute) // for requests in the background
+				time.Sleep(time.Minute) // lets the background requests finish
 			})
 		})
 	}
 }
 
-func TestRetryAfter_StillWaitsButLeavesTheEffectUnknown(t *testing.T) { // httpcall/H2
+// Invariant httpcall/H2: a call is not reported as "not applied" if one of its requests may have been applied.
+func TestRetryAfter_StillWaitsButLeavesTheEffectUnknown(t *testing.T) {
 	var calls atomic.Int32
 	result, requests := runOne(t, oneeffecttest.Options{Downstream: scripted()}, `1`, idempotent, func(ctx context.Context, t intTask) (int, error) {
 		status, _ := send(ctx, t.HTTPClient, "POST /lost,400")
@@ -179,7 +181,8 @@ func TestConflict_AfterAnSDKRetryFetchesTheResult(t *testing.T) {
 	}
 }
 
-func TestAtMostOnce_RefusesARepeat(t *testing.T) { // httpcall/H3
+// Invariant httpcall/H3: an at-most-once call does not repeat a request whose outcome is unknown.
+func TestAtMostOnce_RefusesARepeat(t *testing.T) {
 	for name, test := range map[string]struct {
 		requests []string
 		sent     int
@@ -203,11 +206,12 @@ func TestAtMostOnce_RefusesARepeat(t *testing.T) { // httpcall/H3
 	}
 }
 
-func TestAtMostOnce_RefusesARepeatedUpload(t *testing.T) { // httpcall/H3
+// Invariant httpcall/H3: an at-most-once call does not repeat a request whose outcome is unknown.
+func TestAtMostOnce_RefusesARepeatedUpload(t *testing.T) {
 	result, calls := runOne(t, oneeffecttest.Options{Downstream: scripted()}, `1`, oneeffect.AtMostOnce(), func(_ context.Context, t intTask) (_ int, err error) {
 		for range 2 {
 			var body bytes.Buffer
-			form := multipart.NewWriter(&body) // with a new boundary
+			form := multipart.NewWriter(&body) // each upload gets a new random boundary
 			if err := errors.Join(form.WriteField("to", "Ada"), form.Close()); err != nil {
 				return 0, err
 			}
@@ -220,13 +224,15 @@ func TestAtMostOnce_RefusesARepeatedUpload(t *testing.T) { // httpcall/H3
 	}
 }
 
-func TestHTTPClient_FindsTheCallOfARequestWithoutItsContext(t *testing.T) { // httpcall/H2 httpcall/H3
+// Invariant httpcall/H2: a call is not reported as "not applied" if one of its requests may have been applied.
+// Invariant httpcall/H3: an at-most-once call does not repeat a request whose outcome is unknown.
+func TestHTTPClient_FindsTheCallOfARequestWithoutItsContext(t *testing.T) {
 	for name, test := range map[string]struct {
 		shared       bool
 		rejectedTask string
 	}{
 		"Task.HTTPClient":   {false, "none"},
-		"Worker.HTTPClient": {true, "unknown"}, // the other task's request may be its own
+		"Worker.HTTPClient": {true, "unknown"}, // the shared client cannot tell which of the tasks sent a request
 	} {
 		t.Run(name, func(t *testing.T) {
 			oneeffecttest.Run(t, oneeffecttest.Options{Downstream: scripted(), Register: func(w *oneeffect.Worker) {
@@ -308,7 +314,7 @@ func TestFromStatus_FollowsTheRulesOfCheckResponse(t *testing.T) {
 		status int
 		header http.Header
 		err    error
-		want   string // of a task with one attempt, whose second call succeeds
+		want   string // the result of a task that is limited to one try, and whose second call would succeed
 	}{
 		"success":     {201, nil, nil, "applied after 0s"},
 		"undecodable": {200, nil, errDeclined, "unknown after 0s"},
@@ -344,7 +350,7 @@ func TestHTTPClient_EmitsASpanPerRequest(t *testing.T) {
 	_, calls := runOne(t, o, `1`, idempotent, func(ctx context.Context, t intTask) (int, error) {
 		delivery = trace.SpanContextFromContext(ctx).SpanID()
 		_, _ = send(ctx, t.HTTPClient, "GET /404?1s")
-		defer time.Sleep(5 * time.Second) // not part of the request
+		defer time.Sleep(5 * time.Second) // this time must not count towards the request's duration
 		return send(context.Background(), t.HTTPClient, "POST /201?2s")
 	})
 	var got []string

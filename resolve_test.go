@@ -131,7 +131,9 @@ var chargeFound = client.ResolveOptions{ResultRef: "ch_1", Value: json.RawMessag
 
 const shipCall = "ship paid /ship"
 
-func TestResolve_RunsTheRemainingSteps(t *testing.T) { // C15 E7
+// Invariant claim/C15: a resolve stores the result of the failed step, and repeating it never resolves another step.
+// Invariant execution/E7: a replay or a resolve can start one more run of a FAILED execution.
+func TestResolve_RunsTheRemainingSteps(t *testing.T) {
 	withLostCharge(t, false, func(o *order) {
 		if e := o.wantEnd(client.Failed, "unknown", "charge"); !strings.Contains(e.Replay.Why, `step "charge"`) {
 			o.Errorf("the advice does not name the step: %s", e.Replay.Why)
@@ -150,7 +152,8 @@ func TestResolve_RunsTheRemainingSteps(t *testing.T) { // C15 E7
 	})
 }
 
-func TestResolve_RepeatNeverResolvesTheNextStep(t *testing.T) { // C15
+// Invariant claim/C15: a resolve stores the result of the failed step, and repeating it never resolves another step.
+func TestResolve_RepeatNeverResolvesTheNextStep(t *testing.T) {
 	withLostCharge(t, true, func(o *order) {
 		o.resolve(chargeFound, client.Running, "ship", "mail")
 		o.wantEnd(client.Failed, "unknown", "ship")
@@ -170,7 +173,8 @@ func TestResolve_RepeatNeverResolvesTheNextStep(t *testing.T) { // C15
 	})
 }
 
-func TestResolve_AllCompletesWithoutACall(t *testing.T) { // C15
+// Invariant claim/C15: a resolve completes the task if the operator states that all steps were applied.
+func TestResolve_AllCompletesWithoutACall(t *testing.T) {
 	withLostCharge(t, false, func(o *order) {
 		o.wantRejected(client.ResolveOptions{ResultRef: "x", All: true, Step: "charge"}, "omit one")
 		o.wantRejected(client.ResolveOptions{ResultRef: "x", Value: json.RawMessage(`"` + strings.Repeat("x", 16<<10) + `"`)}, "the limit is 16384")
@@ -185,7 +189,8 @@ func TestResolve_AllCompletesWithoutACall(t *testing.T) { // C15
 	})
 }
 
-func TestResolve_MissingValueCanBeAdded(t *testing.T) { // C15
+// Invariant claim/C15: a resolve stores the result of the failed step, and repeating it never resolves another step.
+func TestResolve_MissingValueCanBeAdded(t *testing.T) {
 	withLostCharge(t, false, func(o *order) {
 		o.resolve(client.ResolveOptions{ResultRef: "ch_1"}, client.Running, "ship", "mail")
 		if e := o.wantEnd(client.Failed, "partial", "ship"); !strings.Contains(e.Failure.Description, "with a value") {
@@ -200,7 +205,8 @@ func TestResolve_MissingValueCanBeAdded(t *testing.T) { // C15
 	})
 }
 
-func TestResolve_MistypedValueOfAGoListIsCorrected(t *testing.T) { // C15
+// Invariant claim/C15: a resolve stores the result of the failed step, and repeating it never resolves another step.
+func TestResolve_MistypedValueOfAGoListIsCorrected(t *testing.T) {
 	withLostCharge(t, false, func(o *order) {
 		o.resolve(client.ResolveOptions{ResultRef: "ch_1", Value: json.RawMessage(`5`)}, client.Running, "ship", "mail")
 		if e := o.wantEnd(client.Failed, "partial", "ship"); e.Failure.Reason != "InvalidPayload" || !strings.Contains(e.Replay.Why, `step "charge", resolve that step again`) {

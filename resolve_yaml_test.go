@@ -23,7 +23,8 @@ const yamlOrder = `
     - {name: mail, request: {url: "https://api.example/mail", json: ".steps.charge.value.id"}, idempotency: {honoured: false}%s}
 `
 
-func TestResolve_DoesNotDependOnHowAListIsDeclared(t *testing.T) { // C15
+// Invariant claim/C15: a resolve stores the result of the failed step, and repeating it never resolves another step.
+func TestResolve_DoesNotDependOnHowAListIsDeclared(t *testing.T) {
 	for name, yaml := range map[string]string{
 		"plain":      fmt.Sprintf(yamlOrder, "", ""),
 		"when":       fmt.Sprintf(yamlOrder, "", ", when: .payload > 0"),
@@ -71,7 +72,8 @@ func TestResolve_DoesNotDependOnHowAListIsDeclared(t *testing.T) { // C15
 	}
 }
 
-func TestResolve_ValueThatChoseTheStepsIsNotCorrectedLater(t *testing.T) { // C15
+// Invariant claim/C15: a resolve stores the result of the failed step, and repeating it never resolves another step.
+func TestResolve_ValueThatChoseTheStepsIsNotCorrectedLater(t *testing.T) {
 	yaml := strings.Replace(fmt.Sprintf(yamlOrder, "", ""), "    - {name: pack,", `    - {name: gift, when: .steps.charge.value.vip, request: {url: "https://api.example/gift"}, idempotency: {honoured: true}}
     - {name: pack,`, 1)
 	downstream := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

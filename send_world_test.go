@@ -25,7 +25,7 @@ type relayWorld struct {
 	t        *testing.T
 	bus      *azservicebus.Client
 	register func(*oneeffect.Worker)
-	stop     func() // of the newest worker
+	stop     func() // stops the newest worker
 	workers  int
 }
 

@@ -105,7 +105,8 @@ func yamlOptions(yaml string, downstream http.Handler) oneeffecttest.Options {
 	return oneeffecttest.Options{Config: oneeffect.Config{HandlersYAML: []byte(yaml)}, Downstream: downstream}
 }
 
-func TestSent_FollowsRepairAndNewKey(t *testing.T) { // C25
+// Invariant claim/C25: a key that a replay or repair has replaced is never shown for a later call.
+func TestSent_FollowsRepairAndNewKey(t *testing.T) {
 	for _, form := range []string{"bare", "quoted", "uuid"} {
 		for kind, when := range map[string]string{"list": "", "workflow": ", when: .payload > 0"} {
 			t.Run(form+" "+kind, func(t *testing.T) {
@@ -115,7 +116,7 @@ func TestSent_FollowsRepairAndNewKey(t *testing.T) { // C25
 					o.wantReceivedKeys("pay")
 					o.replay(client.ReplayOptions{Payload: "2"})
 					o.wantReceivedKeys("pay", "ship")
-					o.replay(client.ReplayOptions{NewKey: true}) // pay keeps the key of the repair
+					o.replay(client.ReplayOptions{NewKey: true}) // the finished step "pay" keeps the key that the repair gave it
 					o.wantEnd(client.Completed, "applied", "")
 					o.wantReceivedKeys("pay", "ship")
 				})
@@ -152,7 +153,7 @@ func TestSent_NamesWhatCarriedTheKey(t *testing.T) {
 	}
 }
 
-// The workflow has more steps than an attempt lists calls.
+// The workflow has more steps than the claim's history lists calls for one attempt.
 func TestSent_OfAGoWorkflow(t *testing.T) {
 	type task = oneeffect.Task[int]
 	given := map[string]string{}
@@ -205,7 +206,8 @@ func (o *order) wantExpected(step, signal, example string) {
 	}
 }
 
-func TestExpected_OfAGoWorkflow(t *testing.T) { // C26
+// Invariant claim/C26: unless it is forced, a resolve rejects an object that sets none of the step's expected fields.
+func TestExpected_OfAGoWorkflow(t *testing.T) {
 	register := func(w *oneeffect.Worker) {
 		oneeffect.HandleWorkflow(w, "order", func(wf *oneeffect.Workflow[int]) (string, error) {
 			made, err := oneeffect.RunStep(wf, "reserve", oneeffect.AtMostOnce(), func(context.Context, oneeffect.Task[int]) (reservation, error) {
@@ -236,7 +238,7 @@ func TestExpected_OfAGoWorkflow(t *testing.T) { // C26
 			o.wantExpected("reserve", "", `{"ID":""}`)
 			o.wantRejected(guessed, `write it like {"ID":<string>}, or force the resolve`)
 			o.resolve(client.ResolveOptions{ResultRef: "r1", Value: json.RawMessage(`{"ID":7}`)}, client.Running)
-			o.sys.Wait(o.id) // it does not decode, so it can be corrected
+			o.sys.Wait(o.id) // the value does not decode, so the task fails again and a second resolve may correct it
 			o.wantExpected("reserve", "", `{"ID":""}`)
 			o.wantRejected(client.ResolveOptions{Step: "reserve", ResultRef: "r1", Value: guessed.Value}, "none of the expected fields")
 			if test.resolve.Step = "reserve"; test.force {
@@ -257,7 +259,8 @@ func TestExpected_OfAGoWorkflow(t *testing.T) { // C26
 	}
 }
 
-func TestExpected_OfGoSteps(t *testing.T) { // C26
+// Invariant claim/C26: unless it is forced, a resolve rejects an object that sets none of the step's expected fields.
+func TestExpected_OfGoSteps(t *testing.T) {
 	register := func(w *oneeffect.Worker) {
 		steps := oneeffect.HandleSteps[int](w, "order")
 		for _, name := range []string{"reserve", "ship"} {

@@ -28,7 +28,7 @@ type renewal struct {
 // renewals runs a workflow on the queue "in". A message's id is its key, and its type is "t".
 type renewals struct {
 	relayWorld
-	queue    string // of new workers
+	queue    string // the queue that new workers read
 	workflow func(*oneeffect.Workflow[renewal]) (string, error)
 
 	mu    sync.Mutex
@@ -176,7 +176,8 @@ func TestSignal_FindsAClaimUnderItsFormerID(t *testing.T) {
 	}
 }
 
-func TestSignal_WaitingUnderAnotherIDReachesTheTask(t *testing.T) { // C29
+// Invariant claim/C29: on an existing queue, a signal that precedes its message is stored until the message arrives.
+func TestSignal_WaitingUnderAnotherIDReachesTheTask(t *testing.T) {
 	withRenewals(t, func(r *renewals) {
 		r.Must(r.deploy("t", "").Signal(r.Context(), signalOf("skip", "e1")))
 		r.deploy("t", "none")

@@ -109,7 +109,8 @@ func wantNoSecret(t *testing.T, recorded string) {
 	}
 }
 
-func TestURLSecret_GoShowsOnlyTheOrigin(t *testing.T) { // httpcall/H4
+// Invariant httpcall/H4: spans and recorded errors contain no path or query of a Go handler's URL.
+func TestURLSecret_GoShowsOnlyTheOrigin(t *testing.T) {
 	const address = "https://api.example/hooks/" + urlSecret + "?h=" + urlSecret
 	post := func(ctx context.Context, t oneeffect.Task[int]) (int, error) {
 		n, err := oneeffect.PostJSON[int](ctx, t, address, 1)
@@ -139,7 +140,8 @@ func TestURLSecret_GoShowsOnlyTheOrigin(t *testing.T) { // httpcall/H4
 	}
 }
 
-// The claim must carry the digest from the call to the poll, or no error status could fail the operation.
+// The claim must store the poll URL's digest. Without it, the worker cannot confirm that it has restored the secret in
+// the URL correctly, and never lets an error status fail the operation.
 func TestURLSecret_OperationFailsAtItsRestoredURL(t *testing.T) {
 	api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Location", r.URL.Path)

@@ -21,7 +21,7 @@ import (
 type Worker struct {
 	cfg                                  Config
 	calls                                *httpcall.Client
-	client                               *http.Client // of calls
+	client                               *http.Client // sends its requests through calls
 	handlers                             []*registration
 	projections                          []standalone.Projection
 	middleware                           []handler.Middleware

@@ -173,7 +173,8 @@ func workflowStep[P, R any](wf *Workflow[P], name string, idempotency Idempotenc
 	return step
 }
 
-// withoutRepetition keeps a step's entry small: the function reads only the value, if it has one.
+// withoutRepetition keeps a step's journal entry small. It drops the result's reference, which the workflow function
+// never reads, and also the value unless needsValue is set.
 func withoutRepetition(f handler.Func, needsValue bool) handler.Func {
 	return func(ctx context.Context, c handler.Call) handler.Outcome {
 		o := f(ctx, c)

@@ -9,7 +9,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-func TestContinue_KeepsASignalThatArrivesDuringItsWrite(t *testing.T) { // C28
+// Invariant claim/C28: the write that ends a workflow's round keeps every signal that a wait may still consume.
+func TestContinue_KeepsASignalThatArrivesDuringItsWrite(t *testing.T) {
 	withRenewals(t, func(r *renewals) {
 		r.deploy("", "")
 		r.start()
@@ -29,7 +30,7 @@ func TestContinue_WithoutAWaitRunsOnceASecond(t *testing.T) {
 	withRenewals(t, func(r *renewals) {
 		r.workflow = func(wf *oneeffect.Workflow[renewal]) (string, error) { return "", wf.Continue(wf.Payload) }
 		r.deploy("", "")
-		r.produce("7", `{"month":1}`) // a duplicate must not double the pace
+		r.produce("7", `{"month":1}`) // a duplicate message must not make the rounds run twice as fast
 		r.start()
 		if c := r.claim("t"); c.Rounds.Ended < 5 || c.Rounds.Ended > 11 || len(c.Attempts) > 2 {
 			r.t.Errorf("after ten seconds: %d rounds, %d attempts stored", c.Rounds.Ended, len(c.Attempts))

@@ -18,8 +18,8 @@ import (
 func TestWorkflow_LogsTheEffectOfEachDelivery(t *testing.T) {
 	charge := func(wf *flow) { _, _ = oneeffect.RunStep(wf, "charge", idempotent, post("charge")) }
 	for name, test := range map[string]struct {
-		after func(*flow) error // the charge
-		want  string            // of each delivery
+		after func(*flow) error // what the workflow does after the charge
+		want  string            // the expected log attributes of each delivery
 	}{
 		"sleeps": {func(wf *flow) error { wf.Sleep("pause", time.Hour); return nil }, "effect=applied step=charge;"},
 		"ignores a rejection": {func(wf *flow) error {

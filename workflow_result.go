@@ -8,8 +8,8 @@ import (
 	"oneeffect/internal/shape"
 )
 
-// into returns a function that decodes a recorded value into target, or leaves it unchanged.
-// It rejects a null that no T encodes to, which encoding/json would read as the zero value.
+// into returns a function that decodes a recorded value into target. After an error, target is unchanged.
+// Unless T can be null, the function rejects null, which encoding/json would silently read as the zero value.
 func into[T any](target *T) func(message.StepResult) error {
 	return func(r message.StepResult) (err error) {
 		if r.Value.Kind() == 'n' && !shape.Nullable(reflect.TypeFor[T]()) {

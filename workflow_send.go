@@ -15,8 +15,8 @@ import (
 	"oneeffect/internal/servicebus"
 )
 
-// sendWindow is the key window of a send. A consumer retains its claim for 30 days by default,
-// so the last repeat can wait in its queue for the lifetime of a task and still find it.
+// sendWindow is how long Workflow.Send may repeat a message. A consumer retains its claims for 30 days by default. So
+// the last repeat can wait in the consumer's queue for a task's lifetime, 21 days, and still be recognised.
 const sendWindow = 7 * 24 * time.Hour
 
 // Send is a step that sends m to a queue or topic of the worker's namespace, at least once. Every
@@ -33,7 +33,7 @@ func (wf *Workflow[P]) Send(name, queueOrTopic string, m *azservicebus.Message) 
 	encoded, err := outgoing.Encode(queueOrTopic, m)
 	if err != nil {
 		wf.stop(name, err)
-		return err // in a deferred function
+		return err // reached only in a deferred function; elsewhere, stop does not return
 	}
 	own := ownID(m)
 	route := handler.Route{Sent: handler.StorableSent(handler.Sent{Key: own, KeyIn: "MessageID", Downstream: queueOrTopic})}
@@ -59,8 +59,8 @@ func (w *Worker) send(ctx context.Context, encoded outgoing.Message) error {
 	return service.Send(ctx, encoded)
 }
 
-// sendOutcome classifies a send. Only the size of a message that was never transferred is a
-// rejection: an operator can correct every other cause, so none may start the compensations.
+// sendOutcome classifies the result of a send. The only final rejection is a message that is too large and was never
+// transferred. An operator can correct every other cause, so those must not start the compensations.
 func sendOutcome(id string, err error) handler.Outcome {
 	if err == nil {
 		return handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: id}}

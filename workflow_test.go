@@ -157,7 +157,7 @@ func TestWorkflow_BadInputMakesNoFurtherCall(t *testing.T) {
 func TestWorkflow_DeferredCallsDoNothingWhenItIsLeft(t *testing.T) {
 	result, paths := runWorkflow(t, func(wf *flow) (string, error) {
 		defer func() {
-			_ = recover() // cannot stop the worker from leaving
+			_ = recover() // has no effect, because the worker ends the function with runtime.Goexit
 			_, _ = oneeffect.RunStep(wf, "cleanup", idempotent, post("cleanup"))
 		}()
 		wf.Sleep("pause", time.Minute)

@@ -15,7 +15,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 )
 
-// maxUnsent is an hour of exports at the default interval.
+// maxUnsent limits the failed exports that are kept for resending: an hour's worth at the default interval.
 const maxUnsent = 60
 
 // metricReader returns the configured metric reader. For delta temporality over OTLP, it builds the exporter

@@ -6,10 +6,11 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The ranks of a trial. A trial delays the next ones of its own and of every higher rank, so
-// neither a broken worker nor a poison task delays a trial that is more likely to succeed.
+// A trial is a call that tests whether an outage has ended. These are its ranks, the most likely to succeed first.
+// A trial delays the next trials of its own and of every later rank, so neither a broken worker nor a poison task
+// delays a more promising one.
 const (
-	Untried     = iota // the worker has only adopted the outage
+	Untried     = iota // the worker knows of the outage only from other workers
 	OwnFailure         // the worker's own calls have failed
 	SuspectTask        // this idempotent task has failed before
 	Ranks
@@ -25,20 +26,20 @@ type Outage struct {
 	State  string               `json:"state"` // Open or Throttled
 	Cause  message.FailureClass `json:"cause"`
 	Since  time.Time            `json:"since"`
-	Until  time.Time            `json:"until"` // the end of the Retry-After, or when an open breaker without trials is dropped
+	Until  time.Time            `json:"until"` // when the Retry-After ends, or when the breaker is dropped if no call tests it
 
 	// Consumer tells apart sources of the same name in two namespaces. It is empty for the task queue.
 	Consumer string `json:"consumer,omitzero"`
-	// Only is the process that stored the outage, until another takes part in it. That process
-	// follows its own state.
+	// Only names the process that stored the outage, as long as no other process has joined it. That process
+	// uses its in-memory state instead of this record.
 	Only string `json:"only,omitzero"`
-	// Trials has the earliest time of the next trial, by rank.
+	// Trials has the earliest time of the next call that tests the downstream, for each rank such as Untried.
 	Trials [Ranks]time.Time `json:"trials,omitzero"`
 }
 
-// Shared is what workers poll.
+// Shared is the state that workers poll from Cosmos DB: the pauses and the outages.
 type Shared struct {
 	Pauses  []Pause
 	Outages []Outage
-	Now     time.Time // of the response, by the clock of Cosmos DB, which has whole seconds
+	Now     time.Time // when it was read, by the clock of Cosmos DB, which has whole seconds
 }

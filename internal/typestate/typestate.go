@@ -21,7 +21,7 @@ type Pause struct {
 	ResumedAt time.Time `json:"resumedAt,omitzero"` // the end of the last pause, by the clock of Cosmos DB
 }
 
-// Deadline returns the deadline of a task of this type. None passes during a pause, and
+// Deadline adjusts a task's deadline for pauses of its type. A deadline never passes during a pause, and
 // a resume restarts it with the given length.
 func (p Pause) Deadline(deadline, now time.Time, length time.Duration) time.Time {
 	if p.Paused {
@@ -45,7 +45,7 @@ type Report struct {
 	Type      string               `json:"type"`
 	Step      string               `json:"step,omitzero"`
 	State     string               `json:"state"`
-	Cause     message.FailureClass `json:"cause,omitzero"` // with Deferring: that of an adopted breaker
+	Cause     message.FailureClass `json:"cause,omitzero"` // in state Deferring: the cause of a breaker that another worker opened
 	Since     time.Time            `json:"since,omitzero"`
 	ExpiresAt time.Time            `json:"expiresAt"`   // the report is ignored afterwards: its worker has gone
 	At        time.Time            `json:"at,omitzero"` // when it was stored, by the clock of Cosmos DB; zero from a worker of 0.3.0 or earlier
@@ -59,8 +59,8 @@ type States struct {
 	Reports []Report
 }
 
-// Breakers returns the open breakers and Retry-Afters of a type. If the workers that opened a
-// shared breaker have gone, it returns those that hold tasks back because of it.
+// Breakers returns the reports of a type's open circuit breakers and Retry-Afters. If the workers that opened a
+// shared breaker have gone, it returns the reports of the workers that still hold tasks back because of it.
 func (s States) Breakers(taskType string) (own []Report) {
 	var adopted []Report
 	for _, r := range s.Reports {

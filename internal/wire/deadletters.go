@@ -17,7 +17,7 @@ type Filter struct {
 	Unreadable bool      `json:"unreadable,omitzero"`
 	Sequences  []int64   `json:"sequences,omitzero"` // they restart when the queue is recreated: prefer IDs
 	Key        string    `json:"key,omitzero"`       // a whole idempotency key, or an execution id
-	IDs        []string  `json:"ids,omitzero"`       // the request is rejected if the number of one belongs to another message
+	IDs        []string  `json:"ids,omitzero"`       // the request is rejected if an ID's sequence number now belongs to another message
 
 	empty string // a field that a With method was given no value for
 }
@@ -47,7 +47,7 @@ func (f Filter) require(field, value string) Filter {
 	return f
 }
 
-// CheckFilter rejects a filter that a missing value would widen.
+// CheckFilter rejects a filter with a value that was set but is empty, because it would match more than intended.
 func CheckFilter(f Filter) error {
 	switch {
 	case f.empty != "":
@@ -75,7 +75,7 @@ type BulkResponse struct {
 	Done    int          `json:"done"`
 	Skipped int          `json:"skipped"`
 	Failed  int          `json:"failed"`
-	Total   int          `json:"total,omitzero"` // in the first response: at most how many results all responses have
+	Total   int          `json:"total,omitzero"` // only in the first response: an upper limit for the results of all responses
 	Results []BulkResult `json:"results"`
 	Next    *BulkRequest `json:"next,omitzero"`
 }
@@ -105,12 +105,12 @@ type DeadLetter struct {
 	ExecutionID   string    `json:"executionId,omitzero"` // empty if the message is unreadable
 	Type          string    `json:"type,omitzero"`
 	Run           int       `json:"run,omitzero"`
-	Status        string    `json:"status,omitzero"`     // of the execution
-	CurrentRun    int       `json:"currentRun,omitzero"` // of the execution
-	Claim         string    `json:"claim,omitzero"`      // its status
+	Status        string    `json:"status,omitzero"`     // the execution's status
+	CurrentRun    int       `json:"currentRun,omitzero"` // the execution's current run
+	Claim         string    `json:"claim,omitzero"`      // the claim's status
 	Verdict       string    `json:"verdict"`
 	Why           string    `json:"why"`
-	Key           string    `json:"key,omitzero"`     // of the execution
+	Key           string    `json:"key,omitzero"`     // the execution's idempotency key
 	Preview       string    `json:"preview,omitzero"` // the start of the payload, or of the body if it is unreadable
 	ID            string    `json:"id,omitzero"`      // Sequence and a check value of the message, such as 17-4f2a
 	Cause         string    `json:"cause,omitzero"`   // the description without identifiers, for grouping
@@ -122,14 +122,14 @@ type DeadLetter struct {
 // DeadLetterPage is one page of the dead-letter queue.
 type DeadLetterPage struct {
 	DeadLetters []DeadLetter `json:"deadLetters"`
-	Next        string       `json:"next,omitzero"` // if set, more follow the last sequence number
+	Next        string       `json:"next,omitzero"` // set if more dead letters follow this page
 }
 
 // Eligibility reports whether a failed task can be replayed.
 type Eligibility struct {
 	Verdict       string    `json:"verdict"`
 	Why           string    `json:"why"`
-	NotBefore     time.Time `json:"notBefore,omitzero"` // the earliest time for an assertion
+	NotBefore     time.Time `json:"notBefore,omitzero"` // the earliest time for a replay with AssertNothingApplied
 	NewKeyAllowed bool      `json:"newKeyAllowed"`
 
 	// NewKeyIfAsserted reports that NewKey is accepted together with AssertNothingApplied.
@@ -142,7 +142,7 @@ type Eligibility struct {
 	NoClaim bool `json:"noClaim,omitzero"`
 	// TooEarly reports that NotBefore has not passed, by the clock that the orchestrator checks.
 	TooEarly bool `json:"tooEarly,omitzero"`
-	// Correction is set if the task may have failed because of the value of a resolve.
+	// Correction is set if the task may have failed because an operator resolved an earlier step with a wrong value.
 	Correction Correction `json:"correction,omitzero"`
 	// Compensation has the facts that Why states about a workflow's compensations.
 	Compensation Compensation `json:"compensation,omitzero"`
@@ -151,17 +151,17 @@ type Eligibility struct {
 // Compensation is the state of a failed workflow's compensations. It is zero for any other task, and
 // in the response of an orchestrator that predates it.
 type Compensation struct {
-	Unverified bool `json:"unverified,omitzero"` // one has acted on the result that an operator supplied
-	Blocked    bool `json:"blocked,omitzero"`    // the one that has failed acts on such a result
-	Remaining  bool `json:"remaining,omitzero"`  // one has failed, and a discard abandons it and those after it
-	Missing    bool `json:"missing,omitzero"`    // they have finished, but an applied step has none
-	Complete   bool `json:"complete,omitzero"`   // they have finished, and every applied step had one
+	Unverified bool `json:"unverified,omitzero"` // a compensation has used a step result that an operator supplied
+	Blocked    bool `json:"blocked,omitzero"`    // the failed compensation uses a step result that an operator supplied
+	Remaining  bool `json:"remaining,omitzero"`  // a compensation has failed; a discard abandons it and those after it
+	Missing    bool `json:"missing,omitzero"`    // all compensations have finished, but an applied step has none
+	Complete   bool `json:"complete,omitzero"`   // all compensations have finished, and every applied step had one
 }
 
 // NeedsCheck reports whether an operator must check the downstream before a discard.
 func (c Compensation) NeedsCheck() bool { return c.Unverified || c.Blocked }
 
-// OnlyCheckLeft reports whether that check is all that is left to do.
+// OnlyCheckLeft reports whether the compensations are complete, and an operator only has to check the downstream.
 func (c Compensation) OnlyCheckLeft() bool { return c.Unverified && c.Complete }
 
 // Correction is a resolved step whose value a second resolve can replace.

@@ -19,8 +19,8 @@ type Summary struct {
 	RunAt       time.Time `json:"runAt,omitzero"`
 	EndedAt     time.Time `json:"endedAt,omitzero"`
 
-	// Only a list sets these.
-	Reason string `json:"reason,omitzero"` // of its failure
+	// These fields are set only in a list of executions.
+	Reason string `json:"reason,omitzero"` // why the execution failed
 	ETag   ETag   `json:"etag"`
 }
 
@@ -29,7 +29,7 @@ type ETag string
 
 // Repair is a replacement of an execution's payload.
 type Repair struct {
-	Run    int             `json:"run"` // the first with the new payload
+	Run    int             `json:"run"` // the first run with the new payload
 	At     time.Time       `json:"at"`
 	By     string          `json:"by,omitzero"`
 	Reason string          `json:"reason"`
@@ -52,8 +52,8 @@ type Attempt struct {
 	End    string    `json:"end"`                   // how it ended; empty while it runs
 	Trace  string    `json:"trace,omitzero"`        // W3C traceparent of the delivery, if it is sampled
 	Busy   int       `json:"busySeconds,omitzero"`  // how long the delivery waited for the previous lease to expire
-	Lease  int       `json:"leaseSeconds,omitzero"` // its lease, if the next attempt's differs
-	KeyRun int       `json:"keyRun,omitzero"`       // the run that chose its idempotency keys, if a replay or repair has
+	Lease  int       `json:"leaseSeconds,omitzero"` // its lease duration; set only if the next attempt's differs
+	KeyRun int       `json:"keyRun,omitzero"`       // the run in which a replay or repair chose new idempotency keys, if any
 
 	Wait  string `json:"wait,omitzero"`  // the sleep or wait for a signal in which it ended
 	Calls []Call `json:"calls,omitzero"` // its requests to the downstream, oldest first

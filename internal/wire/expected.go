@@ -48,7 +48,7 @@ func CheckSignal(e *Expected, name string, value []byte) error {
 	return signalMisfit(e, name, value, shape.Example.CheckInput)
 }
 
-// CheckSignalFields is the part of CheckSignal that no program can mean: a non-empty object that sets
+// CheckSignalFields is a lenient CheckSignal. It rejects only what is certainly a mistake: a non-empty object that sets
 // no expected field.
 func CheckSignalFields(e *Expected, name string, value []byte) error {
 	return signalMisfit(e, name, value, shape.Example.Check)
@@ -64,7 +64,7 @@ const (
 	CheckStrict = "strict" // as CheckSignal
 )
 
-// signalMisfit adds to the error of check what the workflow does with the value.
+// signalMisfit runs check on a signal's value. Its error also explains what the workflow would do with that value.
 func signalMisfit(e *Expected, name string, value []byte, check func(shape.Example, []byte) error) error {
 	example := ShapeOf(e, name)
 	switch cause := check(example, value); {

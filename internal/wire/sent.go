@@ -20,7 +20,7 @@ type Sent struct {
 type StepSent struct {
 	Step string `json:"step,omitzero"`
 	Sent
-	// Unconfirmed reports that a worker stored this before a call of which it recorded nothing.
+	// Unconfirmed reports that a worker stored this entry before the call, and recorded nothing afterwards.
 	// The call may not have been made.
 	Unconfirmed bool `json:"unconfirmed,omitzero"`
 }

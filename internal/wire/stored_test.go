@@ -8,7 +8,7 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// These texts are in databases. To change the JSON of the API, give it a type of its own.
+// Existing databases contain these JSON texts, so they must not change. To change the API's JSON, give it its own type.
 func TestStoredTypes_KeepTheirStoredForm(t *testing.T) {
 	at := time.Date(2030, 1, 31, 9, 0, 0, 0, time.UTC)
 	call := Call{Step: "pay", Kind: "poll", Status: 503, Ms: 12, Effect: "unknown", Error: "busy", Excerpt: "later", Sent: Sent{Key: "k", KeyIn: "Idempotency-Key", Downstream: "POST /pay"}}

@@ -6,12 +6,12 @@ import "time"
 type TaskType struct {
 	Type   string    `json:"type"`
 	Paused bool      `json:"paused"`
-	By     string    `json:"by,omitzero"` // of the last pause or resume
+	By     string    `json:"by,omitzero"` // who last paused or resumed the type
 	Reason string    `json:"reason,omitzero"`
 	At     time.Time `json:"at,omitzero"`
 
 	Breakers []Breaker `json:"breakers,omitempty"`
-	Expiries []Expiry  `json:"expiries,omitempty"` // of a paused type
+	Expiries []Expiry  `json:"expiries,omitempty"` // for a paused type: when its waiting tasks reach their limits
 	Warnings []string  `json:"warnings,omitempty"`
 }
 
@@ -24,7 +24,7 @@ type Breaker struct {
 	Cause     string    `json:"cause,omitzero"`
 	Since     time.Time `json:"since,omitzero"`
 	ExpiresAt time.Time `json:"expiresAt"`        // the report is ignored afterwards: its worker has gone
-	Adopted   bool      `json:"adopted,omitzero"` // from another worker; this one's own calls have not failed
+	Adopted   bool      `json:"adopted,omitzero"` // another worker opened the breaker; this one's own calls have not failed
 }
 
 // Expiry is the earliest time at which a limit affects a task of a paused type.

@@ -5,7 +5,7 @@ import "time"
 // Workers lists the registered workers, and the work that none of them can run.
 type Workers struct {
 	AsOf          time.Time  `json:"asOf"`
-	FormatVersion int        `json:"formatVersion"` // of the database
+	FormatVersion int        `json:"formatVersion"` // the database's format version
 	Workers       []Worker   `json:"workers"`
 	Unserved      []Unserved `json:"unserved"`
 	Warnings      []string   `json:"warnings,omitempty"` // work that could not be checked
@@ -15,16 +15,17 @@ type Workers struct {
 // from Queue to TypeFrom have the values of its flags.
 type Worker struct {
 	ID        string    `json:"id"`
-	Version   string    `json:"version"`        // of the program
+	Version   string    `json:"version"`        // the version of the worker's program
 	State     string    `json:"state"`          // live, stalled, stopped or lost
 	Cause     string    `json:"cause,omitzero"` // why it is stalled, or may be lost
 	StartedAt time.Time `json:"startedAt"`
 	LastSeen  time.Time `json:"lastSeen"`
 	Source    string    `json:"source"` // QUEUE or TOPIC/subscriptions/NAME, in lower case
 
-	// A worker of 0.3.0 registers none of these, and its start erases those of the others for up to a minute.
+	// A worker of 0.3.0 lacks these three fields. When it starts, it also erases them from the other workers'
+	// registrations, for up to a minute.
 	Revision         string `json:"revision,omitzero"`         // the program's VCS revision, if its build recorded one
-	LibraryVersion   string `json:"libraryVersion,omitzero"`   // of oneeffect
+	LibraryVersion   string `json:"libraryVersion,omitzero"`   // the version of oneeffect
 	MaxFormatVersion int    `json:"maxFormatVersion,omitzero"` // the highest database format version that it handles
 
 	Service      string `json:"service"` // worker or projector; orchestrator for the responding replica, while it is stalled
@@ -40,7 +41,7 @@ type Worker struct {
 	Type         string `json:"type,omitzero"`
 	TypeFrom     string `json:"typeFrom,omitzero"`
 
-	Types           []string           `json:"types,omitempty"` // of its handlers
+	Types           []string           `json:"types,omitempty"` // the task types of its handlers
 	Projections     []WorkerProjection `json:"projections,omitempty"`
 	Requires        map[string]int     `json:"requires,omitempty"`        // by type: the database format version, if above 1
 	Deadlines       map[string]float64 `json:"deadlineSeconds,omitempty"` // by type: the handler's own deadline, if it sets one
@@ -61,6 +62,6 @@ type Unserved struct {
 	Source      string    `json:"source"`
 	Type        string    `json:"type,omitzero"`
 	Since       time.Time `json:"since"`
-	LastSeen    time.Time `json:"lastSeen,omitzero"` // of its last worker
+	LastSeen    time.Time `json:"lastSeen,omitzero"` // when a worker that could run the work was last seen
 	Description string    `json:"description"`
 }

@@ -14,10 +14,10 @@ type Workflow struct {
 
 	AnyOf []string `json:"anyOf,omitempty"` // the signals that end the pending wait, if it is a WaitForAny
 
-	// Once the workflow has continued, the other fields describe its present round.
+	// These fields are set once the workflow has called Continue. The fields above then describe its current round.
 
-	Round         int             `json:"round,omitzero"`         // from 2
-	Payload       json.RawMessage `json:"payload,omitzero"`       // that was passed to Continue
+	Round         int             `json:"round,omitzero"`         // 2 after the first Continue
+	Payload       json.RawMessage `json:"payload,omitzero"`       // the payload that was passed to Continue
 	EarlierEffect bool            `json:"earlierEffect,omitzero"` // an earlier round has applied a step
 }
 
@@ -34,14 +34,14 @@ type WorkflowEntry struct {
 	Outcome   string          `json:"outcome"` // applied, compensated, rejected, done, received, timed out or ignored
 	At        time.Time       `json:"at"`
 	ResultRef string          `json:"resultRef,omitzero"`
-	Value     json.RawMessage `json:"value,omitzero"` // of the step or signal
+	Value     json.RawMessage `json:"value,omitzero"` // the step's result, or the signal's value
 	Rejection Rejection       `json:"rejection,omitzero"`
 	Problem   string          `json:"problem,omitzero"` // why a value is unusable, or a signal was ignored
 
-	Undoes        string         `json:"undoes,omitzero"`         // of a compensation: the step's name
-	CompensatedBy []string       `json:"compensatedBy,omitempty"` // of a step: its applied compensations
+	Undoes        string         `json:"undoes,omitzero"`         // for a compensation: the name of the step that it undoes
+	CompensatedBy []string       `json:"compensatedBy,omitempty"` // for a step: the compensations that have undone it
 	Resolution    StepResolution `json:"resolution,omitzero"`     // if an operator supplied the result
-	SentBy        string         `json:"sentBy,omitzero"`         // of a signal
+	SentBy        string         `json:"sentBy,omitzero"`         // for a signal: who sent it
 	Signal        string         `json:"signal,omitzero"`         // the name of the signal, if it differs from that of the wait
 }
 

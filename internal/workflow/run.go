@@ -29,11 +29,11 @@ const Patience = 30 * time.Second
 
 // Event is a request of the function, or its end.
 type Event struct {
-	handler.Request // of kind AskStop if the function broke a rule, and zero if it returned
+	handler.Request // its Kind is AskStop if the function misused the API, and zero if it returned
 
-	Outcome handler.Outcome // what it returned
+	Outcome handler.Outcome // what the function returned
 	Err     error
-	Stack   string // if it panicked
+	Stack   string // set if the function panicked
 }
 
 // Run is one run of a workflow function. Its methods are for one goroutine.
@@ -41,7 +41,7 @@ type Run struct {
 	events  chan Event
 	replies chan handler.Reply
 	left    chan struct{} // closed by Leave
-	broken  chan Event    // the first broken rule, from any goroutine
+	broken  chan Event    // receives the first misuse of the API, from any goroutine
 
 	// Set by the function's goroutine.
 	goroutine string
@@ -70,7 +70,7 @@ func (r *Run) execute(f handler.Workflow, c handler.Call) {
 	executing.add(r)
 	outcome, err := f(r.ask, c)
 	if err != nil {
-		err = &returned{message.Line(err.Error()), err} // Error is user code too
+		err = &returned{message.Line(err.Error()), err} // call Error here, where a panic in that user code is recovered
 	}
 	end = Event{Outcome: outcome, Err: err}
 }
@@ -111,7 +111,8 @@ func (r *Run) next() Event {
 }
 
 func (r *Run) send(e Event) bool {
-	if r.skipped != "" && e.Kind != handler.AskStop { // the function has recovered, and believes the request was served
+	// The function has recovered from a panic, and wrongly assumes that its skipped request was served.
+	if r.skipped != "" && e.Kind != handler.AskStop {
 		e = stop(fmt.Sprintf("the workflow function panicked, and a deferred function requested %q: correct the panic, then replay the task", message.Clip(r.skipped, 64)))
 	}
 	select {
@@ -156,7 +157,7 @@ func stop(description string) Event {
 	return Event{Request: handler.Request{Kind: handler.AskStop, Reason: message.WorkflowStopped, Report: handler.Report{Description: description}}}
 }
 
-// PanicText describes the value of a panic. Any but an error or a string may be the payload.
+// PanicText describes the value of a panic. It quotes only an error or a string, because other values may be the payload.
 func PanicText(p any) string {
 	switch p.(type) {
 	case error, string:

@@ -41,7 +41,7 @@ func serve(t *testing.T, f func(handler.Ask) error) (requested string, end Event
 func TestRun_PassesRepliesAndTheError(t *testing.T) {
 	declined := errors.New("declined\nby the bank")
 	requested, end := serve(t, func(ask handler.Ask) error {
-		defer step(ask, "deferred") // an ordinary return, so it is served
+		defer step(ask, "deferred") // a deferred request is served during an ordinary return
 		if step(ask, "a").Patched {
 			step(ask, "b")
 		}
@@ -98,7 +98,8 @@ func TestRun_BrokenRuleStopsTheWorkflow(t *testing.T) {
 	}
 }
 
-// recoversAndRequests believes that x was served, and returns an error that would start the compensations.
+// recoversAndRequests recovers from a panic and requests step x, which is not served. It then returns an error,
+// which must not start the compensations.
 func recoversAndRequests(ask handler.Ask) (err error) {
 	defer func() {
 		_ = recover()

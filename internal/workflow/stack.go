@@ -70,7 +70,7 @@ func callersOfDeferred(end func()) []string {
 
 // reportDeferred is no closure, because inlining would give each copy of a closure another name.
 func reportDeferred(names chan<- []string, end func()) {
-	for range 1 { // in a loop, the runtime makes the deferred call during a return too
+	for range 1 { // prevents an inlined defer, so that the runtime makes the call on an ordinary return too
 		defer func() {
 			_ = recover()
 			names <- slices.Collect(callers)
@@ -79,8 +79,8 @@ func reportDeferred(names chan<- []string, end func()) {
 	end()
 }
 
-// executing contains the runs whose function is not waiting for its worker. Functions mostly wait,
-// so it usually has one. A request from a workflow function is then that run's, without goroutineID.
+// executing contains the runs whose function is running now, rather than waiting for its worker. Functions mostly
+// wait, so the set usually has one run. ownsCaller can then identify the caller without the slow goroutineID.
 var executing = runSet{runs: map[*Run]bool{}}
 
 type runSet struct {
