@@ -17,13 +17,13 @@ import (
 
 // Limits of the count of RUNNING and FAILED executions.
 const (
-	maxBacklog   = 400_000 // executions
+	maxBacklog   = 400_000 // the most executions that are counted
 	backlogPage  = 1000
 	backlogBurst = 10_000 // RU that a count may use at once
-	backlogRate  = 200    // RU per second after that
+	backlogRate  = 200    // RU per second once backlogBurst is spent
 	backlogRetry = 10 * time.Second
 	backlogWait  = 2 * time.Second // how long a request waits for the first count
-	backlogTTL   = 24 * time.Hour  // the change feed does not report expired executions
+	backlogTTL   = 24 * time.Hour  // recount after this long, because the change feed does not report expired executions
 )
 
 var backlogStatuses = []execution.Status{execution.Running, execution.Failed}
@@ -33,14 +33,14 @@ type Backlog struct {
 	Counts Counts       `json:"counts"`
 	Types  []TypeCounts `json:"types"`
 
-	// Complete is false while the count is in progress, and beyond maxBacklog. The
-	// figures are then lower limits.
+	// Complete is false while the count is in progress, or if there are more than maxBacklog executions. The real
+	// numbers may then be higher.
 	Complete bool `json:"complete"`
 }
 
-// backlog holds every RUNNING and FAILED execution. The gateway cannot count across
-// partitions, so one indexed query lists them when the overview is first requested. From
-// then on the change feed keeps them current, which costs no further request.
+// backlog tracks every RUNNING and FAILED execution in memory. The Cosmos DB gateway cannot count across
+// partitions, so one indexed query lists them when the overview is first requested. From then on the change feed
+// keeps them current, which costs no further request.
 type backlog struct {
 	wanted chan struct{} // requests a count
 
@@ -63,7 +63,9 @@ type backlogEntry struct {
 	taskType unique.Handle[string]
 	created  uint32 // Unix seconds
 	failed   bool
-	gone     bool // it finished during the count, which may still return its earlier status
+	// gone is set if the execution finished while the count was running. The entry stays, because the count's
+	// query may still return the earlier status.
+	gone bool
 }
 
 var backlogSeed = maphash.MakeSeed()
@@ -102,7 +104,8 @@ func (b *backlog) invalidate() {
 	b.outdated = b.current != nil
 }
 
-// refresh starts a count if one is due, and waits briefly for the first.
+// refresh starts a count of the backlog if one is due. If no count has finished yet, it waits briefly for the
+// result.
 func (b *backlog) refresh(ctx context.Context) {
 	b.mu.Lock()
 	if b.next == nil && (b.current == nil || b.outdated || time.Since(b.current.started) > backlogTTL) {
@@ -110,7 +113,7 @@ func (b *backlog) refresh(ctx context.Context) {
 		if b.current == nil || b.outdated {
 			b.current, b.outdated = b.next, false
 		}
-		b.wanted <- struct{}{} // has room, because next was nil
+		b.wanted <- struct{}{} // never blocks: b.next was nil, so the channel's buffer is empty
 	}
 	c := b.current
 	b.mu.Unlock()
@@ -162,7 +165,8 @@ func (srv *Server) countBacklog(ctx context.Context) {
 	}
 }
 
-// countOlder adds the executions that are older than the index. It retries until ctx is cancelled.
+// countOlder queries the executions that are too old for the in-memory index, and adds them to the backlog. It
+// retries until ctx is cancelled.
 func (srv *Server) countOlder(ctx context.Context, filter execution.Filter, floor time.Time) error {
 	var cost delivery.RequestUnits
 	metered, credit, failing := delivery.WithRequestUnits(ctx, &cost), float64(backlogBurst), false

@@ -29,7 +29,7 @@ func TestOverview_CountsTheWholeBacklog(t *testing.T) {
 			writer.DeliverFailure(fmt.Sprint("failed", i), "x")
 		}
 		c.Seed(writer, "waiting", waiting)
-		time.Sleep(30 * time.Hour) // older than the index
+		time.Sleep(30 * time.Hour) // now the executions are too old for the in-memory index
 		env := c.Replica()
 		defer follow(env)()
 		want := func(when string, running, failed int) {

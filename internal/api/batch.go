@@ -21,7 +21,7 @@ const (
 	maxPreviousKeys  = 16
 	maxBatchBody     = 4 << 20
 	batchConcurrency = 64
-	batchTimeout     = 35 * time.Second // leaves one send timeout before the server's write timeout
+	batchTimeout     = 35 * time.Second // leaves time for one Service Bus send before the HTTP server's write timeout
 	batchItemForm    = `{"type":…, "payload":…, "tasks":[…], "executionId":…, "idempotencyKey":…, "previousKeys":[…], "runAt":…}`
 )
 
@@ -31,7 +31,7 @@ type batchItems []jsontext.Value
 // UnmarshalJSONFrom stops at maxBatch items: millions of tiny ones would exhaust memory.
 func (b *batchItems) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 	if d.PeekKind() != '[' {
-		return json.UnmarshalDecode(d, (*[]jsontext.Value)(b)) // null, or an error
+		return json.UnmarshalDecode(d, (*[]jsontext.Value)(b)) // accepts null, and rejects any other value
 	}
 	_, err := d.ReadToken()
 	for err == nil && d.PeekKind() != ']' {
@@ -55,7 +55,7 @@ func (srv *Server) batch(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), batchTimeout)
 	defer cancel()
 	results := make([]apierror.BatchResult, len(items))
-	_ = concurrency.ForEach(len(items), batchConcurrency, func(i int) error { // errors are results
+	_ = concurrency.ForEach(len(items), batchConcurrency, func(i int) error { // each item's error is stored in its result
 		results[i] = srv.submitItem(ctx, items[i], key, i)
 		return nil
 	})
@@ -73,7 +73,8 @@ func readBatch(r *http.Request) (items batchItems, key string, err error) {
 	var body struct {
 		Executions batchItems `json:"executions"`
 	}
-	// Each item is validated strictly when it is decoded.
+	// Duplicate names and invalid UTF-8 are allowed here, so that they fail only their own item, which is decoded
+	// strictly later.
 	err = json.Unmarshal(text, &body, json.RejectUnknownMembers(true), jsontext.AllowDuplicateNames(true), jsonAnyText)
 	if err != nil {
 		return nil, "", decodeProblem(err, `{"executions":[…]}`)

@@ -136,7 +136,7 @@ const DefaultRequestBytes = 6 << 20
 
 const (
 	maxBody    = 1 << 20
-	smallBody  = 8 << 10 // not counted, so that operator actions work during an overload
+	smallBody  = 8 << 10 // bodies up to this size are not counted, so that operator actions work during an overload
 	budgetWait = 500 * time.Millisecond
 )
 

@@ -56,7 +56,8 @@ func (lockedQueue) Remove(_ context.Context, refs []delivery.Ref) ([]delivery.Re
 	return refs, message.ErrTransient
 }
 
-func TestBulk_ReplaysOnlyWhatIsSafe(t *testing.T) { // O6
+// A bulk replay runs only the executions whose replay verdict is safe (deadletter/O6).
+func TestBulk_ReplaysOnlyWhatIsSafe(t *testing.T) {
 	type filter = wire.Filter
 	type request = wire.BulkRequest
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -101,7 +102,9 @@ func TestBulk_ReplaysOnlyWhatIsSafe(t *testing.T) { // O6
 	})
 }
 
-func TestBulk_ReplaysAChangedHandlerOnlyIfSelected(t *testing.T) { // O6
+// A bulk replay includes a task that failed with HandlerChanged only if the filter selects that explicitly
+// (deadletter/O6).
+func TestBulk_ReplaysAChangedHandlerOnlyIfSelected(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for _, id := range []string{"a", "b", "c"} {
 			deadLettered(env, id, message.HandlerChanged, "")
@@ -134,7 +137,9 @@ func TestGroups_MergeCausesThatContainTaskData(t *testing.T) {
 	})
 }
 
-func TestClear_RemovesLeftoversAfterRestart(t *testing.T) { // E7
+// The dead letters of replayed and discarded runs are removed even if the orchestrator has restarted
+// (orchestrator/E7).
+func TestClear_RemovesLeftoversAfterRestart(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		deadLettered(env, "replayed", message.DownstreamRejected, "")
 		deadLettered(env, "discarded", message.TooOld, "")
@@ -233,7 +238,8 @@ func TestBulk_WarnsOfAnInvalidPayload(t *testing.T) {
 	})
 }
 
-func TestBulk_RejectsEmptyFilterValue(t *testing.T) { // O6
+// An empty filter value is rejected, so that it cannot widen a bulk action (deadletter/O6).
+func TestBulk_RejectsEmptyFilterValue(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		deadLettered(env, "a", message.DownstreamRejected, "no")
 		for _, name := range []string{"type", "reason", "cause", "verdict", "since", "until", "unreadable", "sequences"} {
@@ -272,7 +278,7 @@ func TestBulk_DiscardsASafeTaskInDoubtOnlyIfNamed(t *testing.T) {
 func TestBulk_ReachesTheEndButNotLaterFailures(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		const n = 10_050
-		brokerNow := time.Now().Add(-time.Hour) // its clock is behind
+		brokerNow := time.Now().Add(-time.Hour) // the clock of Service Bus is an hour behind
 		for i := range n {
 			env.DLQ.Messages = append(env.DLQ.Messages, delivery.Dead{Sequence: int64(i + 1), EnqueuedAt: brokerNow, Reason: fmt.Sprint(i >= n-3)})
 		}

@@ -21,7 +21,8 @@ const (
 	cancelConcurrency = 16
 )
 
-// cancelAll queries Cosmos DB instead of the index, which holds only the newest executions.
+// cancelAll cancels one page of the executions of a type. It queries Cosmos DB, because the in-memory index has
+// only the newest executions.
 func (srv *Server) cancelAll(w http.ResponseWriter, r *http.Request) error {
 	req, by, err := readCancellation(r)
 	if err != nil {
@@ -37,7 +38,7 @@ func (srv *Server) cancelAll(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	page := wire.CancellationPage{DryRun: req.DryRun, Until: req.Until, Results: make([]wire.CancelResult, len(running))}
-	_ = concurrency.ForEach(len(running), cancelConcurrency, func(i int) error { // errors are results
+	_ = concurrency.ForEach(len(running), cancelConcurrency, func(i int) error { // each execution's error is stored in its result
 		page.Results[i] = wire.CancelResult{Execution: running[i].Summary, Result: string(deadletter.Done)}
 		if req.DryRun {
 			return nil
@@ -53,8 +54,9 @@ func (srv *Server) cancelAll(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, page)
 }
 
-// cancellable returns the next page of the tasks that a bulk cancel covers. It lists their states in the
-// order in which a task passes through them, so that none escapes by moving on.
+// cancellable returns the next page of the tasks that a bulk cancel covers. It lists children that are still in
+// the outbox, then running executions, then interrupted cancels. A task passes through these states in that order,
+// so it is not missed if it changes state during the listing.
 func (srv *Server) cancellable(ctx context.Context, req wire.Cancellation) (page []execution.Summary, next string, err error) {
 	inOutbox := func(lane execution.Lane) func(context.Context, string) ([]execution.Summary, string, error) {
 		return func(ctx context.Context, after string) ([]execution.Summary, string, error) {
@@ -64,7 +66,7 @@ func (srv *Server) cancellable(ctx context.Context, req wire.Cancellation) (page
 	}
 	filter := execution.Filter{Statuses: []execution.Status{execution.Running}, Types: []string{req.Type}, Since: req.Since.Truncate(time.Second)}
 	states := []struct {
-		prefix string // of its continuation
+		prefix string // marks the continuation tokens of this state
 		list   func(ctx context.Context, after string) ([]execution.Summary, string, error)
 	}{
 		{"children:", inOutbox(execution.LaneTasks)},
@@ -74,7 +76,7 @@ func (srv *Server) cancellable(ctx context.Context, req wire.Cancellation) (page
 		{"cancels:", inOutbox(execution.LaneCancels)},
 	}
 	first, after := 0, ""
-	for i, state := range states { // the longest prefix wins
+	for i, state := range states { // resume at the state with the longest prefix that req.After has
 		if rest, ok := strings.CutPrefix(req.After, state.prefix); ok && rest != "" && (after == "" || len(rest) < len(after)) {
 			first, after = i, rest
 		}
@@ -90,7 +92,8 @@ func (srv *Server) cancellable(ctx context.Context, req wire.Cancellation) (page
 			return nil, "", err
 		}
 		for _, s := range found {
-			if !listed[s.ExecutionID] && !s.CreatedAt.Before(req.Since) && s.CreatedAt.Before(req.Until) { // a query compares whole seconds
+			// The times are checked again, because the query compares only whole seconds.
+			if !listed[s.ExecutionID] && !s.CreatedAt.Before(req.Since) && s.CreatedAt.Before(req.Until) {
 				page, listed[s.ExecutionID] = append(page, s), true
 			}
 		}

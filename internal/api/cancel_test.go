@@ -86,7 +86,8 @@ func cancelType(env *apitest.Env, req wire.Cancellation) map[string]int {
 	return counts
 }
 
-func TestCancelAll_CoversChildrenThatDoNotExistYet(t *testing.T) { // E8
+// A bulk cancel covers a fan-out's children that are still in the outbox (orchestrator/E8).
+func TestCancelAll_CoversChildrenThatDoNotExistYet(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.ArmExecutions(control.Rule{Name: "outage", Match: control.Match{Operation: "create"}, Do: "answer", Status: http.StatusForbidden})
 		for _, id := range []string{"a", "b"} {
@@ -109,7 +110,8 @@ func TestCancelAll_CoversChildrenThatDoNotExistYet(t *testing.T) { // E8
 	})
 }
 
-func TestCancelAll_CoversAChildThatWasStoredAfterItsEnd(t *testing.T) { // E8
+// A bulk cancel covers a child that was submitted before its until time, but stored only later (orchestrator/E8).
+func TestCancelAll_CoversAChildThatWasStoredAfterItsEnd(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "create"}, Do: "answer", Status: http.StatusForbidden, Times: 1})
 		env.Post("/v1/executions", `{"executionId":"a","tasks":[{"type":"t"}]}`, http.StatusCreated, "")
@@ -121,7 +123,8 @@ func TestCancelAll_CoversAChildThatWasStoredAfterItsEnd(t *testing.T) { // E8
 	})
 }
 
-func TestCancelAll_RepeatFinishesAnInterruptedCancel(t *testing.T) { // E8
+// Repeating a bulk cancel finishes a cancel that was interrupted (orchestrator/E8).
+func TestCancelAll_RepeatFinishesAnInterruptedCancel(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		time.Sleep(time.Second)
@@ -139,7 +142,8 @@ func TestCancelAll_RepeatFinishesAnInterruptedCancel(t *testing.T) { // E8
 	})
 }
 
-func TestCancelAll_CoversWhatAReplicaDoesNotShowYet(t *testing.T) { // E8
+// A bulk cancel covers executions that a lagging Cosmos DB replica does not show yet (orchestrator/E8).
+func TestCancelAll_CoversWhatAReplicaDoesNotShowYet(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		accepting, cancelling := c.Replica(), c.Replica()
 		c.Must(c.Hub.SetLag("executions", control.Lag{Duration: control.Duration(time.Minute)}))
@@ -151,7 +155,9 @@ func TestCancelAll_CoversWhatAReplicaDoesNotShowYet(t *testing.T) { // E8
 	})
 }
 
-func TestCommands_AreNotRejectedByALaggingReplica(t *testing.T) { // E8
+// A cancel or signal just after a replay succeeds, although a lagging replica still shows the execution as FAILED
+// (orchestrator/E8).
+func TestCommands_AreNotRejectedByALaggingReplica(t *testing.T) {
 	for path, status := range map[string]int{"cancel": http.StatusOK, "signals/approval": http.StatusAccepted} {
 		apitest.RunCluster(t, 1, func(_ *testing.T, c *apitest.Cluster) {
 			replaying, other := c.Replica(), c.Replica()

@@ -17,15 +17,15 @@ const (
 	followPage    = 500
 	followBackoff = 30 * time.Second // the longest wait after failures
 
-	// Limits of the history that is loaded, and of the changes that a catch-up reads.
-	historyEnough  = 1000 // executions; a longer window is not tried
-	historyLimit   = 5000 // executions; a window with more is abandoned
+	// Limits on how much of the change feed is read to load the index, or to catch up after the feed was suspended.
+	historyEnough  = 1000 // once a time window has this many executions, no longer window is tried
+	historyLimit   = 5000 // a time window with more executions than this is abandoned
 	historyTimeout = 3 * time.Second
 )
 
-// Follow maintains the index of the newest executions, and the backlog, until ctx is cancelled.
-// Once the index is loaded, it reads the change feed only while there are readers. A feed that
-// fails while it is followed is not suspended, so its rows are served, with a warning.
+// Follow maintains the in-memory index of the newest executions, and the backlog, until ctx is cancelled. Once the
+// index is loaded, Follow reads the change feed only while clients use the index. If the feed starts to fail
+// during that time, Follow keeps retrying, and the index is still served, with a warning.
 func (srv *Server) Follow(ctx context.Context) error {
 	srv.readers.start()
 	var counting sync.WaitGroup
@@ -44,7 +44,7 @@ func (srv *Server) Follow(ctx context.Context) error {
 			if failures++; failures == 1 {
 				srv.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "change feed read failed; the execution list is stale", slog.Any("err", err))
 			}
-			if !f.behind { // otherwise readers get no list until a read succeeds
+			if !f.behind { // no backoff while catching up, because clients get no list until a read succeeds
 				wait = retry.Delay(failures)
 			}
 		} else if failures > 0 {
@@ -64,13 +64,13 @@ func (srv *Server) Follow(ctx context.Context) error {
 type follower struct {
 	feed      *feedReader // nil: the index must be loaded
 	behind    bool        // the feed was suspended, and has not been read to the present since
-	read      int         // changes since the last complete sweep
-	unchanged int         // consecutive sweeps without changes
+	read      int         // changes read since the feed was last read to its end
+	unchanged int         // consecutive reads of the feed that found no change
 	retryAt   time.Time   // the earliest time to continue a backfill
 }
 
-// advance brings the index up to the present. After a suspension it reads at most historyLimit
-// changes, and reloads the index if there are more.
+// advance reads the change feed into the index, up to the present. After the feed was suspended, it reads at most
+// historyLimit changes, and reloads the index if there are more.
 func (srv *Server) advance(ctx context.Context, f *follower) error {
 	if f.feed != nil {
 		complete, err := f.feed.sweep(ctx, srv.Views, func(page []execution.Summary) bool {
@@ -91,7 +91,7 @@ func (srv *Server) advance(ctx context.Context, f *follower) error {
 			f.unchanged = 0
 			return err
 		}
-		if *f = (follower{behind: f.behind}); err != nil { // the position may no longer be valid
+		if *f = (follower{behind: f.behind}); err != nil { // drop the feed position, which may no longer be valid
 			return err
 		}
 	}
@@ -102,21 +102,22 @@ func (srv *Server) advance(ctx context.Context, f *follower) error {
 	return err
 }
 
-// resumeBackfill continues a load whose queries failed or timed out.
+// resumeBackfill continues to load older executions into the index, after the queries for them failed or timed
+// out.
 func (srv *Server) resumeBackfill(ctx context.Context, f *follower) {
-	if !srv.index.partial || time.Now().Before(f.retryAt) { // only this goroutine writes the index
+	if !srv.index.partial || time.Now().Before(f.retryAt) { // no lock: only this goroutine writes the index
 		return
 	}
 	since := time.Now().Add(-minSkew)
 	if srv.backfill(ctx, &srv.index) {
-		f.feed = &feedReader{since: since} // as in loadIndex
+		f.feed = &feedReader{since: since} // rewind the feed, in case the queries returned an outdated status
 		srv.reportReload()
 	}
 	f.retryAt = time.Now().Add(backfillRetry)
 }
 
 func (srv *Server) reportReload() {
-	srv.olderRows.set("", 0, nil) // they were read for another floor
+	srv.olderRows.set("", 0, nil) // these cached rows depend on how far back the former index reached
 	if srv.Changed != nil {
 		srv.Changed(nil)
 	}
@@ -154,7 +155,8 @@ func (srv *Server) applyChanges(page []execution.Summary) {
 	}
 }
 
-// reportFinished passes on which executions have finished. Any replica may have handled their events.
+// reportFinished tells the orchestrator which executions have finished. It may not know yet, because another
+// replica may have handled their completion events.
 func (srv *Server) reportFinished(page []execution.Summary) {
 	for _, s := range page {
 		if s.Status != execution.Running {
@@ -163,9 +165,9 @@ func (srv *Server) reportFinished(page []execution.Summary) {
 	}
 }
 
-// loadIndex fills the index at a cost that does not depend on the amount of history. The
-// feed can only be read forwards, so it tries longer and longer windows, up to
-// FollowWindow, and keeps the last one that was within the limits.
+// loadIndex fills the index at a cost that does not depend on the amount of history. The change feed can only be
+// read forwards, so loadIndex starts further and further back, up to FollowWindow. It keeps the longest window
+// that stayed within historyLimit and historyTimeout.
 func (srv *Server) loadIndex(ctx context.Context) (*feedReader, error) {
 	best, err := srv.loadWindow(ctx, 0)
 	if err != nil {
@@ -178,14 +180,14 @@ func (srv *Server) loadIndex(ctx context.Context) (*feedReader, error) {
 		window = min(max(5*window, 30*time.Second), srv.FollowWindow)
 		longer, err := srv.loadWindow(history, window)
 		if err != nil || longer == nil {
-			break // queries find what is older than the index
+			break // keep the shorter window; list requests query for older executions
 		}
 		best = longer
 	}
 	if history.Err() != nil {
 		best.index.partial = len(best.index.entries) < maxListPage
 	} else if srv.backfill(ctx, &best.index) {
-		best.feed = &feedReader{since: recent} // a query may have missed a change that the feed has passed
+		best.feed = &feedReader{since: recent} // rewind the feed, in case backfill's queries returned an outdated status
 	}
 	srv.index.replace(&best.index, srv.FollowWindow)
 	srv.backlog.invalidate()
@@ -199,8 +201,8 @@ type loadedWindow struct {
 	read  int
 }
 
-// loadWindow indexes the executions created within a window. It returns nil if there are
-// too many, except for the zero window, which has no shorter alternative.
+// loadWindow indexes the executions that were created within the last window. It returns nil if there are more
+// than historyLimit. A window of zero has no such limit, because there is no shorter window to fall back to.
 func (srv *Server) loadWindow(ctx context.Context, window time.Duration) (*loadedWindow, error) {
 	floor := time.Now().Add(-window)
 	skew := min(max(window/4, minSkew), 5*time.Minute)
@@ -223,10 +225,12 @@ const (
 	minSkew         = 5 * time.Second // createdAt and the feed use different clocks
 )
 
-// backfill extends an index backwards, until it can fill a list page.
-// A burst can leave too many changes to read from the feed. The gateway cannot sort
-// across partitions, so it bisects on the creation time. After an error or the timeout,
-// the index is still complete from its floor on, and is marked partial. It reports whether it added executions.
+// backfill queries older executions into an index, until the index can fill a list page. It reports whether it
+// added any. This is needed after a burst, which can leave too many changes to read from the change feed.
+//
+// The Cosmos DB gateway cannot sort across partitions, so backfill bisects on the creation time to find the newest
+// executions. After an error or a timeout, the index is marked partial. It still has every execution that was
+// created since x.floor.
 func (srv *Server) backfill(ctx context.Context, x *index) (added bool) {
 	ctx, cancel := context.WithTimeout(ctx, backfillTimeout)
 	defer cancel()
@@ -238,7 +242,7 @@ func (srv *Server) backfill(ctx context.Context, x *index) (added bool) {
 		step = max(min(step, x.floor.Sub(oldest)).Truncate(time.Second), time.Second)
 		since, limit := x.floor.Add(-step), followPage
 		if step == time.Second {
-			limit = maxIndexed - len(x.entries) // the floor cannot divide a second
+			limit = maxIndexed - len(x.entries) // the index starts at a whole second, so this period cannot be split further
 		}
 		var found []execution.Summary
 		found, err = srv.createdBefore(ctx, x.floor, execution.Filter{Since: since}, limit)

@@ -28,12 +28,13 @@ func listAll(env *apitest.Env) (sorted, all int) {
 	return sorted, all
 }
 
-func TestFollow_ListsUnderLoadAndAcrossASplit(t *testing.T) { // O3
+// The list has every execution despite constant writes and a partition split (api/O3).
+func TestFollow_ListsUnderLoadAndAcrossASplit(t *testing.T) {
 	for _, test := range []struct{ partitions, split int }{{50, 2}, {1, 9}} {
 		apitest.RunCluster(t, test.partitions, func(t *testing.T, c *apitest.Cluster) {
 			writer, reader := c.Replica(), c.Replica()
 			c.AddLatency()
-			const total = 1000 // 100 per second
+			const total = 1000 // executions, created at 100 per second
 			c.Go(func(context.Context) error {
 				for i := range total {
 					c.Seed(writer, fmt.Sprint(i, "-"), 1)
@@ -62,7 +63,8 @@ func TestFollow_ListsUnderLoadAndAcrossASplit(t *testing.T) { // O3
 	}
 }
 
-func TestFollow_RestsUntilThereIsAReader(t *testing.T) { // O3
+// The change feed is not read while no client uses the list (api/O3).
+func TestFollow_RestsUntilThereIsAReader(t *testing.T) {
 	apitest.RunCluster(t, 50, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()
 		var watched atomic.Bool
@@ -90,7 +92,7 @@ func TestFollow_RestsUntilThereIsAReader(t *testing.T) { // O3
 type steadyFeed struct {
 	millionFeed
 	interval time.Duration
-	idle     time.Duration // since the last one
+	idle     time.Duration // the time since the newest execution
 	position time.Time
 	served   int
 }
@@ -119,7 +121,8 @@ func TestFollow_StartupCostDoesNotGrowWithHistory(t *testing.T) {
 	}
 }
 
-func TestFollow_ListsTheNewestAfterABurst(t *testing.T) { // O3
+// The list shows the newest executions even after a burst that is too large to read from the change feed (api/O3).
+func TestFollow_ListsTheNewestAfterABurst(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test-long runs it")
 	}
@@ -158,7 +161,8 @@ func TestList_FiltersByTypeAndTimeUseTheIndex(t *testing.T) {
 	})
 }
 
-func TestFollow_ReportsOnlyChangesAfterLoading(t *testing.T) { // O3
+// Server.Changed receives only the changes after the index was loaded, not the loaded history (api/O3).
+func TestFollow_ReportsOnlyChangesAfterLoading(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		var mu sync.Mutex
 		var reported []string
@@ -184,8 +188,9 @@ func TestFollow_ReportsOnlyChangesAfterLoading(t *testing.T) { // O3
 	})
 }
 
-// Changes that a reload absorbs appear on no later page of the feed, so subscribers must refresh.
-func TestFollow_ReportsEveryReload(t *testing.T) { // O3
+// A reload of the index skips part of the change feed, so subscribers never receive those changes. They must be
+// told of every reload, so that they refresh (api/O3).
+func TestFollow_ReportsEveryReload(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		reported := make(chan []execution.Summary, 100)
 		env.Changed = func(page []execution.Summary) { reported <- page }

@@ -44,13 +44,15 @@ func viewOfClaim(c *claim.Claim, now time.Time) View {
 	return v
 }
 
-// viewOfMessage describes a dead letter. What happened is its own failure, which may not be that of its claim.
+// viewOfMessage describes a dead letter of an existing queue. It shows the dead letter's own failure, which may
+// differ from the failure in the claim.
 func viewOfMessage(m deadletter.Message, now time.Time) View {
 	v := View{Execution: execution.Execution{Type: m.Type()}, Effect: journal.EffectNone}
 	switch {
 	case m.Claim != nil:
 		v = viewOfClaim(m.Claim, now)
-	case deadletter.NeedsCheck(m.Verdict), m.Reason == message.InvalidMessage && m.Repairable() != nil: // it may be a retry of a started task
+	// An invalid message may be the retry of a task that has already made a call.
+	case deadletter.NeedsCheck(m.Verdict), m.Reason == message.InvalidMessage && m.Repairable() != nil:
 		v.Effect = journal.EffectUnknown
 	case m.Verdict == deadletter.AlreadyDone:
 		v.Effect = journal.EffectApplied

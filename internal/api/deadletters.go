@@ -17,7 +17,7 @@ import (
 
 const (
 	deadLetterPageSize = 20
-	listTimeout        = 25 * time.Second // taskctl waits 30, and could not then name the cause
+	listTimeout        = 25 * time.Second // below taskctl's timeout of 30 s, so that taskctl receives the cause of the error
 	bulkTimeout        = 2 * time.Minute
 	bulkForm           = `{"reason":…, "filter":{"key":…, "type":…, "reason":…, "cause":…, "verdict":…, "since":…, "until":…, "unreadable":…, "ids":[…], "sequences":[…]}, "dryRun":…, "limit":…, "from":…}`
 )
@@ -39,7 +39,7 @@ func (srv *Server) deadLetters(w http.ResponseWriter, r *http.Request) error {
 	var page wire.DeadLetterPage
 	for _, t := range tasks {
 		if !deadletter.OfExecution(t.DeadLetter) && !PrincipalOf(r.Context()).May(Operate) {
-			t.Preview = "" // the role Read covers executions, not whatever was sent to the queue
+			t.Preview = "" // the role Read may see executions, but not other messages that were sent to the queue
 		}
 		page.DeadLetters = append(page.DeadLetters, t.DeadLetter)
 	}
@@ -53,7 +53,7 @@ func (srv *Server) deadLetters(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, page)
 }
 
-// messageFilters are the filters that need no read per message.
+// messageFilters are the filters of a dead-letter list that need no Cosmos DB read per message.
 var messageFilters = []string{"key", "type", "reason", "cause", "since", "until", "unreadable"}
 
 func (srv *Server) readFilter(r *http.Request) (none deadletter.TaskFilter, err error) {
@@ -79,8 +79,8 @@ func (srv *Server) readFilter(r *http.Request) (none deadletter.TaskFilter, err 
 	return srv.taskFilter(r.Context(), f)
 }
 
-// taskFilter validates a filter, and finds the executions that its key stands for. As in a list,
-// the ID of an execution stands in for its key.
+// taskFilter validates a filter, and finds the executions that have the filter's key. The key may also be the ID
+// of an execution.
 func (srv *Server) taskFilter(ctx context.Context, f deadletter.Filter) (deadletter.TaskFilter, error) {
 	if err := checkFilter(f); err != nil {
 		return deadletter.TaskFilter{}, err
@@ -128,7 +128,7 @@ func (srv *Server) deadLetterGroups(w http.ResponseWriter, r *http.Request) erro
 func (srv *Server) readBulk(r *http.Request) (req deadletter.BulkRequest, by execution.Operator, err error) {
 	var body struct {
 		wire.BulkRequest
-		Filter *deadletter.Filter `json:"filter"` // it is required, and rejects empty fields
+		Filter *deadletter.Filter `json:"filter"` // required; unlike wire.Filter, this type rejects empty fields
 	}
 	switch err = readBody(r, &body, bulkForm, true); {
 	case err != nil:

@@ -13,7 +13,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-func TestVerdict_PredictsTheReplay(t *testing.T) { // E7 O4
+// A dead letter's verdict predicts whether its replay is accepted (orchestrator/E7, deadletter/O4).
+func TestVerdict_PredictsTheReplay(t *testing.T) {
 	const same = `{"to":"Ada"}`
 	for name, test := range map[string]struct {
 		arrange func(env *apitest.Env)
@@ -87,7 +88,7 @@ func TestDeadLetters_PageBySequenceNumber(t *testing.T) {
 			p := apitest.Decode[deadLetterPage](t, env.Do(http.MethodGet, next, ""), http.StatusOK)
 			for _, d := range p.DeadLetters {
 				seen++
-				if d.Verdict != "inert" { // without an execution, or unreadable
+				if d.Verdict != "inert" { // these dead letters have no execution, or are unreadable
 					t.Errorf("%+v, want inert", d)
 				}
 			}

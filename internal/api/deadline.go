@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// deadlineOf returns the deadline that a worker applies to an execution. c is its claim, or nil. If the
-// pauses cannot be read, it is the deadline without them.
+// deadlineOf returns the deadline that a worker applies to an execution. c is its claim, or nil. A pause of the
+// task type can extend the deadline. If the pauses cannot be read, they are ignored.
 func (srv *Server) deadlineOf(ctx context.Context, s execution.Stored, c *claim.Claim) time.Time {
 	var fleet registry.Fleet
 	var states typestate.States
@@ -24,7 +24,8 @@ func (srv *Server) deadlineOf(ctx context.Context, s execution.Stored, c *claim.
 	return srv.Orchestrator.ScheduleOf(s.Execution, fleet, states).DeadlineOf(c, orchestrator.StoreTime(s))
 }
 
-// firstDeadline is deadlineOf for a new execution. It reads nothing, so that a task costs no more for it.
+// firstDeadline returns the deadline of a new execution. It uses only the cached worker registrations, so that a
+// submission costs no extra read.
 func (srv *Server) firstDeadline(s execution.Stored) time.Time {
 	return srv.Orchestrator.ScheduleOf(s.Execution, srv.fleetCache.last(""), typestate.States{}).DeadlineOf(nil, orchestrator.StoreTime(s))
 }
@@ -32,16 +33,18 @@ func (srv *Server) firstDeadline(s execution.Stored) time.Time {
 // readFleet returns the workers' registrations, or the last known ones if they cannot be read.
 func (srv *Server) readFleet(ctx context.Context) registry.Fleet {
 	if read := srv.Orchestrator.Fleet; read != nil {
-		// The relay and the reconciler report a Cosmos DB outage.
+		// The error is ignored, because the relay and the reconciler already log a Cosmos DB outage.
 		_, _ = srv.fleetCache.get("", workersTTL, func() (registry.Fleet, error) { return read(ctx) })
 	}
 	return srv.fleetCache.last("")
 }
 
-// fleetPeriod, with the time of a read, lets firstDeadline know of a changed handler within a minute.
+// fleetPeriod is the pause between two reads of the worker registrations, which contain each handler's deadline.
+// It leaves a second for the read, so that new executions show a changed deadline within a minute.
 const fleetPeriod = 59 * time.Second
 
-// WatchFleet reads the registrations for the deadlines of new executions, until ctx is cancelled.
+// WatchFleet refreshes the cached worker registrations until ctx is cancelled. The deadline that is shown for a
+// new execution comes from them.
 func (srv *Server) WatchFleet(ctx context.Context) error {
 	for ctx.Err() == nil {
 		srv.readFleet(ctx)

@@ -39,7 +39,8 @@ func (srv *Server) create(w http.ResponseWriter, r *http.Request) error {
 	if status == http.StatusCreated {
 		v.Deadline = srv.firstDeadline(stored)
 	} else {
-		c, _ := srv.Orchestrator.ReadClaim(r.Context(), v.ExecutionID) // the submit has succeeded without it
+		// The claim only refines the deadline, so a failed read must not fail the submission.
+		c, _ := srv.Orchestrator.ReadClaim(r.Context(), v.ExecutionID)
 		v.Deadline = srv.deadlineOf(r.Context(), stored, c)
 	}
 	return respond(w, r, status, v, stored.Version())
@@ -109,7 +110,7 @@ func (srv *Server) changedView(ctx context.Context, s execution.Stored) View {
 
 func respond(w http.ResponseWriter, r *http.Request, status int, v View, etag execution.ETag) error {
 	w.Header().Set("ETag", string(etag))
-	w.Header().Set("Cache-Control", "no-store") // the ETag does not cover the claim
+	w.Header().Set("Cache-Control", "no-store") // the response includes the claim, which can change without a new ETag
 	orchestrator.Annotate(r.Context(), v.Execution)
 	return writeJSON(w, status, &v)
 }

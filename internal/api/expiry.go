@@ -19,7 +19,7 @@ import (
 
 const (
 	expiryNotice = 24 * time.Hour // how long before an expiry the warnings start
-	expirySample = 50             // the oldest tasks whose claims are read
+	expirySample = 50             // how many of the oldest tasks have their claims read
 	expiryTTL    = 30 * time.Second
 )
 
@@ -39,8 +39,9 @@ func (srv *Server) expiriesOf(ctx context.Context, p typestate.Pause) ([]wire.Ex
 	return srv.expiries.get(p.Type+p.At.String(), expiryTTL, func() ([]wire.Expiry, error) { return srv.readExpiries(ctx, p.Type) })
 }
 
-// readExpiries examines the oldest running tasks of a type, among those in the index and
-// two pages of an indexed query. If the index is needed and not current, it also returns an error.
+// readExpiries returns when the oldest running tasks of a type reach their time limits. It finds those tasks in
+// the in-memory index and in two pages of a query. If it needs the index, and the index is not current, it returns
+// an error along with the result.
 func (srv *Server) readExpiries(ctx context.Context, taskType string) ([]wire.Expiry, error) {
 	filter := execution.Filter{Statuses: []execution.Status{execution.Running}, Types: []string{taskType}}
 	page, err := srv.older(ctx, filter, continuation{Below: nextSecond(time.Now())}, maxListPage)
@@ -53,7 +54,8 @@ func (srv *Server) readExpiries(ctx context.Context, taskType string) ([]wire.Ex
 		var recent []execution.Summary
 		var floor time.Time
 		if recent, floor, indexErr = srv.recent(ctx, filter); indexErr == nil {
-			page, indexErr = srv.older(ctx, filter, continuation{Below: floor}, maxListPage) // the first page may have none of these
+			// Query again for tasks that are older than the index. The first page is unordered, and may have none of them.
+			page, indexErr = srv.older(ctx, filter, continuation{Below: floor}, maxListPage)
 			rows = append(rows, page.Executions...)
 		}
 		rows = append(rows, rowsOf(recent)...)
@@ -77,8 +79,8 @@ func (srv *Server) readExpiries(ctx context.Context, taskType string) ([]wire.Ex
 	return earliest, cmp.Or(err, indexErr)
 }
 
-// limitsOf returns when each limit affects one task. c is its claim, or nil. A workflow's
-// limits count from the end of its last wait.
+// limitsOf returns when a task reaches each of its time limits: notAfter, the message's TTL and the key window. c
+// is its claim, or nil. A workflow's limits count from the end of its last wait.
 func (srv *Server) limitsOf(s execution.Summary, c *claim.Claim) []wire.Expiry {
 	notAfter := c.LastsUntil(dueAt(s).Add(execution.TaskLifetime))
 	limits := []wire.Expiry{{Limit: "notAfter", At: notAfter, ExecutionID: s.ExecutionID}}
@@ -91,8 +93,8 @@ func (srv *Server) limitsOf(s execution.Summary, c *claim.Claim) []wire.Expiry {
 	return limits
 }
 
-// WatchPauses logs a warning every ReconcilePeriod for each limit that a paused task is
-// about to reach, until ctx is cancelled.
+// WatchPauses logs a warning every ReconcilePeriod for each time limit, such as notAfter, that a task of a paused
+// type is about to reach. It runs until ctx is cancelled.
 func (srv *Server) WatchPauses(ctx context.Context) error {
 	for message.Pause(ctx, srv.Orchestrator.ReconcilePeriod) == nil {
 		states, err := srv.readTypeStates(ctx)

@@ -11,10 +11,11 @@ import (
 	"oneeffect/test/fixture/apitest"
 )
 
-func TestFollow_ListsWithoutTheChangeFeed(t *testing.T) { // O3 K11
+// If Cosmos DB rejects the change feed, a query keeps the list current instead (api/O3, cosmos/K11).
+func TestFollow_ListsWithoutTheChangeFeed(t *testing.T) {
 	for _, test := range []struct {
 		status int
-		after  time.Duration // that the change feed works for
+		after  time.Duration // how long the change feed works before it is rejected
 	}{{400, 0}, {500, 0}, {501, 0}, {400, time.Second}, {500, time.Second}} {
 		t.Run(fmt.Sprint(test), func(t *testing.T) {
 			apitest.RunCluster(t, 3, func(t *testing.T, c *apitest.Cluster) {
@@ -62,8 +63,9 @@ func containsOperation(events []control.Event, operation string) bool {
 	return slices.ContainsFunc(events, func(e control.Event) bool { return e.Operation == operation })
 }
 
-// A sweep by query has several pages, and a replica shows a write only after a later sweep has started.
-func TestFollow_WithoutTheChangeFeedMissesNothingOnALaggingReplica(t *testing.T) { // O3 K11
+// The query that replaces the change feed must miss no execution. Here it returns several pages, and a lagging
+// replica shows each write only after a later run of the query has started (api/O3, cosmos/K11).
+func TestFollow_WithoutTheChangeFeedMissesNothingOnALaggingReplica(t *testing.T) {
 	apitest.RunCluster(t, 3, func(t *testing.T, c *apitest.Cluster) {
 		writer, reader := c.Replica(), c.Replica()
 		c.RejectForms(400)
@@ -73,7 +75,7 @@ func TestFollow_WithoutTheChangeFeedMissesNothingOnALaggingReplica(t *testing.T)
 		const total = 520
 		c.Seed(writer, "e", total)
 		for range 7 {
-			getPage(reader, "/v1/executions?limit=1") // a reader prevents the backoff
+			getPage(reader, "/v1/executions?limit=1") // list requests keep the server polling for changes
 			time.Sleep(time.Second)
 		}
 		if sorted, all := listAll(reader); sorted != total || all != total {

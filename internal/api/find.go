@@ -16,11 +16,13 @@ const maxFound = 2 * maxBatch
 
 var keyQuotes = strings.NewReplacer(`"`, `\"`, `\`, `\\`)
 
-// withKey returns the executions of any age that were submitted under a key, and their
-// children. It reads the IDs that each known caller, and also, would have derived from the key.
-// That costs one indexed query, and three point reads per caller. The query finds a key whose
-// ID cannot be derived, such as one sent with an executionId or for a whole batch, for which
-// the submission has stored a small document.
+// withKey returns the executions of any age that were submitted under a key, and their children.
+//
+// Most execution IDs are derived from the caller and the key. withKey therefore reads the IDs that each known
+// caller, and each caller in the parameter also, would have got. That costs three point reads per caller.
+//
+// Some IDs cannot be derived, for example if the key was sent with an executionId or for a whole batch. Such a
+// submission stores a small extra document, which one indexed query finds.
 func (srv *Server) withKey(ctx context.Context, key string, also []string) ([]execution.Summary, error) {
 	callers, err := srv.Views.Callers(ctx)
 	if err != nil {
@@ -47,7 +49,8 @@ func (srv *Server) withKey(ctx context.Context, key string, also []string) ([]ex
 			return nil, err
 		}
 	}
-	err = s.add(ctx, s.children, func(e *execution.Execution) bool { return s.read[e.ParentID] }) // another execution may have a child's ID
+	// The parent is checked because an unrelated execution may have the ID that a child would have.
+	err = s.add(ctx, s.children, func(e *execution.Execution) bool { return s.read[e.ParentID] })
 	return s.found, err
 }
 
@@ -55,7 +58,7 @@ func (srv *Server) withKey(ctx context.Context, key string, also []string) ([]ex
 type keySearch struct {
 	store    execution.Store
 	key      string
-	read     map[string]bool // by ID: whether it was found
+	read     map[string]bool // has every ID that was read; true if its execution has the key
 	found    []execution.Summary
 	children []string
 }
@@ -64,7 +67,8 @@ func (s *keySearch) hasKey(e *execution.Execution) bool {
 	return e.Key == "" || e.Key == s.key || e.Key == unquoteKey(s.key)
 }
 
-// add reads the executions that it has not read before, and keeps those that belong.
+// add reads those of the executions that it has not read before, and adds each one to s.found if belongs accepts
+// it.
 func (s *keySearch) add(ctx context.Context, ids []string, belongs func(*execution.Execution) bool) error {
 	var unread []string
 	for _, id := range ids {
@@ -84,7 +88,7 @@ func (s *keySearch) add(ctx context.Context, ids []string, belongs func(*executi
 		if e.ID == "" || !belongs(e) {
 			continue
 		}
-		if e.Key == "" { // an earlier release did not store it
+		if e.Key == "" { // earlier releases did not store the key
 			e.Key = s.key
 		}
 		s.read[e.ID], s.found = true, append(s.found, one.Summary())
@@ -95,7 +99,8 @@ func (s *keySearch) add(ctx context.Context, ids []string, belongs func(*executi
 	return err
 }
 
-// addBatch follows the positions of a batch for as long as they exist.
+// addBatch finds the executions of a batch that was submitted under one key. Their IDs derive from the key and
+// their position, so it reads successive positions until it finds no more.
 func (s *keySearch) addBatch(ctx context.Context, caller, key string) error {
 	ids := []string{execution.IDForKey(caller, execution.PositionKey(key, 0))}
 	for next := 1; next < maxBatch && slices.ContainsFunc(ids, func(id string) bool { return s.read[id] }); {

@@ -64,7 +64,8 @@ func TestFind_KeyOfAnyCallerAndAgeWithoutAScan(t *testing.T) {
 			var got []string
 			units, requests := c.Cost(func() { got = findAll(reader, query, "order-5004") })
 			t.Logf("%s: %d requests, %.1f RU", query, requests, units)
-			// The list of callers, one query of each partition, three IDs for each of four callers.
+			// The expected requests are one read of the list of callers, one query for each of four partitions, and three
+			// point reads for each of four callers.
 			if !slices.Equal(got, want) || requests != 1+4+3*4 || units > 25 {
 				t.Errorf("%s: found %q in %d requests for %.1f RU, want %q", query, got, requests, units, want)
 			}
@@ -130,7 +131,7 @@ func TestFind_ExecutionsThatStoreNoKey(t *testing.T) {
 
 		env = apitest.New(t, env.Fixture)
 		actAs(env, "shop")
-		env.Post("/v1/executions", `{"type":"t"}`, http.StatusOK, "", "Idempotency-Key", "old") // still a repeat
+		env.Post("/v1/executions", `{"type":"t"}`, http.StatusOK, "", "Idempotency-Key", "old") // the key is still recognised as a repeat
 		want("caller has submitted since", "key=old", len(keys))
 	})
 }
@@ -138,7 +139,7 @@ func TestFind_ExecutionsThatStoreNoKey(t *testing.T) {
 func TestFind_CallerThatCannotBeListed(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		outage := env.Fixture.Arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "claims"}, Do: "answer", Status: 403})
-		const callers = 60 // more than the list takes
+		const callers = 60 // more than the stored list of callers can hold
 		for i := range callers {
 			actAs(env, fmt.Sprint("caller-", i))
 			if submitUnder(env, "k", `{"type":"t"}`); i == 0 {
@@ -188,7 +189,7 @@ func TestDeadLetters_KeyFilterAndPreview(t *testing.T) {
 		if got, want := list(""), []string{`order-1|{"a":1}`, `order-2|{"a":1}`, "|"}; !slices.Equal(got, want) {
 			t.Errorf("a reader sees %q, want %q", got, want)
 		}
-		env.Ctx = nil // an operator
+		env.Ctx = nil // the default caller has every role, including operate
 		if got, want := list("?unreadable=true"), "|secret "+strings.Repeat("é", 55)+"…"; len(got) != 1 || got[0] != want {
 			t.Errorf("an operator sees %q, want %q", got, want)
 		}

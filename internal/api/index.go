@@ -15,7 +15,7 @@ import (
 // maxIndexed limits the index. One entry is about half a KiB.
 const maxIndexed = 10_000
 
-// maxRecentCallers limits the point reads that the index adds to a search by key.
+// maxRecentCallers limits how many callers the index remembers. Each one adds point reads to a search by key.
 const maxRecentCallers = 20
 
 // staleAfter is how long a read of the change feed may be overdue before responses have a warning.
@@ -29,9 +29,9 @@ type index struct {
 	entries []*execution.Summary // oldest first
 	floor   time.Time            // a whole second
 	asOf    time.Time            // when the feed was last read to its end
-	callers []string             // of any execution that it was given, at most maxRecentCallers
+	callers []string             // the callers of the executions seen so far, at most maxRecentCallers
 	partial bool                 // backfill has not finished
-	dropped map[string]time.Time // the types that reloads replaced, with their newest execution's creation
+	dropped map[string]time.Time // task types of the entries that a reload dropped, each with its newest creation time
 }
 
 func byAge(a, b *execution.Summary) int {
@@ -59,7 +59,8 @@ func (x *index) replace(loaded *index, window time.Duration) {
 	x.entries, x.floor, x.callers, x.partial, x.asOf = loaded.entries, loaded.floor, loaded.callers, loaded.partial, time.Now().UTC()
 }
 
-// extend lowers the floor, and adds the executions between the new floor and the former one.
+// extend makes the index reach further back, to the creation time floor. found has the executions between that
+// time and the former floor.
 func (x *index) extend(floor time.Time, found []execution.Summary) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -75,8 +76,8 @@ func (x *index) setPartial(partial bool) {
 	x.partial = partial
 }
 
-// warning reports why the entries must not be taken for the newest executions, or nil. period is the
-// interval between reads of the feed.
+// warning returns an error if the index is stale or incomplete, and otherwise nil. period is the interval between
+// reads of the change feed.
 func (x *index) warning(period time.Duration) error {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
@@ -142,7 +143,8 @@ func (x *index) caughtUp(at time.Time) {
 	x.asOf = at
 }
 
-// recentCallers includes those that have submitted only to earlier releases, which kept no list.
+// recentCallers returns the callers of the indexed executions. Unlike the list of callers in Cosmos DB, it
+// includes callers that have submitted only to earlier releases.
 func (x *index) recentCallers() []string {
 	x.mu.RLock()
 	defer x.mu.RUnlock()

@@ -27,7 +27,7 @@ const (
 	maxListPage     = 200
 	maxFilters      = 20
 	maxAfter        = 8 << 10
-	maxEmptyPages   = 64 // consecutive ones: a Cosmos DB query may return an empty page and continue
+	maxEmptyPages   = 64 // consecutive empty pages: a Cosmos DB query may return one although more results follow
 )
 
 // The values of ListPage.Order.
@@ -44,7 +44,7 @@ type ListPage struct {
 	Next       string    `json:"next,omitzero"`
 	Warning    string    `json:"warning,omitzero"` // the index is stale or incomplete
 
-	SearchedFrom time.Time `json:"searchedFrom,omitzero"` // a search for text finds older executions only by their whole key
+	SearchedFrom time.Time `json:"searchedFrom,omitzero"` // a text search finds executions before this time only by their whole key
 }
 
 // continuation is the decoded after parameter: a position in the index or, beyond the
@@ -97,12 +97,14 @@ func (srv *Server) list(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, page)
 }
 
-// newest returns a page of the in-memory index. Its link continues with a query for older
-// executions, except in a search, which covers the index and the executions of one key.
+// newest returns a page of the in-memory index. After the index's last page, the link to the next page queries
+// Cosmos DB for older executions. A search has no such link: it covers only the index, and the executions whose
+// key matches exactly.
 func (srv *Server) newest(ctx context.Context, f execution.Filter, find search, older position, limit int) (ListPage, error) {
 	var page []execution.Summary
 	var floor, asOf time.Time
-	behind := srv.readers.await(ctx, followAfterList) // a search by key uses the index's callers
+	// Even a search by key waits for the index, because it uses the callers that the index has seen.
+	behind := srv.readers.await(ctx, followAfterList)
 	if find.key == "" {
 		if page, floor, asOf = srv.index.page(f, find.text, older, limit); behind != nil || asOf.IsZero() {
 			return ListPage{}, cmp.Or[error](behind, errIndexLoading)
@@ -123,7 +125,7 @@ func (srv *Server) newest(ctx context.Context, f execution.Filter, find search, 
 		last := page[limit-1]
 		next = continuation{Older: position{last.CreatedAt, last.ExecutionID}, Filters: next.Filters}
 	} else if !older.CreatedAt.IsZero() && older.CreatedAt.Before(floor) {
-		next.Below = nextSecond(older.CreatedAt) // the floor has risen past the cursor
+		next.Below = nextSecond(older.CreatedAt) // the index has since dropped the cursor's entry, so query from there
 	}
 	result := ListPage{Executions: rowsOf(page), Order: newestFirst, AsOf: asOf}
 	if err := srv.index.warning(srv.FollowPeriod); err != nil && find.key == "" {

@@ -48,7 +48,8 @@ func ids(p page) string {
 	return strings.Join(list, " ")
 }
 
-func TestList_NewestFirstWithCurrentStatus(t *testing.T) { // O3
+// The list shows executions newest first, each with its current status (api/O3).
+func TestList_NewestFirstWithCurrentStatus(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		if w := env.Do(http.MethodGet, "/v1/executions", ""); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" {
 			t.Errorf("before the index is loaded: %d %s", w.Code, w.Body)
@@ -180,7 +181,7 @@ type millionFeed struct {
 
 func (m *millionFeed) Changed(_ context.Context, _ time.Time, after string, limit int) ([]execution.Summary, string, bool, error) {
 	if after == "" {
-		return nil, "live", true, nil // they arrive after startup
+		return nil, "live", true, nil // the initial load is empty: the executions arrive after startup
 	}
 	var page []execution.Summary
 	for ; len(page) < limit && m.at < 1_000_000; m.at++ {
@@ -203,14 +204,14 @@ func (m *millionFeed) Older(context.Context, time.Time, execution.Filter, string
 
 func (m *millionFeed) Outbox(context.Context, string) ([]execution.Entry, error) { return nil, nil }
 
-// Virtual time measures no speed: BenchmarkNewest does.
+// This test runs in virtual time, so it checks only the index's contents. BenchmarkNewest measures its speed.
 func TestIndex_RetainsOnlyTheNewest(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test-long runs it")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		o := api.New(&orchestrator.Orchestrator{Log: slog.New(slog.DiscardHandler)}, api.Options{Views: &millionFeed{}, FollowPeriod: time.Second, FollowWindow: time.Hour})
-		o.Changed = func([]execution.Summary) {} // a subscriber, for which every change is read
+		o.Changed = func([]execution.Summary) {} // with a subscriber, the server never suspends the change feed
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- o.Follow(ctx) }()
@@ -229,7 +230,7 @@ func TestIndex_RetainsOnlyTheNewest(t *testing.T) {
 			}
 			next = p.Next
 		}
-		if seen > 10_000 || seen < 9_000 { // the floor is a whole second
+		if seen > 10_000 || seen < 9_000 { // the index drops whole seconds, so it may have fewer than its limit
 			t.Errorf("%d are indexed, want nearly 10,000", seen)
 		}
 		cancel()
@@ -242,7 +243,7 @@ func TestIndex_RetainsOnlyTheNewest(t *testing.T) {
 func BenchmarkNewest(b *testing.B) {
 	views := &millionFeed{read: make(chan struct{})}
 	o := api.New(&orchestrator.Orchestrator{Log: slog.New(slog.DiscardHandler)}, api.Options{Views: views, FollowPeriod: time.Millisecond, FollowWindow: time.Hour})
-	o.Changed = func([]execution.Summary) {} // a subscriber, for which every change is read
+	o.Changed = func([]execution.Summary) {} // with a subscriber, the server never suspends the change feed
 	ctx, cancel := context.WithCancel(b.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- o.Follow(ctx) }()
@@ -264,7 +265,8 @@ func BenchmarkNewest(b *testing.B) {
 	}
 }
 
-func TestList_SearchesText(t *testing.T) { // O3
+// The parameter q searches the text of the newest executions (api/O3).
+func TestList_SearchesText(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for i := range 12 {
 			env.Create(fmt.Sprintf("e%02d", i))

@@ -17,7 +17,8 @@ const DefaultWaiters = 500
 
 const maxWait = time.Minute
 
-// A waiter is woken by transitions in this process, and polls for those of other replicas.
+// waitPoll is the interval at which a long poll rereads its execution. A change by this process wakes the request
+// at once, but a change by another replica is found only by reading.
 var waitPoll = backoff.Policy{Min: 100 * time.Millisecond, Max: time.Second}
 
 type waiters struct {
@@ -116,5 +117,6 @@ func (srv *Server) await(ctx context.Context, id string, wait time.Duration) (ex
 
 // allowTime extends the server's write timeout for a request that is expected to take d.
 func allowTime(w http.ResponseWriter, d time.Duration) {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(d + time.Minute)) // in-process callers have no deadline
+	// This fails for an in-process caller, which has no deadline to extend.
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(d + time.Minute))
 }

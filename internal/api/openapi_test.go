@@ -101,7 +101,7 @@ func TestOpenAPI_DocumentsCommonErrorsOnEveryRoute(t *testing.T) {
 					}
 					at := path
 					if path == "/v1/executions" && method == "get" {
-						at = older // the newest are in the index, which needs no Cosmos DB request
+						at = older // request older executions, because the newest are served without Cosmos DB
 					}
 					want(status, strings.ToUpper(method), at, bodies[path], "If-Match", "*")
 				}

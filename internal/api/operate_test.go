@@ -13,7 +13,8 @@ import (
 	"oneeffect/test/fixture/apitest"
 )
 
-func TestCancel_RequiresIfMatch(t *testing.T) { // E8
+// A cancel requires an If-Match header that matches the execution (orchestrator/E8).
+func TestCancel_RequiresIfMatch(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		etag := env.CreatePrint("82f3")
 		for _, test := range []struct {
@@ -52,8 +53,9 @@ func TestCancel_RequiresIfMatch(t *testing.T) { // E8
 	})
 }
 
-// The claim is marked even if the request finds the execution already cancelled.
-func TestCancel_LostResponseStillCancelsClaim(t *testing.T) { // E8
+// The response to the cancel's write is lost, so the retry finds the execution already cancelled. It must still
+// cancel the claim (orchestrator/E8).
+func TestCancel_LostResponseStillCancelsClaim(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		etag := env.CreatePrint("82f3")
 		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "batch"}, When: "after", Do: "drop", Times: 1})
@@ -64,7 +66,9 @@ func TestCancel_LostResponseStillCancelsClaim(t *testing.T) { // E8
 	})
 }
 
-func TestCancel_OnlyMarksClaimWithStartedCall(t *testing.T) { // E8
+// If a worker has started its call, a cancel only sets cancelRequested in the claim, and does not fence the worker
+// (orchestrator/E8).
+func TestCancel_OnlyMarksClaimWithStartedCall(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		etag := env.CreatePrint("82f3")
 		env.PutPrintClaim("82f3", func(c *claim.Claim) { c.Pending.CallStarted = true })
@@ -77,7 +81,8 @@ func TestCancel_OnlyMarksClaimWithStartedCall(t *testing.T) { // E8
 	})
 }
 
-func TestCancel_RejectsFinishedExecution(t *testing.T) { // E8
+// Only a RUNNING execution can be cancelled (orchestrator/E8).
+func TestCancel_RejectsFinishedExecution(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")
 		env.FailPrint("82f3", message.DownstreamRejected)
@@ -88,7 +93,8 @@ func TestCancel_RejectsFinishedExecution(t *testing.T) { // E8
 	})
 }
 
-func TestReplay_StartsOneRunIfRepeated(t *testing.T) { // E7
+// A repeated replay starts no further run (orchestrator/E7).
+func TestReplay_StartsOneRunIfRepeated(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")
 		env.FailPrint("82f3", message.DownstreamRejected)
@@ -113,8 +119,9 @@ func TestReplay_StartsOneRunIfRepeated(t *testing.T) { // E7
 	})
 }
 
-// A failure before the batch stores nothing. After the batch, the relay sends the task.
-func TestReplay_LostResponseSendsRunOnce(t *testing.T) { // E6 E7
+// Either the replay's write to Cosmos DB or its response is lost. In both cases the new run's task is sent once
+// (orchestrator/E6, E7).
+func TestReplay_LostResponseSendsRunOnce(t *testing.T) {
 	for _, when := range []string{"before", "after"} {
 		t.Run(when, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -134,7 +141,9 @@ func TestReplay_LostResponseSendsRunOnce(t *testing.T) { // E6 E7
 	}
 }
 
-func TestReplay_UnknownOutcomeNeedsDelayAndAssertion(t *testing.T) { // E7
+// After an unknown outcome, a replay needs an assertion, and must wait until the last call can no longer take
+// effect (orchestrator/E7).
+func TestReplay_UnknownOutcomeNeedsDelayAndAssertion(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")
 		env.FailPrint("82f3", message.OutcomeUnknown)
@@ -168,7 +177,8 @@ func TestReplay_UnknownOutcomeNeedsDelayAndAssertion(t *testing.T) { // E7
 	})
 }
 
-func TestResolve_CompletesClaimAndExecutionWithoutCall(t *testing.T) { // E7
+// A resolve completes the claim and the execution without a call to the downstream (orchestrator/E7).
+func TestResolve_CompletesClaimAndExecutionWithoutCall(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")
 		env.FailPrint("82f3", message.OutcomeUnknown)
@@ -193,8 +203,9 @@ func TestResolve_CompletesClaimAndExecutionWithoutCall(t *testing.T) { // E7
 	})
 }
 
-// A failure between the two writes leaves a completed claim, from which the request continues.
-func TestResolve_ContinuesAfterDroppedWrite(t *testing.T) { // E7 E4
+// A resolve writes the claim and then the execution. It must finish even if either write, or its response, is lost
+// (orchestrator/E7, E4).
+func TestResolve_ContinuesAfterDroppedWrite(t *testing.T) {
 	for _, at := range []string{"replace", "patch"} {
 		for _, when := range []string{"before", "after"} {
 			t.Run(at+" "+when, func(t *testing.T) {
@@ -212,7 +223,8 @@ func TestResolve_ContinuesAfterDroppedWrite(t *testing.T) { // E7 E4
 	}
 }
 
-func TestResolve_RejectsUnlessFailed(t *testing.T) { // E7
+// Only a FAILED execution can be resolved (orchestrator/E7).
+func TestResolve_RejectsUnlessFailed(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")
 		w := env.Do(http.MethodPost, "/v1/executions/82f3/resolve", `{"reason":"x","resultRef":"tray/7"}`)
@@ -284,7 +296,7 @@ func TestOperate_RecordsFractionsButDecidesByTheStoreClock(t *testing.T) {
 		if v := env.View("a"); !v.History[2].At.Equal(time.Now()) || !v.EndedAt.Equal(failedAt) {
 			t.Errorf("ended at %v, history %+v", v.EndedAt, v.History)
 		}
-		time.Sleep(env.ReplaySettle) // over by the local clock only
+		time.Sleep(env.ReplaySettle) // the delay has passed by the local clock, but not by the clock of Cosmos DB
 		env.Post("/v1/executions/a/replay", `{"reason":"x","assertNothingApplied":true}`, 409, "may still take effect")
 	})
 }

@@ -15,7 +15,7 @@ const (
 	maxPeriod       = 7 * 24 * time.Hour
 	olderRunningTTL = 10 * time.Second
 
-	olderRunningQueries = 20 // each finds at least one more type
+	olderRunningQueries = 20 // limits the queries of olderRunning, each of which finds at least one more task type
 )
 
 // Overview is the response of GET /v1/overview. Its figures cover the executions created
@@ -34,7 +34,8 @@ type Overview struct {
 	Buckets       []Bucket     `json:"buckets"`
 	OldestWaiting *Row         `json:"oldestWaiting,omitzero"` // may be older than From
 
-	// OldestWaitingUnknown reports that the search ended at its limit among suspended workflows.
+	// OldestWaitingUnknown is set if the search for OldestWaiting reached its limit, having found only workflows that
+	// sleep or wait for a signal.
 	OldestWaitingUnknown bool `json:"oldestWaitingUnknown,omitzero"`
 }
 
@@ -114,7 +115,8 @@ func (srv *Server) overview(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, v)
 }
 
-// fillBuckets also returns the counts of the executions in the buckets.
+// fillBuckets distributes the executions over the overview's time buckets. It returns their counts by type and
+// status.
 func (v *Overview) fillBuckets(all []execution.Summary) tally {
 	width := max((v.To.Sub(v.From) / overviewBuckets).Round(time.Second), time.Second)
 	first := v.From.Truncate(width)
@@ -122,7 +124,7 @@ func (v *Overview) fillBuckets(all []execution.Summary) tally {
 	for i := range v.Buckets {
 		v.Buckets[i].Start = first.Add(time.Duration(i) * width)
 	}
-	bucket := func(t time.Time) *Bucket { // clamped, because clocks differ
+	bucket := func(t time.Time) *Bucket { // a time outside the period, from clock skew, goes to the first or last bucket
 		return &v.Buckets[min(max(int(t.Sub(first)/width), 0), len(v.Buckets)-1)]
 	}
 	counts := tally{}
@@ -142,9 +144,11 @@ func (v *Overview) fillBuckets(all []execution.Summary) tally {
 	return counts
 }
 
-// olderRunning samples the running executions that are older than the index, newest first. Queries
-// are unordered, so a crowd could hide a rare type or a due task. If one page does not hold them all,
-// it therefore queries again without the types that it has found, and then does the same for due tasks.
+// olderRunning returns a sample of the running executions that are too old for the index, newest first.
+//
+// Query results are unordered, so a large backlog of one type could fill the page and hide a rare type or a due
+// task. If one page does not hold all results, olderRunning therefore queries again without the types that it has
+// found. It then repeats that procedure for due tasks only.
 func (srv *Server) olderRunning(ctx context.Context, floor time.Time) ([]execution.Summary, error) {
 	return srv.olderRows.get("", olderRunningTTL, func() (all []execution.Summary, _ error) {
 		f := execution.Filter{Statuses: []execution.Status{execution.Running}}

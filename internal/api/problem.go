@@ -30,7 +30,7 @@ const (
 	NoSuchMethod         Problem = "no-such-method"
 	NotAcceptable        Problem = "not-acceptable"
 	SlowBody             Problem = "slow-body"
-	NotPossible          Problem = "not-possible"     // in the current state
+	NotPossible          Problem = "not-possible"     // the action is not possible in the current state
 	UpgradeRequired      Problem = "upgrade-required" // the feature needs a later database format
 	Changed              Problem = "changed"          // If-Match names another version
 	BodyTooLarge         Problem = "body-too-large"
@@ -38,7 +38,7 @@ const (
 	Misdirected          Problem = "misdirected"       // an unauthenticated API was called by a non-loopback name
 	InvalidExecution     Problem = "invalid-execution" // well-formed, but not executable
 	KeyReused            Problem = "key-reused"        // the key belongs to another request
-	UnexpectedValue      Problem = "unexpected-value"  // a signal fails the requested check
+	UnexpectedValue      Problem = "unexpected-value"  // a signal's value fails the check that its sender requested
 	PreconditionRequired Problem = "precondition-required"
 	StoreRefused         Problem = "store-refused" // a retry fails until an operator removes the cause
 	Unavailable          Problem = "unavailable"   // the caller should retry

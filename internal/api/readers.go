@@ -10,15 +10,16 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Every replica pays for every change that it reads, so it reads the change feed only for readers.
+// Every orchestrator replica is charged request units for each change that it reads. So it reads the change feed
+// only while clients use the execution list or the overview.
 const (
-	// How long the feed is followed after a request, so that a client that polls never waits for a
-	// catch-up. One that ends in a reload makes the overview recount its backlog.
+	// How long the change feed is still read after a request, so that a client that polls never waits for the index to
+	// catch up. The overview gets longer, because a catch-up that reloads the index forces a recount of the backlog.
 	followAfterList     = 30 * time.Second
 	followAfterOverview = 10 * time.Minute
 
-	idleAfter   = 4                // periods without a change or a request, which suspend the feed sooner
-	catchUpWait = 10 * time.Second // how long requests wait, from the first that finds the feed suspended
+	idleAfter   = 4                // the feed is suspended sooner after this many periods without a change or a request
+	catchUpWait = 10 * time.Second // how long requests wait for the index, counted from when the feed resumes
 )
 
 // The reasons why the index is not served.
@@ -27,18 +28,19 @@ var (
 	errIndexFailing = problem{Unavailable, "the execution list is unavailable, because the orchestrator cannot read its change feed from Cosmos DB: retry the request, or check the orchestrator's log"}
 )
 
-// readers records the demand for the index, and makes requests wait while it catches up.
+// readers tracks whether clients are using the in-memory index, and makes requests wait while the index catches up
+// with the change feed.
 type readers struct {
 	mu          sync.Mutex
-	last, until time.Time     // the last request, and the end of the demand
+	last, until time.Time     // the time of the last request, and until when the feed should be read
 	wake        chan struct{} // closed by the next request; nil unless the feed is suspended
 	caughtUp    chan struct{} // nil unless the index is behind
 	resumed     time.Time
 	failing     bool
 }
 
-// await records a request, which asks to follow the feed for some time, and waits for a catch-up.
-// It leaves the caller half of its own time. It returns an error if the index is still behind.
+// await keeps the change feed running for the duration follow, and waits until the index has caught up. It waits
+// for at most half of the time that ctx has left. It returns an error if the index is still behind.
 func (r *readers) await(ctx context.Context, follow time.Duration) error {
 	r.mu.Lock()
 	r.last = time.Now()
@@ -68,15 +70,15 @@ func (r *readers) await(ctx context.Context, follow time.Duration) error {
 	return errIndexLoading
 }
 
-// start makes requests wait for the first load, as for a catch-up.
+// start makes requests wait until the index has been loaded for the first time.
 func (r *readers) start() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.caughtUp, r.resumed = make(chan struct{}), time.Now()
 }
 
-// suspend returns nil while there is demand. Otherwise it returns a channel that the next request
-// closes. quiet reports that the feed has had no change for idleAfter periods.
+// suspend marks the change feed as suspended, and returns a channel that the next request closes. If clients still
+// need the feed, it returns nil instead. quiet means that the feed has had no change for idleAfter periods.
 func (r *readers) suspend(quiet bool, period time.Duration) (wake <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -102,7 +104,8 @@ func (r *readers) resumeLocked() {
 	}
 }
 
-// swept records the result of a sweep. Success releases the requests that wait.
+// swept records the result of reading the change feed to its end. A success releases the requests that wait for
+// the index.
 func (r *readers) swept(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -112,7 +115,8 @@ func (r *readers) swept(err error) {
 	}
 }
 
-// awaitReader suspends the feed until a request or a subscriber needs it. It reports whether it did.
+// awaitReader suspends the change feed until a request or a subscriber needs it. It reports whether the feed was
+// suspended.
 func (srv *Server) awaitReader(ctx context.Context, quiet bool) (suspended bool) {
 	if srv.hasSubscriber() {
 		return false
@@ -138,8 +142,8 @@ func (srv *Server) hasSubscriber() bool {
 	return srv.Changed != nil && (srv.Watched == nil || srv.Watched())
 }
 
-// recent returns the matching executions of the index, newest first. Unless the index is loaded and
-// has caught up, it returns only an error. If the index is stale or partial, it returns both.
+// recent returns the matching executions of the index, newest first. Until the index is loaded and has caught up,
+// it returns only an error. If the index is stale or partial, it returns the executions together with an error.
 func (srv *Server) recent(ctx context.Context, f execution.Filter) (page []execution.Summary, floor time.Time, err error) {
 	if err = srv.readers.await(ctx, followAfterList); err != nil {
 		return nil, floor, err
@@ -151,7 +155,8 @@ func (srv *Server) recent(ctx context.Context, f execution.Filter) (page []execu
 	return page, floor, srv.index.warning(srv.FollowPeriod)
 }
 
-// recentAndRunning is recent, followed by a sample of each type's older running executions.
+// recentAndRunning returns all executions of the index, followed by a sample of each type's older running
+// executions.
 func (srv *Server) recentAndRunning(ctx context.Context) ([]execution.Summary, error) {
 	all, floor, err := srv.recent(ctx, execution.Filter{})
 	if floor.IsZero() {

@@ -17,7 +17,8 @@ import (
 	"oneeffect/test/fixture/apitest"
 )
 
-func TestReaders_FirstRequestAfterAQuietTimeIsCurrent(t *testing.T) { // O3
+// The first request after the change feed was suspended waits until the index has caught up (api/O3).
+func TestReaders_FirstRequestAfterAQuietTimeIsCurrent(t *testing.T) {
 	for path, want := range map[string]string{
 		"/v1/executions?status=COMPLETED": `"executionId":"early"`,
 		"/v1/executions?status=RUNNING":   `"executionId":"late0"`,
@@ -44,7 +45,8 @@ func TestReaders_FirstRequestAfterAQuietTimeIsCurrent(t *testing.T) { // O3
 	}
 }
 
-func TestReaders_FeedStopsAfterTheLastRequestDespiteChanges(t *testing.T) { // O3
+// The change feed is suspended some time after the last request, even if executions keep changing (api/O3).
+func TestReaders_FeedStopsAfterTheLastRequestDespiteChanges(t *testing.T) {
 	for path, follows := range map[string]time.Duration{"/v1/executions": 30 * time.Second, "/v1/overview": 10 * time.Minute} {
 		apitest.RunCluster(t, 1, func(t *testing.T, c *apitest.Cluster) {
 			env := c.Replica()
@@ -64,7 +66,8 @@ func TestReaders_FeedStopsAfterTheLastRequestDespiteChanges(t *testing.T) { // O
 	}
 }
 
-func TestReaders_CatchUpCostDoesNotGrowWithTheQuietTime(t *testing.T) { // O3
+// Catching up has a limited cost, however long the change feed was suspended (api/O3).
+func TestReaders_CatchUpCostDoesNotGrowWithTheQuietTime(t *testing.T) {
 	apitest.RunCluster(t, 1, func(t *testing.T, c *apitest.Cluster) {
 		env, feed := c.Replica(), &steadyFeed{interval: 10 * time.Millisecond}
 		env.Views = feed
@@ -93,7 +96,8 @@ func (f *slowFeed) Changed(ctx context.Context, since time.Time, after string, l
 	return f.Views.Changed(ctx, since, after, limit)
 }
 
-func TestReaders_SlowCatchUpShowsNoOldRows(t *testing.T) { // O3
+// Outdated rows are not served while the index is slow to catch up (api/O3).
+func TestReaders_SlowCatchUpShowsNoOldRows(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Views = &slowFeed{env.Views, 15 * time.Second}
 		defer follow(env)()
@@ -111,7 +115,8 @@ func TestReaders_SlowCatchUpShowsNoOldRows(t *testing.T) { // O3
 	})
 }
 
-func TestReaders_CatchUpOutlastsAFailedRead(t *testing.T) { // O3
+// The index still catches up if one read of the change feed fails (api/O3).
+func TestReaders_CatchUpOutlastsAFailedRead(t *testing.T) {
 	for _, status := range []int{http.StatusServiceUnavailable, http.StatusBadRequest} {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 			defer follow(env)()
@@ -125,7 +130,8 @@ func TestReaders_CatchUpOutlastsAFailedRead(t *testing.T) { // O3
 	}
 }
 
-func TestReaders_DrainingReplicaShowsNoOldRows(t *testing.T) { // O3
+// A replica that is shutting down cannot catch up, so it returns 503 instead of outdated rows (api/O3).
+func TestReaders_DrainingReplicaShowsNoOldRows(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		stop := follow(env)
 		time.Sleep(time.Hour)
@@ -152,10 +158,11 @@ func (f *failingFeed) Changed(ctx context.Context, since time.Time, after string
 	return f.Views.Changed(ctx, since, after, limit)
 }
 
-// withFailingCatchUp runs a test whose suspended feed has missed the execution "a" of type t, and now fails.
+// withFailingCatchUp runs a test in which the execution "a" of type t was created while the change feed was
+// suspended, and every read of the feed now fails.
 func withFailingCatchUp(t *testing.T, test func(t *testing.T, env *apitest.Env, feed *failingFeed)) {
 	t.Helper()
-	for _, err := range []error{message.ErrUnknown, message.ErrRefused} { // the second also discards the position
+	for _, err := range []error{message.ErrUnknown, message.ErrRefused} { // ErrRefused also discards the position in the feed
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 			feed := &failingFeed{Views: env.Views}
 			env.Views = feed
@@ -168,7 +175,8 @@ func withFailingCatchUp(t *testing.T, test func(t *testing.T, env *apitest.Env, 
 	}
 }
 
-func TestReaders_FailingCatchUpShowsNoOldRows(t *testing.T) { // O3
+// While the index cannot catch up, responses report the cause instead of outdated rows (api/O3).
+func TestReaders_FailingCatchUpShowsNoOldRows(t *testing.T) {
 	withFailingCatchUp(t, func(t *testing.T, env *apitest.Env, _ *failingFeed) {
 		const cause = "cannot read its change feed"
 		expect := func(path string, status int, want string) {
@@ -183,14 +191,15 @@ func TestReaders_FailingCatchUpShowsNoOldRows(t *testing.T) { // O3
 		expect("/v1/workers", http.StatusOK, cause)
 		expect("/v1/executions?key=k", http.StatusOK, `"executions":[]`)
 
-		env.DeliverFailure("a", "Rejected") // so that only the index could know the type
+		env.DeliverFailure("a", "Rejected") // no task of type t is running now, so only the index could know that type
 		env.Post("/v1/types/t/pause", `{"reason":"outage"}`, http.StatusOK, cause)
 		expect("/v1/types", http.StatusOK, cause)
 		env.Post("/v1/types/t/resume", "", http.StatusOK, `"paused":false`)
 	})
 }
 
-func TestReaders_FailingCatchUpIsRetriedEveryPeriodForReadersOnly(t *testing.T) { // O3
+// A failing catch-up is retried without a backoff, but only while clients request the list (api/O3).
+func TestReaders_FailingCatchUpIsRetriedEveryPeriodForReadersOnly(t *testing.T) {
 	withFailingCatchUp(t, func(t *testing.T, env *apitest.Env, feed *failingFeed) {
 		started := time.Now()
 		for time.Since(started) < 2*time.Minute {
@@ -215,7 +224,8 @@ func TestReaders_FailingCatchUpIsRetriedEveryPeriodForReadersOnly(t *testing.T) 
 	})
 }
 
-func TestReaders_WaitForTheFirstLoad(t *testing.T) { // O3
+// A request at startup waits until the index has been loaded (api/O3).
+func TestReaders_WaitForTheFirstLoad(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Create("early")
 		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "change-feed"}, Do: "delay", Delay: control.Duration(3 * time.Second), Times: 1})

@@ -53,7 +53,8 @@ func wantBody(env *apitest.Env, path string, status int, want string) {
 	}
 }
 
-func TestReload_KeepsTypesAndTheirWarnings(t *testing.T) { // O3
+// A task type and its warnings stay listed after a reload has dropped its executions from the index (api/O3).
+func TestReload_KeepsTypesAndTheirWarnings(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Views = &burstViews{Views: env.Views}
 		env.CreatePrint("finished")
@@ -88,7 +89,8 @@ func TestReload_KeepsTypesAndTheirWarnings(t *testing.T) { // O3
 	})
 }
 
-func TestReload_IsCompletedAfterItsQueriesFailed(t *testing.T) { // O3
+// If the queries of a reload fail, the server repeats them later and completes the index (api/O3).
+func TestReload_IsCompletedAfterItsQueriesFailed(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		views := &burstViews{Views: env.Views}
 		env.Views = views
@@ -110,7 +112,8 @@ func TestReload_IsCompletedAfterItsQueriesFailed(t *testing.T) { // O3
 	})
 }
 
-func TestFollow_FailingFeedMarksEveryListAsStale(t *testing.T) { // O3
+// While the change feed fails, every response that uses the index warns that it is stale (api/O3).
+func TestFollow_FailingFeedMarksEveryListAsStale(t *testing.T) {
 	for _, fault := range []control.Rule{{Do: "answer", Status: http.StatusServiceUnavailable}, {Do: "delay", Delay: control.Duration(time.Minute)}} {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 			paths := []string{"/v1/executions", "/v1/executions?status=FAILED", "/v1/overview", "/v1/types", "/v1/workers"}

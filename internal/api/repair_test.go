@@ -21,7 +21,8 @@ const repairPath = "/v1/executions/82f3/replay"
 
 func repairTo(payload string) string { return `{"reason":"typo","payload":` + payload + `}` }
 
-func TestRepair_KeepsBothPayloads(t *testing.T) { // C20
+// After a repair, the execution has both the submitted payload and the new one (claim/C20).
+func TestRepair_KeepsBothPayloads(t *testing.T) {
 	large := `{"to":"` + strings.Repeat("x", 20<<10) + `","fee":1.50,"id":12345678901234567890}`
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.MaxMessage = 256 << 10
@@ -56,7 +57,8 @@ func TestRepair_KeepsBothPayloads(t *testing.T) { // C20
 	})
 }
 
-func TestRepair_IsRejectedWithoutProofOrAValidPayload(t *testing.T) { // C20
+// A repair needs a valid payload, and a claim that proves that no call was applied (claim/C20).
+func TestRepair_IsRejectedWithoutProofOrAValidPayload(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")
 		env.DeliverFailure("82f3", message.DownstreamRejected)

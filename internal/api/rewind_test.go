@@ -35,10 +35,10 @@ func followThrough(t *testing.T, f *fixture.Fixture, transport roundTrip) (env *
 	return env, loads
 }
 
-// The account is replaced by a copy that lacks the last writes.
-func TestFollow_ReloadsAfterLostWrites(t *testing.T) { // O3
+// The account is replaced by a copy that lacks the last writes (api/O3).
+func TestFollow_ReloadsAfterLostWrites(t *testing.T) {
 	for name, c := range map[string]struct {
-		written int    // in the copy, before the next read of the feed
+		written int    // executions written to the copy before the next read of the feed
 		version string // of the copy's session tokens
 	}{
 		"a restore": {1, "-1"},
@@ -77,13 +77,14 @@ func TestFollow_ReloadsAfterLostWrites(t *testing.T) { // O3
 	}
 }
 
-func TestFollow_DoesNotReloadForALaggingReplica(t *testing.T) { // O3
+// A lagging replica is not mistaken for lost writes, so the index is not reloaded (api/O3).
+func TestFollow_DoesNotReloadForALaggingReplica(t *testing.T) {
 	fixture.Run(t, fixture.Options{}, func(t *testing.T, f *fixture.Fixture) {
 		f.Must(f.Hub.SetLag("", control.Lag{Commits: 100}))
 		var lagging atomic.Bool
 		env, loads := followThrough(t, f, func(r *http.Request) (*http.Response, error) {
 			if r.Header.Get("A-Im") != "" && !lagging.Load() {
-				r.Header.Set(sessionHeader, "0:-1#1") // the primary serves it, once there is a write
+				r.Header.Set(sessionHeader, "0:-1#1") // with this token, the emulator serves the feed from the primary after the first write
 			}
 			return f.Cosmos.Transport().Do(r)
 		})

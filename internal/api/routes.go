@@ -105,7 +105,7 @@ type resource struct {
 	path      string
 	get, post handlerFunc // nil if the method is not allowed
 	query     []string    // the parameters that GET accepts
-	maxBody   int64       // 0: maxBody
+	maxBody   int64       // the limit of a request body; 0 means the constant maxBody
 }
 
 // serve checks what is common to all routes, and calls the handler for the method.

@@ -14,7 +14,7 @@ import (
 	"oneeffect/test/fixture/apitest"
 )
 
-// problemDocument is declared apart from the product's, so that a changed field name fails.
+// problemDocument repeats the API's own struct on purpose, so that renaming a JSON field there fails the tests.
 type problemDocument struct {
 	Type   string `json:"type"`
 	Title  string `json:"title"`

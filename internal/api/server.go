@@ -29,8 +29,8 @@ type Views interface {
 	Latest(ctx context.Context) (context.Context, error)
 	// Callers returns callers that have submitted with a key.
 	Callers(ctx context.Context) ([]string, error)
-	// IndexedUnder returns the IDs of up to limit executions that have a key, among those whose
-	// ID is not derived from it and one of Callers.
+	// IndexedUnder returns the IDs of up to limit executions with the given key. It finds only executions whose ID
+	// cannot be derived from the key and a caller that Callers returns.
 	IndexedUnder(ctx context.Context, key string, limit int) ([]string, error)
 	// Outbox returns the unsent outbox entries of one execution.
 	Outbox(ctx context.Context, id string) ([]execution.Entry, error)
@@ -41,7 +41,7 @@ type Options struct {
 	Views Views
 	Types TypeStore
 
-	Workers registry.Monitor // the server adds Tasks
+	Workers registry.Monitor // the server sets its Tasks field
 
 	FollowPeriod time.Duration // the interval between reads of the change feed
 	FollowWindow time.Duration // the most history that the index loads at startup
@@ -53,7 +53,8 @@ type Options struct {
 	// Missing names a queue or container that does not exist, for readiness. It may be nil.
 	Missing func() error
 
-	// Stalled returns this replica's row while it is stalled, because it does not register. It may be nil.
+	// Stalled returns a row for the list of workers while this orchestrator is stalled. Orchestrators do not register,
+	// so the list would not show it otherwise. It may be nil.
 	Stalled func(context.Context) []registry.WorkerRow
 }
 

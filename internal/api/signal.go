@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// signalChecks are selected by wire.CheckValueHeader.
+// signalChecks maps each value of the request header wire.CheckValueHeader to a check of the signal's value.
 var signalChecks = map[string]func(*wire.Expected, string, []byte) error{
 	"": nil, wire.CheckFields: wire.CheckSignalFields, wire.CheckStrict: wire.CheckSignal,
 }

@@ -25,7 +25,8 @@ func wantSignals(env *apitest.Env, signals, wakeUps int) {
 	}
 }
 
-func TestSignal_RepeatedKeySignalsOnce(t *testing.T) { // E10
+// A signal that is repeated under its idempotency key is stored once (orchestrator/E10).
+func TestSignal_RepeatedKeySignalsOnce(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		etag := string(env.CreateRunning("82f3", 1).ETag)
 		repeat := func() {
@@ -42,7 +43,7 @@ func TestSignal_RepeatedKeySignalsOnce(t *testing.T) { // E10
 		}
 		env.Fixture.Disarm("outage")
 		repeat()
-		wantSignals(env, 1, 0) // without the relay
+		wantSignals(env, 1, 0) // the repeated request has stored the signal, before the relay has run
 		env.RelayFor(2 * time.Minute)
 		repeat()
 		env.Deliver(apitest.Completion("82f3", etag, "sha256:one"), 1)
@@ -166,7 +167,9 @@ func TestSignal_RequiresSubmitOrOperate(t *testing.T) {
 	}
 }
 
-func TestSignal_IsRejectedIfTheTaskCompletesFirst(t *testing.T) { // E10
+// A signal is accepted only once the claim has it, so it is rejected if the task completes first
+// (orchestrator/E10).
+func TestSignal_IsRejectedIfTheTaskCompletesFirst(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		env.ArmExecutions(control.Rule{Name: "slow", Match: control.Match{Operation: "batch"}, Do: "delay", Delay: control.Duration(2 * time.Second)})

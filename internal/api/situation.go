@@ -16,29 +16,29 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// Situation is a task of either kind of source, with what an operator can do about it. taskctl
-// and the dashboard only put it into words, so that they cannot disagree.
+// Situation is a task, from the task queue or an existing queue, with what an operator can do about it. taskctl
+// and the dashboard both display it without deciding anything, so their advice cannot disagree.
 type Situation struct {
 	View
 	Offers Offers
 }
 
-// Offers are the actions that can work on a task.
+// Offers lists the operator actions that are possible for a task.
 type Offers struct {
 	Verdict      deadletter.Verdict // empty unless the task has failed
 	Why          string
 	Compensation wire.Compensation
 
-	Replay       bool   // without an assertion
-	NewKey       bool   // that replay may use a new idempotency key
+	Replay       bool   // a replay is possible without an assertion
+	NewKey       bool   // a replay without an assertion may use a new idempotency key
 	Assert       bool   // a replay accepts the assertion that the call was not applied
-	AssertNewKey bool   // the assertion needs a new key
+	AssertNewKey bool   // a replay with the assertion needs a new idempotency key
 	AssertLater  string // why the assertion is not accepted yet
 	Barred       bool   // no action starts another run
-	Wake         bool   // a repeated signal sends the wake-up, which its first sender may have failed to send
-	CannotSend   error  // why the actions that send a message are missing
+	Wake         bool   // repeating the stored signal would resend its wake-up message, which may be lost
+	CannotSend   error  // why no action that sends a message is offered
 
-	Correction wire.Correction // of the value of an earlier resolve; it requires Resolve
+	Correction wire.Correction // how the value of an earlier resolve can be corrected; requires Resolve
 
 	Resolve, Repair, Discard, Cancel, Signal bool
 }
@@ -46,7 +46,7 @@ type Offers struct {
 // NeedsNewKey reports whether a replay under the same key would only fetch a stored rejection.
 func (o Offers) NeedsNewKey() bool { return o.Verdict == deadletter.RejectionStored }
 
-// SituationOf derives the actions on an execution from the API's advice.
+// SituationOf derives the possible actions on an execution from its replay eligibility (View.Replay).
 func SituationOf(v View) Situation {
 	a := v.Replay
 	if a == nil {
@@ -78,7 +78,8 @@ type Source struct {
 	CannotSend  error         // why no message can be sent to its workers, if that is so
 }
 
-// SituationOfMessage tries the rules of each action on a dead letter of an existing queue.
+// SituationOfMessage derives the possible actions on a dead letter of an existing queue, by checking the
+// preconditions of each action.
 func SituationOfMessage(m deadletter.Message, source Source) Situation {
 	permits := m.Permits()
 	o := Offers{Verdict: m.Verdict, Why: m.Why, Compensation: m.Compensation, Resolve: permits.Resolve, Repair: m.Repairable() == nil, Discard: true, Correction: deadletter.CorrectionOf(m.Claim)}
@@ -115,8 +116,9 @@ func SituationOfClaim(s claim.Stored, source Source) Situation {
 	return SituationOfMessage(m, source)
 }
 
-// AdviceIfHeld is the advice for a FAILED claim that has no dead letter, while the workers of its source hold
-// back its type. A replay changes no claim before a worker starts it. It is "" if nothing holds the type.
+// AdviceIfHeld returns the advice for a FAILED claim without a dead letter, while a pause, an outage or a
+// Retry-After holds back its type. The task may have been replayed already, because the claim changes only when a
+// worker starts the replay. It returns "" if the type is not held back.
 func AdviceIfHeld(states typestate.States, source, taskType string) string {
 	var hold string
 	switch open := states.Of(source).Breakers(taskType); {
@@ -141,15 +143,15 @@ const (
 	NextNothing Next = iota
 	NextSignal       // send the awaited signal
 	NextWake         // repeat the stored signal, unless a worker continues soon
-	NextCheck        // look for the doubted call at the downstream, and then resolve or assert
+	NextCheck        // check in the downstream whether the call was applied, then resolve or replay with an assertion
 	NextUnblock      // remove the cause of Offers.CannotSend
-	NextDiscard      // the work of the dead letter is done
+	NextDiscard      // discard the dead letter, because its work is done
 	NextRepair       // repair the payload if it is wrong, and otherwise replay
 	NextReplay       // fix the cause, and replay
-	NextJudge        // only Offers.Why can tell
+	NextJudge        // no standard advice applies: read Offers.Why
 )
 
-// Next selects the advice among the offers.
+// Next returns which of the possible actions the operator should take first.
 func (s Situation) Next() Next {
 	switch o := s.Offers; {
 	case o.Signal && s.needsSignal():
@@ -174,14 +176,16 @@ func (s Situation) Next() Next {
 	return NextJudge
 }
 
-// StoppedByDownstream reports whether the downstream is the cause, and a replay calls it again.
+// StoppedByDownstream reports whether the task failed because of its downstream, and a replay would repeat the
+// failed call.
 func (s Situation) StoppedByDownstream() bool {
 	atCall := s.Workflow == nil || s.FailedStep != "" && s.Workflow.Compensating == ""
 	return s.Offers.Replay && s.Offers.Verdict == deadletter.Safe && !s.Offers.Assert && atCall &&
 		s.FailedWith(message.DownstreamRejected, message.AttemptsExhausted, message.DeadlinePassed)
 }
 
-// RejectedAfterEffect reports whether the downstream rejected a later step, so that no repair can correct the payload.
+// RejectedAfterEffect reports whether the downstream rejected a step after an earlier step was applied. The
+// payload can then no longer be repaired.
 func (s Situation) RejectedAfterEffect() bool {
 	return s.FailedWith(message.DownstreamRejected) && s.Effect == journal.EffectPartial && s.FailedStep != ""
 }
@@ -204,11 +208,13 @@ func (s Situation) needsSignal() bool {
 	if len(s.AwaitedSignals()) == 0 || s.ArrivedSignal() != "" {
 		return false
 	}
-	// A wait that is over by the store's clock has another reason. A worker that waits in place ends the wait itself.
+	// Once the wait has timed out by the clock of Cosmos DB, Waiting has another reason than these. Waiting is nil if
+	// a worker holds the claim during the wait, and that worker handles the timeout itself.
 	return s.Waiting == nil || s.Waiting.Reason == claim.WaitSignal || s.Waiting.Reason == claim.WaitDiscarded
 }
 
-// Doubted returns the call that the operator must look for. Its fields are empty unless recorded.
+// Doubted returns the call with an unknown outcome, which the operator must look for in the downstream. Fields
+// that the claim did not record are empty.
 func (s Situation) Doubted() wire.StepSent {
 	if s.FailedStep == "" && s.Workflow != nil {
 		return wire.StepSent{}

@@ -37,7 +37,7 @@ func TestSituationOfClaim_Next(t *testing.T) {
 	}
 }
 
-// The source's clock decides whether the wait has timed out, and not that of the process.
+// Source.Now decides whether the wait has timed out, not the clock of this process.
 func TestSituationOfClaim_AsksForASignalOnlyWhileItWouldEndTheWait(t *testing.T) {
 	for name, test := range map[string]struct {
 		left    time.Duration

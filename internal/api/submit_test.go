@@ -56,7 +56,9 @@ func TestSubmit_OrdinaryInput(t *testing.T) {
 	})
 }
 
-func TestSubmit_QuotedKey(t *testing.T) { // O1
+// A key identifies the same execution with or without quotes. A quoted key from database format 1 keeps its
+// execution (orchestrator/O1).
+func TestSubmit_QuotedKey(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		submit := func(key string, status int) string {
 			t.Helper()
@@ -103,7 +105,9 @@ func postBatch(env *apitest.Env, items []string, header ...string) (results []ap
 	return results, statuses
 }
 
-func TestBatch_ItemsAreIndependentAndRepeatable(t *testing.T) { // O1
+// Each item of a batch succeeds or fails alone, and repeating the batch creates no second execution
+// (orchestrator/O1).
+func TestBatch_ItemsAreIndependentAndRepeatable(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Post("/v1/executions", `{"type":"t"}`, 201, "", "Idempotency-Key", "k")
 		items := []string{
@@ -174,7 +178,8 @@ func TestRequestBytes_ExcessIsRejectedQuickly(t *testing.T) {
 	})
 }
 
-func TestBatch_PreviousKeys(t *testing.T) { // O1
+// A batch item creates no execution if one exists under any of its previousKeys (orchestrator/O1).
+func TestBatch_PreviousKeys(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		submit := func(fields, want string) {
 			t.Helper()
@@ -195,7 +200,8 @@ func TestBatch_PreviousKeys(t *testing.T) { // O1
 	})
 }
 
-func TestSubmit_SendsTaskWithExecutionETag(t *testing.T) { // O2 E6
+// A submission stores the execution and sends its task, which carries the execution's ETag (orchestrator/O2, E6).
+func TestSubmit_SendsTaskWithExecutionETag(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		w := env.Do(http.MethodPost, "/v1/executions", `{"executionId":"82f3","type":"customer.create","payload":{"name":"Ada"}}`)
 		if w.Code != http.StatusCreated || w.Header().Get("Location") != "/v1/executions/82f3" {
@@ -225,7 +231,9 @@ func TestSubmit_SendsTaskWithExecutionETag(t *testing.T) { // O2 E6
 	})
 }
 
-func TestSubmit_KeyCreatesOneExecution(t *testing.T) { // O1
+// An idempotency key creates one execution: 201 at first, 200 for a repeat, and 422 for another payload
+// (orchestrator/O1).
+func TestSubmit_KeyCreatesOneExecution(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		const body = `{"type":"customer.create","payload":{"name":"Ada","age":36}}`
 		var first, again execution.Execution
@@ -314,7 +322,7 @@ func TestSubmit_AcceptsMaximumNesting(t *testing.T) {
 		for _, payload := range []string{
 			strings.Repeat(`{"a":`, 99) + `[]` + strings.Repeat("}", 99),
 			`["` + strings.Repeat("[{", 99) + `"]`,                        // brackets in a string do not count
-			`{"` + strings.Repeat(`[\"{`, 99) + `\\":["\\",{},"\u005b"]}`, // nor in a field name, however it is escaped
+			`{"` + strings.Repeat(`[\"{`, 99) + `\\":["\\",{},"\u005b"]}`, // brackets in a field name do not count, however it is escaped
 			`[` + strings.Repeat(`[{}],`, 200) + `[]]`,                    // closed levels do not count
 		} {
 			if w := env.Do(http.MethodPost, "/v1/executions", `{"type":"t","payload":`+payload+`}`); w.Code != http.StatusCreated {
@@ -324,7 +332,9 @@ func TestSubmit_AcceptsMaximumNesting(t *testing.T) {
 	})
 }
 
-func TestSubmit_LostResponseIsDecidedByStoredExecution(t *testing.T) { // O1 O2
+// If the write of a submission gets no response, the API responds according to what Cosmos DB has stored
+// (orchestrator/O1, O2).
+func TestSubmit_LostResponseIsDecidedByStoredExecution(t *testing.T) {
 	for _, when := range []string{"before", "after"} {
 		t.Run(when, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {

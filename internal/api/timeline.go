@@ -62,7 +62,7 @@ func TimelineOfClaim(s claim.Stored) diagram.Timeline {
 	return t
 }
 
-// unsentTasks returns an execution's outbox entries. A child's first one is stored with its parent.
+// unsentTasks returns an execution's outbox entries. The entry for a child's first run is stored with its parent.
 func (srv *Server) unsentTasks(ctx context.Context, e execution.Execution) ([]execution.Entry, error) {
 	entries, err := srv.Views.Outbox(ctx, e.ExecutionID)
 	if err != nil || e.ParentID == "" {
@@ -126,9 +126,9 @@ func dispatches(e execution.Execution, unsent []execution.Entry) []diagram.Dispa
 	return list
 }
 
-// mergeMoments merges an execution's history and its claim's attempts by time. Each keeps its
-// own order, because their clocks differ. An attempt without a time is an operator's, and
-// precedes the first note with its fence.
+// mergeMoments merges an execution's history and its claim's attempts by time. Neither list is reordered, because
+// their times come from different clocks. An attempt without a time records an operator's action, and goes before
+// the first history note with the same fence.
 func mergeMoments(history []execution.Note, attempts []claim.Attempt) []diagram.Moment {
 	merged := make([]diagram.Moment, 0, len(history)+len(attempts))
 	for _, n := range history {
@@ -147,7 +147,7 @@ func mergeMoments(history []execution.Note, attempts []claim.Attempt) []diagram.
 }
 
 func precedes(a claim.Attempt, n execution.Note) bool {
-	if n.What == "created" { // first, even if the worker's clock is behind
+	if n.What == "created" { // the creation always comes first, even if the worker's clock is behind
 		return false
 	}
 	if a.At.IsZero() || a.At.Equal(n.At) {

@@ -71,7 +71,8 @@ func TestTimeline_ParentHasNoDispatch(t *testing.T) {
 	})
 }
 
-func TestTimeline_ShowsResends(t *testing.T) { // E5
+// The timeline shows that the reconciler has resent a task (orchestrator/E5).
+func TestTimeline_ShowsResends(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
 		show := func() string { return env.Do(http.MethodGet, "/v1/executions/82f3/timeline", "").Body.String() }
@@ -104,8 +105,8 @@ func TestTimeline_ShowsUnsentChildTask(t *testing.T) {
 	})
 }
 
-// A duplicate completion is not stored, so the timeline takes it from memory.
-func TestTimeline_ShowsNoOpEvents(t *testing.T) { // E1 E2
+// A duplicate completion is not stored, so the timeline takes it from memory (execution/E1, E2).
+func TestTimeline_ShowsNoOpEvents(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Create("82f3")
 		env.Deliver(apitest.Completion("82f3", "", "sha256:1"), 1)
@@ -138,9 +139,9 @@ func TestTimeline_ShowsNoOpEvents(t *testing.T) { // E1 E2
 	})
 }
 
-// A fenced worker reports that in its event. The timeline shows it once, before the
-// event's own entry, whether or not the event changed the execution.
-func TestTimeline_ShowsFencedWorker(t *testing.T) { // E1
+// A worker whose write was fenced reports that in its completion event. The timeline shows the fencing once,
+// before the event's own entry, whether or not the event changed the execution (execution/E1).
+func TestTimeline_ShowsFencedWorker(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		entries := func(id string) string {
 			timeline := apitest.Decode[struct {

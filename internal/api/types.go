@@ -26,8 +26,9 @@ type TypeStore interface {
 // typeStatesTTL is how long the states are cached for explaining why a task waits.
 const typeStatesTTL = 2 * time.Second
 
-// listTypes lists the types of recent and running executions, and all that are paused or reported.
-// Without a current and complete index, each type has a warning. An empty list could carry none, so it is an error.
+// listTypes lists the task types of recent and running executions, and those that are paused or that a worker has
+// reported. If the index is stale or incomplete, each listed type gets a warning. If there is no type to carry
+// that warning, the request fails instead.
 func (srv *Server) listTypes(w http.ResponseWriter, r *http.Request) error {
 	states, err := srv.readTypeStates(r.Context())
 	if err != nil {
@@ -109,7 +110,8 @@ func (srv *Server) cachedTypeStates(ctx context.Context) (typestate.States, erro
 	return srv.typeCache.get("", typeStatesTTL, func() (typestate.States, error) { return srv.readTypeStates(ctx) })
 }
 
-// typeView is pauseView for an operator, who may have misspelled the type.
+// typeView describes a task type. It warns if a paused type has no recent execution, because the operator may have
+// misspelled it.
 func (srv *Server) typeView(ctx context.Context, p typestate.Pause, states typestate.States) wire.TaskType {
 	v := srv.pauseView(ctx, p, states)
 	if !p.Paused || len(v.Expiries)+len(v.Breakers) > 0 {
@@ -157,7 +159,7 @@ func (srv *Server) setPause(paused bool) handlerFunc {
 		if err != nil {
 			return err
 		}
-		states, err := srv.Types.States(ctx) // only for display
+		states, err := srv.Types.States(ctx) // only for the response, so an error does not fail the request
 		if err == nil {
 			srv.typeCache.set("", typeStatesTTL, states)
 		}
@@ -185,12 +187,12 @@ func readPause(r *http.Request, paused bool) (typestate.Pause, error) {
 	return p, err
 }
 
-// blockedByType returns a pause or an open breaker as the reason for waiting, or else fallback.
-// justReopened means that a healthy worker may not have received the run yet.
+// blockedByType returns a pause or an open circuit breaker as the reason why a task waits, or else fallback.
+// justReopened means that the task was replayed so recently that even a healthy worker may not have received it.
 func (srv *Server) blockedByType(ctx context.Context, taskType string, fallback *wire.Cause, justReopened bool) *wire.Cause {
 	states, err := srv.cachedTypeStates(ctx)
 	if err != nil {
-		return fallback // still true, if less specific
+		return fallback // the fallback reason is still true, only less specific
 	}
 	for _, p := range states.Pauses {
 		if p.Type == taskType && p.Paused {
@@ -212,7 +214,8 @@ func (srv *Server) blockedByType(ctx context.Context, taskType string, fallback 
 	return fallback
 }
 
-// heldBackHint names a possible cause only: a worker's report outlasts the limit or outage.
+// heldBackHint is added to the reason why a queued task waits. It names only a possible cause, because workers
+// keep reporting a type as held back for a while after the limit or outage has ended.
 const heldBackHint = "; a limit, Retry-After, outage or pause has held back this type, so the task may be scheduled for a later try"
 
 // pickUpTime is how long a healthy worker may take to start a replayed or resolved task.

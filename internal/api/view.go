@@ -63,7 +63,7 @@ type ResultView struct {
 // storedView returns what the execution shows without reading anything else.
 func storedView(s execution.Stored) View {
 	e := s.Execution
-	e.KeyFromValues, e.ResolvingRun = false, 0 // they show as warnings and as advice
+	e.KeyFromValues, e.ResolvingRun = false, 0 // internal fields, which the response shows only as warnings and advice
 	v := View{Execution: e, Discarded: e.Discarded()}
 	for _, r := range e.Repairs {
 		v.Repairs = append(v.Repairs, wire.Repair{Run: r.Run, At: r.At, By: r.By, Reason: r.Reason, Before: []byte(r.Before), After: []byte(r.After)})
@@ -84,7 +84,8 @@ func (v *View) warn(warning string) {
 	}
 }
 
-// view reads the claim and adds it. After an error it returns the stored view.
+// view returns an execution together with the details from its claim. After an error it returns the view without
+// those details.
 func (srv *Server) view(ctx context.Context, s execution.Stored) (View, error) {
 	v, e, now := storedView(s), s.Execution, orchestrator.StoreTime(s)
 	if len(e.Children) > 0 {
@@ -120,7 +121,7 @@ func (srv *Server) view(ctx context.Context, s execution.Stored) (View, error) {
 	return v, nil
 }
 
-// warnOfRepair names what an operator must know before and after a repair.
+// warnOfRepair adds the warnings that an operator needs before and after replacing an execution's payload.
 func (v *View) warnOfRepair(e execution.Execution, c *claim.Claim) {
 	allowed := v.Replay != nil && v.Replay.RepairAllowed
 	if e.KeyFromValues && (allowed || len(e.Repairs) > 0) {
@@ -137,7 +138,8 @@ func (v *View) warnOfWithheld(e execution.Execution, c *claim.Claim) {
 	}
 }
 
-// A replica may lack a completed claim's result for a moment, because a worker wrote it.
+// Just after a completion, a lagging Cosmos DB replica may return the claim without its result, because this
+// process does not have the worker's session token. These constants limit the retries of that read.
 const (
 	replicaLag     = 10 * time.Second
 	replicaRetries = 4
@@ -182,7 +184,7 @@ func (v *View) addClaim(c *claim.Claim) {
 		v.LastError = lastError(c)
 		return
 	}
-	if v.Status == execution.Cancelled { // the call in flight succeeded
+	if v.Status == execution.Cancelled { // a call that was in flight during the cancel has succeeded
 		v.Result = &ResultView{Result: execution.Result{Ref: r.Ref, Digest: r.Digest, Fence: c.Fence}}
 	}
 	if v.Result != nil && v.Result.Digest == r.Digest {
@@ -190,7 +192,8 @@ func (v *View) addClaim(c *claim.Claim) {
 	}
 }
 
-// warnOfSignals names the signals that the workflow has not read, including those that a repair withholds.
+// warnOfSignals adds a warning for each signal that the workflow has not read. That includes signals that it
+// ignores because they were sent before a repair.
 func (v *View) warnOfSignals(c *claim.Claim) {
 	for _, s := range c.Unconsumed() {
 		v.warn(fmt.Sprintf("signal %q was accepted but not consumed: it came after its wait had ended, or the task never waited for it", s.Name))
@@ -249,7 +252,8 @@ func (srv *Server) parentView(ctx context.Context, v View) (View, error) {
 	return v, nil
 }
 
-// setEffect also corrects the failure's outcome, which has no value for an applied effect.
+// setEffect sets the view's effect, and copies it to the failure's outcome. "applied" is not copied, because it is
+// not a valid outcome of a failure.
 func (v *View) setEffect(effect string) {
 	if v.Effect = effect; v.Failure != nil && effect != journal.EffectApplied {
 		v.Failure = new(*v.Failure)
@@ -289,7 +293,8 @@ func scheduledFor(runAt time.Time) *wire.Cause {
 // waitingFor returns why a running execution waits, or nil if a worker has its task.
 func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *claim.Stored, now time.Time, justReopened bool) *wire.Cause {
 	waiting := &wire.Cause{Reason: WaitQueued, Description: "no worker has started the task yet"}
-	if stored == nil || stored.Claim.Fence == 0 && stored.Claim.Waiting == nil { // a signal may create the claim
+	// No worker has seen the task. Its claim may exist nevertheless, because a signal can create it.
+	if stored == nil || stored.Claim.Fence == 0 && stored.Claim.Waiting == nil {
 		if e.RunAt.After(now) {
 			return scheduledFor(e.RunAt)
 		}
@@ -318,7 +323,8 @@ func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *
 	return waiting
 }
 
-// upgradeHint names a possible cause only: a worker that postpones a task for it writes no claim.
+// upgradeHint is added to the reason why a queued task waits. It names only a possible cause, because a worker
+// that postpones a task until the database is upgraded writes no claim.
 const upgradeHint = `; the database is below format version 3, so if the handler requires that, as a workflow does, the task waits for "taskctl upgrade"`
 
 // awaitsUpgrade reports whether the database is known to be below the format version of workflows.

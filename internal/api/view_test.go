@@ -72,7 +72,7 @@ func TestView_ReturnsExactResultValueAndWarning(t *testing.T) {
 		event := apitest.Completion("82f3", env.Create("82f3"), "sha256:one")
 		event.Completed.Warning = "/id found nothing"
 		env.Deliver(event, 1)
-		time.AfterFunc(50*time.Millisecond, func() { // as at a lagging replica
+		time.AfterFunc(50*time.Millisecond, func() { // the result appears late, as on a lagging replica
 			env.PutClaim("82f3", func(c *claim.Claim) {
 				apitest.Completed(c)
 				c.Result.Value, c.Warning = []byte(value), "/id found nothing"
@@ -84,7 +84,8 @@ func TestView_ReturnsExactResultValueAndWarning(t *testing.T) {
 	})
 }
 
-func TestCancel_FailsUntilEveryClaimIsMarked(t *testing.T) { // E8
+// The cancel of a fan-out succeeds only once it has been written to the claim of every child (orchestrator/E8).
+func TestCancel_FailsUntilEveryClaimIsMarked(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		ids := env.CreateFanOut(3)
 		env.PutClaim(ids[0], apitest.Completed)
@@ -92,14 +93,16 @@ func TestCancel_FailsUntilEveryClaimIsMarked(t *testing.T) { // E8
 		env.Fixture.Arm(control.Rule{Name: "busy", Match: control.Match{Service: "cosmos", Entity: "claims", Key: ids[1]}, Do: "answer", Status: 429})
 		env.Post("/v1/executions/82f3/cancel", "", 503, "repeat the cancel", "If-Match", "*")
 		env.Fixture.Disarm("busy")
-		env.RelayFor(2 * time.Minute) // finishes it without a second request
+		env.RelayFor(2 * time.Minute) // the relay finishes the cancel without a second request
 		if got := fmt.Sprintln(env.Claim(ids[1]).Status, env.Claim(ids[2]).Status, env.View("82f3").Effect, len(env.Outbox())); got != "CANCELLED CANCELLED partial 0\n" {
 			t.Errorf("claims, effect and outbox: %s", got)
 		}
 	})
 }
 
-func TestReplay_FollowsTheClaim(t *testing.T) { // E7 O4
+// The stored claim decides both the replay verdict and whether a replay is accepted (orchestrator/E7,
+// deadletter/O4).
+func TestReplay_FollowsTheClaim(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		fail := func(id string, change func(*claim.Claim)) {
 			env.CreateRunning(id, 1)
@@ -177,7 +180,7 @@ func TestLongPoll_ReturnsOnFinishTimeoutOrShutdown(t *testing.T) {
 func TestOverview_CountsAndCachedListDetails(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("old", 1)
-		time.Sleep(3 * time.Hour) // older than the index
+		time.Sleep(3 * time.Hour) // now the execution is too old for the in-memory index
 		for _, id := range []string{"done", "failed", "retrying"} {
 			env.CreateRunning(id, 1)
 		}
@@ -205,7 +208,9 @@ func TestOverview_CountsAndCachedListDetails(t *testing.T) {
 	})
 }
 
-func TestCancel_EffectIsNotNoneWhileTheTaskCanStillRun(t *testing.T) { // claim/C13
+// Until a cancel has reached the claim, a call is still possible, so the effect is not reported as none
+// (claim/C13).
+func TestCancel_EffectIsNotNoneWhileTheTaskCanStillRun(t *testing.T) {
 	for name, create := range map[string]func(*apitest.Env) (claimID string){
 		"task":    func(env *apitest.Env) string { env.CreateRunning("82f3", 1); return "82f3" },
 		"fan-out": func(env *apitest.Env) string { return env.CreateFanOut(1)[0] },

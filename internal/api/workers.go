@@ -23,13 +23,13 @@ func (srv *Server) listWorkers(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, report)
 }
 
-// WorkerReport lists the registered workers, after this replica if it is stalled. The report has
-// that row even with an error, because Cosmos DB can be the cause of both.
+// WorkerReport lists the registered workers. If this orchestrator is stalled, a row for it comes first. That row
+// is returned even with an error, because a Cosmos DB outage can cause both the stall and the error.
 func (srv *Server) WorkerReport(ctx context.Context) (registry.Report, error) {
 	return srv.workerCache.get("", workersTTL, func() (registry.Report, error) {
 		var own []registry.WorkerRow
 		if srv.Stalled != nil {
-			own = srv.Stalled(ctx) // first, so that a slow report cannot use up its time
+			own = srv.Stalled(ctx) // called first, because a slow read of the registrations could use up ctx's time
 		}
 		monitor := srv.Workers
 		monitor.Tasks = srv.dueTasks
@@ -39,9 +39,9 @@ func (srv *Server) WorkerReport(ctx context.Context) (registry.Report, error) {
 	})
 }
 
-// dueTasks returns the waiting work of each type that has no live worker. It covers the index
-// and a sample of older executions, and reads a limited number of claims. If those are stale or
-// incomplete, it returns the work that it found and an error.
+// dueTasks returns the waiting work of each task type that has no live worker. It considers the index and a sample
+// of older executions, and reads a limited number of claims. If the index or the sample is stale or incomplete, it
+// returns the work that it found together with an error.
 func (srv *Server) dueTasks(ctx context.Context, fleet registry.Fleet) ([]registry.Work, error) {
 	all, indexErr := srv.recentAndRunning(ctx)
 	now := time.Now()
@@ -65,7 +65,7 @@ func (srv *Server) dueTasks(ctx context.Context, fleet registry.Fleet) ([]regist
 	}
 	var work []registry.Work
 	for _, row := range sample {
-		if w := row.Waiting; w == nil { // a worker without a registration is running it
+		if w := row.Waiting; w == nil { // the task is not waiting, so an unregistered worker must be running it
 			finished[row.Type] = now
 		} else if w.Reason != WaitPaused && !isSuspension(w.Reason) {
 			since, err := srv.waitingSince(ctx, row)

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// isSuspension reports whether a workflow has chosen the given reason for waiting.
+// isSuspension reports whether a reason for waiting is a workflow's own sleep or wait for a signal.
 func isSuspension(reason string) bool {
 	return reason == claim.WaitSleeping || reason == claim.WaitSignal
 }
