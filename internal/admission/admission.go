@@ -8,49 +8,53 @@
 //
 // # Circuit breaker
 //
-// After a breaker closes, concurrency starts at 1 and doubles every second. A poll does not
-// prove that calls work, so after it one failure opens the breaker again. After 15 minutes
-// without tasks, a breaker is no longer reported as open.
+// An open breaker lets one call through from time to time, as a trial of the downstream. After a breaker
+// closes, concurrency starts at 1 and doubles every second. A successful poll closes a breaker too, but
+// does not prove that calls work, so one more failure opens it again. After 15 minutes without tasks, a
+// breaker is no longer reported as open.
 //
-// A task whose idempotent call has failed is a suspect until its own call succeeds, even if
-// the breaker closes in between. A suspect's failed trial does not delay a trial by another
-// task. A breaker remembers up to 1,024 suspects.
+// A task whose idempotent call has failed may be a poison task. It is a suspect until its own call
+// succeeds, even if the breaker closes in between. A suspect's failed trial does not delay a trial by
+// another task. A breaker remembers up to 1,024 suspects.
 //
-// The open breaker of a later step is tested by the tasks that already wait at that step. In
-// case those are poison tasks, a new one is started after a probe, at intervals that double
-// from 5 s.
+// The open breaker of a later step is tested by the tasks that already wait at that step. They may all be
+// poison tasks, so a new task is also started, after a health check, at intervals that double from 5 s.
 //
 // # Retry-After
 //
-// While stopping a type does not help, it takes 2, 4 and then 8 consecutive throttled tasks to
-// stop it again. A non-idempotent call always stops it. For an idempotent call or a poll, a 429
-// counts towards the breaker only if it is the task's first and has no Retry-After. A call
-// precedes its Retry-After only at notAfter, or as the last one within the key window after an
-// unknown outcome.
+// A Retry-After stops the whole task type. If that does not end the throttling, it takes 2, 4 and then 8
+// consecutive throttled tasks to stop the type again. A throttled non-idempotent call always stops it. For
+// an idempotent call or a poll, a 429 counts towards the breaker only if it is the task's first and has no
+// Retry-After.
+//
+// A task calls before its Retry-After has passed in only two cases: at its notAfter, or as the last call
+// within the key window after an unknown outcome.
 //
 // # Shared outages
 //
-// A worker stores an outage when its own breaker opens or a Retry-After stops a type. The other
-// workers of its source adopt it, unless their last request succeeded in the last 4 s. A trial
-// is reserved in the stored outage, and given back if the task makes no request.
+// A worker stores an outage in Cosmos DB when its own breaker opens or a Retry-After stops a type. The
+// other workers of the same queue or subscription then hold the type back too, unless their last request
+// succeeded in the last 4 s. A worker reserves each trial in the stored outage, and undoes that if the task
+// makes no request.
 //
-// A worker removes the outage once a call succeeds that started after it had read the outage. A
-// breaker that is still open then tests the downstream alone, and stores nothing until it has
-// closed and opened again. That is how the fleet leaves a broken worker behind.
+// A worker removes the outage once a call succeeds that started after the worker had read the outage. If
+// another worker's breaker is still open, that worker then makes its own trials, and stores nothing until
+// its breaker has closed and opened again. One broken worker therefore cannot hold the others back.
 //
-// A task that waits in place is out of the other workers' reach. So a worker whose own calls fail
-// releases one at intervals of up to a minute, which restart when a worker joins, and all of them
-// once it fails alone.
+// Other workers cannot receive a task that waits in place, with its message locked. So a worker whose own
+// calls fail releases one such task at intervals of up to a minute. The intervals restart when a worker
+// joins. If the worker fails again after another has succeeded, it releases all such tasks.
 //
 // # Deferral and limits
 //
-// A deferred task returns after 2 s, or the length of the outage so far. The delay triples
-// each time, up to 5 min. Workers report held-back types in Cosmos DB, so that the reconciler
-// does not send their tasks again. A copy from the reconciler that finds its task waiting is
-// discarded, unless the handler has changed.
+// A deferred task returns after 2 s, or the length of the outage so far. The delay triples each time, up to
+// 5 min. Workers report held-back types in Cosmos DB, so that the reconciler does not send their tasks
+// again. If the reconciler does resend a task that is waiting, that message is discarded, unless the
+// handler has changed.
 //
-// About 100 tasks per type wait for a limit in the process, for up to 30 s and without a slot.
-// The rest are deferred. A duplicate spends none of the rate.
+// About 100 tasks per type can wait in the process for a concurrency or rate limit, for up to 30 s and
+// without occupying a handler slot. The rest are deferred. A duplicate message does not count against the
+// rate limit.
 //
 // A worker reads the paused types and the outages at startup and every -pause-poll, in one point read.
 package admission
@@ -88,9 +92,10 @@ type Options struct {
 	Rates  fleetrate.Store // required if a handler has a fleet-wide rate limit
 	Source string          // the queue or subscription, whose workers share their outages
 
-	Consumer string // see typestate.Outage
+	Consumer string // distinguishes sources of the same name in two namespaces: see typestate.Outage
 
-	// Peers counts the live workers of the source that have a type, and all of them. nil means that it has none.
+	// Peers counts the live workers of the source: having counts those with a handler for the type, and live counts
+	// all of them. If Peers is nil, this worker is assumed to be the only one.
 	Peers func(ctx context.Context, taskType string) (having, live int)
 
 	IgnorePauses bool // Store only receives reports
@@ -107,11 +112,11 @@ type Controller struct {
 	byName      map[string]*taskType
 	loaded      chan struct{} // closed after the first read of the pauses
 
-	process  string        // random, because the workers of one host have the same default id
-	unstored chan struct{} // has a value while an outage must be stored
-	storing  chan struct{} // has a value during a request for the outages, so that responses apply in order
+	process  string        // identifies this process in shared outages; random, because workers on one host share a default id
+	unstored chan struct{} // signals that a change to an outage is waiting to be stored
+	storing  chan struct{} // a lock around each request for the outages, so that responses are applied in order
 
-	yield atomic.Bool // see Yields
+	yield atomic.Bool // other workers should receive the next messages: see Yields
 
 	mu      sync.Mutex // guards the fields below, and every taskType and breaker
 	known   bool       // the pauses are known
@@ -158,12 +163,12 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.De
 	}
 	p.Done()
 	if (h.reason == ReasonOpen || h.reason == ReasonThrottled) && p.overdue(p.Pause(), message.ClockStep) {
-		p.held = true // so the task fails with its deadline, without a call
+		p.held = true // the task is admitted only so that it fails for its deadline, without a call
 		return p, delivery.Settlement{}
 	}
 	s := delivery.RetryAfter(min(t.deferral(h, d.ConsecutiveFailures), task.NotAfter.Sub(d.BrokerNow())))
 	s.ConsecutiveFailures, s.Reason, s.Description = d.ConsecutiveFailures+1, h.reason, descriptions[h.reason]
-	if h.reason == ReasonPaused { // its short deferrals must not lengthen a backoff after the resume
+	if h.reason == ReasonPaused { // the many short deferrals during a pause must not lengthen a later backoff
 		s.ConsecutiveFailures = max(d.ConsecutiveFailures, 1)
 	}
 	if s.Yield = offered; h.reason == ReasonOpen {
@@ -196,7 +201,8 @@ func (c *Controller) Gate(ctx context.Context) (open bool) {
 	}
 }
 
-// idleFor returns how long no type can run, unless something changes. The caller holds c.mu.
+// idleFor returns for how long every task type will stay held back if nothing changes, or 0 if a type can run now.
+// The caller holds c.mu.
 func (c *Controller) idleFor(now time.Time) (wait time.Duration) {
 	for _, t := range c.types {
 		h := t.hold(now, "", t.always)

@@ -27,7 +27,7 @@ func (s *stub) handler() *handler.Handler {
 	h := &handler.Handler{Steps: slices.Clone(steps)}
 	for i := range h.Steps {
 		h.Steps[i].Probe = func(_ context.Context, after message.FailureClass) error {
-			if after == "" { // before the first call
+			if after == "" { // the health check before the first call succeeds
 				return nil
 			}
 			return s.probe
@@ -191,7 +191,7 @@ func TestPermit_StartsNoCallIfTheBreakerOpensWhileItWaitsForTheFleetRate(t *test
 				t.Fatal("the task was held back")
 			}
 			defer p.Done()
-			time.Sleep(500 * time.Millisecond) // a slow write, during which the reserved call expires
+			time.Sleep(500 * time.Millisecond) // simulates a slow write, during which the task's rate-limit token expires
 			if opens {
 				time.AfterFunc(100*time.Millisecond, func() {
 					c.mu.Lock()

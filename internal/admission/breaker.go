@@ -9,55 +9,58 @@ import (
 )
 
 const (
-	// Consecutive failures that open a breaker. Each failure of a non-idempotent call
-	// dead-letters a task.
+	// The number of consecutive failures that open a circuit breaker. It is lower for non-idempotent calls, because
+	// each of their failures dead-letters a task.
 	threshold              = 5
 	nonIdempotentThreshold = 3
 
-	// The time between trials grows with the outage, within these limits.
+	// An open breaker lets one call through from time to time, as a trial of the downstream. The time between trials
+	// grows with the length of the outage, within these limits.
 	minTrial, maxTrial = time.Second, time.Minute
-	// The same for trials that risk a non-idempotent task.
+	// The limits of the time between trials that can harm their task, such as a non-idempotent call.
 	minRisk, maxRisk = 5 * time.Second, 5 * time.Minute
 
 	maxSuspects = 1024
 )
 
-// breaker is the circuit breaker of one step. Unlike a general-purpose breaker, it
-// knows which tasks have failed, so that a poison task cannot block the others.
+// breaker is the circuit breaker of one step. Unlike a general-purpose breaker, it remembers the tasks that have
+// failed, as suspects, so that a poison task cannot block the others.
 type breaker struct {
 	step      handler.Step
 	threshold int
 
 	failures int                  // consecutive
-	first    string               // the task of the first of those failures
-	several  bool                 // another task has failed since
+	first    string               // the task that had the first of the consecutive failures
+	several  bool                 // the failures come from more than one task
 	cause    message.FailureClass // of the last failure
 
 	suspects map[string]bool // tasks that have failed, and have not succeeded since
 
 	openedAt   time.Time // zero while closed
 	epoch      int       // counts openings and closings
-	due        time.Time // of the next trial
-	suspectDue time.Time // of the next trial by a suspect
+	due        time.Time // when the next trial call may start
+	suspectDue time.Time // when the next trial call may start if its task is in suspects
 	trial      *permit   // the task that is testing the downstream, if any
 
-	throttledTrials int // of this outage, that did not delay the next trial
+	throttledTrials int // trials in this outage that got a 429 and did not delay the next trial
 
-	riskedAt time.Time // when a task last applied an earlier step in order to test this one
-	testedAt time.Time // when a suspect was last the trial
-	outageAt time.Time // the start of an outage that only a poll has ended so far
+	riskedAt time.Time // when a task was last allowed to run its earlier steps, to reach and test this step
+	testedAt time.Time // when a trial call by a task in suspects last failed
+	outageAt time.Time // the start of the last outage, if only a poll has succeeded since
 
 	evidence
-	shared           *outage     // nil if no worker of the source has stored one
-	adopted          bool        // it is open only because of shared
-	outdated         bool        // another worker has succeeded since this one last failed
-	alone            bool        // it has failed again after that
-	offeredAt        time.Time   // when it last gave the others a task for their trial
-	phase            phase       // when the waiting tasks were last considered
-	unshared         bool        // it has opened, and that is not stored yet
-	reserved, unused reservation // of the current trial, and of one that made no request
+	shared    *outage   // this step's outage as stored in Cosmos DB, or nil if no worker has stored one
+	adopted   bool      // the breaker is open only because of the stored outage, not this worker's own failures
+	outdated  bool      // another worker has succeeded since this one last failed
+	alone     bool      // this worker has failed again after another worker succeeded
+	offeredAt time.Time // when this worker last released a task so that another worker could make a trial call
+	phase     phase     // the state that wakeOnChange last saw
+	unshared  bool      // the breaker has opened, and its outage is not stored in Cosmos DB yet
+	// reserved is the current trial's reservation in the stored outage. unused is a reservation to undo, because
+	// its trial made no request.
+	reserved, unused reservation
 
-	unchecked bool          // the first call waits for the health check
+	unchecked bool          // the health check that must precede the first call has not passed yet
 	checking  chan struct{} // closed when that check returns; nil unless it is running
 }
 
@@ -66,13 +69,14 @@ func newBreaker(step handler.Step, slots int) *breaker {
 	if !step.Idempotent {
 		n = nonIdempotentThreshold
 	}
-	// A type that hangs in every slot must open its breaker within one timeout.
+	// The threshold is at most the worker's concurrency. If every concurrent call hangs, the breaker then opens after
+	// one round of timeouts.
 	return &breaker{step: step, threshold: min(n, max(slots, 2)), suspects: make(map[string]bool), unchecked: !step.Idempotent && step.Probe != nil}
 }
 
 func (b *breaker) open() bool { return !b.openedAt.IsZero() }
 
-// dueFor returns when the task may be the trial of an open breaker.
+// dueFor returns when the task may make the trial call of an open breaker.
 func (b *breaker) dueFor(task string) time.Time {
 	if b.suspects[task] {
 		return b.suspectDue
@@ -80,8 +84,8 @@ func (b *breaker) dueFor(task string) time.Time {
 	return b.due
 }
 
-// succeed records that the downstream works for the task, and closes the breaker. The other
-// suspects remain suspects, because they may be poison tasks.
+// succeed records a successful call by the task, and closes the breaker. Other tasks that have failed stay in
+// b.suspects, because they may be poison tasks.
 func (b *breaker) succeed(task string) {
 	if b.open() {
 		b.close()
@@ -91,12 +95,14 @@ func (b *breaker) succeed(task string) {
 	b.first, b.several = "", false
 	delete(b.suspects, task)
 	if !b.step.Idempotent {
-		clear(b.suspects) // they return when replayed, and each trial then risks a task
+		// The failed tasks were dead-lettered, and return only if replayed. As suspects they would get extra trial
+		// calls, each of which could dead-letter a task.
+		clear(b.suspects)
 	}
 }
 
-// succeedPoll closes the breaker. A poll does not prove that calls work, so the failures
-// stay counted, and the next one continues the outage.
+// succeedPoll closes the breaker after a successful poll of a long-running operation. A poll does not prove that
+// calls work, so the failure count is not reset: one more failure reopens the breaker and continues the outage.
 func (b *breaker) succeedPoll() {
 	if b.open() {
 		b.outageAt = b.openedAt
@@ -123,16 +129,17 @@ func (b *breaker) trip(now time.Time) {
 	b.postpone(now.Add(b.trialInterval(now)))
 }
 
-// adopt opens the breaker because of the shared outage, which alone delays the next trial.
+// adopt opens the breaker because another worker has stored an outage. This worker adds no delay of its own: the
+// stored outage decides when the next trial call is due.
 func (b *breaker) adopt(now time.Time) {
 	b.epoch++
 	b.openedAt, b.cause, b.adopted = now, b.shared.Cause, true
 	b.postpone(now)
 }
 
-// risk reports whether a task may apply an earlier step in order to test this one, and
-// records that it does. While tasks that already wait at this step test it, the interval
-// doubles with the outage.
+// risk reports whether a new task may run its earlier steps in order to reach and test this breaker's step, and
+// records it if so. That risks leaving the task half done, so the interval between such tasks doubles. It is
+// capped at maxRisk, unless tasks that already wait at this step have been testing it.
 func (b *breaker) risk(now time.Time) bool {
 	interval := max(b.riskedAt.Sub(b.openedAt), minRisk)
 	if now.Sub(b.testedAt) > quiet {
@@ -145,8 +152,8 @@ func (b *breaker) risk(now time.Time) bool {
 	return true
 }
 
-// fail records a failure while the breaker is closed. A single task opens it only with
-// rejected credentials: any other failure may be caused by its payload.
+// fail records a failure while the breaker is closed. Failures of a single task open the breaker only if the
+// credentials were rejected, because any other failure may be caused by that task's payload.
 func (b *breaker) fail(now time.Time, task string, class message.FailureClass) {
 	b.failures++
 	b.cause = class
@@ -156,8 +163,8 @@ func (b *breaker) fail(now time.Time, task string, class message.FailureClass) {
 	}
 }
 
-// failTrial schedules the next trial. A suspect's failure says little about the
-// downstream, so it does not delay a trial by another task.
+// failTrial schedules the next trial call after one has failed. If the task had failed before, it may be a poison
+// task, so its failure does not delay a trial by another task.
 func (b *breaker) failTrial(now time.Time, task string) {
 	b.endTrial()
 	b.confirm()
@@ -171,18 +178,18 @@ func (b *breaker) failTrial(now time.Time, task string) {
 		b.throttledTrials++
 		return
 	}
-	// Prefer untried tasks while there are any. Suspects return sooner, and would
-	// otherwise take most trials.
+	// Make tasks that have already failed wait longer for a trial than untried tasks. Their retries arrive sooner, so
+	// they would otherwise make most of the trial calls.
 	b.due, b.suspectDue = b.suspectDue, b.suspectDue.Add(min(now.Sub(b.openedAt), maxDeferral-maxTrial))
 }
 
-// suspect records that the task has failed, and reports whether it was a suspect already.
+// suspect records that the task has failed, and reports whether it had failed before.
 func (b *breaker) suspect(task string) (known bool) {
 	b.first = cmp.Or(b.first, task)
 	b.several = b.several || task != b.first
 	known = b.suspects[task]
 	if !known && len(b.suspects) >= maxSuspects {
-		clear(b.suspects) // tasks that finish on another worker, or fail for good, are never deleted
+		clear(b.suspects) // start again, because tasks that finish elsewhere or fail for good are never removed
 	}
 	b.suspects[task] = true
 	return known
@@ -198,7 +205,7 @@ func (b *breaker) probeInterval(now time.Time) time.Duration {
 	return trialInterval(now.Sub(b.openedAt), true)
 }
 
-// trialInterval returns the time until the next trial of an outage that has lasted so long.
+// trialInterval returns the time until an open breaker's next trial call, given how long the outage has lasted.
 func trialInterval(outage time.Duration, repeatable bool) time.Duration {
 	if repeatable {
 		return min(max(outage/4, minTrial), maxTrial)
@@ -206,8 +213,9 @@ func trialInterval(outage time.Duration, repeatable bool) time.Duration {
 	return min(max(outage, minRisk), maxRisk)
 }
 
-// excuses reports whether a failure of the given class spends no try. A single task
-// that keeps meeting a gateway error waits too, since no other call has succeeded.
+// excuses reports whether a failure of the given class is blamed on an outage, so that it does not count against
+// the task's limit of tries. That includes a single task that keeps getting a gateway error, because no other call
+// has succeeded meanwhile.
 func (b *breaker) excuses(class message.FailureClass) bool {
 	return b.open() || class == message.FailureUnauthorized || class == message.FailureUnavailable && b.failures >= threshold
 }

@@ -104,7 +104,8 @@ func (w *world) effectCount() int {
 	return len(w.effects)
 }
 
-func TestDeadline_HeldBackTasksStartNoStep(t *testing.T) { // worker/W7
+// A task that is held back at its deadline starts none of its steps (worker/W7).
+func TestDeadline_HeldBackTasksStartNoStep(t *testing.T) {
 	for _, idempotent := range []bool{true, false} {
 		inWorld(t, func(t *testing.T, w *world) {
 			w.failFor(24*time.Hour, http.StatusServiceUnavailable)
@@ -135,7 +136,8 @@ func TestDeadline_HeldBackTasksStartNoStep(t *testing.T) { // worker/W7
 	}
 }
 
-func TestDeadline_ALateStartCanFinish(t *testing.T) { // worker/W7
+// A task that applies a step just before its deadline gets a new deadline, so that it can finish (worker/W7).
+func TestDeadline_ALateStartCanFinish(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.failFor(3*time.Minute, http.StatusTooManyRequests)
 		w.send("late", "late", time.Minute)
@@ -145,7 +147,8 @@ func TestDeadline_ALateStartCanFinish(t *testing.T) { // worker/W7
 	})
 }
 
-func TestPause_UsesUpNoDeadline(t *testing.T) { // worker/W7
+// The time during which its type is paused does not count against a task's deadline (worker/W7).
+func TestPause_UsesUpNoDeadline(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		types := w.conns.Cosmos.Types()
 		w.failFor(15*time.Minute, http.StatusTooManyRequests)

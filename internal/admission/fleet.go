@@ -12,12 +12,13 @@ import (
 )
 
 const (
-	// recent is how long a worker's own success outweighs a shared outage. An outage takes as
-	// long to reach the worker.
+	// recent is how long after its own successful request a worker ignores an outage that another worker has stored.
+	// It equals the poll interval, because a stored outage can take that long to be read.
 	recent = DefaultPoll
-	// outageLife is how long a shared breaker lasts after its last trial.
+	// outageLife is how long the stored outage of an open breaker lasts after its last trial call.
 	outageLife = 24 * time.Hour
-	// minSharedDelay is the shortest Retry-After, or extension of one, that is worth a write.
+	// minSharedDelay is the shortest Retry-After, or extension of a Retry-After, that is written to Cosmos DB for the
+	// other workers.
 	minSharedDelay = 2 * time.Second
 )
 
@@ -32,22 +33,22 @@ func (b *breaker) key() outageKey { return outageKey{typestate.Open, b.step.Name
 type outage struct {
 	typestate.Outage
 	seenAt  time.Time // when this worker first read it
-	ignored bool      // a request has succeeded since, and none has failed after that
-	refuted bool      // that request was a call, so the outage is to be removed
+	ignored bool      // this worker's latest request since seenAt has succeeded
+	refuted bool      // a call, not just a poll, has succeeded since seenAt, so the stored outage is to be removed
 }
 
 // evidence is what the worker's own requests show about one downstream.
 type evidence struct {
-	workedAt time.Time // of the last response, if that was no failure
+	workedAt time.Time // the time of the last response; zero if that was a failure
 }
 
-// applies reports whether the worker must follow the outage, which may be nil.
+// applies reports whether this worker must hold tasks back because of the stored outage o, which may be nil.
 func (e evidence) applies(o *outage, now time.Time) bool {
 	return o != nil && !o.ignored && now.Before(o.Until) && now.Sub(e.workedAt) > recent
 }
 
-// weigh records the response to a request that started at the given time, and reports whether
-// it refutes the outage, which may be nil. A poll refutes none: it does not prove that calls work.
+// weigh records the response to a request that started at the given time. It reports whether the response proves
+// that the stored outage o is over. o may be nil. A poll never proves that, because calls may still fail.
 func (e *evidence) weigh(o *outage, started, now time.Time, works, poll bool) (refutes bool) {
 	if e.workedAt = now; !works {
 		e.workedAt = time.Time{}
@@ -59,7 +60,8 @@ func (e *evidence) weigh(o *outage, started, now time.Time, works, poll bool) (r
 	return o.refuted
 }
 
-// follow adopts the shared outages that apply, and drops those that no longer do. The caller holds c.mu.
+// follow brings this worker's breakers and Retry-After into line with the outages that other workers have stored.
+// The caller holds c.mu.
 func (t *taskType) follow(now time.Time) {
 	for _, b := range t.breakers {
 		switch b.shared = t.outages[b.key()]; {
@@ -107,7 +109,7 @@ func (t *taskType) receive(shared typestate.Shared, now time.Time) {
 	}
 	for _, b := range t.breakers {
 		if b.open() && before[b.key()] != nil && t.outages[b.key()] == nil {
-			b.postpone(now) // another worker's call has succeeded
+			b.postpone(now) // the stored outage is gone, so another worker's call has succeeded: allow a trial now
 			b.outdated = true
 		}
 	}
@@ -115,7 +117,8 @@ func (t *taskType) receive(shared typestate.Shared, now time.Time) {
 	t.serveQueue()
 }
 
-// rank returns the rank of a trial by the task.
+// rank classifies a trial call by the task according to how likely it is to succeed. A lower rank is more likely
+// to, and is not delayed by the trials of higher ranks.
 func (b *breaker) rank(task string) int {
 	switch {
 	case b.step.Idempotent && b.suspects[task]:
@@ -126,7 +129,8 @@ func (b *breaker) rank(task string) int {
 	return typestate.OwnFailure
 }
 
-// fleetWait returns how long the trials of other workers delay a trial by the task.
+// fleetWait returns how long the task must wait for its trial call of an open breaker, because other workers have
+// made theirs.
 func (t *taskType) fleetWait(b *breaker, task string, now time.Time) time.Duration {
 	if b.shared == nil || b.shared.Only == t.c.process {
 		return 0
@@ -134,7 +138,7 @@ func (t *taskType) fleetWait(b *breaker, task string, now time.Time) time.Durati
 	return min(b.shared.Trials[b.rank(task)].Sub(now), maxDeferral)
 }
 
-// outageList is the stored outages while one worker changes them.
+// outageList is a worker's copy of the stored outages, which it edits and then writes back.
 type outageList struct {
 	c       *Controller
 	entries []typestate.Outage
@@ -207,11 +211,12 @@ func (l *outageList) extendThrottle(t *taskType, until time.Time) {
 	if o == nil {
 		o = l.add(t, throttleKey, message.FailureThrottled)
 	}
-	o.Until, o.Only = until.Add(time.Second), l.c.process // l.now is up to a second behind
+	o.Until, o.Only = until.Add(time.Second), l.c.process // add a second, because l.now is rounded down
 }
 
-// spendTrial delays the next trials. A trial that overtakes those of a higher rank uses up their next
-// interval, at the length that it would have had, so that all ranks together make one trial per interval.
+// spendTrial records a trial call in the stored outage, and postpones the next trial of its own rank and of every
+// higher rank. If the trial of a higher rank is not due yet, it is postponed by a whole interval from its due
+// time. All ranks together therefore make one trial per interval.
 func (l *outageList) spendTrial(o *typestate.Outage, b *breaker, rank int) {
 	if o.Only != l.c.process {
 		o.Only = ""
@@ -226,11 +231,12 @@ func (l *outageList) spendTrial(o *typestate.Outage, b *breaker, rank int) {
 	o.Until = l.now.Add(outageLife)
 }
 
-// reservation is the change that a trial has made to an outage. It is undone if no request follows.
+// reservation has an outage's stored trial times from before and after a worker reserved a trial call. The change
+// is undone if no request follows.
 type reservation struct{ before, after [typestate.Ranks]time.Time }
 
-// reserveTrials makes p the fleet's trial of the shared breakers that it tests, by one
-// conditional write. If Cosmos DB fails, the worker's own state decides.
+// reserveTrials reserves p's trial calls in the stored outages, so that no other worker tests the same breakers at
+// the same time. That takes one conditional write. If Cosmos DB fails, the worker's own state decides.
 func (p *permit) reserveTrials(ctx context.Context) hold {
 	p.c.mu.Lock()
 	tested := slices.DeleteFunc(slices.Clone(p.breakers), func(b *breaker) bool {
@@ -259,7 +265,7 @@ func (p *permit) reserveTrials(ctx context.Context) hold {
 		}
 	})
 	if wait > 0 {
-		return hold{reason: ReasonOpen} // another worker's trial may succeed at any moment
+		return hold{reason: ReasonOpen} // no minimum wait, because another worker's trial may succeed at any moment
 	}
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()

@@ -25,8 +25,8 @@ func (w *world) replicas(first, n int, handlers string) (stops []func()) {
 }
 
 func TestFleet_MakesOneTrialPerInterval(t *testing.T) {
-	// Trials may start 5, 10, 20, 40, 80, 160 and 320 s after the breaker has opened. A worker that has
-	// not failed yet may take the next one early.
+	// Trial calls may start 5, 10, 20, 40, 80, 160 and 320 s after the breaker has opened, which makes 7. A worker
+	// that has not failed yet may make the following trial early, which adds 1.
 	for name, c := range map[string]struct {
 		handlers string
 		trials   int
@@ -114,7 +114,7 @@ func TestFleet_ShowsAnAdoptedBreakerOnceItsWorkerHasGone(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.failFor(time.Hour, http.StatusGatewayTimeout)
 		w.submit("flaky", "f", 40)
-		for n := range 6 { // each new worker makes a trial, so the next must wait for longer
+		for n := range 6 { // each new worker makes a trial call, so the next worker must wait longer for its own
 			stop := w.replica(fmt.Sprint("worker-", n), nonIdempotent)
 			time.Sleep(time.Minute)
 			stop()
@@ -142,10 +142,10 @@ func TestFleet_BrokenWorkerStopsNoOther(t *testing.T) {
 				}
 				w.replica("worker-0", handlers)
 				w.submit("flaky", "f", 60)
-				time.Sleep(20 * time.Minute) // its trials are now minutes apart
+				time.Sleep(20 * time.Minute) // worker-0's trial calls are now minutes apart
 				w.replicas(1, 3, handlers)
 				time.Sleep(6 * time.Minute)
-				for i := range 20 { // too few tasks for a recent success
+				for i := range 20 { // the tasks are so far apart that no worker can ignore an outage for a recent success
 					w.submit("flaky", fmt.Sprint("g", i), 3)
 					time.Sleep(30 * time.Second)
 					w.mu.Lock()
@@ -154,7 +154,7 @@ func TestFleet_BrokenWorkerStopsNoOther(t *testing.T) {
 						done += w.effects[fmt.Sprintf("g%d-%d", i, n)]
 					}
 					w.mu.Unlock()
-					if done < 2 { // the broken worker may have had one for its trial
+					if done < 2 { // the broken worker may have used one task for its trial call
 						t.Fatalf("round %d: %d of 3 tasks ran", i, done)
 					}
 				}
@@ -179,7 +179,7 @@ func TestFleet_BusyWorkerIgnoresABrokenOne(t *testing.T) {
 		w.replica("worker-1", nonIdempotent)
 		time.Sleep(5 * time.Second)
 		w.replica("worker-0", nonIdempotent)
-		time.Sleep(21 * time.Second)                      // 8 slots need 25 s in all
+		time.Sleep(21 * time.Second)                      // with 8 concurrent handlers, worker-1 needs 25 s for all tasks
 		if n := w.callsBetween(0, time.Hour); n < 200-8 { // the broken worker has failed or deferred what it received
 			t.Errorf("%d calls: the healthy worker has waited", n)
 		}
@@ -224,7 +224,8 @@ func TestFleet_KeepsItsOwnStateIfSharingFails(t *testing.T) {
 
 func TestFleet_FollowsAPauseWhileItCannotStoreItsBreaker(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.must(w.conns.Cosmos.Types().SetPause(t.Context(), typestate.Pause{Type: "other", Paused: true})) // creates the item
+		// This creates the item ~paused, which also stores the outages.
+		w.must(w.conns.Cosmos.Types().SetPause(t.Context(), typestate.Pause{Type: "other", Paused: true}))
 		w.emulators.Arm(control.Rule{
 			Match: control.Match{Service: "cosmos", Key: "~paused", Operation: "replace", Client: "worker"}, Do: "answer", Status: http.StatusServiceUnavailable,
 		})
@@ -295,7 +296,7 @@ func TestHandOn_TaskReachesTheWorkerThatHasItsType(t *testing.T) {
 		w.mu.Lock()
 		done := len(w.effects)
 		w.mu.Unlock()
-		if done < 36 { // one in 64 meets the wrong worker six times
+		if done < 36 { // by chance, one task in 64 reaches the worker without its handler six times
 			t.Errorf("%d of 40 tasks ran within five hops", done)
 		}
 		w.wantEffects(10*time.Minute, 40)
@@ -358,7 +359,8 @@ func TestHandOn_RareTypesReachTheirWorkersUnderTraffic(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if t.Logf("%d of %d", len(w.effects), 8*rounds); len(w.effects) < 8*rounds-6 { // any worker may get any hop
+		// A few tasks may be late, because a task that is handed on can reach any worker.
+		if t.Logf("%d of %d", len(w.effects), 8*rounds); len(w.effects) < 8*rounds-6 {
 			t.Error("too many tasks wait for a backoff")
 		}
 	})
@@ -371,7 +373,7 @@ func TestPause_LengthensNoLaterDeferral(t *testing.T) {
 			if time.Since(w.began) < 20*time.Second {
 				return http.StatusServiceUnavailable
 			}
-			time.Sleep(3 * time.Second) // other tasks return during the trial
+			time.Sleep(3 * time.Second) // deferred tasks are redelivered while this trial call is running
 			return http.StatusOK
 		}
 		w.submit("flaky", "f", 40)
@@ -384,7 +386,8 @@ func TestPause_LengthensNoLaterDeferral(t *testing.T) {
 	})
 }
 
-// The idle workers use up the hops of the tasks for which the busy one has no slot.
+// Only worker-2 has the handler. While it is busy, the idle workers hand its tasks on until those reach the limit
+// of hand-overs. The tasks must still return soon.
 func TestHandOn_BacklogOfABusyWorkerReturnsSoon(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.respond = func(http.ResponseWriter, *http.Request, string) int {
@@ -395,7 +398,7 @@ func TestHandOn_BacklogOfABusyWorkerReturnsSoon(t *testing.T) {
 		w.replica("worker-2", idempotent)
 		time.Sleep(time.Second)
 		w.submit("flaky", "f", 80)
-		w.wantEffects(80*time.Second, 80) // twice the time that it needs alone
+		w.wantEffects(80*time.Second, 80) // twice the time that worker-2 would need alone
 	})
 }
 
@@ -418,7 +421,8 @@ func TestHandOn_SingleTasksTakeAboutASecond(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.replica("worker-0", healthy)
 		w.replica("worker-1", idempotent)
-		for i := range 10 { // the emulator prefers a receiver for as long as it has credit
+		// The types alternate, because the emulator keeps delivering to the same receiver while that has credit.
+		for i := range 10 {
 			time.Sleep(5 * time.Second)
 			w.submit([]string{"healthy", "flaky"}[i%2], fmt.Sprint("t", i), 1)
 			w.wantEffects(1100*time.Millisecond, i+1)
@@ -433,14 +437,14 @@ func TestHandOn_BacksOffIfTheLiveWorkerHasCrashed(t *testing.T) {
 		w.emulators.Hub.Isolate("worker-1")
 		w.replica("worker-0", healthy)
 		w.submit("flaky", "f", 1)
-		time.Sleep(135 * time.Second) // it still counts as live
+		time.Sleep(135 * time.Second) // worker-1's registration still counts as live during this time
 		retries := slices.DeleteFunc(w.emulators.Hub.Events(0), func(e control.Event) bool { return e.Kind != "scheduled" })
 		if len(retries) < 4*(5+1) {
 			t.Fatalf("%d scheduled retries, want at least four rounds of five hops and a backoff", len(retries))
 		}
 		backoff := 2 * time.Second
 		for n := 1; n < len(retries); n++ {
-			least, most := time.Second, 3*time.Second // the receiver may rest
+			least, most := time.Second, 3*time.Second // the worker may stop receiving briefly after it hands a task on
 			if n%(5+1) == 0 {
 				least, most, backoff = backoff*3/4, backoff*5/4+time.Second/2, 3*backoff
 			}

@@ -13,9 +13,11 @@ import (
 const (
 	// maxTokenWait is the longest that a task waits for the fleet's rate limit with its claim held.
 	maxTokenWait = 5 * time.Second
-	// gather lets the tasks that arrive together share the first reservation.
+	// gather is a short wait before rate-limit tokens are reserved in Cosmos DB, so that one request serves all tasks
+	// that arrive together.
 	gather = 10 * time.Millisecond
-	// returnEarly is how long before its expected call a task that the fleet's limit has deferred returns.
+	// returnEarly applies to a task that the fleet-wide rate limit has deferred. Its message is scheduled this long
+	// before the limit is expected to allow its call.
 	returnEarly = 10 * time.Second
 )
 
@@ -33,8 +35,8 @@ func newFleetLimit(rate message.Rate) fleetLimit {
 	return fleetLimit{tokens: fleetrate.New(rate), demanded: make(chan struct{}, 1)}
 }
 
-// tokenWait returns how long it is until a task can be assigned a token. Without a token, it
-// returns false. The caller holds c.mu.
+// tokenWait returns the time until a task can be assigned a token of the fleet-wide rate limit. ok is false if
+// this worker has no token left to assign. The caller holds c.mu.
 func (f *fleetLimit) tokenWait(now time.Time) (wait time.Duration, ok bool) {
 	if f.tokens == nil {
 		return 0, true
@@ -61,8 +63,8 @@ func (f *fleetLimit) serveClaimed(now time.Time) {
 	}
 }
 
-// reserve keeps the type supplied with tokens until ctx is cancelled. It makes no request
-// while no task waits.
+// reserve reserves tokens of the fleet-wide rate limit in Cosmos DB for the type's waiting tasks, until ctx is
+// cancelled. It makes no request while no task waits.
 func (t *taskType) reserve(ctx context.Context) {
 	for failing := false; ctx.Err() == nil; {
 		t.c.mu.Lock()
@@ -101,8 +103,8 @@ func (t *taskType) reserve(ctx context.Context) {
 	}
 }
 
-// untilReturn returns how long to defer a task that makes the given number of calls. Tasks return one
-// by one at the pace of the limit, so that it does not go unused. The caller holds c.mu.
+// untilReturn returns how long to defer a task that makes the given number of calls. Deferred tasks are scheduled
+// one after another at the pace of the rate limit, so that the allowed rate is fully used. The caller holds c.mu.
 func (f *fleetLimit) untilReturn(now time.Time, calls int) time.Duration {
 	at, ok := f.tokens.ScheduleReturn(now, calls, maxDeferral+returnEarly)
 	if !ok {
@@ -111,8 +113,8 @@ func (f *fleetLimit) untilReturn(now time.Time, calls int) time.Duration {
 	return max(at.Sub(now)-returnEarly, minDeferral)
 }
 
-// awaitToken waits until a token is assigned to p. It returns zero, or how
-// long the task must wait instead.
+// awaitToken waits briefly until a rate-limit token is assigned to p, and then returns zero. If none is assigned,
+// it returns how long to defer the task.
 func (p *permit) awaitToken(ctx context.Context) time.Duration {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
@@ -125,7 +127,7 @@ func (p *permit) awaitToken(ctx context.Context) time.Duration {
 		p.claimed = append(p.claimed, p)
 		p.serveQueue()
 		p.c.mu.Unlock()
-		_ = message.Pause(ctx, maxTokenWait) // assignedAt shows why it ended
+		_ = message.Pause(ctx, maxTokenWait) // p.assignedAt shows whether a token ended the wait
 		p.c.mu.Lock()
 		p.claimed = slices.DeleteFunc(p.claimed, func(other *permit) bool { return other == p })
 	}
@@ -135,14 +137,14 @@ func (p *permit) awaitToken(ctx context.Context) time.Duration {
 	return min(max(time.Until(p.tokens.Free())-returnEarly, minDeferral), maxDeferral)
 }
 
-// Start takes the request's share of the fleet's rate limit, and reports whether it may be sent.
-// If the assigned token has expired meanwhile, it waits for another.
+// Start spends a token of the fleet-wide rate limit, and reports whether the request may be sent. If the assigned
+// token has expired meanwhile, it waits for another.
 func (p *permit) Start(ctx context.Context) bool {
 	if p.tokens == nil {
 		return true
 	}
 	for first, began := true, time.Now(); ; first = false {
-		if !first && p.check() > 0 { // the wait took time
+		if !first && p.check() > 0 { // a breaker may have opened, or a pause begun, during the wait
 			return false
 		}
 		p.c.mu.Lock()

@@ -31,7 +31,7 @@ const twoCalls = `- type: flaky
 
 func TestFleetRate_HoldsAndIsUsed(t *testing.T) {
 	for name, c := range map[string]struct {
-		handlers, also string // further limits
+		handlers, also string // also has further limits for the handler
 		n              int
 		period, run    time.Duration
 		workers, tasks int
@@ -94,10 +94,11 @@ func TestFleetRate_DrainsADeferredBacklogInTime(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.submit("flaky", "f", 600)
 		slow := w.emulators.Arm(control.Rule{Match: control.Match{Service: "cosmos", Key: "~rate-" + message.PlanDigest("flaky")}, Do: "delay", Delay: control.Duration(2 * time.Second)})
-		w.replicas(0, 3, healthy+idempotent+"  limits: {fleetRate: 5/s}\n") // the second type keeps them receiving
+		// The healthy type keeps the workers receiving while the other type is at its limit.
+		w.replicas(0, 3, healthy+idempotent+"  limits: {fleetRate: 5/s}\n")
 		time.Sleep(10 * time.Second)
-		w.emulators.Disarm(slow)            // a slow start must not set the pace
-		w.wantEffects(150*time.Second, 600) // at 0.8 of the limit
+		w.emulators.Disarm(slow)            // the slow first reservations must not lower the rate afterwards
+		w.wantEffects(150*time.Second, 600) // requires at least 80% of the allowed rate
 		deferrals := slices.DeleteFunc(w.emulators.Hub.Events(0), func(e control.Event) bool { return e.Kind != "scheduled" })
 		if t.Logf("%d deferrals; the last call was after %v", len(deferrals), w.calls[len(w.calls)-1].Round(time.Second)); len(deferrals) > 4*600 {
 			t.Error("want at most four per task")
@@ -153,6 +154,6 @@ func TestFleetRate_FollowsAChangedLimit(t *testing.T) {
 		w.wantEffects(10*time.Second, 1)
 		stop()
 		w.worker(idempotent + "  limits: {fleetRate: 20/s}\n")
-		w.wantEffects(6*time.Minute, 20) // the first worker has deferred those that it had received
+		w.wantEffects(6*time.Minute, 20) // this takes minutes, because the first worker has deferred its tasks
 	})
 }

@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	// Tasks at a limit queue in the process, without a slot, so that the limit is fully
-	// used. Those beyond maxQueue plus the slots, or after maxQueueWait, are deferred.
+	// A task that meets a concurrency or rate limit waits in an in-process queue, so that it can start as soon as the
+	// limit allows. It occupies no handler slot there. A task is deferred instead if the queue already has maxQueue
+	// plus Options.Slots tasks, or after waiting for maxQueueWait.
 	maxQueue     = 100
 	maxQueueWait = 30 * time.Second
 
@@ -27,18 +28,19 @@ const (
 	paceSlack = 2 * time.Millisecond
 )
 
-// limiter is the state of a type's concurrency limit, rate limit and ramp.
+// limiter is the state of a type's concurrency limit and rate limit, and of the gradual increase in concurrency
+// after an outage.
 type limiter struct {
 	limit   int
 	planned int // calls that a task reserves when it starts
 	running int
-	rampAt  time.Time // no task starts before it
-	// adoptedUntil is the end of another worker's Retry-After. It counts like rampAt.
+	rampAt  time.Time // no task starts before this time; concurrency then grows from 1
+	// adoptedUntil is the end of a Retry-After that another worker has received. It has the same effect as rampAt.
 	adoptedUntil time.Time
-	starts       pacer // spaces tasks, so that they rarely wait for calls
+	starts       pacer // spaces the starts of tasks, so that a running task rarely waits for the rate limit
 	calls        pacer
 	queue        []*permit
-	timer        *time.Timer // serves the queue when only time has to pass
+	timer        *time.Timer // calls serveQueue when the next queued task is due
 	fleetLimit
 }
 
@@ -116,12 +118,16 @@ func (t *taskType) acquire(ctx context.Context, p *permit, d delivery.Delivery) 
 	t.serveQueue()
 	t.c.mu.Unlock()
 	wait := maxQueueWait
-	if d.InPlace && t.tokens != nil { // it would wait in this process anyway, and here it keeps its place
+	// Deferring this message would keep it locked in this process anyway. By waiting longer here, the task keeps
+	// its place in the queue.
+	if d.InPlace && t.tokens != nil {
 		wait = maxDeferral
 	}
 	elapsed := d.Slot.Wait(ctx, wait)
 	t.c.mu.Lock()
-	if wait, held := t.tokenWait(time.Now()); elapsed && held && wait > 0 && len(t.queue) > 0 && t.queue[0] == p { // or the token would expire
+	// The first task in the queue waits a little longer for a rate-limit token that is already reserved. The token
+	// would otherwise expire unused.
+	if wait, held := t.tokenWait(time.Now()); elapsed && held && wait > 0 && len(t.queue) > 0 && t.queue[0] == p {
 		t.c.mu.Unlock()
 		d.Slot.Wait(ctx, wait+time.Second)
 		t.c.mu.Lock()

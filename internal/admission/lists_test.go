@@ -8,14 +8,16 @@ import (
 	"time"
 )
 
-// orderWith charges and then ships, with further fields on either step.
+// orderWith returns a YAML handler with the steps charge and ship. Each argument adds fields to its step.
 func orderWith(charge, ship string) string {
 	return "- type: flaky\n  steps:\n" +
 		"  - {name: charge, request: {url: 'http://api.example/flaky?charge'}, idempotency: {honoured: true}" + charge + "}\n" +
 		"  - {name: ship, request: {url: 'http://api.example/flaky?ship'}, idempotency: {honoured: true}" + ship + "}\n"
 }
 
-func TestHoldBack_DoesNotDependOnHowAListIsDeclared(t *testing.T) { // W7
+// While the breaker of a later step is open, a task that needs that step starts no step. That also applies to
+// steps with compensate or when (worker/W7).
+func TestHoldBack_DoesNotDependOnHowAListIsDeclared(t *testing.T) {
 	const refund = ", compensate: {request: {url: 'http://api.example/flaky?refund'}, idempotency: {honoured: true}}"
 	for name, test := range map[string]struct {
 		handler string
@@ -44,7 +46,7 @@ func TestHoldBack_DoesNotDependOnHowAListIsDeclared(t *testing.T) { // W7
 				time.Sleep(10 * time.Second)
 				w.submit("flaky", "later", 20)
 				time.Sleep(4 * time.Second)
-				if n := charges.Load(); test.charged && n != 20 || !test.charged && n > 1 { // one may test the breaker
+				if n := charges.Load(); test.charged && n != 20 || !test.charged && n > 1 { // one order may run as the breaker's trial
 					t.Errorf("%d of 20 orders were charged while the breaker of ship is open", n)
 				}
 			})

@@ -18,31 +18,32 @@ type permit struct {
 	*taskType
 	ctx     context.Context // of the delivery, for logs
 	task    string
-	needed  []*breaker         // of the steps that the task is expected to reach
-	counted bool               // towards the concurrency limit
+	needed  []*breaker         // the breakers of the steps that the task is expected to reach
+	counted bool               // the task counts towards the concurrency limit
 	wake    context.CancelFunc // ends the wait in the queue
-	probes  []*breaker         // to probe before this task is risked
-	calling *breaker           // of the current call
-	epoch   int                // of the breaker when that call started
-	started time.Time          // of that call
+	probes  []*breaker         // open breakers whose health check must pass before this task makes its trial call
+	calling *breaker           // the breaker of the current call
+	epoch   int                // calling.epoch when the current call started
+	started time.Time          // when the current call started
 
 	deadline  time.Time // in the task's message, or its claim
 	brokerNow func() time.Time
 	held      bool // the task may start none of the needed steps
-	risked    bool // it may apply earlier steps in order to test a later one
+	risked    bool // the task may run its earlier steps, to test the open breaker of a later step
 
-	inPlace    bool            // its retries keep the message locked
-	releasable bool            // it can be given back all the same
-	offerable  bool            // even for a trial that may fail
-	wakeHeld   <-chan struct{} // phaseChanged when the task arrived
+	inPlace    bool            // the task's retries wait in this process, with the message locked
+	releasable bool            // despite inPlace, the message may be released to another worker
+	offerable  bool            // the message may be released even to a worker whose call may fail too
+	wakeHeld   <-chan struct{} // the channel phaseChanged as it was when the task arrived
 
 	requests int       // made so far
-	unused   time.Time // the end of a reservation in the call pacer that no request followed
+	unused   time.Time // the end of the rate-limit interval that the task has reserved but not used yet
 
 	assignedAt time.Time // zero unless it has been assigned a token of the fleet's rate limit
 }
 
-// enter waits for the limits and makes p the trial of any open breaker.
+// enter waits until the type's limits let the task start, or returns why it is held back. If a breaker that the
+// task needs is open and due for a trial call, the task gets that trial.
 func (p *permit) enter(ctx context.Context, d delivery.Delivery) hold {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
@@ -51,7 +52,8 @@ func (p *permit) enter(ctx context.Context, d delivery.Delivery) hold {
 	if p.seenAt = time.Now(); p.tokens != nil {
 		p.tokens.SetClock(d.BrokerNow(), p.seenAt)
 	}
-	// A short Retry-After is waited out in the queue, so that tasks keep their order.
+	// During a short Retry-After the task waits in the in-process queue instead of being deferred, so that tasks keep
+	// their order.
 	if h := p.hold(p.seenAt, p.task, p.needed); h.reason != "" && (h.reason != ReasonThrottled || h.left > maxQueueWait/2) {
 		return h
 	}
@@ -87,18 +89,20 @@ func (p *permit) SetDeadline(deadline time.Time) {
 	}
 }
 
-// overdue reports whether the task may be past its deadline by more than the allowance. Only
-// its claim can show a later deadline.
+// overdue reports whether the task is past its known deadline by more than the allowance. The claim, which may not
+// have been read yet, can have a later deadline.
 func (p *permit) overdue(pause typestate.Pause, allowance time.Duration) bool {
 	now := p.brokerNow()
 	return !p.deadline.IsZero() && now.Sub(pause.Deadline(p.deadline, now, p.deadlineLength)) > allowance
 }
 
-// Before paces a request, or returns how long the task must wait instead.
+// Before is called before each request. It waits for the rate limits and returns zero, or returns how long to
+// defer the task.
 func (p *permit) Before(ctx context.Context, step handler.Step) time.Duration {
 	if wait := p.seekTrial(ctx, step); wait > 0 {
 		if p.inPlace && p.releases(ctx) {
-			return minDeferral // the claim records the wait, which would delay the other worker too
+			// The task goes to another worker. A long wait would be stored in the claim, and delay that worker too.
+			return minDeferral
 		}
 		return wait
 	}
@@ -115,7 +119,7 @@ func (p *permit) Before(ctx context.Context, step handler.Step) time.Duration {
 	if wait > 0 {
 		return wait
 	}
-	return p.check() // pacing took time
+	return p.check() // a breaker may have opened, or a pause begun, during the wait
 }
 
 // check returns how long the task must wait before it may make its current call. The
@@ -141,18 +145,20 @@ func (p *permit) check() time.Duration {
 	return 0
 }
 
-// mayRisk reports whether the task may apply an earlier step in order to test b. The
-// caller holds c.mu.
+// mayRisk reports whether the task may run an earlier step although b, the breaker of a later step, is open. The
+// task then makes b's trial call. The caller holds c.mu.
 func (p *permit) mayRisk(now time.Time, b *breaker) bool {
-	if !p.risked && (p.overdue(p.pause, 0) || !b.risk(now)) { // in doubt, the task waits and applies nothing
-		b.due = now.Add(b.probeInterval(now)) // or every waiting task would acquire its claim for nothing
+	if !p.risked && (p.overdue(p.pause, 0) || !b.risk(now)) { // a task that may be past its deadline applies nothing
+		// Postpone the trial. Otherwise every waiting task would acquire its claim, only to be stopped here.
+		b.due = now.Add(b.probeInterval(now))
 		return false
 	}
 	p.risked = true
 	return true
 }
 
-// pace waits for the rate limit, or returns a wait that is too long for that.
+// pace waits for this worker's rate limit and returns zero. If the wait would exceed maxPace, it returns that wait
+// instead.
 func (p *permit) pace(ctx context.Context) time.Duration {
 	p.c.mu.Lock()
 	now := time.Now()
@@ -168,8 +174,8 @@ func (p *permit) pace(ctx context.Context) time.Duration {
 	return 0
 }
 
-// Observe feeds the outcome of a call to its breaker, and reports whether a failure
-// spends no try.
+// Observe passes the outcome of a call to its breaker. It reports whether a failure is exempt from the task's
+// limit of tries.
 func (p *permit) Observe(step handler.Step, o handler.Outcome) (free bool) {
 	return p.observe(step, o, false)
 }
@@ -183,7 +189,7 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	defer p.c.notify()
 	b, now := p.breakerOf(step), time.Now()
 	if o.Class != "" && !slices.Contains(p.needed, b) {
-		b.step.Probe = step.Probe // this one knows the address that failed
+		b.step.Probe = step.Probe // steps can share a breaker, and this step's probe knows the address that failed
 	}
 	if o.Cause != handler.NotSent {
 		p.requests, p.unused = p.requests+1, time.Time{}
@@ -196,7 +202,7 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	switch {
 	case p.epoch != b.epoch: // the call started before the breaker opened or closed
 		if b.open() && o.Class != "" {
-			b.suspect(p.task) // or it would take a trial as an untried task
+			b.suspect(p.task) // otherwise it would be preferred for a trial call, like a task that has not failed
 		}
 		return o.Class != ""
 	case o.Class == "" && o.Cause == handler.NotSent:
@@ -227,11 +233,12 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	return (o.Class != "" || o.Retry != handler.Final) && b.excuses(o.Class)
 }
 
-// weigh compares an outcome with the shared outages, and has any change stored. The caller holds c.mu.
+// weigh checks whether an outcome starts or ends an outage that the workers share, and if so triggers a write to
+// Cosmos DB. The caller holds c.mu.
 func (p *permit) weigh(b *breaker, o handler.Outcome, poll bool, now time.Time) {
 	works := o.Class == ""
 	if works && (o.Cause == handler.NotSent || o.Kind == handler.Unknown) {
-		return // it shows nothing
+		return // this outcome does not show whether the downstream works
 	}
 	refutesBreaker := b.weigh(p.outages[b.key()], p.started, now, works, poll)
 	refutesDelay := p.throttle.weigh(p.outages[throttleKey], p.started, now, works, poll)
@@ -244,8 +251,8 @@ func (p *permit) weigh(b *breaker, o handler.Outcome, poll bool, now time.Time) 
 	p.follow(now)
 }
 
-// observeThrottle applies a Retry-After to the type. It reports whether the response is
-// a 429 that the breaker must ignore, because a delay already answers it.
+// observeThrottle applies a Retry-After to the task type. It reports whether the response is a 429 that the
+// breaker must ignore, because the Retry-After or the task's own backoff already handles it.
 func (p *permit) observeThrottle(now time.Time, b *breaker, step string, o handler.Outcome, repeatable bool) bool {
 	asked := o.Class != "" && o.After > 0
 	if !asked && o.Class != message.FailureThrottled {
@@ -261,7 +268,8 @@ func (p *permit) observeThrottle(now time.Time, b *breaker, step string, o handl
 	return o.Class == message.FailureThrottled && repeatable && (asked || repeated)
 }
 
-// Done frees the task's place, and any trial and share of the rate that it did not use.
+// Done stops counting the task towards the concurrency limit. It also gives back any trial call and rate-limit
+// reservation that the task did not use.
 func (p *permit) Done() {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
@@ -275,7 +283,8 @@ func (p *permit) Done() {
 		p.tokens.Withdraw()
 		p.assignedAt = time.Time{}
 	}
-	if !p.unused.IsZero() && p.unused.Equal(p.calls.next) { // a later reservation would overlap
+	// Only the newest reservation is refunded. Refunding an older one would give two calls the same interval.
+	if !p.unused.IsZero() && p.unused.Equal(p.calls.next) {
 		p.calls.refund(p.calls.interval)
 	}
 	p.serveQueue()

@@ -12,8 +12,8 @@ import (
 
 const probeTimeout = 5 * time.Second
 
-// test checks the downstreams of the given steps before p calls them, and makes p the fleet's
-// trial of those whose breaker is open.
+// test runs the health checks that must pass before p calls the steps of the given breakers. For each open
+// breaker, it then reserves the trial call that all workers share.
 func (p *permit) test(ctx context.Context, breakers []*breaker) hold {
 	for _, b := range breakers {
 		if b.step.Idempotent {
@@ -34,14 +34,14 @@ func (p *permit) test(ctx context.Context, breakers []*breaker) hold {
 func (p *permit) checkHealth(ctx context.Context, b *breaker) hold {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	if !b.unchecked || b.trial == p { // a trial has its own probe
+	if !b.unchecked || b.trial == p { // before a trial call, p.probe runs the health check
 		return hold{}
 	}
 	if checking := b.checking; checking != nil {
 		p.c.mu.Unlock()
 		select {
 		case <-checking:
-		case <-time.After(probeTimeout + time.Second): // the check ignores its context
+		case <-time.After(probeTimeout + time.Second): // in case the health check ignores its context
 		}
 		p.c.mu.Lock()
 	} else {
@@ -65,8 +65,8 @@ func (p *permit) checkHealth(ctx context.Context, b *breaker) hold {
 	return hold{}
 }
 
-// probe checks the downstream before a trial that could leave a task half done or
-// dead-lettered, if the handler can.
+// probe runs the handler's health check, if there is one, before a trial call whose failure could leave the task
+// half done or dead-letter it.
 func (p *permit) probe(ctx context.Context) hold {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()

@@ -10,11 +10,13 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// Yields reports, once, that the worker should let others receive the next messages: it has
-// failed, and they may not. Otherwise Service Bus might never give one of them a task.
+// Yields reports whether this worker should let other workers receive the next messages, and resets that flag. Its
+// own calls have failed, but theirs may succeed. Without this, Service Bus might never give them a task to try.
 func (c *Controller) Yields() bool { return c.yield.Load() && c.yield.Swap(false) }
 
-// Postpone adds to a retry whether another worker should get the task, and what ends a wait in place early.
+// Postpone completes the settlement of a retry. It sets Yield if another worker should get the task. While a
+// breaker is open, it also sets Wake, so that a task that waits with its message locked continues when the breaker
+// changes.
 func (p *permit) Postpone(ctx context.Context, s delivery.Settlement) delivery.Settlement {
 	s.Yield = s.Yield || p.releases(ctx)
 	p.c.mu.Lock()
@@ -25,8 +27,8 @@ func (p *permit) Postpone(ctx context.Context, s delivery.Settlement) delivery.S
 	return s
 }
 
-// releases reports whether the task is left to another worker, because that one has succeeded and
-// this one has failed again.
+// releases reports whether the task should go to another worker, because the fault seems to be local: this worker
+// has failed again after another worker's call succeeded.
 func (p *permit) releases(ctx context.Context) bool {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
@@ -35,8 +37,9 @@ func (p *permit) releases(ctx context.Context) bool {
 	return alone && (!p.inPlace || p.releasable && p.hasPeers(ctx))
 }
 
-// offers reports whether the task is left to another worker for its trial. The others may have no
-// task with which to test the downstream, because all of them wait in place here.
+// offers reports whether the task should go to another worker, so that that worker can make a trial call. The
+// other workers may have no task to test the downstream with, because this worker keeps all the messages locked
+// while they wait.
 func (p *permit) offers(ctx context.Context) bool {
 	if !p.inPlace || !p.offerable {
 		return false
@@ -53,8 +56,8 @@ func (p *permit) offers(ctx context.Context) bool {
 	return b != nil
 }
 
-// untested returns a breaker that this worker's own failures keep open, and of which a worker that
-// has not failed may make a trial now. It may return nil. The caller holds c.mu.
+// untested returns a breaker that another worker should test now, or nil. The breaker is open because of this
+// worker's own failures, and a trial call by a worker that has not failed is due. The caller holds c.mu.
 func (t *taskType) untested() *breaker {
 	now := time.Now()
 	for _, b := range t.breakers {
@@ -65,14 +68,16 @@ func (t *taskType) untested() *breaker {
 	return nil
 }
 
-// nextOffer returns when the worker may again leave a task to the others for their trial. Service
-// Bus may deliver it to any of them, so the intervals restart when one joins.
+// nextOffer returns when this worker may again release a task for another worker's trial call. The intervals grow,
+// but restart when a worker joins: Service Bus may deliver the task to any worker, so reaching the new one can
+// take several tries.
 func (t *taskType) nextOffer(b *breaker) time.Time {
 	return b.offeredAt.Add(trialInterval(b.offeredAt.Sub(message.Latest(b.openedAt, t.joinedAt)), true))
 }
 
-// hasPeers reports whether another live worker has the type, and ends the waits in place if there
-// are more than before. The caller holds c.mu, which is released meanwhile.
+// hasPeers reports whether another live worker has a handler for the type. If there are more such workers than
+// before, it wakes the tasks that wait with their messages locked. The caller holds c.mu, which is released
+// meanwhile.
 func (t *taskType) hasPeers(ctx context.Context) bool {
 	t.c.mu.Unlock()
 	having, _ := t.c.options.Peers(ctx, t.name)
@@ -85,8 +90,9 @@ func (t *taskType) hasPeers(ctx context.Context) bool {
 	return having > 1
 }
 
-// reviewWaiting notices a worker that joins while tasks wait in place because this one's calls fail.
-// For a minute after that, it ends their waits whenever one of them can be offered.
+// reviewWaiting checks whether another worker has joined while this worker's calls fail and its tasks wait with
+// their messages locked. For a minute after a join, it wakes those tasks whenever one of them may be released to
+// the other workers.
 func (c *Controller) reviewWaiting(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -99,10 +105,11 @@ func (c *Controller) reviewWaiting(ctx context.Context) error {
 	return nil
 }
 
-// phase is the part of a breaker's state whose change concerns the tasks that wait for it.
+// phase is the part of a breaker's state whose change must wake the tasks that wait for the breaker.
 type phase struct{ open, outdated, alone bool }
 
-// wakeOnChange ends the waits in place if the phase of an open breaker has changed. The caller holds c.mu.
+// wakeOnChange wakes the tasks that wait with their messages locked, if an open breaker's phase has changed. The
+// caller holds c.mu.
 func (t *taskType) wakeOnChange(b *breaker) {
 	before := b.phase
 	if b.phase = (phase{b.open(), b.outdated, b.alone}); before.open && b.phase != before {
@@ -110,7 +117,7 @@ func (t *taskType) wakeOnChange(b *breaker) {
 	}
 }
 
-// wakeWaiting ends the waits in place. The caller holds c.mu.
+// wakeWaiting wakes the tasks that wait for a breaker with their messages locked. The caller holds c.mu.
 func (t *taskType) wakeWaiting() {
 	close(t.phaseChanged)
 	t.phaseChanged = make(chan struct{})

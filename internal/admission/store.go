@@ -20,9 +20,10 @@ const (
 	startWait = 2 * time.Second
 
 	reportRefresh = time.Minute
-	// reportLife outlasts a restart of the worker and the deferrals that it leaves behind.
+	// reportLife is how long a worker's report of a held-back type stays valid. It lasts until the tasks that the
+	// worker has deferred return, even if the worker restarts.
 	reportLife = maxDeferral + reportRefresh
-	// quiet is the time without a task after which none can still be deferred.
+	// quiet is the longest that a task can be deferred. If no task has arrived for this long, none is still deferred.
 	quiet = maxThrottle + maxDeferral
 )
 
@@ -93,10 +94,10 @@ func (c *Controller) poll(ctx context.Context, operation string, do func(context
 	}
 }
 
-// shareSoon ends the wait for the next poll.
+// shareSoon makes the polling goroutine read and store the outages now, instead of at its next poll.
 func (c *Controller) shareSoon() { signal(c.unstored) }
 
-// signal gives a channel with a buffer of one a value, unless it has one or is nil.
+// signal sends to a channel with a buffer of one, without blocking. It does nothing if the channel is full or nil.
 func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -104,8 +105,8 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// storeLast stores the last changes of a worker that is stopping, and withdraws its open breakers. A
-// healthy worker has neither.
+// storeLast runs when the worker stops. It stores any unsaved changes to the outages, and withdraws the worker's
+// reports of open breakers. For a healthy worker it writes nothing.
 func (c *Controller) storeLast(ctx context.Context, report func(context.Context) error) {
 	if c.options.Store == nil {
 		return
@@ -113,16 +114,16 @@ func (c *Controller) storeLast(ctx context.Context, report func(context.Context)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startWait)
 	defer cancel()
 	if len(c.unstored) > 0 && !c.options.IgnorePauses {
-		_ = c.share(ctx, func(*outageList) {}) // the other workers learn it from their own calls
+		_ = c.share(ctx, func(*outageList) {}) // if this fails, the other workers find out from their own calls
 	}
 	c.mu.Lock()
 	c.stopped = true
 	c.mu.Unlock()
-	_ = report(ctx) // the reports expire
+	_ = report(ctx) // if this fails, the stored reports expire anyway
 }
 
-// share applies the stored pauses and outages, and stores the worker's changes and those of
-// edit. edit runs with c.mu held, and again after a conflict.
+// share reads and applies the stored pauses and outages. It then stores this worker's changes to the outages, and
+// any that edit makes. edit runs with c.mu held, and runs again after a conflict.
 func (c *Controller) share(ctx context.Context, edit func(*outageList)) error {
 	select {
 	case c.storing <- struct{}{}:
@@ -135,7 +136,7 @@ func (c *Controller) share(ctx context.Context, edit func(*outageList)) error {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		read.Outages = slices.DeleteFunc(read.Outages, func(o typestate.Outage) bool { return !read.Now.Before(o.Until) })
-		c.apply(ctx, read) // now, because the write may be slow or fail
+		c.apply(ctx, read) // apply before the write, which may be slow or fail
 		list := &outageList{c: c, now: read.Now, entries: read.Outages}
 		stored = nil
 		for _, t := range c.types {
@@ -156,7 +157,7 @@ func (c *Controller) share(ctx context.Context, edit func(*outageList)) error {
 	return nil
 }
 
-// apply makes the stored state the current one. The caller holds c.mu.
+// apply updates every task type from the stored pauses and outages. The caller holds c.mu.
 func (c *Controller) apply(ctx context.Context, shared typestate.Shared) {
 	for _, t := range c.types {
 		t.receive(shared, time.Now())
@@ -227,9 +228,9 @@ func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 	return reports
 }
 
-// reportsOpen reports whether b is open and holds tasks back. Without tasks a breaker
-// has no trial that could close it, and its alert would never clear. Until a trial is due, Gate
-// may hide the tasks.
+// reportsOpen reports whether b is open and is holding tasks back. A breaker without tasks does not count: no
+// trial call could close it, so its alert would never clear. It does count while its next trial is not due,
+// because Gate may then be keeping the tasks in the queue.
 func (t *taskType) reportsOpen(now time.Time, b *breaker) bool {
 	return b.open() && !b.outdated && (t.running > 0 || now.Sub(t.seenAt) < quiet || t.fleetWait(b, "", now) > 0)
 }

@@ -31,10 +31,12 @@ var descriptions = map[string]string{
 }
 
 const (
-	// A deferral triples from minDeferral to maxDeferral: about 18 in an hour.
+	// The delay of a deferred task triples each time, from minDeferral to maxDeferral. That makes about 18 deferrals
+	// in an hour.
 	minDeferral = 2 * time.Second
 	maxDeferral = 5 * time.Minute
-	// pausedSpacing limits how many paused tasks return each second.
+	// pausedSpacing is the interval at which the deferred tasks of a paused type are scheduled. It limits how many are
+	// redelivered each second.
 	pausedSpacing = 10 * time.Millisecond
 )
 
@@ -42,24 +44,24 @@ const (
 type taskType struct {
 	c        *Controller
 	name     string
-	breakers []*breaker // one for each declared step, and for each group of other steps seen so far
-	listed   []*breaker // of the declared steps that are not compensations, in order
-	always   []*breaker // those of listed that no payload skips
+	breakers []*breaker // one for each declared step, and for each Step.Group of workflow steps seen so far
+	listed   []*breaker // the breakers of the declared steps, in order, without compensations
+	always   []*breaker // the breakers in listed whose steps run for every payload
 	limiter
 
 	pause      typestate.Pause
 	pausedAt   time.Time // zero unless paused
 	nextReturn time.Time // when the last paused task is due again
 
-	deadlineLength time.Duration // of a deadline that a resume restarts
+	deadlineLength time.Duration // the length of the new deadline that tasks get when the type is resumed
 
 	throttle throttle
-	outages  map[outageKey]*outage // that the workers of this source share
+	outages  map[outageKey]*outage // the stored outages, which all workers of this source share
 
 	phaseChanged chan struct{} // closed and replaced by wakeWaiting
-	keepsTasks   bool          // tasks have waited in place for a breaker
-	workers      int           // the live ones that have the type, when last counted
-	joinedAt     time.Time     // when that number last grew
+	keepsTasks   bool          // tasks have waited for a breaker with their messages locked
+	workers      int           // the last count of the live workers that handle this type
+	joinedAt     time.Time     // when workers last increased
 
 	seenAt time.Time // when a task last arrived
 	heldAt time.Time // when tasks were last held back
@@ -76,8 +78,10 @@ func newTaskType(c *Controller, name string, h *handler.Handler) *taskType {
 			t.always = append(t.always, b)
 		}
 	}
-	t.limiter = newLimiter(h.Limits, max(len(t.always), 1)) // a Go workflow may make one call and then sleep
-	if t.tokens != nil {                                    // a token would expire while its task waits for a slot
+	// A Go workflow declares no steps. It counts as one call, because it may make one call and then sleep.
+	t.limiter = newLimiter(h.Limits, max(len(t.always), 1))
+	// Admit no more tasks than can run at once. A rate-limit token would expire while its task waits for a slot.
+	if t.tokens != nil {
 		t.limit = min(t.limit, c.options.Slots)
 	}
 	return t
@@ -100,7 +104,7 @@ type hold struct {
 	left   time.Duration // how long it lasts at least, if known
 }
 
-// suspended returns the hold that applies to every call of the type.
+// suspended returns why no call of the type may start now, such as a pause or a Retry-After, or the zero hold.
 func (t *taskType) suspended(now time.Time) hold {
 	t.follow(now)
 	switch until := message.Latest(t.throttle.until, t.adoptedUntil); {
@@ -114,7 +118,8 @@ func (t *taskType) suspended(now time.Time) hold {
 	return hold{}
 }
 
-// hold returns what keeps a task that needs the given breakers from starting, limits aside.
+// hold returns why a task that needs the given breakers cannot start now. It does not check the concurrency and
+// rate limits.
 func (t *taskType) hold(now time.Time, task string, needed []*breaker) hold {
 	if h := t.suspended(now); h.reason != "" {
 		return h
@@ -123,7 +128,7 @@ func (t *taskType) hold(now time.Time, task string, needed []*breaker) hold {
 		if !b.open() {
 			continue
 		}
-		if b.trial != nil { // it may succeed at any moment, however long the outage has been
+		if b.trial != nil { // a trial call is running and may succeed at any moment, so defer only briefly
 			return hold{reason: ReasonOpen}
 		}
 		if left := t.trialWait(b, task, now); left > 0 {
@@ -133,7 +138,7 @@ func (t *taskType) hold(now time.Time, task string, needed []*breaker) hold {
 	return hold{}
 }
 
-// trialWait returns how long the task must wait before it may be the trial of an open breaker.
+// trialWait returns how long the task must wait before it may make the trial call of an open breaker.
 func (t *taskType) trialWait(b *breaker, task string, now time.Time) time.Duration {
 	return max(b.dueFor(task).Sub(now), t.fleetWait(b, task, now))
 }
@@ -145,7 +150,8 @@ func (t *taskType) deferral(h hold, count int) time.Duration {
 	now := time.Now()
 	t.heldAt = now
 	if h.reason == ReasonPaused {
-		// An operator expects a quick resume, so only a long pause or many tasks wait long.
+		// An operator expects tasks to continue soon after a resume. So the delay is short, unless the pause has lasted
+		// long or many tasks are waiting.
 		t.nextReturn = now.Add(min(max(t.nextReturn.Sub(now), 0)+pausedSpacing, maxDeferral))
 		return spread(min(max(2*minDeferral, now.Sub(h.since)/10, t.nextReturn.Sub(now)), maxDeferral))
 	}

@@ -11,18 +11,18 @@ const (
 	maxThrottled = 10_000
 )
 
-// throttle decides when a Retry-After stops a whole type. The header does not say whether
-// the limit applies to every request or to one customer's, so only a task's first one
-// counts, and the type stops less readily while stopping it does not help.
+// throttle decides when a Retry-After stops a whole task type. The header does not state whether the limit applies
+// to all requests or only to one customer's. So only each task's first Retry-After counts. While stopping the type
+// does not help, more throttled tasks are needed to stop it again.
 type throttle struct {
-	since, until time.Time // of the last stop
-	unshared     bool      // until is not stored yet
+	since, until time.Time // the period for which the type was last stopped
+	unshared     bool      // the new value of until is not stored in Cosmos DB yet
 	evidence
 
 	successes   int             // requests that were not throttled
-	tasks       map[request]int // throttled tasks, each with successes at its last response
+	tasks       map[request]int // the throttled tasks, each with the value of successes when it was last throttled
 	consecutive int             // tasks throttled since the last success or stop
-	stops       int             // since the last success
+	stops       int             // how often the type was stopped since the last success
 	selectiveAt time.Time       // when a task was last throttled again although others had succeeded
 }
 
@@ -50,8 +50,8 @@ func (t *throttle) repeated(now time.Time, task request) bool {
 	return known
 }
 
-// stop counts a task's first Retry-After, and reports whether it starts a stop. Another
-// try of a non-idempotent call would dead-letter a task, so that always stops the type.
+// stop counts a task's first Retry-After, and reports whether that newly stops the task type. A non-idempotent
+// call always stops the type, because every further throttled call would dead-letter a task.
 func (t *throttle) stop(now time.Time, after time.Duration, idempotent bool) (started bool) {
 	if !now.Before(t.until) {
 		if t.consecutive++; idempotent && t.consecutive < t.tolerance(now) {

@@ -10,7 +10,8 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// Workers that have failed and workers that have not take trials in any order, each as early as it may.
+// Workers that have failed, and workers that have not, make trial calls in a random order, each as early as it
+// may. Together they must still make only one trial per interval.
 func TestSpendTrial_AllRanksTogetherMakeOnePerInterval(t *testing.T) {
 	b := &breaker{step: handler.Step{}}
 	for seed := range uint64(500) {

@@ -8,18 +8,19 @@ import (
 	"oneeffect/internal/handler"
 )
 
-// maxGroups limits the breakers of one workflow type, whose step names may be any text.
-// The steps of further groups share one breaker, named otherGroups. Sends have a limit of
-// their own, so that many entities cannot make other steps share a breaker.
+// maxGroups limits the breakers of one workflow type, whose step names may be any text. Each group of steps
+// (handler.Step.Group) has a breaker, and the groups beyond the limit share one, named otherGroups. Steps that
+// send messages are counted separately, so that many destinations cannot force the other steps to share a breaker.
 const (
 	maxGroups   = 64
 	otherGroups = "(other)"
 )
 
-// breakerOf returns the breaker of a step, and creates it for one that is not declared. The caller holds c.mu.
+// breakerOf returns the breaker of a step. For a step that the handler does not declare, it creates the breaker on
+// first use. The caller holds c.mu.
 func (t *taskType) breakerOf(step handler.Step) *breaker {
 	name, sends := step.Group(), step.Entity != ""
-	groups, last := 0, (*breaker)(nil) // among the breakers of the step's kind
+	groups, last := 0, (*breaker)(nil) // send steps and other steps are counted separately
 	for _, b := range t.breakers {
 		if b.step.Name == name {
 			return b
@@ -40,8 +41,8 @@ func (t *taskType) breakerOf(step handler.Step) *breaker {
 	return t.breakers[len(t.breakers)-1]
 }
 
-// seekTrial does for a compensation or a step of a Go workflow what Admit has done for the needed ones: if
-// the step's breaker is open, it makes p the trial or returns how long to wait.
+// seekTrial checks the breaker of a step that Admit could not foresee: a compensation, or a step of a Go workflow.
+// If the breaker is open, it gives p the trial call, or returns how long to wait.
 func (p *permit) seekTrial(ctx context.Context, step handler.Step) time.Duration {
 	p.c.mu.Lock()
 	b, now := p.breakerOf(step), time.Now()

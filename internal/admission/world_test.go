@@ -41,7 +41,7 @@ type world struct {
 
 	checks  atomic.Int32 // requests for /health
 	mu      sync.Mutex
-	calls   []time.Duration // of the type "flaky", since began
+	calls   []time.Duration // the times of the calls of the type "flaky", counted from began
 	effects map[string]int  // by task
 }
 
@@ -71,11 +71,11 @@ const (
 // worker starts a worker with default settings.
 func (w *world) worker(handlers string) (stop func()) { return w.replica("worker", handlers) }
 
-// replica is worker with an id, which the downstream receives as the header Worker.
+// replica starts a worker with the given id. The downstream receives the id in the header Worker.
 func (w *world) replica(id, handlers string) (stop func()) {
 	w.metrics = sdkmetric.NewManualReader()
 	downstream := http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
-		if w.emulators.Hub.Isolated(id) { // it has been killed
+		if w.emulators.Hub.Isolated(id) { // the test has cut this worker off, to simulate a crash
 			out.WriteHeader(http.StatusBadGateway)
 			return
 		}
