@@ -1,10 +1,12 @@
 // Package amqpfilter sits between go-amqp and the network, so that go-amqp can decode every message.
 //
-// go-amqp closes the link, or panics, on some legal values, and the messages around that one suffer
-// too. The filter replaces each such value with a stand-in on the way in, and restores it on the way
-// out. Other messages pass unchanged. It also hides three error conditions that make the SDK loop,
-// and a link's limit for batches. It reports releases that fail, and turns an abandon into a release on request.
-// See package amqpvalue and docs/internals/adr/amqp-filter.md.
+// On some legal AMQP values, go-amqp closes the link or panics, which also affects the other messages on that
+// link. The filter replaces each such value on the way in with a stand-in: a string that contains the value's
+// encoding. It restores the value on the way out. Other messages pass unchanged.
+//
+// The filter also hides two things from the SDK: three error conditions that make it loop, and a link's size limit
+// for batches. It reports message releases that fail, and turns an abandon into a release on request. See package
+// amqpvalue and docs/internals/adr/amqp-filter.md.
 package amqpfilter
 
 import "net"
@@ -24,7 +26,7 @@ type conn struct {
 	net.Conn
 	in, out stream
 	unread  []byte // filtered, and not yet returned by Read
-	readErr error  // follows unread
+	readErr error  // returned once unread is empty
 }
 
 // Read reads from the network at most once, because go-amqp renews its idle deadline between two

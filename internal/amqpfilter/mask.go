@@ -19,13 +19,14 @@ var masked = map[string]string{
 	"com.microsoft:operation-cancelled": "com.microsoft:operation-Cancelled",
 }
 
-// mask changes the condition when the broker closes a connection, a session or a receiving link. A
-// rejected attach and a rejected operation keep their conditions.
+// mask disguises the error condition when the broker closes a connection, a session or a receiving link, so that
+// the SDK does not loop on it. A rejected attach and a rejected operation keep their conditions.
 type mask struct {
 	receivers map[uint16]uint64 // the handles of accepted receiving links, by channel; the SDK has one per session
 }
 
-// apply takes a performative from the broker with its fields, and returns its changed list or nil.
+// apply inspects a performative from the broker. It returns the field list with the error condition masked, or nil
+// if nothing changes.
 func (m *mask) apply(channel uint16, kind uint64, list av.Value, fields []av.Value) av.Value {
 	switch kind {
 	case attach:
@@ -45,7 +46,7 @@ func (m *mask) apply(channel uint16, kind uint64, list av.Value, fields []av.Val
 
 func (m *mask) recordAttach(channel uint16, fields []av.Value) {
 	switch {
-	case fields[fieldRole].Unsigned() != 0: // the broker receives
+	case fields[fieldRole].Unsigned() != 0: // the broker is the receiver, so this is one of our sending links
 	case !fields[fieldSource].Is(av.Described): // the broker rejects a receiving link by omitting its source
 		delete(m.receivers, channel)
 	case m.receivers == nil:

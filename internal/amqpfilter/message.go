@@ -8,8 +8,8 @@ import (
 	av "oneeffect/internal/amqpvalue"
 )
 
-// PropertyUndecodable marks a message that no stand-in can make decodable, and gives the cause. The
-// message keeps its decodable metadata, and its body is the whole original message.
+// PropertyUndecodable marks a message that go-amqp cannot decode even with its values replaced, and gives the
+// cause. The message keeps its decodable metadata, and its body is the whole original message.
 const PropertyUndecodable = "oneeffect-undecodable"
 
 // batchFormat is the message format whose data sections are messages.
@@ -82,8 +82,9 @@ func restoreTransfer(format uint64, message []byte) []byte {
 	})
 }
 
-// restoreRequest restores the body of a management request. Its session id is from an attach, which
-// has no stand-ins, so that id must stay as it is.
+// restoreRequest turns the stand-in strings in a management request's body back into their AMQP values. The
+// session id must stay as it is, even if it looks like a stand-in: it comes from an attach frame, in which the
+// filter replaces no values.
 func restoreRequest(body av.Value) av.Value {
 	body = or(rewriteEntry(body, "session-id", func(id av.Value) av.Value { return escape(id, 1) }), body)
 	restored := restore(body, 0)
@@ -112,8 +113,9 @@ func rewriteSections(message []byte, change func(section) av.Value) (rewritten [
 	return append(rewritten, message[copied:]...)
 }
 
-// isManagement reports whether a message is a management request or response, which has one of
-// these application properties. A producer's message arrives with a sequence number.
+// isManagement reports whether a message is a management request or response, which has one of the named
+// application properties. A producer's message may have such a property too, but is recognised by its sequence
+// number.
 func isManagement(message []byte, names ...string) bool {
 	for len(message) > 0 {
 		var s section

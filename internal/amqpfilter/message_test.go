@@ -257,7 +257,7 @@ func TestEscape_MakesRandomValuesDecodable(t *testing.T) {
 	}
 }
 
-// FuzzEscape checks the filter's model of go-amqp against go-amqp.
+// FuzzEscape checks the filter's assumptions about go-amqp: go-amqp must be able to decode every escaped message.
 func FuzzEscape(f *testing.F) {
 	f.Add(ordinary(f))
 	for _, v := range rejected {
@@ -279,7 +279,7 @@ func checkEscape(t *testing.T, message []byte) {
 		t.Fatalf("%x became %x: %v", message, escaped, err)
 	}
 	if m.ApplicationProperties[PropertyUndecodable] != nil {
-		return // it is never sent again
+		return // a message that is marked undecodable is never sent again
 	}
 	restored := or(restoreTransfer(0, escaped), escaped)
 	if len(restored) > len(escaped) {

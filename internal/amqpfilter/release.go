@@ -13,13 +13,14 @@ import (
 
 // Observer learns what the SDK does not report about a receiving link. Its methods must not block.
 type Observer interface {
-	// Stranded names a message whose release the broker has rejected, or has not confirmed before
-	// closing the link.
+	// Stranded reports a message that stays locked, because the broker has rejected its release, or has closed the
+	// link without confirming the release.
 	Stranded(entity string, tag [16]byte)
 	// Closed names the unsettled messages of a link that the broker closes, before the SDK knows.
 	Closed(entity string, tags [][16]byte)
-	// Releases reports whether a message that is being abandoned must be released instead, which
-	// spends no delivery. The SDK has no call for that. Its caller learns of a rejection.
+	// Releases reports whether a message that is being abandoned must be released instead, which does not raise its
+	// delivery count. The SDK has no method for a release. If the broker rejects the release, the SDK's abandon
+	// returns the error.
 	Releases(tag [16]byte) bool
 }
 
@@ -33,10 +34,10 @@ const (
 	fieldAddress, fieldFilter               = 0, 7    // of a source
 )
 
-// maxCredit is the SDK's limit. A release concerns one of that many latest deliveries.
+// maxCredit is the SDK's limit of link credit. Only the latest maxCredit deliveries can still be released.
 const maxCredit = 5000
 
-// releases follows both directions of a connection.
+// releases watches the frames in both directions of a connection, to find out which message releases fail.
 type releases struct {
 	observer Observer
 
@@ -45,16 +46,17 @@ type releases struct {
 }
 
 type receiver struct {
-	entity   string              // empty if there is nothing to follow
+	entity   string              // empty if the link's deliveries are not tracked
 	tags     map[uint32][16]byte // by delivery id
-	released map[uint32][16]byte // those whose release has no response yet
+	released map[uint32][16]byte // the deliveries whose release the broker has not confirmed yet
 }
 
 func newReleases(observer Observer) *releases {
 	return &releases{observer: observer, local: map[uint16]*receiver{}, remote: map[uint16]*receiver{}}
 }
 
-// sent takes a performative to the broker, and reports whether its outcome must become released.
+// sent records a performative that goes to the broker. It reports whether that is an abandon which must be
+// rewritten as a release.
 func (r *releases) sent(channel uint16, kind uint64, fields performativeFields) (release bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -78,7 +80,7 @@ func (r *releases) sent(channel uint16, kind uint64, fields performativeFields) 
 	return false
 }
 
-// asReleased replaces the outcome among the fields of a disposition.
+// asReleased returns the fields of a disposition with its outcome changed to released.
 func asReleased(fields av.Value) av.Value {
 	changed, _ := fields.Rewrite(func(i int, _ av.Value, _ byte) av.Value {
 		if i == fieldState {
@@ -89,7 +91,7 @@ func asReleased(fields av.Value) av.Value {
 	return changed
 }
 
-// received takes a performative from the broker.
+// received records a performative that comes from the broker.
 func (r *releases) received(channel uint16, kind uint64, fields performativeFields) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,7 +111,7 @@ func (r *releases) received(channel uint16, kind uint64, fields performativeFiel
 	case kind == transfer && fields[fieldTag].Is(av.Binary8) && fields[fieldDeliveryID].Is(av.Uint0, av.SmallUint, av.Uint):
 		if id, tag := uint32(fields[fieldDeliveryID].Unsigned()), fields[fieldTag].Data(); len(tag) == 16 && fields[fieldSettled].Unsigned() == 0 {
 			link.tags[id] = [16]byte(tag)
-			delete(link.tags, id-maxCredit) // it was settled by its token, or never
+			delete(link.tags, id-maxCredit) // a delivery this old was settled by its lock token, or never will be
 			delete(link.released, id-maxCredit)
 		}
 	case kind == disposition:
@@ -141,8 +143,8 @@ func (r *releases) closed(link *receiver) {
 	clear(link.tags)
 }
 
-// entityOf returns the address of a source. It returns "" for a Service Bus session, which has a
-// filter, and whose messages are unlocked with it.
+// entityOf returns the address of a link's source. It returns "" for a session receiver, which it recognises by
+// its filter. Such a link needs no tracking, because its messages are unlocked with the session.
 func entityOf(source av.Value) string {
 	var fields [fieldFilter + 1]av.Value
 	_, list := source.Parts()

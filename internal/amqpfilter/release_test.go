@@ -79,7 +79,8 @@ func TestReleases_ReportsOnlyReleasesThatFail(t *testing.T) {
 	}
 }
 
-func TestReleases_RewritesOnlyARequestedAbandon(t *testing.T) { // servicebus/S15
+// The filter rewrites an abandon as a release only if the Observer requests that (servicebus/S15).
+func TestReleases_RewritesOnlyARequestedAbandon(t *testing.T) {
 	const accepted = 0x24
 	number := func(n byte) av.Value { return av.Value{av.SmallUint, n} }
 	settlement := func(outcome av.Value) []byte {

@@ -25,7 +25,7 @@ var sectionNames = []string{
 	"amqp:application-properties:map", "amqp:data:binary", "amqp:amqp-sequence:list", "amqp:amqp-value:*", "amqp:footer:map",
 }
 
-// section is one section of a message. Its kind is 0 if it is none.
+// section is one section of an AMQP message. Its kind is 0 if the data is not a valid section.
 type section struct {
 	kind     byte
 	content  av.Value
@@ -63,8 +63,8 @@ var (
 	propertyFields = [][]byte{nil, binaries, texts, texts, texts, nil, texts, texts, timestamps, timestamps, texts, uints, texts}
 )
 
-// The Service Bus SDK panics if one of these keys has a value of another type. PropertyUndecodable
-// allows none, so that a producer's property is not taken for the filter's.
+// The AMQP types that these keys may have. The Service Bus SDK panics on a value of any other type.
+// PropertyUndecodable allows no type, so that a producer's property of that name is not mistaken for the filter's.
 var (
 	typedProperties  = map[string][]byte{"DeadLetterReason": texts, "DeadLetterErrorDescription": texts, PropertyUndecodable: {}}
 	typedAnnotations = map[string][]byte{
@@ -114,8 +114,8 @@ func escapeFields(list av.Value, fields [][]byte) (escaped av.Value, ok bool) {
 	return escaped, ok && valid
 }
 
-// escapeEntries escapes a map whose keys must be text. A stand-in for its key hides an entry of the
-// wrong type from the SDK.
+// escapeEntries escapes a map whose keys must be text. If an entry's value has a type that typed does not allow,
+// its key is replaced by a stand-in string, so that the SDK does not recognise the entry.
 func escapeEntries(m av.Value, typed map[string][]byte) (escaped av.Value, ok bool) {
 	if count, _ := m.Items(); count > maxCount || !m.Is(av.Map8, av.Map32) {
 		return nil, false

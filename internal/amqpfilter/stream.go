@@ -32,12 +32,13 @@ type stream struct {
 	inbound bool
 	mask    mask
 	observe func(channel uint16, kind uint64, fields performativeFields) // gets each performative; may be nil
-	// releases gets each performative too, and reports whether its outcome must become released. It may be nil.
+	// releases, if set, also gets each performative. It reports whether that is an abandon which must be rewritten as
+	// a release.
 	releases func(channel uint16, kind uint64, fields performativeFields) bool
 
 	started bool   // the protocol header has passed
 	foreign bool   // the peer does not speak AMQP, which go-amqp will report
-	partial []byte // the start of a frame
+	partial []byte // the bytes of a frame that is still incomplete
 	output  []byte
 	held    map[uint16]*backlog // by channel
 }
@@ -105,11 +106,12 @@ func (s *stream) filterFrame(raw []byte) {
 	switch {
 	case s.releases != nil && s.releases(channel, kind, fields):
 		changed = asReleased(list)
-	case kind == attach && s.inbound && fields[fieldRole].Unsigned() == 0: // the peer sends
+	case kind == attach && s.inbound && fields[fieldRole].Unsigned() == 0: // the broker is this link's sender
 		changed = withoutSizeLimit(list)
 	case kind == attach && s.inbound:
 		changed = withoutBatchLimit(list)
-	case kind == disposition && !s.inbound && bytes.Contains(list, prefix): // it sets a dead letter's properties
+	// A disposition that dead-letters a message can set properties, whose stand-in strings must be restored.
+	case kind == disposition && !s.inbound && bytes.Contains(list, prefix):
 		changed = restore(list, 0)
 	}
 	if changed != nil {
@@ -157,8 +159,9 @@ func (s *stream) filterFrame(raw []byte) {
 	}
 }
 
-// rewriteAcross rewrites the message that these transfers carry. Only the last one can grow, and only
-// on the way in: go-amqp accepts frames of any size, and a restored message is shorter.
+// rewriteAcross rewrites a message that is split over several transfer frames. If the message grows, the last
+// frame gets the extra bytes. That happens only to incoming messages, and go-amqp accepts frames of any size. An
+// outgoing message only gets shorter.
 func (s *stream) rewriteAcross(transfers []*frame) {
 	payloads := make([][]byte, len(transfers))
 	for i, f := range transfers {
@@ -182,8 +185,8 @@ func (s *stream) write(f frame) {
 	s.output = append(append(s.output, f.head[4:]...), f.payload...)
 }
 
-// withoutSizeLimit removes max-message-size from the fields of an attach. go-amqp would apply it to
-// a message that has grown by its stand-ins.
+// withoutSizeLimit removes max-message-size from the fields of an attach. go-amqp would otherwise reject a message
+// that exceeds the limit only because the filter has replaced some of its values.
 func withoutSizeLimit(fields av.Value) av.Value {
 	unlimited, _ := fields.Rewrite(func(i int, _ av.Value, _ byte) av.Value {
 		if i == fieldMaxMessageSize {
@@ -194,9 +197,10 @@ func withoutSizeLimit(fields av.Value) av.Value {
 	return unlimited
 }
 
-// withoutBatchLimit misspells the property by which a Premium entity limits batches to less than one
-// message. The SDK then sizes a batch by the link's max-message-size, which it reveals in no other way.
-// Senders keep their batches far below both limits.
+// withoutBatchLimit hides a Premium entity's batch size limit from the SDK, by misspelling the link property. That
+// limit can be lower than the size limit of one message. The SDK then sizes a batch by the link's
+// max-message-size, which is the only way to learn that value from the SDK. Senders keep their batches far below
+// both limits.
 func withoutBatchLimit(fields av.Value) av.Value {
 	return bytes.Replace(fields, []byte("com.microsoft:max-message-batch-size"), []byte("com.microsoft:max-message-batch-Size"), 1)
 }

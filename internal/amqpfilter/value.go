@@ -11,7 +11,7 @@ import (
 	av "oneeffect/internal/amqpvalue"
 )
 
-// Every function in this package that rewrites a value or a message returns nil to keep it.
+// Every function in this package that rewrites a value or a message returns nil if nothing needs to change.
 
 // maxCount is the most items that go-amqp accepts in a list, map or array.
 const maxCount = 65536
@@ -27,7 +27,7 @@ func escape(v av.Value, depth int) av.Value {
 		if isPlain(v) {
 			return nil
 		}
-	case av.Symbol8, av.Symbol32: // go-amqp makes it a string
+	case av.Symbol8, av.Symbol32: // always escaped, because go-amqp would turn a symbol into a string
 	case av.List8, av.List32, av.Map8, av.Map32:
 		if depth < av.MaxDepth {
 			if escaped, ok := escapeItems(v, depth); ok {
@@ -35,7 +35,8 @@ func escape(v av.Value, depth int) av.Value {
 			}
 		}
 	case av.Described:
-		// go-amqp takes a descriptor that AMQP itself defines for a part of the protocol.
+		// go-amqp decodes a value whose descriptor AMQP itself defines as a protocol element, so such a value is escaped
+		// whole.
 		descriptor, _ := v.Parts()
 		if code := descriptor.Unsigned(); depth < av.MaxDepth && (code < 0x10 || code > footer) {
 			return rewriteParts(v, depth, escapeName, escape)
@@ -52,7 +53,8 @@ func escape(v av.Value, depth int) av.Value {
 	return standIn(v)
 }
 
-// escapeName is escape for a position that decides between a string and a symbol.
+// escapeName is like escape, but leaves a plain symbol as it is. It is for positions, such as a descriptor, that
+// determine whether text is sent as a string or as a symbol.
 func escapeName(v av.Value, depth int) av.Value {
 	if v.IsText() && isPlain(v) {
 		return nil
@@ -60,7 +62,8 @@ func escapeName(v av.Value, depth int) av.Value {
 	return escape(v, depth)
 }
 
-// isPlain reports whether go-amqp can send a text, and whether it differs from every stand-in.
+// isPlain reports whether a text needs no escaping: it is valid UTF-8, which go-amqp requires, and does not start
+// with the prefix of a stand-in.
 func isPlain(text av.Value) bool {
 	return utf8.Valid(text.Data()) && !bytes.HasPrefix(text.Data(), prefix)
 }
@@ -108,7 +111,7 @@ func decodableArray(v av.Value, depth int) bool {
 	switch code := data[0]; code {
 	case av.Map8, av.Map32:
 		return ok && !slices.ContainsFunc(elements, func(m av.Value) bool { return escape(m, depth+1) != nil })
-	case av.String8, av.Symbol8, av.Binary8: // go-amqp expects two bytes for each
+	case av.String8, av.Symbol8, av.Binary8: // go-amqp expects at least two bytes per element
 		return ok && 2*count <= int64(len(data))
 	case av.Int, av.Long, av.Timestamp:
 		return ok && !slices.ContainsFunc(elements, changedInArray)
