@@ -52,7 +52,8 @@ func decimalOf(data []byte) Decimal {
 		return Decimal(sign + "Infinity")
 	}
 	all, width := new(big.Int).SetBytes(data), 8*len(data)-1-format.exponentBits
-	large := data[0]&0x60 == 0x60 // the exponent starts two bits later, and the coefficient with an implied 100
+	// In this form the exponent starts two bits later, and the coefficient has the implied leading bits 100.
+	large := data[0]&0x60 == 0x60
 	if large {
 		width -= 2
 	}
@@ -65,7 +66,7 @@ func decimalOf(data []byte) Decimal {
 		exponent = -scale
 	}
 	digits := coefficient.String()
-	if len(digits) > format.digits { // not canonical, which the standard defines as zero
+	if len(digits) > format.digits { // IEEE 754 defines a coefficient with too many digits as zero
 		digits = "0"
 	}
 	return Decimal(sign + scaled(digits, exponent))

@@ -93,8 +93,8 @@ func replace(v any) (readable any, changed bool) {
 	return nil, false
 }
 
-// replaceEntries makes text of the keys that are stand-ins. If two keys then collide, the one that
-// was already text wins.
+// replaceEntries replaces the stand-ins among a map's values and keys. A stand-in key becomes the text of its
+// value. If two keys then collide, the key that was already text wins.
 func replaceEntries[K comparable](m map[K]any) (readable map[K]any, changed bool) {
 	readable = m
 	var renamed []string
