@@ -38,7 +38,7 @@ type issuer struct {
 	claimed   string // the issuer in the discovery document; defaults to url
 	keysURL   string // jwks_uri; defaults to url/keys
 	hold      chan struct{}
-	discovery int // requests
+	discovery int // counts the requests for the discovery document
 	keys      int
 	token     func(form url.Values) (status int, body any) // its token endpoint
 }

@@ -21,7 +21,8 @@ func inBubble(t *testing.T, test func(t *testing.T, a *testAuth)) {
 	})
 }
 
-func TestKeys_RefreshOnUnknownKey(t *testing.T) { // A2
+// A token that matches no cached key triggers a refresh of the issuer's keys (auth/A2).
+func TestKeys_RefreshOnUnknownKey(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *testAuth) {
 		second := ecKey(t, "ec-2")
 		token := second.token(t, b.url, nil)
@@ -51,7 +52,8 @@ func TestKeys_RefreshOnUnknownKey(t *testing.T) { // A2
 	})
 }
 
-func TestKeys_RefreshIsRateLimited(t *testing.T) { // A2
+// Forged tokens trigger a key refresh at most once every ten seconds (auth/A2).
+func TestKeys_RefreshIsRateLimited(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *testAuth) {
 		forged, before := ecKey(t, "ec-1").token(t, b.url, nil), b.keyRequests()
 		for range 600 { // one minute
@@ -66,7 +68,8 @@ func TestKeys_RefreshIsRateLimited(t *testing.T) { // A2
 	})
 }
 
-func TestKeys_RemovedKeyExpiresWithinAnHour(t *testing.T) { // A2
+// A key that the issuer no longer publishes is trusted for up to an hour (auth/A2).
+func TestKeys_RemovedKeyExpiresWithinAnHour(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *testAuth) {
 		b.set(func() { b.published = []any{b.rsa.public()} })
 		time.Sleep(refreshInterval - time.Second)
@@ -80,7 +83,8 @@ func TestKeys_RemovedKeyExpiresWithinAnHour(t *testing.T) { // A2
 	})
 }
 
-func TestKeys_SurviveAnOutageForADay(t *testing.T) { // A2 A3
+// While the issuer is unavailable, its cached keys are trusted for up to a day (auth/A2, A3).
+func TestKeys_SurviveAnOutageForADay(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *testAuth) {
 		unknown := ecKey(t, "ec-2")
 		b.set(func() { b.status = http.StatusBadGateway })
@@ -123,7 +127,8 @@ func TestKeys_SurviveAnOutageForADay(t *testing.T) { // A2 A3
 	})
 }
 
-func TestMiddleware_StartsWithoutTheIssuer(t *testing.T) { // A3
+// The process starts without the issuer. Until it has the keys, requests with a token get 503 (auth/A3).
+func TestMiddleware_StartsWithoutTheIssuer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestAuth(t, &issuer{url: "https://issuer.example"}, nil, offLoopback)
 		token := b.rsa.token(t, b.url, map[string]any{"exp": time.Now().Add(24 * time.Hour).Unix()})
@@ -197,7 +202,8 @@ func TestKeys_LimitWaitingRequests(t *testing.T) {
 	})
 }
 
-func TestKeys_RejectAnInvalidIssuer(t *testing.T) { // A1
+// No token is accepted if the issuer's discovery document or key set is invalid (auth/A1).
+func TestKeys_RejectAnInvalidIssuer(t *testing.T) {
 	secret := map[string]any{"kty": "oct", "k": base64.RawURLEncoding.EncodeToString([]byte("0123456789abcdef0123456789abcdef")), "kid": "rsa-1", "alg": "HS256"}
 	for name, test := range map[string]struct {
 		change func(b *testAuth)

@@ -23,7 +23,8 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-func TestToken_IdentifiesCallerAndIsNotForwarded(t *testing.T) { // A1 A4
+// A valid token identifies the caller, and is not passed on to the next handler (auth/A1, A4).
+func TestToken_IdentifiesCallerAndIsNotForwarded(t *testing.T) {
 	b := startWithTLSIssuer(t)
 	for name, test := range map[string]struct {
 		by     key
@@ -56,7 +57,8 @@ func TestToken_IdentifiesCallerAndIsNotForwarded(t *testing.T) { // A1 A4
 	}
 }
 
-func TestToken_InvalidIsRejectedWithoutLeaking(t *testing.T) { // A1 A4
+// An invalid token is rejected, and no part of it appears in the log or the response (auth/A1, A4).
+func TestToken_InvalidIsRejectedWithoutLeaking(t *testing.T) {
 	b := startWithTLSIssuer(t)
 	foreign, now := key{id: "rsa-1", alg: jose.RS256}, time.Now()
 	var err error
@@ -250,7 +252,8 @@ func TestMiddleware_OpenAPIIsPublicOnLoopback(t *testing.T) {
 	}
 }
 
-func TestMiddleware_WithoutIssuerRequiresLoopbackHost(t *testing.T) { // A5
+// Without authentication, the Host header must name loopback, which prevents DNS rebinding (auth/A5).
+func TestMiddleware_WithoutIssuerRequiresLoopbackHost(t *testing.T) {
 	log := &fixture.Log{}
 	middleware, err := New(Options{Address: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 8080}, Log: slog.New(slog.NewTextHandler(log, nil))})
 	if err != nil {

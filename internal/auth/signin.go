@@ -74,7 +74,7 @@ func (m *Middleware) callback(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	token, err := config.Exchange(ctx, query.Get("code"), oauth2.VerifierOption(verifier))
 	if err != nil {
-		m.reject(w, r, errExchange) // err may quote the response (A4)
+		m.reject(w, r, errExchange) // err is not reported, because it may quote a token (A4)
 		return
 	}
 	_, expiry, err := m.verifyToken(r.Context(), token.AccessToken)

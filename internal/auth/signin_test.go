@@ -59,7 +59,8 @@ func (a *testAuth) startSignIn(path string, jar map[string]*http.Cookie) url.Val
 	return at.Query()
 }
 
-func TestSignIn_UsesAuthorizationCodeWithPKCE(t *testing.T) { // A6
+// A browser signs in by the authorization code flow with PKCE, and then sends its token in a cookie (auth/A6).
+func TestSignIn_UsesAuthorizationCodeWithPKCE(t *testing.T) {
 	b, jar := startWithSignIn(t), map[string]*http.Cookie{}
 	query := b.startSignIn("/executions/82f3?x=1", jar)
 	for name, want := range map[string]string{"client_id": "page", "response_type": "code", "redirect_uri": "https://tasks.example/signed-in", "scope": "api://oneeffect/.default", "code_challenge_method": "S256", "tenant": "t"} {
@@ -100,7 +101,8 @@ func TestSignIn_UsesAuthorizationCodeWithPKCE(t *testing.T) { // A6
 	}
 }
 
-func TestSignIn_RejectsAnInvalidCallback(t *testing.T) { // A6
+// An invalid redirect back from the issuer does not sign the browser in (auth/A6).
+func TestSignIn_RejectsAnInvalidCallback(t *testing.T) {
 	b := startWithSignIn(t)
 	for name, test := range map[string]struct {
 		token func(form url.Values) (int, any)
@@ -139,7 +141,8 @@ func (a *testAuth) tokenEndpoint(change map[string]any) func(url.Values) (int, a
 	}
 }
 
-func TestCookie_IsCheckedLikeABearerToken(t *testing.T) { // A1 A6
+// A token in the cookie must pass the same checks as a token in the Authorization header (auth/A1, A6).
+func TestCookie_IsCheckedLikeABearerToken(t *testing.T) {
 	b := startWithSignIn(t)
 	cookieJar := func(token string) map[string]*http.Cookie {
 		return map[string]*http.Cookie{tokenCookie: {Name: tokenCookie, Value: token}}
