@@ -11,26 +11,27 @@ import (
 	"time"
 )
 
-// Parked messages are held without a slot. These limits apply in addition to the slots.
+// A parked message stays locked while it waits, but occupies no slot. These constants limit the number and the
+// total size of parked messages.
 const (
 	MaxParked      = 1000
 	maxParkedBytes = 32 << 20
 )
 
-// throttleWindow is how long further throttling is attributed to the same load: the work
-// that was already running when the limit was halved.
+// throttleWindow is how long after halving the limit further throttling is ignored. It is probably caused by the
+// work that was already running.
 const throttleWindow = time.Second
 
 // Semaphore counts running handlers. Limiters that share one run no more handlers
 // together than its capacity.
 type Semaphore chan struct{}
 
-// Limiter counts the slots of one receiver. Throttling halves the limit, which then grows
-// by one after each limit's worth of successful deliveries.
+// Limiter counts the slots of one receiver. Throttling halves the limit. A limit of n then grows by one after n
+// successful deliveries.
 type Limiter struct {
 	configured int
-	// running is needed in addition to used, because a waiting handler may resume while all
-	// free slots are reserved for messages that have been requested.
+	// running limits the handlers that run at once. The count in used is not enough for that: a parked handler may
+	// resume while every free slot is reserved for a message that has been requested.
 	running Semaphore
 	freed   chan struct{} // signalled when used decreases
 
@@ -109,8 +110,9 @@ func (l *Limiter) Unpark(size int) {
 	l.parked, l.parkedBytes, l.used = l.parked-1, l.parkedBytes-size, l.used+1
 }
 
-// StartFinishing frees the slot of a message whose work is recorded, unless there are as
-// many of those as slots. A slow topic therefore still slows the receiver down.
+// StartFinishing frees the slot of a message whose work is recorded, and that only remains to be published and
+// settled. It returns false if as many messages are already finishing as there are slots, so that a slow topic
+// still slows the receiver down.
 func (l *Limiter) StartFinishing() bool {
 	l.mu.Lock()
 	ok := l.finishing < l.limit

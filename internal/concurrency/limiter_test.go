@@ -11,7 +11,7 @@ func TestLimiter_ThrottlingHalvesLimitAndSuccessRestoresIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewLimiter(8, nil)
 		s.Throttle()
-		for range 7 { // attributed to the same load
+		for range 7 { // within throttleWindow, these do not halve the limit again
 			s.Throttle()
 		}
 		if n := s.Acquire(t.Context()); n != 4 {
@@ -24,7 +24,7 @@ func TestLimiter_ThrottlingHalvesLimitAndSuccessRestoresIt(t *testing.T) {
 			t.Errorf("%d slots after further throttling, want 2", n)
 		}
 		s.Free(2)
-		for range 2 + 3 + 4 + 5 + 6 + 7 { // a limit's worth for each increase
+		for range 2 + 3 + 4 + 5 + 6 + 7 { // raising the limit from n to n+1 takes n successes
 			s.RecordSuccess()
 		}
 		if n := s.Acquire(t.Context()); n != 8 {
