@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Constraint is one row of the table.
+// Constraint is one rule that the settings must satisfy. All lists them.
 type Constraint struct {
 	ID    string // such as "H1"
 	Rule  string // one sentence for the documentation and taskctl doctor
@@ -174,7 +174,7 @@ func (c *check) atLeast(left, right expr, consequence string) {
 // advise marks the remaining clauses of the constraint as advisory.
 func (c *check) advise() { c.advisory = true }
 
-// is requires a switch to be on, or off.
+// is adds a clause that requires the boolean setting s to equal on.
 func (c *check) is(s expr, on bool, consequence string) {
 	want := literal(0, unitBool)
 	if on {

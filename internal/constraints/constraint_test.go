@@ -148,7 +148,7 @@ func TestCheck_EachConstraintCanFailAlone(t *testing.T) {
 			mutate(&s)
 			violations, unchecked := Check(s)
 			want := []string{r.ID}
-			if r.ID == "H6" { // if one renewal does not fit, neither do two
+			if r.ID == "H6" { // a lease that is too short for one renewal (H6) is also too short for two (H4)
 				want = []string{"H4", "H6"}
 			}
 			if got := violatedIDs(violations); !slices.Equal(got, want) {
@@ -204,7 +204,7 @@ func TestCheck_IsExactAtEveryBoundary(t *testing.T) {
 				}
 				far := int64(400 * day)
 				if value.Type() != reflect.TypeFor[time.Duration]() {
-					far = 1 << 22 // counts multiply durations
+					far = 1 << 22 // a smaller range, because counts are multiplied by durations and could overflow
 				}
 				for _, bad := range []int64{0, far} {
 					if with(bad) {
@@ -236,7 +236,9 @@ func TestCheck_IsExactAtEveryBoundary(t *testing.T) {
 	}
 }
 
-func TestCheck_MatchesOracleOnRandomSettings(t *testing.T) { // R1, R3
+// For random settings, Check reports exactly the violations that the tests' independent oracle finds
+// (constraints/R1, R3).
+func TestCheck_MatchesOracleOnRandomSettings(t *testing.T) {
 	const seed = 28
 	random := rand.New(rand.NewPCG(seed, seed))
 	seen := map[string]int{}
@@ -270,7 +272,8 @@ func TestCheck_MatchesOracleOnRandomSettings(t *testing.T) { // R1, R3
 	}
 }
 
-func TestCheck_ReportsUnknownValuesAsUnchecked(t *testing.T) { // R2
+// A constraint with an unknown value is reported as not checked, never as satisfied (constraints/R2).
+func TestCheck_ReportsUnknownValuesAsUnchecked(t *testing.T) {
 	violations, unchecked := Check(Settings{})
 	if len(violations) > 0 {
 		t.Errorf("violations without any settings: %v", violations)
@@ -282,7 +285,7 @@ func TestCheck_ReportsUnknownValuesAsUnchecked(t *testing.T) { // R2
 	}
 	for name, mutations := range violators { // one unknown value makes the clause unchecked
 		if name == "H12" || name == "H28" {
-			continue // each of several settings violates them independently
+			continue // several settings violate these constraints, each independently
 		}
 		s := Defaults()
 		mutations[0](&s)
@@ -306,7 +309,8 @@ func TestCheck_ReportsUnknownValuesAsUnchecked(t *testing.T) { // R2
 	}
 }
 
-func TestViolation_GivesValuesConsequenceAndRemedy(t *testing.T) { // R1
+// A violation gives the values on both sides, the consequence, and the settings to change (constraints/R1).
+func TestViolation_GivesValuesConsequenceAndRemedy(t *testing.T) {
 	s := Defaults()
 	s.Worker.Renewal = Is("-renewal", 141*time.Second)
 	s.Worker.StoreTimeout = Is("-store-timeout", 10*time.Second)
@@ -336,7 +340,8 @@ func TestViolation_RemedyFixesIt(t *testing.T) {
 			mutate(&s)
 			violations, _ := Check(s)
 			v := violations[0]
-			if v.Remedy == "" && name != "H1" && name != "H8" && name != "H14" && name != "H27" { // only constants are involved
+			// The excepted constraints can be violated by constants alone, which no remedy can change.
+			if v.Remedy == "" && name != "H1" && name != "H8" && name != "H14" && name != "H27" {
 				t.Errorf("%s, change %d: no remedy", name, i)
 			}
 			fixed := v.Remedy == ""

@@ -124,7 +124,7 @@ func TestEmulatorConfig_MatchesDefaults(t *testing.T) {
 		t.Error(v)
 	}
 	for _, u := range unchecked {
-		if !strings.Contains(u.Formula, "M_max") { // the file has no such field
+		if !strings.Contains(u.Formula, "M_max") { // M_max is the maximum message size, which the file does not have
 			t.Error(u)
 		}
 	}

@@ -24,7 +24,7 @@ type expr struct {
 	unit     unit
 	formula  string // in symbols
 	text     string // in the caller's setting names, with their values
-	operands int    // more than one needs parentheses, and the result after the text
+	operands int    // with more than one, the text may need parentheses, and is followed by its result
 
 	symbols   []symbol
 	missing   []string // the symbols whose value is unknown

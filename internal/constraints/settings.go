@@ -103,7 +103,7 @@ type Orchestrator struct {
 	RelayPeriod      Duration
 	MaxMessage       Count    // bytes of a task message
 	Reconciler       Switch   // the reconciler is enabled
-	ReconcileAge     Duration // the age at which it reads an execution's claim
+	ReconcileAge     Duration // the age of an execution at which the reconciler reads its claim
 	ReconcilePeriod  Duration
 	ReconcileBudget  Duration // timeout of one round
 	FirstRedispatch  Duration // the age at which a task is first resent; it then doubles

@@ -82,8 +82,8 @@ type handler struct {
 	idempotent                   bool
 	call, window, tries, backoff expr
 	result                       expr
-	attempt                      expr // T_h
-	retryPeriod                  expr // S
+	attempt                      expr // one attempt, from acquiring the claim to storing the result; T_h in formulas
+	retryPeriod                  expr // the longest automatic retry period; S in formulas
 }
 
 // handlersOf returns the terms of the declared handlers. Without any, it returns one of each

@@ -57,7 +57,8 @@ func (t Timing) Derive(handlers []Handler) Timing {
 	margin, grace := 15*time.Minute, minGrace
 	for _, h := range handlers {
 		if window := h.KeyWindow.Value; window > 0 {
-			// Half of the spare time is a safety margin. The other half is for retries.
+			// Of the key window that remains after one takeover and one call, half is the safety margin. The other half is for
+			// retries.
 			margin = min(margin, max((window-t.Takeover()-h.Call.Value)/2, time.Millisecond))
 		}
 		work := h.Call.Value
@@ -71,12 +72,12 @@ func (t Timing) Derive(handlers []Handler) Timing {
 	return t
 }
 
-// defaultLease returns a lease that another worker may take over when the lock expires, so
-// that a crashed worker's message and claim become available together. A lock below ShortLock
-// counts as ShortLock. With MaxLock, where seconds do not matter, the lease equals the lock.
+// defaultLease returns a lease that another worker may take over when the lock expires, so that a crashed worker's
+// message and claim become available together. A lock below ShortLock counts as ShortLock. With MaxLock, where a
+// few seconds do not matter, the lease equals the lock.
 //
-// Explicit durations may need a longer lease: up to the lock duration to satisfy the advisory
-// constraints, and MaxLock if it could not be renewed otherwise.
+// Durations that the operator has set may need a longer lease. The lease then grows up to the lock duration, to
+// satisfy the advisory constraints. If even that is too short to be renewed, the lease is MaxLock.
 func (t Timing) defaultLease() time.Duration {
 	lock := max(t.Lock.Truncate(time.Second), ShortLock)
 	if lock >= MaxLock {
@@ -93,7 +94,8 @@ func (t Timing) defaultLease() time.Duration {
 	return lock
 }
 
-// withLease returns t with the given lease, and the zero durations that depend on it.
+// withLease returns t with the given lease. It also derives the durations that depend on the lease, unless they
+// are set.
 func (t Timing) withLease(lease time.Duration) Timing {
 	t.Lease = lease
 	t.Renewal = cmp.Or(t.Renewal, (lease / 3).Truncate(time.Millisecond))
@@ -108,7 +110,7 @@ func (t Timing) violates(ids ...string) bool {
 	return slices.ContainsFunc(violations, func(v Violation) bool { return slices.Contains(ids, v.ID) })
 }
 
-// share returns one of so many parts of d, up to a limit.
+// share returns d divided by parts, but at most limit.
 func share(d, parts, limit time.Duration) time.Duration {
 	return min((d / parts).Truncate(time.Millisecond), limit)
 }
