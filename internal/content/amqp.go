@@ -23,7 +23,8 @@ var ErrUnknownAMQPType = errors.New("oneeffect cannot read a value that this ver
 
 var errValueTooLarge = fmt.Errorf("its JSON would exceed %d MiB", MaxSize>>20)
 
-// conversion counts values to stop early: one byte of AMQP takes many in memory and in JSON.
+// conversion converts one AMQP value to JSON. It counts the nested values in order to stop early, because one byte
+// of AMQP can take many bytes in memory and in JSON.
 type conversion struct{ values int }
 
 func (c *conversion) toJSON(v any) (jsontext.Value, error) {
@@ -43,7 +44,7 @@ func (c *conversion) toJSON(v any) (jsontext.Value, error) {
 
 // plainValue returns a value that json.Marshal encodes as FromAMQP describes.
 func (c *conversion) plainValue(v any) (any, error) {
-	if c.values++; c.values > MaxSize/2 { // each needs a character and a separator
+	if c.values++; c.values > MaxSize/2 { // in JSON, each value needs at least one character and a separator
 		return nil, errValueTooLarge
 	}
 	switch v := v.(type) {
@@ -118,7 +119,7 @@ const (
 )
 
 func (c *conversion) plainDescribed(descriptor, value any) (any, error) {
-	name, _ := c.plainValue(descriptor) // any other descriptor is dropped
+	name, _ := c.plainValue(descriptor) // only the descriptor of a DateTimeOffset matters, so an error is ignored
 	if ticks, ok := value.(int64); ok && name == "com.microsoft:datetime-offset" {
 		value = time.Unix(yearOne+ticks/ticksPerSecond, ticks%ticksPerSecond*100)
 	}

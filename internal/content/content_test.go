@@ -200,8 +200,8 @@ func TestFromAMQP_EveryType(t *testing.T) {
 	}
 }
 
-// FuzzBody checks that a body that is JSON by its byte order mark or charset alone is read
-// that way, because stored claims depend on it.
+// FuzzBody checks that if a body is valid JSON when decoded by its byte order mark or charset, no other decoding
+// is chosen. The ids and fingerprints of stored claims depend on that.
 func FuzzBody(f *testing.F) {
 	for _, s := range samples {
 		f.Add(s.data, s.contentType, false)
@@ -243,7 +243,7 @@ func FuzzUnwrap_RoundTrip(f *testing.F) {
 	})
 }
 
-// FuzzFromAMQP checks that a value gives valid JSON, and always the same.
+// FuzzFromAMQP checks that FromAMQP returns valid JSON, and always the same JSON for the same value.
 func FuzzFromAMQP(f *testing.F) {
 	for _, v := range []any{map[any]any{"a": 1.5, int32(2): []any{amqp.UUID{}, time.Unix(0, 0), []byte{1}}}, []int32{1}} {
 		wire, err := (&amqp.Message{Value: v}).MarshalBinary()

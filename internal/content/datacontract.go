@@ -69,7 +69,8 @@ const (
 	zeroText     = 0x80
 	oneText      = 0x82
 	emptyText    = 0xa8
-	// These have a length of one byte. The next two even types have lengths of two and four.
+	// These records start with a one-byte length. For each, type+2 has a two-byte length, and type+4 a four-byte
+	// length.
 	charsText   = 0x98
 	bytesText   = 0x9e
 	unicodeText = 0xb6
@@ -122,7 +123,8 @@ func readBinaryContract(data []byte) (contents []byte, isText bool, err error) {
 	return contents, isText, nil
 }
 
-// readText reads the value of a text record, in a string or else in a byte array.
+// readText reads the value of a text record. inString is true inside a string element, and false inside a byte
+// array.
 func readText(record byte, data []byte, inString bool) (value, rest []byte, ok bool) {
 	switch record {
 	case emptyText:
@@ -145,7 +147,7 @@ func readText(record byte, data []byte, inString bool) (value, rest []byte, ok b
 	return nil, nil, false
 }
 
-// cutSized cuts a value whose length precedes it in width bytes, or in one if width is 0.
+// cutSized splits a length-prefixed value off data. The length has width bytes, or one byte if width is 0.
 func cutSized(data []byte, width byte) (value, rest []byte, ok bool) {
 	var length [4]byte
 	n := int(max(width, 1))

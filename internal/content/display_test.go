@@ -28,7 +28,7 @@ func TestIndentJSON_EscapesControls(t *testing.T) {
 	}
 }
 
-// The value stays equal, and a shallow one is laid out as jsontext does it.
+// IndentJSON must not change the JSON's value. Unless the value is deeply nested, it must indent as jsontext does.
 func FuzzIndentJSON(f *testing.F) {
 	for _, seed := range []string{` {"a" : [1, {}, [], {"b\\":"\"{,:"}], "c":null}`, "\"\u202e\"", "[", "1", strings.Repeat(`{"a":[`, 20) + strings.Repeat("]}", 20)} {
 		f.Add([]byte(seed))

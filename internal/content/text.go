@@ -41,8 +41,8 @@ func (b Body) Text() []byte {
 	return text
 }
 
-// JSON is Text for a body that should be JSON, which it does not validate. JSON starts with
-// an ASCII character, so its zero bytes identify UTF-16 and UTF-32 better than any label.
+// JSON is like Text, for a body that should be JSON. It does not validate the JSON. JSON starts with an ASCII
+// character, so the zero bytes at its start identify UTF-16 and UTF-32 more reliably than the declared charset.
 func (b Body) JSON() []byte {
 	if wide := WideEncoding(b.Data); wide != nil && !b.IsText {
 		text, _ := decodeExactly(wide, b.Data)

@@ -7,16 +7,16 @@ import (
 	"io"
 )
 
-// MaxSize limits a body that is decompressed or converted from an AMQP value, in bytes. It is
-// Premium's default message size, so a few bytes cost no more memory than a plain message can.
+// MaxSize limits a body that is decompressed or converted from an AMQP value, in bytes. It is the Premium tier's
+// default message size, so a small message cannot expand to more memory than an uncompressed one could use.
 const MaxSize = 1 << 20
 
 // maxWrappers allows for compression inside and outside a DataContract.
 const maxWrappers = 3
 
-// Unwrap removes gzip compression and the element in which .NET's DataContractSerializer
-// puts a string or a byte array. It recognises them by their first bytes, with which no
-// JSON starts, because few producers set a content encoding.
+// Unwrap removes gzip compression, and the XML element in which .NET's DataContractSerializer puts a string or a
+// byte array. Few producers set a content encoding, so it recognises both by their first bytes. No JSON starts
+// with those bytes.
 func (b Body) Unwrap() (_ Body, err error) {
 	for range maxWrappers + 1 {
 		switch {

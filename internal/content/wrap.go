@@ -5,8 +5,8 @@ import (
 	"unicode/utf8"
 )
 
-// Wrap breaks text at blanks into lines of at most so many characters. It never splits a word, so
-// that a key can be copied. A text that fits is returned unchanged.
+// Wrap breaks text at spaces into lines of at most width characters. It never splits a word, so that a key can be
+// copied. A text that fits is returned unchanged.
 func Wrap(text string, width int) []string {
 	if utf8.RuneCountInString(text) <= width {
 		return []string{text}
