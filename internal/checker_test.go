@@ -115,7 +115,7 @@ func check(files []source) (violations []string) {
 	for _, file := range files {
 		own, known := layerOf(file.pkg())
 		if !known {
-			continue // checkRows reports it
+			continue // checkRows reports a package without a layer
 		}
 		for _, imported := range file.imports {
 			if rule := brokenRule(file, own, imported); rule != "" {
@@ -195,7 +195,8 @@ func layerOf(pkg string) (string, bool) {
 	return architecture[i].layer, true
 }
 
-// checkRows returns the packages without a row, and the rows without a package.
+// checkRows returns the packages that the architecture table does not list, and the table's rows whose package
+// does not exist.
 func checkRows(files []source, rows []row) (violations []string) {
 	exists := map[string]bool{}
 	for _, file := range files {

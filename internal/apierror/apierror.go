@@ -1,5 +1,5 @@
-// Package apierror declares the error response of the HTTP API, and the document that contains one.
-// The rules of package wire apply. It is separate because it needs net/http.
+// Package apierror declares the error response of the HTTP API, and the batch result that can contain one. The
+// compatibility rules of package wire apply to both. They are not in that package because they need net/http.
 package apierror
 
 import (
@@ -56,7 +56,7 @@ func (e *Error) Unwrap() error {
 // Of returns the error of a response whose status is not a success.
 func Of(resp *http.Response, body []byte) *Error {
 	e := &Error{}
-	_ = json.Unmarshal(body, e) // a proxy's error page has only a status
+	_ = json.Unmarshal(body, e) // the body may be a proxy's error page, which leaves only the status
 	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
 	e.Status, e.retryAfter = resp.StatusCode, time.Duration(min(seconds, 60))*time.Second
 	return e

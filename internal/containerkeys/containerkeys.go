@@ -17,11 +17,12 @@ func Unusable(found *azcosmos.ContainerProperties) (errs []error) {
 		errs = append(errs, fmt.Errorf("container %s: has a hierarchical partition key (%s): create a container with a single partition key path",
 			found.ID, list(key.Paths)))
 	}
-	if found.UniqueKeyPolicy == nil || slices.Equal(key.Paths, []string{"/id"}) { // one document per partition
+	// A unique key applies within a partition, and with /id each partition has only one document.
+	if found.UniqueKeyPolicy == nil || slices.Equal(key.Paths, []string{"/id"}) {
 		return errs
 	}
 	for _, unique := range found.UniqueKeyPolicy.UniqueKeys {
-		if !slices.Contains(unique.Paths, "/id") { // ids are unique anyway
+		if !slices.Contains(unique.Paths, "/id") { // a unique key that includes /id cannot be violated
 			errs = append(errs, fmt.Errorf("container %s: has the unique key %s, which the documents that share a partition would violate, "+
 				"because a missing field counts as a value: create a container without unique keys", found.ID, list(unique.Paths)))
 		}
