@@ -18,7 +18,7 @@
 // another task. A breaker remembers up to 1,024 suspects.
 //
 // The open breaker of a later step is tested by the tasks that already wait at that step. They may all be
-// poison tasks, so a new task is also started, after a health check, at intervals that double from 5 s.
+// poison tasks, so a new task is also started, after a probe, at intervals that double from 5 s.
 //
 // # Retry-After
 //

@@ -32,7 +32,7 @@ type breaker struct {
 	failures int                  // consecutive
 	first    string               // the task that had the first of the consecutive failures
 	several  bool                 // the failures come from more than one task
-	cause    message.FailureClass // of the last failure
+	cause    message.FailureClass // the class of the last failure
 
 	suspects map[string]bool // tasks that have failed, and have not succeeded since
 

@@ -31,7 +31,7 @@ const twoCalls = `- type: flaky
 
 func TestFleetRate_HoldsAndIsUsed(t *testing.T) {
 	for name, c := range map[string]struct {
-		handlers, also string // also has further limits for the handler
+		handlers, also string // the handlers as YAML, and limits to add to fleetRate
 		n              int
 		period, run    time.Duration
 		workers, tasks int

@@ -16,12 +16,12 @@ import (
 // permit implements [worker.Permit] for one delivery.
 type permit struct {
 	*taskType
-	ctx     context.Context // of the delivery, for logs
+	ctx     context.Context // the delivery's context, for logs
 	task    string
 	needed  []*breaker         // the breakers of the steps that the task is expected to reach
 	counted bool               // the task counts towards the concurrency limit
 	wake    context.CancelFunc // ends the wait in the queue
-	probes  []*breaker         // open breakers whose health check must pass before this task makes its trial call
+	probes  []*breaker         // open breakers whose probe must pass before this task makes its trial call
 	calling *breaker           // the breaker of the current call
 	epoch   int                // calling.epoch when the current call started
 	started time.Time          // when the current call started

@@ -65,7 +65,7 @@ func (p *permit) checkHealth(ctx context.Context, b *breaker) hold {
 	return hold{}
 }
 
-// probe runs the handler's health check, if there is one, before a trial call whose failure could leave the task
+// probe runs the step's probe, such as a health check, before a trial call whose failure could leave the task
 // half done or dead-letter it.
 func (p *permit) probe(ctx context.Context) hold {
 	p.c.mu.Lock()

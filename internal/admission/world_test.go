@@ -35,7 +35,7 @@ type world struct {
 	emulators *fixture.Fixture
 	conns     process.Connections
 	api       http.Handler
-	metrics   *sdkmetric.ManualReader // of the last worker
+	metrics   *sdkmetric.ManualReader // the metrics of the worker that was started last
 	began     time.Time
 	respond   func(w http.ResponseWriter, r *http.Request, task string) (status int)
 

@@ -12,7 +12,8 @@ import (
 //
 // Recovery does not depend on this file. See docs/internals/adr/amqp-filter.md.
 
-// masked maps each such condition to a spelling of the same length, so the log still names the cause.
+// masked maps each condition that makes the SDK loop to a spelling that the SDK does not recognise. The new
+// spelling has the same length, and still names the cause in the log.
 var masked = map[string]string{
 	"com.microsoft:server-busy":         "com.microsoft:server-Busy",
 	"com.microsoft:timeout":             "com.microsoft:Timeout",
@@ -56,7 +57,8 @@ func (m *mask) recordAttach(channel uint16, fields []av.Value) {
 	}
 }
 
-// maskError returns list with the condition of its error masked, or nil.
+// maskError returns list with the spelling of its error condition changed, so that the SDK does not recognise it.
+// It returns nil if the condition is not in masked.
 func maskError(list, failure av.Value) av.Value {
 	var condition [1]av.Value
 	_, fields := failure.Parts()

@@ -87,7 +87,8 @@ var altered = map[string]av.Value{
 	"too deep for the walk": slices.Concat(bytes.Repeat(unhex("00 5301"), 2*av.MaxDepth), symbol("x")),
 }
 
-// positions put a value in each place of a message that can hold any value.
+// positions has a function for each place in a message that can hold any AMQP value. The function encodes a value
+// in that place.
 var positions = map[string]func(av.Value) []byte{
 	"delivery annotation":  func(v av.Value) []byte { return sectionOf(deliveryAnnotations, mapOf(symbol("k"), v)) },
 	"message annotation":   func(v av.Value) []byte { return sectionOf(messageAnnotations, mapOf(symbol("k"), v)) },

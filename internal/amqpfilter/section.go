@@ -74,7 +74,8 @@ var (
 	}
 )
 
-// escape returns the escaped content. ok is false if no stand-in can make the section decodable.
+// escape returns the section's content, with stand-in strings for the values that go-amqp cannot handle. ok is
+// false if the section is undecodable even then.
 func (s section) escape() (escaped av.Value, ok bool) {
 	switch v := s.content; {
 	case s.kind == 0:

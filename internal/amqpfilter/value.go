@@ -20,7 +20,8 @@ var prefix = []byte(av.Prefix)
 
 func standIn(v av.Value) av.Value { return av.Variable(av.String8, []byte(av.StandIn(v))) }
 
-// escape replaces the parts of v that go-amqp cannot decode, or cannot send again as they were.
+// escape replaces the parts of v that go-amqp cannot decode, or cannot send again unchanged, with stand-ins:
+// strings that contain their encoding.
 func escape(v av.Value, depth int) av.Value {
 	switch v[0] {
 	case av.String8, av.String32:
@@ -97,8 +98,8 @@ func hashable(v av.Value) bool {
 	return v.Is(av.Null) || decodableScalar(v[0]) && !v.Is(av.Binary8, av.Binary32)
 }
 
-// decodableArray reports whether go-amqp decodes an array and sends it unchanged. Its elements share
-// one format code, so no stand-in can replace just one of them.
+// decodableArray reports whether go-amqp decodes an array and sends it unchanged. Its elements share one format
+// code, so a single element cannot be replaced by a string.
 func decodableArray(v av.Value, depth int) bool {
 	count, data := v.Items()
 	if count > maxCount || len(data) == 0 {
@@ -133,7 +134,7 @@ func changedInArray(element av.Value) bool {
 	return n < math.MinInt64/int64(time.Millisecond) || n > math.MaxInt64/int64(time.Millisecond)
 }
 
-// restore replaces the stand-ins in v with their values.
+// restore reverses escape: it replaces each stand-in string in v with the AMQP value that the string encodes.
 func restore(v av.Value, depth int) av.Value {
 	switch {
 	case v.IsText():

@@ -47,9 +47,9 @@ func Encoded(s string) (Value, bool) {
 	return v, err == nil && v != nil && len(rest) == 0
 }
 
-// Readable returns v without stand-ins, at any depth. It copies what it changes. A decimal becomes a
-// [Decimal], a char or symbol a string, and an array a list. A value that has no Go form becomes the
-// []byte of its encoding.
+// Readable returns v with every stand-in string, at any depth, replaced by the value that it encodes. It copies
+// what it changes. A decimal becomes a [Decimal], a char or symbol a string, and an array a list. A value that has
+// no Go form becomes the []byte of its encoding.
 func Readable(v any) any {
 	if readable, changed := replace(v); changed {
 		return readable

@@ -50,7 +50,7 @@ type backlog struct {
 	outdated bool    // the feed has skipped changes
 }
 
-// census is the result of one count, with the changes since it started.
+// census is the result of one count of the backlog, updated with the changes since that count started.
 type census struct {
 	entries  map[uint64]backlogEntry // by a hash of the ID
 	started  time.Time
@@ -124,7 +124,8 @@ func (b *backlog) refresh(ctx context.Context) {
 	}
 }
 
-// totals returns the backlog. It adds the executions created in [since, below) to period.
+// totals returns the counts of the backlog. It also adds the executions that were created in [since, below) to the
+// tally period.
 func (b *backlog) totals(since, below time.Time, period tally) Backlog {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -147,7 +148,8 @@ func (b *backlog) totals(since, below time.Time, period tally) Backlog {
 	return result
 }
 
-// countBacklog runs the counts that requests ask for, until ctx is cancelled.
+// countBacklog counts the RUNNING and FAILED executions whenever a request for the overview needs a new count,
+// until ctx is cancelled.
 func (srv *Server) countBacklog(ctx context.Context) {
 	b := &srv.backlog
 	for {

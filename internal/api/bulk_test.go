@@ -31,8 +31,8 @@ func deadLettered(env *apitest.Env, id, reason, description string) {
 	time.Sleep(time.Second)
 }
 
-// wantBulk runs a bulk action to its last page. want is done, skipped, failed and the
-// number of dead letters left.
+// wantBulk runs a bulk action to its last page. want has the expected numbers of dead letters that were done, were
+// skipped, failed, and remain in the queue.
 func wantBulk(env *apitest.Env, action string, first wire.BulkRequest, want [4]int) {
 	env.T.Helper()
 	var got [4]int

@@ -70,7 +70,7 @@ func TestCancelAll_RejectsAnIncompleteSelection(t *testing.T) {
 	})
 }
 
-// cancelType cancels every page of a type, and counts the results.
+// cancelType runs a bulk cancel through all of its pages, and counts the results by outcome.
 func cancelType(env *apitest.Env, req wire.Cancellation) map[string]int {
 	env.T.Helper()
 	counts := map[string]int{}

@@ -88,7 +88,7 @@ func TestFollow_RestsUntilThereIsAReader(t *testing.T) {
 	})
 }
 
-// steadyFeed has one execution per interval, however far back it is read.
+// steadyFeed is a fake change feed that has one execution per interval, however far back it is read.
 type steadyFeed struct {
 	millionFeed
 	interval time.Duration

@@ -115,7 +115,7 @@ func TestReaders_SlowCatchUpShowsNoOldRows(t *testing.T) {
 	})
 }
 
-// The index still catches up if one read of the change feed fails (api/O3).
+// The index still catches up after a failed read of the change feed (api/O3).
 func TestReaders_CatchUpOutlastsAFailedRead(t *testing.T) {
 	for _, status := range []int{http.StatusServiceUnavailable, http.StatusBadRequest} {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {

@@ -57,7 +57,8 @@ func TestRepair_KeepsBothPayloads(t *testing.T) {
 	})
 }
 
-// A repair needs a valid payload, and a claim that proves that no call was applied (claim/C20).
+// A replay with a corrected payload (a repair) needs a valid payload, and a claim that proves that no call was
+// applied (claim/C20).
 func TestRepair_IsRejectedWithoutProofOrAValidPayload(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")
@@ -80,7 +81,8 @@ func TestRepair_IsRejectedWithoutProofOrAValidPayload(t *testing.T) {
 	})
 }
 
-// A resolve reached the claim before any worker had stored the repair, so the repaired run failed.
+// An operator has replaced the payload, but a resolve reached the claim before any worker had stored that repair.
+// The repaired run has therefore failed.
 func TestRepair_ThatNoWorkerStoredCanBeUndone(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")

@@ -39,7 +39,7 @@ func followThrough(t *testing.T, f *fixture.Fixture, transport roundTrip) (env *
 func TestFollow_ReloadsAfterLostWrites(t *testing.T) {
 	for name, c := range map[string]struct {
 		written int    // executions written to the copy before the next read of the feed
-		version string // of the copy's session tokens
+		version string // the version in the copy's session tokens
 	}{
 		"a restore": {1, "-1"},
 		"a failover whose new writes pass the position": {8, "2"},

@@ -24,7 +24,7 @@ type Row struct {
 
 // RowDetails are the fields that ?details=true adds, at one point read per row.
 type RowDetails struct {
-	DurationMillis int64       `json:"durationMs,omitzero"` // of a finished execution
+	DurationMillis int64       `json:"durationMs,omitzero"` // set for a finished execution
 	Attempts       int         `json:"attempts,omitzero"`   // the claim keeps at most 32
 	Waiting        *wire.Cause `json:"waiting,omitzero"`
 	LastError      string      `json:"lastError,omitzero"`

@@ -45,7 +45,7 @@ type Options struct {
 
 	FollowPeriod time.Duration // the interval between reads of the change feed
 	FollowWindow time.Duration // the most history that the index loads at startup
-	MessageTTL   time.Duration // of the task queue, for warnings about paused types
+	MessageTTL   time.Duration // the task queue's message TTL, for warnings about paused types
 
 	MaxRequestBytes int // 0: DefaultRequestBytes
 	MaxWaiters      int // 0: DefaultWaiters

@@ -63,7 +63,8 @@ func TestSituationOfClaim_AsksForASignalOnlyWhileItWouldEndTheWait(t *testing.T)
 	}
 }
 
-// An existing queue has no relay that would send the wake-up later.
+// A signal is stored, but its wake-up message may not have been sent. An existing queue has no relay that would
+// send it later, so the operator should repeat the signal.
 func TestSituationOfClaim_AdvisesRepeatingASignalThatHasWokenNoWorker(t *testing.T) {
 	for stored, want := range map[string]api.Next{"copy": api.NextWake, "": api.NextNothing} {
 		c := claim.Claim{ID: "a", Status: claim.StatusInProgress, Released: true, Waiting: &claim.Waiting{Reason: claim.WaitSignal}, Journal: journal.Journal{

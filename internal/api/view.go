@@ -34,14 +34,14 @@ type View struct {
 	Steps     journal.Steps     `json:"steps,omitempty"`
 	Workflow  *wire.Workflow    `json:"workflow,omitzero"`
 	Warnings  []string          `json:"warnings,omitempty"`
-	Replay    *wire.Eligibility `json:"replay,omitzero"` // of a FAILED task
+	Replay    *wire.Eligibility `json:"replay,omitzero"` // set for a FAILED task
 	Discarded bool              `json:"discarded,omitzero"`
 	Repairs   []wire.Repair     `json:"repairs,omitempty"`
 
 	FailedStep     string   `json:"failedStep,omitzero"`      // of a FAILED task: the step that a resolve applies to
 	RemainingSteps []string `json:"remainingSteps,omitempty"` // the steps that run after a resolve
 
-	WorkflowResolve *WorkflowResolve `json:"workflowResolve,omitzero"` // of a FAILED workflow
+	WorkflowResolve *WorkflowResolve `json:"workflowResolve,omitzero"` // set for a FAILED workflow
 
 	Sent     []wire.StepSent `json:"sent,omitempty"`
 	Expected *wire.Expected  `json:"expected,omitzero"`

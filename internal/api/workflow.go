@@ -17,8 +17,8 @@ func isSuspension(reason string) bool {
 	return reason == claim.WaitSleeping || reason == claim.WaitSignal
 }
 
-// suspension explains the wait of a suspended workflow. Once the wait is over, the task is
-// queued like any other.
+// suspension explains why a workflow sleeps or waits for a signal. Once that wait is over, the task is reported as
+// queued, like any other.
 func suspension(c *claim.Claim, now time.Time) *wire.Cause {
 	const notContinued = ", and no worker has continued the workflow yet"
 	switch w := c.WaitingFor(); {
@@ -44,7 +44,8 @@ func overcome(c *claim.Claim, call claim.CallRecord) bool {
 	})
 }
 
-// mayBeDue reports whether an execution is running, and neither scheduled nor known to be suspended.
+// mayBeDue reports whether an execution is running, is not scheduled for later, and is not known to sleep or to
+// wait for a signal.
 func mayBeDue(s execution.Summary, now time.Time) bool {
 	return s.Status == execution.Running && !s.RunAt.After(now) && !s.IdleUntil.After(now)
 }
@@ -52,8 +53,8 @@ func mayBeDue(s execution.Summary, now time.Time) bool {
 // maxSuspendedReads limits the claims that one search for a due task reads.
 const maxSuspendedReads = 64
 
-// firstNotSuspended returns the first execution that is not a suspended workflow, or nil.
-// unknown reports that it stopped at maxSuspendedReads.
+// firstNotSuspended returns the first execution that is not sleeping or waiting for a signal, or nil. unknown
+// reports that the search stopped at maxSuspendedReads.
 func (srv *Server) firstNotSuspended(ctx context.Context, running []execution.Summary) (_ *Row, unknown bool, _ error) {
 	rows := rowsOf(running[:min(len(running), maxSuspendedReads)])
 	for size := 1; len(rows) > 0; size = readConcurrency { // without workflows, the first read is enough

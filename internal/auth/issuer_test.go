@@ -34,7 +34,7 @@ type issuer struct {
 
 	mu        sync.Mutex
 	published []any  // JSON Web Keys, or invalid entries
-	status    int    // of every response; 0 for the normal one
+	status    int    // the status of every response; 0 for the normal status
 	claimed   string // the issuer in the discovery document; defaults to url
 	keysURL   string // jwks_uri; defaults to url/keys
 	hold      chan struct{}

@@ -13,14 +13,14 @@ type Policy struct {
 	Lease            time.Duration // whole seconds
 	OwnerMargin      time.Duration // the holder stops this long before its lease expires
 	ChallengerMargin time.Duration // another worker waits this long after the lease has expired before it takes over
-	MaxStarts        int           // limit of Claim.Starts
+	MaxStarts        int           // the task fails after this many attempts that lost their lease (Claim.Starts)
 	Retention        time.Duration // retention of a claim after its last write
 }
 
 func (p Policy) leaseSeconds() int { return int(p.Lease / time.Second) }
 func (p Policy) ttl() int          { return int(p.Retention / time.Second) }
 
-// State is a claim as one delivery finds or leaves it.
+// State is the result of requesting or writing a claim: what the delivery must do next, and the claim itself.
 type State struct {
 	Kind Kind
 	Wait time.Duration // if Kind is Busy: how long to wait before requesting the claim again
@@ -42,10 +42,10 @@ const (
 	Busy           // the claim is leased, not yet due, or waiting for another handler
 	Failed         // publish the stored failure, perhaps again
 	Rejected       // dead-letter the message; the execution is unaffected
-	Replaced       // drop the message: a later run, a repair or a wake-up has replaced it
+	Replaced       // drop the message: a newer one, from a replay or a signal, continues the task
 )
 
-// String returns the verdict attribute of logs and metrics. Queries depend on these values.
+// String returns the value of the attribute "verdict" in logs and metrics. Users' queries depend on these values.
 func (k Kind) String() string {
 	return [...]string{"undecided", "granted", "done", "withdrawn", "busy", "over", "refused", "replaced"}[k]
 }
@@ -174,8 +174,8 @@ func (a *acquisition) replay(old Claim) (Claim, State, bool) {
 	return a.resume(next)
 }
 
-// resume decides on an unfinished claim that is due and that no worker holds. It fails the
-// task instead if a call of a dead worker can neither be repeated nor looked up.
+// resume decides on an unfinished claim that is due and that no worker holds. It normally starts a new attempt. It
+// fails the task instead if a dead worker may have made a call that can neither be repeated nor looked up.
 func (a *acquisition) resume(old Claim) (Claim, State, bool) {
 	if why := a.obstacle(&old); why != nil {
 		return a.park(old, why)
@@ -213,7 +213,8 @@ const (
 	parkedSilence = 3 * parkedRefresh // the reconciler resends the task after this long without a write
 )
 
-// park leaves the claim to a worker with another handler, and records why.
+// park handles a task that this worker's handler must not run. It leaves the claim released for a worker with
+// another handler, and records why.
 func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
 	overdue := a.tooOld() || a.req.Run >= old.Run && a.now.After(a.req.Schedule.DeadlineFor(WaitHandlerChanged, &old, a.now))
 	refresh := old.awaitsPreviousHandler() && a.req.Source.HasReconciler && a.age >= parkedRefresh

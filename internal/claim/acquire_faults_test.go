@@ -26,7 +26,7 @@ var acquisitions = []struct {
 	{"takeover", "replace", "replace 200", 2, true},
 }
 
-// prepared sets up the claim so that Acquire makes the given write.
+// prepared returns a request for which Acquire creates the claim or, if old is set, takes over an expired claim.
 func (w *env) prepared(old bool) claim.Request {
 	w.t.Helper()
 	if !old {

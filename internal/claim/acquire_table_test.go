@@ -44,7 +44,7 @@ type row struct {
 // expectation is what a row decides. situation.written derives the claim that it writes.
 type expectation struct {
 	kind   claim.Kind
-	reason string // of a rejection, or of the failure that is written
+	reason string // the reason of a rejection, or of the failure that is written
 	writes string // "", "first", "take over", "re-open" or "fail"
 }
 

@@ -68,7 +68,7 @@ func TestAcquire_Cases(t *testing.T) {
 		age     time.Duration
 		req     claim.Request
 		want    string // the kind and its details
-		fence   int64  // of the claim after the decision
+		fence   int64  // the claim's fence after the decision
 		writes  bool
 	}{
 		// The first delivery creates the claim, and fences start at 1 (claim/C3).

@@ -28,14 +28,14 @@ const (
 type Claim struct {
 	// The task.
 
-	ID          string   // of the execution, or derived from Origin
+	ID          string   // the execution's id, or an id derived from Origin
 	TaskType    string   // selects the handler
 	Fingerprint string   // a hash of the type and payload
 	Digits      string   // distinguishes long numbers that Fingerprint rounds: see message.Digits
 	Origin      *Origin  // for a message of an existing queue
 	Status      Status   // IN_PROGRESS until the run ends
 	Run         int      // from 1; a replay starts the next
-	Repairs     []Repair // oldest first; Fingerprint and Digits are those of the newest payload
+	Repairs     []Repair // an operator's replacements of the payload, oldest first; Fingerprint and Digits describe the newest
 
 	// Which worker may run the task, and when. The times are by the clock of Service Bus.
 
@@ -70,7 +70,7 @@ type Claim struct {
 	CallSeconds int       // the longest call timeout of any holder
 
 	TTL     int            // time to live, in seconds from the last write
-	Version int            // of the document's schema; always 1
+	Version int            // the version of the document's schema; always 1
 	Unknown jsontext.Value // fields of later versions, which are preserved
 }
 
@@ -79,7 +79,7 @@ type Origin struct {
 	Consumer  string `json:"consumer"`           // the scope of the key: -consumer, or the path of the queue or subscription
 	Type      string `json:"type,omitzero"`      // the message type, if it is part of the task's identity
 	Key       string `json:"key"`                // the business key that was found in the message
-	MessageID string `json:"messageId,omitzero"` // of the message that created the claim; not part of the ID
+	MessageID string `json:"messageId,omitzero"` // the message that created the claim; not part of the ID
 }
 
 // Effect returns what the claim proves about the task's effect (C13). It can still

@@ -57,8 +57,9 @@ func (r *observer) completes() {
 	r.completed++
 }
 
-// Workers compete for one claim while responses are lost, and requests are dropped, delayed or applied late. A
-// seed fixes the faults, but not the order in which the workers run (claim/C1, C2, C3, C5, C9).
+// A claim never has two holders at once, and is completed once (claim/C1, C2, C3, C5, C9). Workers compete for one
+// claim while responses are lost, and requests are dropped, delayed or applied late. A seed fixes the faults, but
+// not the order in which the workers run.
 func TestFaults_NeverGiveTwoHolders(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

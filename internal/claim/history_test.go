@@ -13,12 +13,13 @@ import (
 	"oneeffect/internal/message"
 )
 
-// history is one claim under conditional writes by Acquire, its holder and the orchestrator.
+// history simulates one claim under a random sequence of writes by Acquire, the claim's holder and the
+// orchestrator.
 type history struct {
 	random  *rand.Rand
 	now     time.Time
 	current *claim.Claim
-	at      time.Time // of the last write
+	at      time.Time // the time of the last write
 
 	asserted bool // the last request asserted that nothing was applied
 }

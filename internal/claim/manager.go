@@ -15,7 +15,7 @@ import (
 type Manager struct {
 	Store   Store
 	Process string        // pod / process nonce: the first two parts of every owner
-	Timeout time.Duration // of one Cosmos DB operation, including its retries
+	Timeout time.Duration // limits one Cosmos DB operation, including its retries
 	Renewal time.Duration // how often a lease is renewed; a third of the lease if zero
 	Clock   Clock         // nil: this machine's
 	Policy
@@ -115,7 +115,7 @@ type acquirer struct {
 	record  Record
 
 	sent Reading // the time just before the first write, from which the lease is counted (C5)
-	etag ETag    // of the acquired claim
+	etag ETag    // the acquired claim's ETag
 }
 
 func (a *acquirer) run(ctx context.Context) (State, error) {

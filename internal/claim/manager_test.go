@@ -265,7 +265,7 @@ func TestManager_FreesIDUnlessAcquired(t *testing.T) {
 	})
 }
 
-// A create conflicts, but the replica does not have the claim yet.
+// The create gets a 409, but the lagging replica that serves the next read does not have the claim yet.
 func TestManager_DoesNotCreateTwiceAtLaggingReplica(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		w.acquire(w.manager("worker-1"), task())
@@ -290,7 +290,8 @@ func TestManager_DoesNotMissAClaimAtLaggingReplica(t *testing.T) {
 	})
 }
 
-// The replica has the claim only as it was before any worker had acquired it.
+// A lagging replica returns the claim as it was before any worker had acquired it. That must not count as a lost
+// claim.
 func TestManager_DoesNotMissAnAcquisitionAtLaggingReplica(t *testing.T) {
 	for name, decide := range map[string]func(*env, *claim.Manager, claim.Request) claim.State{
 		"acquire": (*env).notAcquired,
@@ -318,8 +319,8 @@ func TestManager_DoesNotMissAnAcquisitionAtLaggingReplica(t *testing.T) {
 	}
 }
 
-// A replica keeps returning an expired claim that another worker has taken over. Retrying the takeover would spin
-// (claim/C6).
+// A lagging replica keeps returning an expired claim that another worker has taken over. Acquire must report Busy
+// instead of retrying the takeover in a loop (claim/C6).
 func TestManager_ReplicaBehindTakeoverIsBusy(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		w.acquire(w.manager("worker-0"), task()).Close()

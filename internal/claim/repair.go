@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Limits of the repairs of one task.
+// Limits of the repairs of one task. In a repair, an operator replaces a failed task's payload.
 const (
 	MaxRepairs    = 10
 	MaxRepairText = 8 << 10 // bytes of Repair.Before and Repair.After
@@ -60,7 +60,7 @@ func (c *Claim) Repairable() error {
 	return nil
 }
 
-// unproven is the ProvenRun of a claim whose journal has dropped a call with an unknown outcome.
+// unproven is the value of ProvenRun once a replay has discarded the record of a call with an unknown outcome.
 const unproven = -1
 
 // proven reports whether the journal accounts for the calls of every run.

@@ -146,8 +146,8 @@ func TestRepair_DecidesOtherMessages(t *testing.T) {
 	}
 }
 
-// If a step was resolved before a worker could store the repair, the repaired run fails without a call
-// (claim/C20).
+// An operator replaces an execution's payload (a repair), but a step is resolved before a worker can store the
+// repair. The repaired run must fail without a call (claim/C20).
 func TestRepair_OfAnExecutionEndsItsRunAfterAResolve(t *testing.T) {
 	resolved := held(failedWith(message.StepResolved, journal.EffectPartial))
 	req := request(ofRun(2), asRepair, func(r *claim.Request) { r.Fingerprint = "sha256:new" })

@@ -51,7 +51,7 @@ type Handler struct {
 	NoHandler bool // the worker has no handler for the type; the claim records that, and is not acquired
 	Plan      journal.Plan
 	Key       journal.KeyWindow
-	Timeout   time.Duration // of the longest call
+	Timeout   time.Duration // the timeout of the handler's longest call
 }
 
 // Source describes the queue that a task's messages come from. It is set when a message is decoded.

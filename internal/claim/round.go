@@ -22,8 +22,8 @@ func (c *Claim) Continue(payload string, now time.Time) {
 	}
 }
 
-// Continue stages Claim.Continue. A signal that is stored before the holder's next write makes that
-// write conflict, and the change is then applied to the claim that has the signal.
+// Continue ends the workflow's round with the holder's next write: see Claim.Continue. If a signal is stored
+// first, that write conflicts, and the change is then applied to the claim that has the signal.
 func (l *Lease) Continue(payload string, now time.Time) {
 	l.mu.Lock()
 	l.calls = nil

@@ -40,7 +40,7 @@ func (c *Claim) PendingSent() wire.StepSent {
 	return wire.StepSent{Step: step.Name, Sent: recorded}
 }
 
-// sentByFinished returns the call of a finished step of a fixed list.
+// sentByFinished returns what was sent for a finished step of a handler that is not a workflow.
 func (c *Claim) sentByFinished(step journal.PlannedStep) wire.Sent {
 	keyRun, known := c.keyRunOf(step.Name)
 	if !known {
@@ -53,7 +53,7 @@ func (c *Claim) sentByFinished(step journal.PlannedStep) wire.Sent {
 	return recorded
 }
 
-// keyRunOf returns the KeyRun under which a step has finished.
+// keyRunOf returns the KeyRun, which is part of the idempotency key, that was current when a step finished.
 func (c *Claim) keyRunOf(step string) (keyRun int, known bool) {
 	for _, a := range slices.Backward(c.Attempts) {
 		if slices.ContainsFunc(a.Calls, func(r CallRecord) bool { return r.Step == step && r.Effect == handler.Applied.String() }) {

@@ -33,7 +33,7 @@ var (
 type situation struct {
 	status      claim.Status // "" if no claim exists
 	samePayload bool         // the fingerprints are equal
-	run         int          // of the message
+	run         int          // the message's run
 	age         age
 	released    bool
 	notBefore   moment

@@ -17,7 +17,7 @@ import (
 // Carrier identifies the message that continues a workflow on an existing queue. Retries of that message count as
 // the same message.
 type Carrier struct {
-	WakeUp  string    `json:"wakeUp,omitzero"`  // the wake-up's id; empty for the producer's message
+	WakeUp  string    `json:"wakeUp,omitzero"`  // the id of a signal's wake-up message; empty for the producer's message
 	Signals int       `json:"signals,omitzero"` // the claim's SignalCount when the wake-up was sent
 	Since   time.Time `json:"since"`            // when this message became the carrier
 }

@@ -18,7 +18,7 @@ import (
 	"oneeffect/internal/telemetry"
 )
 
-// resendAdvice is the fix for an overdue claim.
+// resendAdvice is the fix for an overdue claim, whose message seems to be lost.
 const resendAdvice = "send the message again with the same type and payload"
 
 // whyNoDeadLetter returns the advice for a key or claim id that selects no dead letter. An earlier command may
@@ -94,7 +94,7 @@ func (a *app) lacksDeadLetter(ctx context.Context, db *cosmos.Database, op *stan
 	return ok && !missing.AnotherRun
 }
 
-// overdueView is the JSON form of an overdue claim.
+// overdueView is the JSON form of an overdue claim, whose message seems to be lost.
 type overdueView struct {
 	Key         string       `json:"key"`
 	Type        string       `json:"type"`

@@ -36,7 +36,7 @@ type foundRecord struct {
 	Consumer   string           `json:"consumer"`
 	Type       string           `json:"type,omitzero"`
 	Claim      *claim.Claim     `json:"claim,omitzero"`
-	AgeSeconds int64            `json:"ageSeconds,omitzero"`   // of the claim's last write
+	AgeSeconds int64            `json:"ageSeconds,omitzero"`   // the time since the claim's last write
 	Overdue    time.Time        `json:"overdueSince,omitzero"` // when its message was due
 	Container  string           `json:"container,omitzero"`
 	Entity     string           `json:"entity,omitzero"`

@@ -81,7 +81,8 @@ func TestNoDeadLetter_ShowsHowToPassAPrintedID(t *testing.T) {
 	s.expectOnly(t, "resolve --queue=shop --result-ref=r --reason=r --sequence "+id, command.ExitOK, "resolved")
 }
 
-// findOnBothSources returns the output of find for a failed task of an existing queue, and for an execution.
+// findOnBothSources returns the output of taskctl find for the same failed task, once on an existing queue and
+// once as an execution.
 func findOnBothSources(t *testing.T, key string, j journal.Journal) map[string]result {
 	t.Helper()
 	s := startShop(t)

@@ -80,7 +80,7 @@ func truncate(text string, limit int) string {
 	return string(runes[:limit-1]) + "…"
 }
 
-// timeFlag is a flag that accepts the spellings of message.ParseTime.
+// timeFlag is a flag that accepts the time formats of message.ParseTime.
 type timeFlag time.Time
 
 func (f *timeFlag) Set(text string) error {

@@ -96,7 +96,7 @@ func TestFind_PrintsTheValueFlagWithoutAnExample(t *testing.T) {
 	}
 }
 
-// startShopWith starts a shop whose one dead letter has a claim with this journal.
+// startShopWith starts the queue "shop" with one dead letter, whose claim has the given journal.
 func startShopWith(t *testing.T, j journal.Journal) *system {
 	s := startShop(t, `ship {"id":"rejected"}`)
 	record := s.OpenCosmos("worker").Claims().Record(standalone.ClaimID("shop", "ship", "rejected"))

@@ -42,7 +42,7 @@ func Run(ctx context.Context, args []string, env process.Environment, stdout, st
 type app struct {
 	command.App
 	projectorURL string
-	audience     string // of tokens for the API; empty if it is unauthenticated
+	audience     string // the audience of tokens for the API; empty if the API is unauthenticated
 	transport    http.RoundTripper
 	storeGiven   bool // the Cosmos DB endpoint is not the default
 

@@ -29,7 +29,7 @@ const (
 type filePreview struct {
 	Format    string        `json:"format"`
 	Columns   []string      `json:"columns,omitzero"`
-	Count     int           `json:"count"` // of the rows that would be submitted
+	Count     int           `json:"count"` // the number of rows that would be submitted
 	Rejected  int           `json:"rejected"`
 	Identical int           `json:"identical,omitzero"` // how many of the counted rows repeat an earlier row
 	First     []previewTask `json:"first"`

@@ -249,7 +249,8 @@ func (t *target) open(ctx context.Context) (op *standalone.Operator, done func()
 	return op, done, nil
 }
 
-// openStore returns an operator that only reads claims. The caller closes the database.
+// openStore opens only Cosmos DB, and returns a standalone.Operator that can read claims but no messages. The
+// caller closes the database.
 func (t *target) openStore(ctx context.Context) (*cosmos.Database, *standalone.Operator, error) {
 	if err := t.checkSource(); err != nil && t.consumer == "" {
 		return nil, nil, err

@@ -74,7 +74,7 @@ func (a *app) awaitStop(ctx context.Context, check *stopCheck, timeout time.Dura
 	defer cancel()
 	result := stopResult{Source: check.source}
 	var printed []string
-	var failure error // of the last poll, unless the timeout interrupted it
+	var failure error // the last poll's error, unless the timeout interrupted that poll
 	for ; limited.Err() == nil; _ = message.Pause(limited, check.interval()) {
 		active, err := check.poll(limited)
 		if err != nil && limited.Err() != nil {

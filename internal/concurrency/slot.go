@@ -13,7 +13,7 @@ import (
 // may call Wait and Release, also on a nil Slot.
 type Slot struct {
 	Limiter *Limiter
-	Size    int // of the message's body, in bytes
+	Size    int // the size of the message's body, in bytes
 
 	// These end a wait early.
 	Stopping    <-chan struct{} // closed when the receiver has stopped receiving
@@ -72,7 +72,7 @@ func (s *Slot) Wait(ctx context.Context, delay time.Duration) bool {
 	}
 }
 
-// Park is Wait for a message whose handler is not running.
+// Park waits like Wait, for a message whose handler is not running.
 func (s *Slot) Park(ctx context.Context, delay time.Duration) bool {
 	return s.ParkUntil(ctx, delay, nil)
 }

@@ -24,7 +24,7 @@ const defaultChallengerMargin = 5 * time.Second
 
 // Timing holds a worker's durations. Derive computes the ones that are zero.
 type Timing struct {
-	Lock             time.Duration // of the queue
+	Lock             time.Duration // the queue's lock duration
 	Lease            time.Duration
 	Renewal          time.Duration
 	OwnerMargin      time.Duration

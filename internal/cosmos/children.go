@@ -64,8 +64,8 @@ func (d *executionDocument) newChildGroups() ([][]byte, error) {
 	return groups, nil
 }
 
-// Join records a child's first result in one conditional patch, without reading first.
-// It returns the parent, or the zero value if it already knows of a running sibling.
+// Join records a child execution's first result for its parent, in one conditional patch and without reading
+// first. It returns the parent, or the zero value if the patch shows that another child is still running.
 func (s *ExecutionStore) Join(ctx context.Context, id string, j execution.Joined, n execution.Note) (execution.Stored, error) {
 	name := "join " + j.Child.ExecutionID + " into"
 	// The child's ID is validated because it becomes part of the patch's SQL condition.
@@ -118,7 +118,8 @@ func (r *executionRead) joinGroup(ctx context.Context, name string, j execution.
 	return err == nil && !slices.Contains(group.Results, nil), err
 }
 
-// readChildGroups merges the groups into the parent.
+// readChildGroups reads the child results that are stored in separate group documents, and merges them into the
+// parent.
 func (r *executionRead) readChildGroups(ctx context.Context) error {
 	if r.doc.ChildGroups == 0 {
 		return nil

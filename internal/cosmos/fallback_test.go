@@ -57,9 +57,9 @@ func (w *world) wantFallbacksLogged(want int) {
 	}
 }
 
-// The test makes each part of each patch condition false once, and expects the fallback to reject the write. With
-// status 0 the fallback is not used, which shows that Cosmos DB's own conditions give the same results
-// (cosmos/K11, execution/E1).
+// If Cosmos DB rejects conditional patches, the fallback must enforce the same conditions (cosmos/K11,
+// execution/E1). The test makes each part of each condition false once. With status 0, Cosmos DB accepts
+// conditional patches, which shows that both ways give the same results.
 func TestFallback_RetainsEveryCondition(t *testing.T) {
 	for _, status := range []int{0, 400, 412, 500, 501} {
 		t.Run(strconv.Itoa(status), func(t *testing.T) {
@@ -176,7 +176,8 @@ func TestFallback_DoesNotRepeatAWriteThatMayBeApplied(t *testing.T) {
 	})
 }
 
-// Occasional 500s, 503s and invalid patches do not switch to the fallback (cosmos/K11).
+// The fallback for unsupported patch conditions is not triggered by occasional 500s, by 503s, or by an invalid
+// patch (cosmos/K11).
 func TestFallback_IgnoresTransientFailuresAndInvalidPatches(t *testing.T) {
 	inLoggedWorld(t, func(t *testing.T, w *world) {
 		for _, c := range []struct{ status, times int }{{500, 2}, {500, 2}, {503, 5}} {

@@ -125,7 +125,7 @@ func (s *ExecutionStore) queryChanged(ctx context.Context, c feedCursor, limit i
 	return page, next, err
 }
 
-// readFeed reads one page from each partition that the current sweep has not finished. It
+// readFeed reads one page of the change feed from each partition that the current pass has not caught up with. It
 // fails only if no partition made progress.
 func (s *ExecutionStore) readFeed(ctx context.Context, positions []feedPosition, since time.Time, limit int) (page []execution.Summary, next []feedPosition, end bool, err error) {
 	if len(positions) == 0 {

@@ -27,7 +27,8 @@ func (f Finder) scopeList() *listItem[registry.Scope] {
 	return &listItem[registry.Scope]{d: f.d, id: "~scopes"}
 }
 
-// Scopes returns the recorded scopes, in one point read.
+// Scopes returns the stored list of scopes under which workers of existing queues derive ids from keys. It costs
+// one point read.
 func (f Finder) Scopes(ctx context.Context) ([]registry.Scope, error) {
 	list, err := f.scopeList().read(ctx)
 	return list.entries, err

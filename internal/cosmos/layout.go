@@ -11,11 +11,11 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// layout converts a projection's items and receipts to and from documents.
+// layout converts a projection's state documents (items) and receipts to and from their stored JSON.
 type layout receipt.Layout
 
-// maxExactState limits the state that is stored a second time as text. With escaping,
-// both copies stay below the 2 MB limit of a batch.
+// maxExactState limits the size of a projection's state that is also stored as text, to preserve its numbers
+// exactly. Even with escaping, both copies together stay below the 2 MB limit of a batch.
 const maxExactState = 512 << 10
 
 // itemFields are the fields of an item whose names do not depend on the layout.

@@ -111,7 +111,7 @@ func listOlderThan[Row any](ctx context.Context, d *Database, name, query string
 	return rows, next, nil
 }
 
-// Redispatched reads the count of an execution's re-dispatches.
+// Redispatched reads how often the reconciler has resent an execution's task.
 func (s *ExecutionStore) Redispatched(ctx context.Context, id string) (execution.Redispatched, error) {
 	var counted execution.Redispatched
 	o := &operation{name: "read the re-dispatches of " + id}
@@ -132,7 +132,8 @@ func (s *ExecutionStore) Redispatched(ctx context.Context, id string) (execution
 	return counted, nil
 }
 
-// Redispatch replaces the count if its ETag matches, or creates it if the ETag is empty.
+// Redispatch stores how often a task was resent. It replaces the count if the ETag matches, or creates it if the
+// ETag is empty.
 func (s *ExecutionStore) Redispatch(ctx context.Context, r execution.Redispatch, unchanged execution.ETag) error {
 	name := "count a re-dispatch of " + r.ExecutionID
 	document, err := encode(r)

@@ -37,7 +37,7 @@ type storedList[T any] struct {
 	entries []T
 	outages []typestate.Outage
 	etag    azcore.ETag
-	at      time.Time // of the response, by the clock of Cosmos DB
+	at      time.Time // the time of the response, by the clock of Cosmos DB
 }
 
 func (l *listItem[T]) read(ctx context.Context) (list storedList[T], err error) {

@@ -25,7 +25,8 @@ func (s *ExecutionStore) LoadState(ctx context.Context, id string) (execution.St
 	return r.run(ctx, r.readMain, r.readChildGroups, r.omitRepaired)
 }
 
-// LoadLatest is Load for an execution that another process may just have created.
+// LoadLatest is like Load, but also finds an execution that another process has just created. It confirms a 404 on
+// the primary replica.
 func (s *ExecutionStore) LoadLatest(ctx context.Context, id string) (execution.Stored, error) {
 	stored, err := s.Load(ctx, id)
 	if !errors.Is(err, message.ErrNotFound) {
@@ -34,7 +35,8 @@ func (s *ExecutionStore) LoadLatest(ctx context.Context, id string) (execution.S
 	return s.LoadPrimary(ctx, id)
 }
 
-// LoadPrimary is Load after a request to the primary replica, whose session token the reads then use.
+// LoadPrimary is like Load, but sees every committed write: it first gets a session token from the primary
+// replica.
 func (s *ExecutionStore) LoadPrimary(ctx context.Context, id string) (execution.Stored, error) {
 	r := s.newRead(id)
 	return r.run(ctx, r.confirmAtPrimary, r.readMain, r.readChildGroups, r.readPayloads, r.readRepairs)

@@ -12,8 +12,8 @@ import (
 // replay must send the body of the first run, so the original spellings are stored next
 // to a payload. The payload itself stays ordinary JSON that every release can read.
 
-// spellings lists the numbers of a payload in order, separated by commas. Short
-// integers, which are never rewritten, are left empty.
+// spellings returns the original text of each number in a payload, in order and separated by commas. Short
+// integers, which Cosmos DB never rewrites, are left empty.
 func spellings(payload []byte) string {
 	var list []byte
 	for start, end := range message.Numbers(payload) {

@@ -31,15 +31,15 @@ type operation struct {
 	feed   *feedStart // set on a read of the change feed
 
 	session string // token of the last response, including error responses (K5)
-	reached bool   // an attempt was made
+	reached bool   // the SDK has tried to send the request at least once
 	lost    bool   // an attempt may have been applied without confirmation
 	date    string // the Date header of the last response
 
 	measured        bool
 	claim           bool    // the operation is on the claims container, so id identifies a claim
 	container, verb string  // as telemetry reports them
-	status          int     // of the last response, or 0 if there was none
-	substatus       string  // of the last response
+	status          int     // the last response's status, or 0 if there was none
+	substatus       string  // the last response's substatus
 	charge          float64 // request units of all responses
 	throttled       int64   // number of 429 responses
 }
@@ -150,7 +150,8 @@ func (d *Database) do(ctx context.Context, o *operation, send func(context.Conte
 	return err
 }
 
-// onItems is onContainer for one of the product's containers, given by its default name.
+// onItems runs an operation on one of oneeffect's own containers. It maps the container's default name to the
+// configured name.
 func (d *Database) onItems(ctx context.Context, o *operation, container string, send func(context.Context, *azcosmos.ContainerClient) error) error {
 	return d.onContainer(ctx, o, d.options.Containers.resolve(container), send)
 }

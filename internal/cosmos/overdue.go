@@ -35,7 +35,8 @@ const (
 // that a search that reaches its limit has seen the retries that have just become overdue.
 var lateAges = []time.Duration{claim.OverdueAfter, claim.OverdueAfter + 10*time.Minute, 2 * time.Hour, 12 * time.Hour, 72 * time.Hour, 100 * 365 * 24 * time.Hour}
 
-// Late searches for the claims of a consumer that have a status and may be overdue.
+// Late searches for the consumer's claims with the given status whose message may be lost, because it is long
+// overdue.
 func (f Finder) Late(ctx context.Context, consumer string, status claim.Status) (claim.Candidates, error) {
 	found, err := f.search(ctx, claimSearch{"search for overdue claims", queryLate, consumer, status, lateAges, maxLateClaims})
 	if err == nil && len(found.Claims) > 0 {

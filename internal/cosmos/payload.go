@@ -88,7 +88,8 @@ func (d *executionDocument) respell(numbers []string) {
 	}
 }
 
-// documents encodes a new execution and its companions, of which a keyDocument is the last.
+// documents encodes a new execution and the extra documents of its partition. A keyDocument, if there is one,
+// comes last.
 func (s *ExecutionStore) documents(ctx context.Context, d executionDocument) (main []byte, companions [][]byte, err error) {
 	d.Children = slices.Clone(d.Children)
 	e, size := d.Execution, 0

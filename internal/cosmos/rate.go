@@ -10,7 +10,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// RateStore keeps the schedule of each fleet-wide rate limit in an item of the claims container.
+// RateStore stores the reserved calls of each rate limit that all workers share, in an item of the claims
+// container.
 type RateStore struct {
 	d *Database
 

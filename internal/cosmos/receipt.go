@@ -15,10 +15,11 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-// itemID is the ID of an entity's item. Receipt IDs start with "r:".
+// itemID is the ID of the document that has the state of a projection's entity. Receipt IDs start with "r:".
 const itemID = "item"
 
-// ReceiptStore stores each entity's item and receipts in one partition.
+// ReceiptStore stores the data of a projection. Each entity, such as an account, has one partition, with its state
+// document (the item) and the receipts of its events.
 type ReceiptStore struct {
 	Outbox Outbox // required if a receipt has outgoing messages
 
@@ -71,14 +72,14 @@ func (s *ReceiptStore) CheckContainer(ctx context.Context, log *slog.Logger) err
 	return nil
 }
 
-// Sync reads the item in a transactional batch. A batch runs on the primary replica,
-// so its session token covers every committed write, even if the item is missing.
+// Sync brings the entity's session up to date, by reading its state document in a transactional batch. A batch
+// runs on the primary replica, so its session token covers every committed write, even if the document is missing.
 func (s *ReceiptStore) Sync(ctx context.Context, entity string) error {
 	_, err := s.HasItem(ctx, entity)
 	return err
 }
 
-// HasItem reports whether the primary replica has the entity's item.
+// HasItem reports whether the primary replica has the entity's state document.
 func (s *ReceiptStore) HasItem(ctx context.Context, entity string) (bool, error) {
 	return s.has(ctx, &operation{name: "read current item of " + entity}, entity, itemID)
 }
@@ -110,7 +111,7 @@ func (s *ReceiptStore) Check(ctx context.Context) error {
 	return err
 }
 
-// Item reads an entity's item. The result is no older than what this process has seen
+// Item reads the state document of a projection's entity. The result is no older than what this process has seen
 // (K5).
 func (s *ReceiptStore) Item(ctx context.Context, entity string) (receipt.Stored, error) {
 	var stored receipt.Stored
@@ -164,7 +165,8 @@ func (s *ReceiptStore) Insert(ctx context.Context, entity string, r receipt.Rece
 	})
 }
 
-// Apply writes a receipt, and an item under If-Match, in one transactional batch.
+// Apply creates a receipt and replaces the entity's state document, if its ETag still matches, in one
+// transactional batch.
 func (s *ReceiptStore) Apply(ctx context.Context, entity string, r receipt.Receipt, next receipt.Item, unchanged receipt.ETag) (receipt.ETag, error) {
 	return s.write(ctx, entity, r, true, func(batch *azcosmos.TransactionalBatch) error {
 		condition, err := ifMatch(string(unchanged))
@@ -177,7 +179,7 @@ func (s *ReceiptStore) Apply(ctx context.Context, entity string, r receipt.Recei
 	})
 }
 
-// Reject writes a receipt alone.
+// Reject writes the receipt of an event that is not applied. The state document is unchanged.
 func (s *ReceiptStore) Reject(ctx context.Context, entity string, r receipt.Receipt) error {
 	_, err := s.write(ctx, entity, r, false, func(*azcosmos.TransactionalBatch) error { return nil })
 	return err

@@ -94,7 +94,7 @@ func (o *operation) serverTime() time.Time {
 type Registrar struct {
 	d      *Database
 	last   registry.Entry
-	joined bool          // this worker's entry has been written at least once
+	joined bool          // this worker's entry has been added to the stored registrations
 	skew   time.Duration // the clock of Cosmos DB minus the local one
 
 	namespaces []string

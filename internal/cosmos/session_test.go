@@ -19,11 +19,11 @@ import (
 
 const sessionHeader = "X-Ms-Session-Token"
 
-// session is one store's view of one key. write stores something, and read returns
-// message.ErrNotFound if it does not see that.
+// session is a pair of operations on one key that share a session token. write stores a document, and read returns
+// message.ErrNotFound if it does not see that document.
 type session struct{ write, read func() error }
 
-// sessionKinds opens a session of each kind that retains a token.
+// sessionKinds has a constructor of a session for each store that retains session tokens.
 var sessionKinds = map[string]func(w *world, db *cosmos.Database, key string) session{
 	"claim": func(w *world, db *cosmos.Database, key string) session {
 		record := db.Claims().Record(key)
@@ -98,7 +98,8 @@ func (w *world) recreate() {
 	w.Must(w.OpenCosmos("setup").Setup(w.Context()))
 }
 
-// rejectTokens lets change rewrite every 404/1002 of the emulator.
+// rejectTokens passes every response in which the emulator rejects a session token (404, substatus 1002) to
+// change, which returns the response that the client gets.
 func (w *world) rejectTokens(change func(*http.Response) (*http.Response, error)) {
 	w.wire.intercept(func(r *http.Request) (*http.Response, error) {
 		response, err := w.wire.next.Do(r)
