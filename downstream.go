@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// downstream tracks the requests of one step, and probes their target.
+// downstream tracks the HTTP requests of one step, and checks whether the API that they call is available.
 type downstream struct {
 	worker      *Worker
 	name        string

@@ -64,7 +64,7 @@ var (
 
 func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
 
-// gatewayOrder is a task's payload. Its own seed decides what happens to its requests.
+// gatewayOrder is a task's payload. Each order has its own random source, which chooses the faults of its requests.
 type gatewayOrder struct {
 	N       int
 	Refused string // the step that the vendor refuses, if any

@@ -101,8 +101,8 @@ func AddStep[P, R any](s *Steps[P], name string, idempotency Idempotency, fn fun
 // Step gives later steps typed access to a step's result.
 type Step[P, R any] struct{ name string }
 
-// Result returns the step's stored result. Call it before the later step calls its
-// downstream: the error is [Permanent].
+// Result returns the step's stored result. Its error is [Permanent], which states that nothing was applied. So a
+// later step must call Result before it calls its own downstream.
 func (s Step[P, R]) Result(t Task[P]) (result R, err error) {
 	stored, done := t.results[s.name]
 	switch {
@@ -117,7 +117,7 @@ func (s Step[P, R]) Result(t Task[P]) (result R, err error) {
 	return result, nil
 }
 
-// unreadable is Permanent for a call that could not be built, so the task fails as InvalidPayload.
+// unreadable is like Permanent, but for a call that could not be built. The task then fails as InvalidPayload.
 func unreadable(err error) error {
 	return classify(err, "", handler.Outcome{Kind: handler.NotApplied, Cause: handler.NotSent})
 }

@@ -93,7 +93,7 @@ func WithBackoff(first, limit time.Duration) Option {
 	}
 }
 
-// maxDeadline leaves a day to replay a task before its notAfter.
+// maxDeadline is the longest deadline. It leaves a day to replay a failed task before its lifetime (notAfter) ends.
 const maxDeadline = message.TaskLifetime - 24*time.Hour
 
 // WithDeadline sets how long a task may wait for its downstream without spending tries, from

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// maxOutgoing is the size of a transactional batch without the receipt and the state.
+	// maxOutgoing limits an event's messages. A transactional batch has 100 operations, and the receipt and state use two.
 	maxOutgoing = 98
-	// maxOutgoingSize leaves room for the trace context within the limit of the Standard tier.
+	// maxOutgoingSize limits one message. It leaves room for the trace context within the Standard tier's 256 KB.
 	maxOutgoingSize = 255 << 10
 )
 

@@ -76,7 +76,7 @@ func (w *relayWorld) produce(id, body string) {
 
 // fault arms a rule for the newest worker. where is a service, an operation and an entity.
 func (w *relayWorld) fault(where string, r control.Rule) string {
-	_, _ = fmt.Sscan(where, &r.Match.Service, &r.Match.Operation, &r.Match.Entity) // the last may be absent
+	_, _ = fmt.Sscan(where, &r.Match.Service, &r.Match.Operation, &r.Match.Entity) // the entity may be absent
 	r.Match.Client = w.id()
 	return w.Arm(r)
 }

@@ -104,7 +104,7 @@ func (r *renewals) claim(messageType string) claim.Claim {
 	return stored.Claim
 }
 
-// expect checks the calls so far, and the result of the claim with this type.
+// expect checks the calls so far, and the result in the claim of the given message type.
 func (r *renewals) expect(messageType, want string) {
 	r.t.Helper()
 	time.Sleep(10 * time.Second)
@@ -154,7 +154,7 @@ func TestSignal_RepeatSendsAFailedWakeUp(t *testing.T) {
 			r.Must(webhook.Signal(r.Context(), signalOf("skip", "e1")))
 			r.expect("t", "1/charge 2/charge/round/2")
 		}
-		time.Sleep(10 * time.Minute) // both timers fire
+		time.Sleep(10 * time.Minute) // the wait timeouts of both rounds so far pass
 		r.Must(webhook.Signal(r.Context(), signalOf("cancel", "e2")))
 		r.expect("t", "1/charge 2/charge/round/2 3/charge/round/3 = too dear")
 	})

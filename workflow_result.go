@@ -28,7 +28,7 @@ func into[T any](target *T) func(message.StepResult) error {
 	}
 }
 
-// intoSignal is into for a signal. A workflow that expects struct{} accepts any value.
+// intoSignal is like into, but for a signal's value. A workflow that expects struct{} accepts any value.
 func intoSignal[S any](target *S) func(message.StepResult) error {
 	if reflect.TypeFor[S]() == reflect.TypeFor[struct{}]() {
 		return nil

@@ -109,7 +109,7 @@ func TestProbes_CoverTheRequestsInTheSource(t *testing.T) {
 	called, _ := parseSource(t, ".")
 	others := []string{
 		"CreateDatabase", "NewDatabase", "CreateContainer", "GetQueueRuntimeProperties", // only for setup and load tests
-		"CreateQueue", "CreateTopic", "CreateSubscription", "GetQueue", "GetTopic", "GetSubscription", // the probes use servicebus.Manager
+		"CreateQueue", "CreateTopic", "CreateSubscription", "GetQueue", "GetTopic", "GetSubscription", // probed through servicebus.Manager
 		"AcceptNextSessionForQueue", "AcceptSessionForQueue", "SendAMQPAnnotatedMessage", "GetSubscriptionRuntimeProperties", // the same request as a call that is probed
 		"Delete", "Replace", "ID", "LockedUntil", // no request, or a method of another type
 	}

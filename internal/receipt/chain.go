@@ -57,7 +57,7 @@ func Follow(original Ref, lookup Lookup) Chain {
 			return c
 		case c.owns(r) && !c.marked(c.End):
 			if r.RepairOf != nil {
-				c.origin = *r.RepairOf // differs if two originals were edited to one body: they now share a chain
+				c.origin = *r.RepairOf // this changes origin only if two originals were edited to the same body
 			}
 			c.marks, c.origins = append(c.marks, c.End), append(c.origins, c.origin)
 			c.End, c.form = *r.ReplacedBy, *r.ReplacedBy

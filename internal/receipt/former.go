@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// Former is an event as an earlier release or configuration derived it from the same message.
-// Its receipt is never written, but one that exists decides the event (R12).
+// Former is an event as an earlier release or configuration derived it from the same message. No receipt is written
+// for it, but if one exists, the event is not applied again (receipt/R12).
 type Former struct {
 	Event
 	// SameKey reports that Key corresponds only to the event's current key. A receipt with other content is then
@@ -80,7 +80,7 @@ func (c Chain) unmarked(formers []Former) []Former {
 	return slices.DeleteFunc(slices.Clone(formers), func(f Former) bool { return c.marked(f.Ref()) })
 }
 
-// DecidedAs returns the former event whose receipt has led to a decision, or else e.
+// DecidedAs returns the entry of e.Formers whose receipt produced the decision d. If there is none, it returns e.
 func (e Event) DecidedAs(d Decision) Event {
 	for _, f := range e.Formers {
 		if f.SameKey && f.Key == d.Receipt.Key {

@@ -33,7 +33,7 @@ func (d arrival) event(t *testing.T, sku string) receipt.Event {
 type model struct {
 	stock, version int64
 	seen           map[string]arrival // accepted logical events by key
-	effects        map[string]int64   // those that changed the stock
+	effects        map[string]int64   // the events that changed the stock
 }
 
 func (m *model) deliver(d arrival) string {

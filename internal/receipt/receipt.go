@@ -135,7 +135,8 @@ func Decide(current *Item, e Event) (next Item, r Receipt, err error) {
 	return next, r, nil
 }
 
-// Classify returns what a stored receipt means for the recording of e whose nonce is w.
+// Classify returns the result for e, given the receipt that is stored under its key. w is the nonce of the caller's
+// own write, which distinguishes that write from a duplicate's.
 func Classify(current Receipt, e Event, w string) Class {
 	switch {
 	case current.Digest != e.Digest || current.Key != e.Key:

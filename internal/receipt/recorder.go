@@ -88,7 +88,7 @@ func (r *recording) run(ctx context.Context) (Decision, error) {
 	return Decision{}, fmt.Errorf("record %q: gave up after %d attempts and %d write conflicts: %w", r.event.Key, maxAttempts, r.races, last)
 }
 
-// attempt makes one try. run decides whether its error is final.
+// attempt makes one try to record the event. The method run decides whether to retry after an error.
 func (r *recording) attempt(ctx context.Context) (Decision, error) {
 	if former, err := r.findFormer(ctx); err != nil || former.Class != "" {
 		return former, err
@@ -235,8 +235,8 @@ var (
 	conflictBackoff = backoff.Policy{Min: 10 * time.Millisecond, Max: 80 * time.Millisecond, Early: 0.5}
 )
 
-// pause waits before the given retry, counted from 0. A receipt that the first attempt
-// found to exist is read at once.
+// pause waits before the given retry, counted from 0. It does not wait if the first attempt found that the receipt
+// already exists, because the retry only reads it.
 func pause(ctx context.Context, retry int, last error) error {
 	switch {
 	case errors.Is(last, message.ErrExists) && retry == 0:

@@ -61,13 +61,13 @@ func TestRecord_CostsOneReadAndOneBatch(t *testing.T) {
 		w.record(b, e, "A", receipt.Applied)
 		w.wantRequests("projector-1", "read 200", "batch 200")
 
-		w.resetRequests() // a redelivery that the broker flags
+		w.resetRequests() // next: a redelivery, which has Redelivered set
 		if _, err := b.Record(t.Context(), e, receipt.Delivery{Redelivered: true}); err != nil {
 			t.Error(err)
 		}
 		w.wantRequests("projector-1", "read 200")
 
-		w.resetRequests() // a duplicate that is not flagged
+		w.resetRequests() // next: a duplicate, which does not have Redelivered set
 		w.record(b, e, "B", receipt.Duplicate)
 		w.wantRequests("projector-1", "read 200", "batch 207", "read 200")
 
@@ -462,7 +462,7 @@ func TestRecord_ReleasesLockAfterPanic(t *testing.T) {
 	})
 }
 
-// Within a process no write conflicts, and only the first recording reads the item.
+// The writes of one process never conflict with each other, and only the first Record call reads the item.
 // Invariant receipt/R9: within a process, an entity's events are recorded one at a time, lowest version first.
 func TestRecord_SerialisesEntityByVersion(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {

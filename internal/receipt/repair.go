@@ -79,7 +79,7 @@ func (rec *Recorder) dryRun(ctx context.Context, e Event) error {
 	return err
 }
 
-// decision is the result of a repair whose chain ends at a receipt.
+// decision returns the result for the repair e if its original, or one of the repairs, already has a receipt.
 func (c Chain) decision(e Event) Decision {
 	if i := slices.IndexFunc(e.Formers, func(f Former) bool { return c.form.samePlace(f.Ref()) }); i >= 0 && !c.form.samePlace(e.Ref()) {
 		e = e.Formers[i].Event

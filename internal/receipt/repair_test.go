@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/receipt"
 )
 
-// addTo is add for any entity, with a digest.
+// addTo is like add, but for any entity, and sets a digest.
 func addTo(entity, key string, amount int64) receipt.Event {
 	e := add(key, amount)
 	e.Entity, e.Digest = entity, fmt.Sprint(entity, key, amount)

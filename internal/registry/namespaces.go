@@ -30,8 +30,8 @@ func NamespaceOf(address string) string {
 // In returns the fleet as a process that connects to the namespace sees it: the registrations
 // of other namespaces are moved to Elsewhere.
 //
-// One namespace can have several host names, so another name proves nothing. It is taken for another
-// namespace only if its workers read a source that this namespace's workers read too, as another consumer.
+// One namespace can have several host names, so a different host name alone proves nothing. It counts as another
+// namespace only if its workers read a source of the same name as this namespace's, under another consumer name.
 func (f Fleet) In(namespace string) Fleet {
 	if namespace == "" {
 		return f

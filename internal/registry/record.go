@@ -12,7 +12,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// maxUnusedBytes limits the setups that no live worker has, because Cosmos DB charges every
+// maxUnusedBytes limits the total size of the stored setups that no live worker uses, because Cosmos DB charges every
 // write for the whole record. The last setup of each source in each namespace is exempt.
 const maxUnusedBytes = 16 << 10
 
@@ -51,7 +51,7 @@ type Entry struct {
 	Since   time.Time // when the first known worker with this Setup started
 }
 
-// SetupID is the same for equal setups.
+// SetupID returns a hash of the entry's Setup, which is the same for equal setups.
 func (e Entry) SetupID() string {
 	sum := sha256.Sum256(e.Setup.encoded())
 	return hex.EncodeToString(sum[:8])

@@ -84,7 +84,7 @@ type Worker struct {
 	Version   string    `json:"version"`
 	StartedAt time.Time `json:"startedAt"`
 	LastSeen  time.Time `json:"lastSeen"`
-	Stopped   bool      `json:"stopped,omitzero"` // it has stopped receiving, and may be draining; a worker that crashed cannot report that
+	Stopped   bool      `json:"stopped,omitzero"` // the worker has stopped receiving, and may be draining; not set by a crash
 	Stalled   string    `json:"stalled,omitzero"` // why it finishes no work
 
 	// A worker of 0.3.0 lacks the remaining fields. When it joins, it also erases them from

@@ -11,9 +11,9 @@ import (
 // The values of WorkerRow.State.
 const (
 	StateLive    = "live"
-	StateStalled = "stalled" // it renews its registration, and finishes no work
+	StateStalled = "stalled" // the worker renews its registration, but finishes no work
 	StateStopped = "stopped"
-	StateLost    = "lost" // it stopped renewing its registration without shutting down
+	StateLost    = "lost" // the worker stopped renewing its registration without shutting down
 )
 
 // lostCause is the cause shown for a lost worker. Nothing more is known, because a worker that cannot write to
@@ -38,7 +38,7 @@ type Monitor struct {
 	Oldest func(ctx context.Context, entities ...string) (time.Time, error)
 }
 
-// Report fails only if the registrations cannot be read.
+// Report lists the workers, and the work that has none. It fails only if the registrations cannot be read.
 func (m Monitor) Report(ctx context.Context) (Report, error) {
 	f, err := m.Fleet(ctx)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 // and a replica then needs time to start.
 const Grace = 90 * time.Second
 
-// Work is what waits in a source, or the part of it that has one type.
+// Work describes the tasks that wait in a queue or subscription: all of them, or those of one type.
 type Work struct {
 	Source   string
 	Type     string    // empty: any

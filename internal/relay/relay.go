@@ -138,7 +138,8 @@ func (r *relay[L, E]) startRounds(ctx context.Context, survey Survey[L]) {
 	r.reportAge(ctx)
 }
 
-// mayHide reports whether a lane that looks empty may have entries that a failed round reserved.
+// mayHide reports whether a lane that looks empty may still have entries, which a recent failed round has reserved
+// and so hidden.
 func (r *relay[L, E]) mayHide(l *lane) bool { return time.Since(l.failedAt) < r.Reservation }
 
 func (r *relay[L, E]) runLane(ctx context.Context, name L, l *lane) {

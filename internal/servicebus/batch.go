@@ -100,7 +100,7 @@ func (s *Sender) flush(ctx context.Context, b *batch) error {
 	return err
 }
 
-// transfer sends messages in one transfer.
+// transfer sends one message, or several as one batch.
 func transfer(ctx context.Context, sdk *sdkSender, messages []*azservicebus.AMQPAnnotatedMessage) error {
 	if len(messages) == 1 {
 		return sdk.SendAMQPAnnotatedMessage(ctx, messages[0], nil)

@@ -111,7 +111,7 @@ func TestBlocked_ReceiverContinuesOnANewConnection(t *testing.T) {
 	r.Slots = 2
 	stop := w.run(r, func(_ context.Context, d delivery.Delivery) delivery.Settlement {
 		if d.MessageID == "running" {
-			close(started) // panics on a redelivery
+			close(started) // a redelivery would close the channel twice, and so fail the test
 			<-proceed
 		}
 		return delivery.Done()

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/content"
 )
 
-// anyBodyOf is bodyOf for other producers' messages. It also accepts an empty body, and an AMQP
+// anyBodyOf is like bodyOf, but for other producers' messages. It also accepts an empty body, and an AMQP
 // value that is a string or bytes. It converts any other value, and a sequence, to JSON.
 func anyBodyOf(m *azservicebus.ReceivedMessage) ([]byte, error) {
 	if body, err := bodyOf(m); err == nil {
@@ -33,7 +33,7 @@ func anyBodyOf(m *azservicebus.ReceivedMessage) ([]byte, error) {
 		}
 	}
 	text, err := content.FromAMQP(v)
-	if errors.Is(err, content.ErrUnknownAMQPType) { // not the producer's fault
+	if errors.Is(err, content.ErrUnknownAMQPType) { // a limit of oneeffect, so the error does not blame the producer
 		return nil, err
 	}
 	if err != nil {

@@ -184,7 +184,7 @@ func removingDeadLetters(s *strike) {
 	stop()
 	q := s.worker.DeadLetters("orders")
 	if s.rule.Match.Operation == "deliver" {
-		s.rule.Match.Key = "removed" // see TestRemove_ReportsADeliveryThatWasLost
+		s.rule.Match.Key = "removed" // fault only this message's delivery; see also TestRemove_ReportsADeliveryThatWasLost
 	}
 	s.during(func() {
 		s.command(func() error {

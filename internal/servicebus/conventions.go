@@ -39,8 +39,8 @@ const (
 	keyRetry  = attribute.Key("oneeffect.copy")   // marks the send of a scheduled retry
 )
 
-// settlementNames holds the operation name and disposition of each settlement. A scheduled retry is a
-// send and a completion.
+// settlementNames holds the operation name and disposition of each settlement. A scheduled retry has no entry,
+// because it is reported as a send and a completion.
 var settlementNames = map[delivery.Action]struct {
 	operation   string
 	disposition attribute.KeyValue

@@ -164,7 +164,7 @@ func responded(err error) bool {
 	return statusOf(err) != 0 || err != nil && strings.Contains(err.Error(), "status code ")
 }
 
-// busy reports throttling: a condition on a link, or a status on the management link.
+// busy reports whether err means throttling: server-busy on a link, or status 503 on the management link.
 func busy(err error) bool {
 	return conditionOf(err) == condServerBusy || statusOf(err) == http.StatusServiceUnavailable
 }

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// A link can fail without an error, and a namespace that has failed over may keep serving open
-// links. So a receiver that gets no message attaches a new standby link as a check (S14).
+// A link can fail without an error, and after a failover the old namespace may keep its open links alive. So a receiver
+// that gets no messages regularly checks its connection, by attaching a new standby link (servicebus/S14).
 
 const (
 	// pingAfter is the longest wait of one receive call. A receiver must recover within a minute (servicebus/S8),
 	// and this leaves half of that for reconnecting.
 	pingAfter = 25 * time.Second
-	// checkPoll is the wait of a receive call during a check. Receiving must continue, because the SDK
-	// releases the messages that arrive between calls.
+	// checkPoll is how long a receive call waits while checkIdle's check runs. Receiving must continue meanwhile,
+	// because the SDK releases the messages that arrive between calls.
 	checkPoll = 500 * time.Millisecond
 )
 
@@ -30,7 +30,7 @@ type idleState struct {
 	check    <-chan error  // receives the result of the running check; nil if none is running
 }
 
-// inDoubt reports whether a check is running or has failed.
+// inDoubt reports whether a check of the idle link's connection is running or has failed.
 func (s idleState) inDoubt() bool { return s.check != nil || s.failures > 0 }
 
 // idleWait returns how long to wait for a message before calling checkIdle.

@@ -41,7 +41,7 @@ func TestMask_DetachBeforeTheFirstMessageDoesNotSpin(t *testing.T) {
 		}
 		w.arm(control.Rule{Do: "detach", Condition: condBusy, Times: 1, Match: control.Match{Operation: "deliver"}})
 		w.send("tasks", "82f3")
-		time.Sleep(2 * time.Minute) // virtual time stands still while a goroutine spins
+		time.Sleep(2 * time.Minute) // never returns if the SDK spins, because virtual time then stands still
 		if messages, _ := r.ReceiveMessages(t.Context(), 1, nil); len(messages) > 0 {
 			t.Fatal("the link was not detached")
 		}

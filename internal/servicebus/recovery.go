@@ -25,7 +25,7 @@ const (
 	useAccept             // a wait for a session
 	useRenew              // a lock renewal on a separate management link
 	useSettle             // a settlement on a separate management link
-	useShared             // a renewal or settlement that must not disturb a receiving link
+	useShared             // a renewal or settlement on the receiver that gets messages, which a failure must not replace
 )
 
 // patience returns how long a call may outlast its context before it is abandoned. A receive or accept is abandoned
@@ -144,7 +144,7 @@ func (l *sdkLink[T]) call(ctx context.Context, u use, f func(T) error) error {
 	return l.callOn(ctx, in, u, f)
 }
 
-// callOn is call on an instance that has been acquired.
+// callOn is like call, but uses an instance that the caller has already acquired.
 func (l *sdkLink[T]) callOn(ctx context.Context, in *instance[T], u use, f func(T) error) error {
 	started := time.Now()
 	first := u != useReceive && !in.attached.Load() // a receive may wait long for messages, so it must not block other calls
@@ -167,7 +167,7 @@ func (l *sdkLink[T]) callOn(ctx context.Context, in *instance[T], u use, f func(
 	return err
 }
 
-// resultOf is call for a function that has a result.
+// resultOf is like sdkLink.call, but for a function that returns a result.
 func resultOf[T closer, R any](ctx context.Context, l *sdkLink[T], u use, f func(T) (R, error)) (R, error) {
 	var result, none R
 	err := l.call(ctx, u, func(sdk T) (err error) {
@@ -180,7 +180,7 @@ func resultOf[T closer, R any](ctx context.Context, l *sdkLink[T], u use, f func
 	return result, nil
 }
 
-// acquire returns the instance for a call, which must end with finish.
+// acquire returns the sender or receiver to use for one call. The caller must then call finish.
 func (l *sdkLink[T]) acquire(ctx context.Context) (*instance[T], error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -211,7 +211,7 @@ func (l *sdkLink[T]) isDue(in *instance[T]) bool {
 	return in.conn.isStuck() || l.client.hasSuperseded(in.conn) && (in.failed || !l.stays.Load()) || in.failed && time.Since(in.opened) >= replaceEvery
 }
 
-// isLeftBehind reports whether the current instance is on a superseded connection.
+// isLeftBehind reports whether the link is still on a connection that a newer one has replaced.
 func (l *sdkLink[T]) isLeftBehind() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 // vacateQuiet is how long vacate waits for released messages to come back. If none does, other receivers have them.
 const vacateQuiet = 300 * time.Millisecond
 
-// releases reports whether the receiver gives messages back without spending a delivery.
+// releases reports whether the receiver gives messages back by an AMQP release, which does not raise their delivery count.
 func (r *receiveLoop) releases() bool { return r.RetryInPlace && r.retryQueue() == "" }
 
 // vacate releases the messages that wait on the current link, before that link closes.

@@ -40,7 +40,7 @@ type sdkClient struct {
 	closed   bool
 }
 
-// failures are the consecutive failures of the links that have one purpose.
+// failures are the consecutive failures of one logical link, such as the receiver of a queue, across its replacements.
 type failures struct {
 	count       int
 	first, last time.Time
@@ -49,7 +49,7 @@ type failures struct {
 	err         error // the error of the last failed call
 }
 
-// forgetAfter is how long a failure counts.
+// forgetAfter is how long a link's failure is remembered.
 const forgetAfter = 15 * time.Minute
 
 // wornAfter is the age from which a connection is replaced after a single failure. When a link closes during several
@@ -96,7 +96,7 @@ func (c *sdkClient) acquire(purpose string) (conn *connection, err error) {
 	if c.closed {
 		return nil, errClosed
 	}
-	if c.current.Load().hasClosed() { // the SDK would reconnect only after some errors
+	if c.current.Load().hasClosed() { // replace the connection here, because the SDK reconnects by itself only after some errors
 		c.replaceCurrent()
 	}
 	conn = c.current.Load()
@@ -130,7 +130,7 @@ func (c *sdkClient) releaseLocked(conn *connection) {
 	}
 }
 
-// record counts the result of a call on conn.
+// record updates a link's failure count after a call on conn. A success on the spare connection makes that the current one.
 func (c *sdkClient) record(purpose string, u use, conn *connection, started time.Time, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,7 +150,7 @@ func (c *sdkClient) record(purpose string, u use, conn *connection, started time
 			c.current.Store(conn)
 			c.releaseLocked(old)
 			c.dropSpare(conn)
-			// The old connection need not have been at fault: the entity may have been created meanwhile.
+			// The log line does not blame the old connection: a missing entity may have been created meanwhile.
 			c.log.Info("Service Bus link works again", slog.String("link", purpose), slog.Int("failures", f.count), slog.Any("err", f.err))
 		}
 	}

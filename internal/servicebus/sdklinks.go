@@ -14,8 +14,8 @@ import (
 // The types in this file have the methods of the SDK's links, and run them under the Watchdog
 // of their connection.
 
-// errMaybeDetached accompanies ErrMessageTooLarge for a message within the link's limit. The SDK
-// also returns that error for every message after a detach with message-size-exceeded.
+// errMaybeDetached is added to ErrMessageTooLarge if the message may be within the link's limit. The link may then be
+// broken: after a detach with message-size-exceeded, the SDK returns that error for every message.
 var errMaybeDetached = errors.New("rejected by Service Bus")
 
 // untransferred marks the error of a send that certainly has not reached Service Bus. An error of the SDK alone never
@@ -141,7 +141,7 @@ func orDeadLink(messages []*azservicebus.ReceivedMessage, err error) ([]*azservi
 	return messages, err
 }
 
-// manage makes a call that needs only a lock token.
+// manage makes a call on a management link: a renewal, or a settlement by lock token.
 func (r *sdkReceiver) manage(ctx context.Context, u use, f func(*azservicebus.Receiver) error) error {
 	// When any call fails, the SDK closes the receiver's management link, and cancels the other calls on it.
 	closed := func(err error) bool { return errors.Is(err, context.Canceled) && ctx.Err() == nil }

@@ -101,7 +101,7 @@ func (h *heldSessions) add(s *session) (remove func()) {
 
 var errNoSession = errors.New("no session has messages")
 
-// errUnsettled releases a session, because the state of its last message is unknown.
+// errUnsettled makes the receiver release a session, because the state of its last message is unknown.
 var errUnsettled = errors.New("a message of the session was not settled")
 
 // startSession accepts a session and starts its goroutine. Finding none is not an error, and proves that Service Bus
@@ -307,7 +307,7 @@ func (r *receiveLoop) switchMode(err error) (untried bool) {
 	r.bySession = !r.bySession
 	r.triedOtherMode = !r.triedOtherMode // if both modes are rejected, the error has another cause
 	if r.triedOtherMode && r.bySession && r.outage.since.IsZero() {
-		r.setAttachment(nil) // the entity exists, and the first accept may wait for sessionWait
+		r.setAttachment(nil) // report ready now: the entity exists, and the first accept may take sessionWait
 	}
 	return r.triedOtherMode
 }

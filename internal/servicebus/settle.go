@@ -82,7 +82,8 @@ func (r *receiveLoop) repeatSettlement(ctx context.Context, d *lockedMessage, ac
 	return err
 }
 
-// overlapAfter gives a settlement time to be written before the next message is requested.
+// overlapAfter is how long after starting a completion the next message may be requested. It lets the completion be
+// written first.
 const overlapAfter = 500 * time.Microsecond
 
 // complete completes a message. Its slot is free while the broker's response is awaited,
@@ -100,7 +101,7 @@ func (r *receiveLoop) complete(ctx context.Context, d *lockedMessage, s delivery
 	return r.sendSettlement(ctx, d, delivery.Complete, s)
 }
 
-// firstSettleTimeout is shorter than the SDK's delay before it retries a settlement.
+// firstSettleTimeout limits the SDK to one attempt at a settlement: it is shorter than the SDK's first retry delay.
 const firstSettleTimeout = 2500 * time.Millisecond
 
 // sendSettlement sends a settlement within SettleTimeout, even if ctx is cancelled, and traces it.
@@ -177,7 +178,8 @@ func (r *receiveLoop) settleByToken(ctx context.Context, l *link, d *lockedMessa
 	first, cancel := message.Within(ctx, r.SettleTimeout/2)
 	defer cancel()
 	err := l.sdk.RenewMessageLock(first, token, nil)
-	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil { // the SDK does not end a request whose link closes
+	// Try once more. If a request's link closes, the SDK reports nothing until the timeout.
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		err = l.sdk.RenewMessageLock(ctx, token, nil)
 	}
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 // on a standby link that has no credit. Running handlers settle on that link too.
 
 const (
-	// standbyRefresh is half the time after which Service Bus closes an idle link.
+	// standbyRefresh is how often the standby link is pinged: half the time after which Service Bus closes an idle link.
 	standbyRefresh = 5 * time.Minute
 	// drainStart, plus a round trip, is the time that the last receive call gets to start before its link is
 	// closed. The SDK does not signal when the call has started.

@@ -39,7 +39,7 @@ type Watchdog struct {
 	abandoned *atomic.Int32 // calls that have not returned; shared by a Client's watchdogs
 	stuck     chan struct{} // closed when a call has outlasted its context by stuckAfter
 	giveUp    func()        // closes stuck, once
-	idle      sync.Pool     // of *pendingCall
+	idle      sync.Pool     // reusable *pendingCall values
 }
 
 // NewWatchdog returns a watchdog for an SDK client that is not replaced when it is stuck.
@@ -69,7 +69,7 @@ func (w *Watchdog) Call(ctx context.Context, call func() error) error {
 	return w.callWithin(ctx, abandonAfter, call)
 }
 
-// callWithin is Call for a call that may outlast ctx by patience.
+// callWithin is like Call, but abandons the call only when it has outlasted ctx by the duration patience.
 func (w *Watchdog) callWithin(ctx context.Context, patience time.Duration, call func() error) error {
 	if err := w.refusal(); err != nil {
 		return err

@@ -30,6 +30,6 @@ type webSocketConn struct {
 // Close skips the closing handshake, which waits for a peer that may be dead. AMQP has its own.
 func (c webSocketConn) Close() error {
 	_ = c.ws.CloseNow() // fails only if the peer has closed first
-	_ = c.Conn.Close()  // releases the timers, and reports that ws is closed
+	_ = c.Conn.Close()  // needed to release its timers; its error only reports that ws is already closed
 	return nil
 }

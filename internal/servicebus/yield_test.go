@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// yielding counts its deliveries, and leaves each to another receiver.
+// yielding returns a handler that counts its deliveries, and leaves each to another receiver.
 func yielding(n *atomic.Int32) Handle {
 	return func(context.Context, delivery.Delivery) delivery.Settlement {
 		n.Add(1)

@@ -89,7 +89,7 @@ const MaxAge = execution.TaskLifetime
 
 // Consumer decodes the messages of an existing queue, and routes each to a handler or a projection.
 type Consumer struct {
-	Log *slog.Logger // for warnings; discards them unless it is replaced
+	Log *slog.Logger // receives warnings; the default discards them
 
 	options    Options
 	format     format
@@ -346,7 +346,7 @@ func (c *Consumer) noHandler(ctx context.Context, d delivery.Delivery, m parsed)
 	}
 }
 
-// route returns the route of the first type that has one, or "".
+// route returns the name of the handler or projection for the first of the types that has one, or "".
 func (c *Consumer) route(types []string) string {
 	for name := range c.format.routeNames(types) {
 		if c.routed(name) {
@@ -381,7 +381,7 @@ func (c *Consumer) routed(name string) bool {
 	return ok
 }
 
-// storable returns text unchanged, unless it is too long for a claim or not UTF-8.
+// storable returns text in a form that a claim can store. Only text that is too long or not UTF-8 is changed.
 func storable(text string) string {
 	if len(text) <= message.MaxDescription && utf8.ValidString(text) {
 		return text

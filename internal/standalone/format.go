@@ -212,7 +212,8 @@ func decodeEnvelope[T any](text jsontext.Value, into *T) error {
 	return json.Unmarshal(text, into, json.MatchCaseInsensitiveNames(true))
 }
 
-// scopedKey joins an id with the URI in which it is unique. It is empty without an id.
+// scopedKey returns a key from an event's id and the source or topic within which that id is unique.
+// It returns "" if the id is blank.
 func scopedKey(scope, id string) string {
 	if strings.TrimSpace(id) == "" {
 		return ""

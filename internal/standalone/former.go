@@ -23,7 +23,7 @@ type reading struct {
 	envelope
 }
 
-// identity is what a claim or a receipt is derived from.
+// identity holds the parts of a message from which its claim id or receipt key, and its fingerprint, are derived.
 type identity struct {
 	messageType, key string
 	payload          jsontext.Value
@@ -34,9 +34,9 @@ func (a identity) equal(b identity) bool {
 	return a.messageType == b.messageType && a.key == b.key && bytes.Equal(a.payload, b.payload)
 }
 
-// formers returns the other identities under which a message may already be recorded: the one
-// without -type-from, and the one that release 0.2.0 derived. Most messages have none.
-// key is empty for a projection that has its own.
+// formers returns the other identities under which a message may already have a claim or receipt: its identity
+// before -type-from was set, and the one that release 0.2.0 derived. Most messages have none.
+// key is empty for a projection that computes its own keys.
 func (c *Consumer) formers(ctx context.Context, d delivery.Delivery, m parsed, key string) (list []identity, err error) {
 	own := identity{m.ownType(), key, m.payload, true}
 	if own.messageType != m.messageType {
@@ -117,7 +117,7 @@ func (c *Consumer) formerEvents(ctx context.Context, d delivery.Delivery, m pars
 	for _, f := range formers {
 		former, err := p.event(f.payload, f.messageType, f.key)
 		if err != nil {
-			continue // such an event was dead-lettered without a receipt
+			continue // the event was invalid when it was read that way, so it got no receipt
 		}
 		sameKey := former.Entity == e.Entity && f.sameKey && (!p.OwnKey || unscopedKey(former.Key) == unscopedKey(e.Key))
 		if former.Key == e.Key && former.Entity == e.Entity {

@@ -35,7 +35,7 @@ func TestDecode_FormerTasks(t *testing.T) {
 		}
 	}
 
-	// Stored claims have this text, so it must outlast an update of go-amqp.
+	// Release 0.2.0 used go-amqp's text as the key. Stored claims depend on it, so it must survive a go-amqp update.
 	want := []worker.Former{former("DescribedType{descriptor: com.microsoft:uri, value: urn:a}", true)}
 	d.TypedCorrelationID = false
 	if got := inputOf(t, consumer(t, Options{Format: FormatJSON, Key: ".properties.uri"}, "Placed"), d); got.Origin.Key != "urn:a" || !reflect.DeepEqual(got.Formers, want) {

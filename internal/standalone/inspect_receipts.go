@@ -18,10 +18,10 @@ type ReceiptFinder interface {
 // keysPerQuery is how many receipt keys share one query.
 const keysPerQuery = 100
 
-// place is where a container stores a receipt.
+// place identifies a receipt within its container: by partition key (entity) and event key.
 type place struct{ entity, key string }
 
-// receipts are some of one container's receipts. They are read by key, for all entities at once.
+// receipts caches receipts of one container. Each query reads the receipts of some keys, across all entities.
 type receipts struct {
 	found   map[place]*receipt.Receipt
 	queried map[string]bool // by receipt key; false if lookup has requested the key and no query has read it yet

@@ -87,9 +87,9 @@ func evaluatorFault(d delivery.Delivery, flag string) error {
 	return &worker.DecoderFault{Summary: fmt.Sprintf("%v (%s)", jq.ErrInternal, flag), NotAfter: d.OriginalEnqueuedAt.Add(MaxAge)}
 }
 
-// faultOnly returns err if it is from evaluatorFault, and nil if it is about the message. A
-// caller that tolerates an unreadable message must still return a fault: ignoring it could
-// give the message another identity than a healthy worker does.
+// faultOnly returns err if the jq evaluator itself has failed (see evaluatorFault), and nil if the message is at fault.
+// A caller that tolerates an unreadable message must still return an evaluator failure. Ignoring it could
+// give the message another claim id than a healthy worker gives it.
 func faultOnly(err error) error {
 	if _, ok := errors.AsType[*worker.DecoderFault](err); ok {
 		return err

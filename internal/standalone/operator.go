@@ -30,13 +30,13 @@ type Operator struct {
 
 	Bus     Bus
 	Claims  Claims
-	Records Records       // nil: no receipt is read, and no repair is reserved
-	Timeout time.Duration // of one write to a claim
+	Records Records       // optional; without it, receipts are not read and concurrent repairs are not excluded
+	Timeout time.Duration // limits one write to a claim
 	Warn    func(string)  // may be nil
 
 	Removals *Removals // locks that are shared with other Operators; may be nil
 
-	found    sync.Map // deadletter.Queue by entity
+	found    sync.Map // caches the deadletter.Queue of each entity
 	removals Removals // used if Removals is nil
 }
 

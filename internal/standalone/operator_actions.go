@@ -85,8 +85,8 @@ func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.Repl
 	return b.run(ctx)
 }
 
-// startedRuns remembers the run that a replay has requested for each claim. A duplicate in a
-// later page joins that run: by then the claim may have failed again, and must not run a third time.
+// startedRuns remembers which run a bulk replay has requested for each claim. A duplicate dead letter on a later page
+// requests the same run. By then the claim may have failed again, and the duplicate must not start yet another run.
 type startedRuns struct {
 	seed maphash.Seed
 	runs map[uint64]int // by a hash of the claim id, which takes far less memory
@@ -146,7 +146,7 @@ func (o *Operator) Resolve(ctx context.Context, a Action, request claim.ResolveR
 	return b.run(ctx)
 }
 
-// announce has a worker publish the completion event of a resolved dead letter.
+// announce makes a worker publish the completion event of a resolved dead letter.
 func (o *Operator) announce(ctx context.Context, m deadletter.Message, reason string) error {
 	err := o.send(ctx, m.Resubmission(reason))
 	if errors.Is(err, delivery.ErrTooLarge) {
@@ -188,7 +188,7 @@ func (o *Operator) send(ctx context.Context, m delivery.Dead) error {
 	return o.sendError(o.Bus.Resubmit(ctx, o.Target(), m))
 }
 
-// predictSend returns the error that sending m would cause, if that is the message's own fault.
+// predictSend returns the error that sending m would cause because of the message itself, such as its size.
 func (o *Operator) predictSend(ctx context.Context, m delivery.Dead) error {
 	if err, own := errors.AsType[unsendableError](o.sendError(o.Bus.CheckResubmit(ctx, o.Target(), m))); own {
 		return err

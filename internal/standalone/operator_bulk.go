@@ -29,7 +29,7 @@ type Result struct {
 	deadletter.Message
 	Outcome   deadletter.Outcome
 	Err       error    // nil if Outcome is Done
-	Excluded  bool     // it was skipped because it must be selected explicitly, which is no failure
+	Excluded  bool     // the dead letter was skipped because it must be selected explicitly; not a failure
 	Remaining []string // the steps that run after a resolve
 }
 
@@ -77,9 +77,9 @@ type bulkRun struct {
 	Action
 	o      *Operator
 	bulk   deadletter.Bulk[*Result] // the caller sets Plan and Discard
-	oneRun bool                     // a claim id must not select several runs
+	oneRun bool                     // reject a claim id that also selects a dead letter of another run
 
-	ahead      int // messages of the current queue that were read, and not yet passed to a removal
+	ahead      int // how many messages of the current queue were read, and not yet passed to a removal
 	notRemoved RemovalError
 }
 

@@ -2,8 +2,8 @@ package standalone
 
 import "errors"
 
-// UseRetryQueue is the fix for ErrNoTarget. It does not suggest the flag first, because a replay
-// to a queue that nothing reads would only remove the dead letters.
+// UseRetryQueue is the advice for ErrNoTarget. It tells the operator to restart the worker before passing
+// --retry-queue, because a replay to a queue that nothing reads would only remove the dead letters.
 const UseRetryQueue = "create a queue, restart the worker or projector with -retry-queue QUEUE, and repeat this command; pass --retry-queue only for a worker of an earlier release that already reads that queue"
 
 // ErrNoTarget rejects a replay from a subscription that has no retry queue.

@@ -24,7 +24,7 @@ const searchTimeout = 30 * time.Second
 
 // Selection names dead letters.
 type Selection struct {
-	IDs    []string // of dead letters or claims; empty: all that match the filter
+	IDs    []string // dead-letter IDs or claim ids; empty: all dead letters that match the filter
 	Filter deadletter.Filter
 	Only   map[string]bool // if set, limits the selection to these IDs, such as those of a dry run; some may be gone
 	From   int64           // the first sequence number to read in each queue
@@ -61,7 +61,7 @@ func (e SelectionError) Problem() string {
 	return fmt.Sprintf("dead letter %q was not found", e.ID)
 }
 
-// Is reports an ID that selects nothing as message.ErrNotFound.
+// Is makes the error match message.ErrNotFound if its ID selects nothing.
 func (e SelectionError) Is(target error) bool { return target == message.ErrNotFound && !e.AnotherRun }
 
 // Page returns up to limit matching dead letters. Pass an empty cursor for the first page, and the returned next

@@ -28,7 +28,7 @@ func (c *Consumer) readReplay(t *worker.Task, d delivery.Delivery, body []byte) 
 				Before: message.Excerpt([]byte(d.Text(delivery.PropertyReplacedBody)), claim.MaxRepairText),
 			}
 		}
-	case failed.Run == 0: // it was dead-lettered without a failure, so there is no run to reopen
+	case failed.Run == 0: // the message was dead-lettered without a failed claim, so there is no run to reopen
 	case failed.Consumer != c.options.Consumer:
 		t.Run, t.Signals, t.WakeUp, claimID = 1, 0, "", "" // another subscription's dead letter is a duplicate here
 	default:

@@ -14,8 +14,8 @@ import (
 const unverifiedAdvice = "another tool resubmitted the message, and its key comes from a MessageId that the tool may have changed: " +
 	"discard it, and replay the original dead letter with taskctl or the console; if that is gone, check for its effect and replay this one with an assertion"
 
-// unverifiedKey reports whether key depends on a MessageId that may not be the producer's. Such a
-// message may continue a claim or match a receipt, but must create neither.
+// unverifiedKey reports whether key depends on a MessageId that a tool may have changed when it resubmitted the
+// message. Such a message may continue a claim or match a receipt, but must create neither.
 func (c *Consumer) unverifiedKey(ctx context.Context, d delivery.Delivery, key string) (bool, error) {
 	if !d.UnverifiedID {
 		return false, nil

@@ -74,7 +74,7 @@ func trim(text []byte) []byte {
 	return bytes.TrimSpace(bytes.TrimPrefix(bytes.TrimSpace(text), bom))
 }
 
-// notUTF8 is the advice for text in a legacy encoding, which its bytes do not identify.
+// notUTF8 is the advice for text in a legacy encoding, which cannot be detected from its bytes.
 const notUTF8 = "the text is not UTF-8: save the file as UTF-8, or name its encoding, such as --encoding windows-1252"
 
 func readAll(r io.Reader) ([]byte, error) {

@@ -15,7 +15,7 @@ const (
 	maxNameWords = 8  // how many words of a column's name are compared with its values
 )
 
-// checkDoubts returns an error that names the rows that may not be tasks. Each rule needs
+// checkDoubts returns an error that lists the rows that may not be tasks, such as totals and footers. Each rule needs
 // more evidence than one odd value, because a false alarm stops a correct file.
 func (s sheet) checkDoubts() error {
 	var sample []record
@@ -129,7 +129,7 @@ var totalWords = strings.Fields(`total totals subtotal subtotals sum summe gesam
 	totaal totale totalt totaux somme somma soma suma summa razem celkem összesen yhteensä toplam итого всего 合計 合计 总计 總計 小計 小计 합계
 	average count durchschnitt mittelwert anzahl`)
 
-// totalLabel reports whether text is the label of a total, and whether it has such a word.
+// totalLabel reports whether text is just a word such as "Total", and whether it contains such a word.
 func totalLabel(text string) (is, contains bool) {
 	words := strings.FieldsFunc(strings.TrimPrefix(strings.ToLower(text), "grand "), func(r rune) bool { return r == ':' || unicode.IsSpace(r) })
 	contains = slices.ContainsFunc(words, func(w string) bool { return slices.Contains(totalWords, w) })

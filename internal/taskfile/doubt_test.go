@@ -9,7 +9,7 @@ import (
 
 var advisedFlag = regexp.MustCompile(`--(skip|accept)-lines ([\d-]+)`)
 
-// Each file has two tasks. The flags that the error names must work as it describes them.
+// Each file has two tasks, and a row that may not be one. The flags that the error suggests must work as described.
 func TestOpen_RejectsADoubtfulRow(t *testing.T) {
 	for text, want := range map[string]string{
 		"id,who,net\nP1,Ada,7\nP2,Bo,8\n,,15\n":                   "line 4, the last row, looks like a total",

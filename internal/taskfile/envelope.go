@@ -10,7 +10,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// maxNesting limits the objects between the outermost one and a list.
+// maxNesting limits how deep inside an object a list is searched for.
 const maxNesting = 3
 
 // listWarning returns a warning if a payload may contain the tasks instead of being one. It is no

@@ -26,7 +26,7 @@ func (o Options) findTitle(base table, separators string) (title []record) {
 	for _, base.separator = range separators {
 		base.bareQuotes = true
 		rows := base.firstRecords(sampleRows)
-		above, split := 0, 0 // the width of the rows above, and how many have several values
+		above, split := 0, 0 // the width of the rows above r, and how many of them have several values
 		for i, r := range rows[:min(len(rows), maxTitleRows+1)] {
 			width := len(filled(r.names()))
 			standsOut := width > above || width == above && o.namesKey(r)

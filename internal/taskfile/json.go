@@ -90,7 +90,7 @@ func (o Options) jsonRows(text []byte, from int64, yield func(Row) bool) error {
 
 func lineOf(text []byte, offset int64) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }
 
-// item is a submission as people write it.
+// item is the JSON form of a row that is a whole submission, rather than only a payload.
 type item struct {
 	Type           string         `json:"type"`
 	Payload        jsontext.Value `json:"payload"`

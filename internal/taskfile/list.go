@@ -18,8 +18,8 @@ type wrapper struct {
 	start, end int64 // the offsets of the array
 	objects    int   // how many of the array's elements are objects
 	others     int   // how many of the array's elements are not objects
-	annotated  bool  // it has a field of OData or of Azure's paging
-	continues  bool  // it links to a next page
+	annotated  bool  // the object has an OData or Azure paging field
+	continues  bool  // the object links to a next page
 }
 
 var (
@@ -90,7 +90,7 @@ func (w *wrapper) readArray(d *jsontext.Decoder) error {
 	return nil
 }
 
-// mayWrapList reports whether the start of a file is a wrapper, or the first part of a large one.
+// mayWrapList reports whether a file starts with an object of the form {"value":[…]}, which head may cut off.
 func mayWrapList(head []byte) bool {
 	w, err := readWrapper(head)
 	return err == nil || errors.Is(err, io.ErrUnexpectedEOF) && w.objects > 0
@@ -123,7 +123,7 @@ func (o Options) openJSON(text []byte) (*File, error) {
 	return f, o.doubtArrayHeader(f)
 }
 
-// Join makes Whole the only row.
+// Join undoes the split of an object's list into rows: it makes f.Whole the only row.
 func (f *File) Join() {
 	f.Format, f.Notes = "JSON", nil
 	f.rows = func(yield func(Row) bool) error {

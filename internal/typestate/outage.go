@@ -28,7 +28,7 @@ type Outage struct {
 	Since  time.Time            `json:"since"`
 	Until  time.Time            `json:"until"` // when the Retry-After ends, or when the breaker is dropped if no call tests it
 
-	// Consumer tells apart sources of the same name in two namespaces. It is empty for the task queue.
+	// Consumer distinguishes sources of the same name in two namespaces. It is empty for the task queue.
 	Consumer string `json:"consumer,omitzero"`
 	// Only names the process that stored the outage, as long as no other process has joined it. That process
 	// uses its in-memory state instead of this record.

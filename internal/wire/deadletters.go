@@ -15,7 +15,7 @@ type Filter struct {
 	Since      time.Time `json:"since,omitzero"` // enqueue time
 	Until      time.Time `json:"until,omitzero"`
 	Unreadable bool      `json:"unreadable,omitzero"`
-	Sequences  []int64   `json:"sequences,omitzero"` // they restart when the queue is recreated: prefer IDs
+	Sequences  []int64   `json:"sequences,omitzero"` // sequence numbers restart when the queue is recreated: prefer IDs
 	Key        string    `json:"key,omitzero"`       // a whole idempotency key, or an execution id
 	IDs        []string  `json:"ids,omitzero"`       // the request is rejected if an ID's sequence number now belongs to another message
 
@@ -144,7 +144,7 @@ type Eligibility struct {
 	TooEarly bool `json:"tooEarly,omitzero"`
 	// Correction is set if the task may have failed because an operator resolved an earlier step with a wrong value.
 	Correction Correction `json:"correction,omitzero"`
-	// Compensation has the facts that Why states about a workflow's compensations.
+	// Compensation has, as fields, what the text in Why states about a workflow's compensations.
 	Compensation Compensation `json:"compensation,omitzero"`
 }
 

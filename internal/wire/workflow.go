@@ -9,7 +9,7 @@ import (
 type Workflow struct {
 	Entries      []WorkflowEntry `json:"entries"` // in order
 	Pending      PendingEntry    `json:"pending,omitzero"`
-	Signals      []StoredSignal  `json:"signals,omitempty"`     // those that no wait has consumed
+	Signals      []StoredSignal  `json:"signals,omitempty"`     // the signals that no wait has consumed
 	Compensating string          `json:"compensating,omitzero"` // the error that started the compensations
 
 	AnyOf []string `json:"anyOf,omitempty"` // the signals that end the pending wait, if it is a WaitForAny

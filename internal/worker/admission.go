@@ -26,7 +26,7 @@ type Admission interface {
 type Permit interface {
 	// Pause returns the last pause or resume of the task's type. A pause postpones the task's deadline.
 	Pause() typestate.Pause
-	// SetDeadline passes the deadline that the claim shows, which may be later than the message's.
+	// SetDeadline tells the permit the task's deadline according to its claim, which may be later than the message's.
 	SetDeadline(deadline time.Time)
 	// Before is called before each call or poll, and may block briefly to pace it. A positive
 	// wait skips the request and releases the claim for that long, at no cost in attempts.

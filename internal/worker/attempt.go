@@ -31,7 +31,7 @@ type attempt struct {
 	expired  atomic.Bool      // the message expired before the task could start; set by tooLate
 	fenced   int64            // the fence under which a write was rejected, or 0
 	called   claim.CallRecord // the request that the delivery's log line describes; set by noteEffect
-	tookOver bool             // set by reportClaim
+	tookOver bool             // the claim was taken over from another worker; set by reportClaim
 
 	permitReturned bool
 }
@@ -51,7 +51,7 @@ func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task)
 	a.task.Deadline = a.deadline(nil) // admission needs the deadline before the claim is read
 	a.key.Length = a.handler.KeyWindow()
 	for _, step := range a.handler.Steps {
-		if step.Idempotent { // the whole call must fit into the window
+		if step.Idempotent { // the whole call must fit into the key window
 			a.key.Margin = max(a.key.Margin, w.KeyMargin+step.Timeout)
 		}
 	}
@@ -61,19 +61,19 @@ func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task)
 // duplicateWait is how long a duplicate waits for its original in the same process.
 const duplicateWait = 2 * time.Second
 
-// acquire requests the claim, and waits up to BusyWait for it: a redelivery arrives
-// shortly before the dead worker's lease expires.
+// acquire tries to acquire the claim, and waits up to BusyWait for another worker's lease to expire. The wait pays off
+// after a crash, when the redelivery arrives shortly before the dead worker's lease expires.
 func (a *attempt) acquire(ctx context.Context) (state claim.State, err error) {
 	if err := a.findFormer(ctx); err != nil {
 		a.returnPermit()
 		return state, err
 	}
 	if a.handler != nil && a.handler.Workflow != nil {
-		a.flow = a.startWorkflow() // so that the acquiring write can name the first step
+		a.flow = a.startWorkflow() // started now, so that the write that acquires the claim can name the first step
 	}
 	req := a.claimRequest(ctx)
 	if a.handler == nil {
-		_, state, err = a.Claims.Acquire(ctx, req) // records why the task waits
+		_, state, err = a.Claims.Acquire(ctx, req) // only records in the claim that the task waits for a handler
 		return state, err
 	}
 	for {

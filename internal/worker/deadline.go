@@ -17,7 +17,7 @@ func (a *attempt) deadlineFor(reason string, c *claim.Claim) time.Time {
 	return a.pausedSchedule().DeadlineFor(reason, c, a.delivery.BrokerNow())
 }
 
-// pausedSchedule returns the schedule with the last pause or resume of the task's type.
+// pausedSchedule returns the task's schedule, including an operator's last pause or resume of its type.
 func (a *attempt) pausedSchedule() claim.Schedule {
 	s := a.schedule
 	if a.permit != nil {

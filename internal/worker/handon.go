@@ -19,7 +19,7 @@ func hopLimit(live int) int {
 	return min(perWorker*max(live-1, 1), most)
 }
 
-// handOn leaves a task to a live worker that has its handler. It does not touch the claim.
+// handOn retries a task after a second, so that a live worker with its handler can get it. It does not touch the claim.
 func (a *attempt) handOn(ctx context.Context, maxHops int) delivery.Settlement {
 	description := fmt.Sprintf("no handler for task type %q here: the task waits for a worker that has it, and is live or has just stopped", a.task.Type)
 	// Never back off while keeping the message locked: the worker with the handler could not receive it.

@@ -160,7 +160,7 @@ func growStack() {
 	runtime.KeepAlive(&frame)
 }
 
-// abandon returns the observation of a handler that is still running.
+// abandon logs that a cancelled handler has not returned, and reports the outcome of its call as unknown.
 func (a *attempt) abandon(ctx context.Context, step string) journal.Observation {
 	a.logStep(ctx, slog.LevelError, "handler did not return after cancellation", step,
 		slog.String("remedy", "make the handler return when its context is cancelled, and restart this worker"))

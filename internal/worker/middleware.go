@@ -28,7 +28,7 @@ type request struct {
 	decided chan struct{} // closed when outcome is final
 }
 
-// running is the outcome of a request while its function runs.
+// running is the placeholder in request.outcome while the request's function runs.
 var running = new(journal.Observation)
 
 // await returns the request's outcome. It abandons a middleware that ignores the cancellation of ctx.

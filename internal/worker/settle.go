@@ -20,7 +20,7 @@ var (
 	handlerBackoff = backoff.Policy{Min: time.Minute, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}                // until a worker with the handler receives the task
 	handOnBackoff  = backoff.Policy{Min: 2 * time.Second, Max: 4 * time.Minute, Factor: 3, Early: 0.25, Late: 0.25} // after hopLimit retries missed the worker with the handler, which may only be busy
 	outageBackoff  = backoff.Policy{Min: 10 * time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}           // after an error of Cosmos DB or the topic
-	wakeUpBackoff  = backoff.Policy{Min: time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}                // until the claim shows the signal
+	wakeUpBackoff  = backoff.Policy{Min: time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}                // until the claim shows the signal that a wake-up message announces
 	publishBackoff = backoff.Policy{Min: time.Second, Max: time.Second, Early: 0.25, Late: 0.25}
 )
 
@@ -100,7 +100,7 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 		// so this dead letter does not say that the task has failed (worker/D1).
 		return a.deadLetter(message.TooOld, "past notAfter; last error: "+err.Error())
 	case err != nil:
-		return a.retryWith(outageBackoff) // an outage spends no delivery count
+		return a.retryWith(outageBackoff) // a scheduled retry, so that an outage does not raise the delivery count
 	case state.Kind == claim.Completed, state.Kind == claim.Cancelled, state.Kind == claim.Replaced:
 		return delivery.Done()
 	case a.superseded(state):
@@ -111,7 +111,7 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 		return a.retryWith(wakeUpBackoff)
 	case state.Kind == claim.Failed:
 		s := a.deadLetter(state.Claim.Failure.Reason, state.Claim.Failure.Description)
-		s.Private = true // the description includes the downstream's detail
+		s.Private = true // keeps the description out of logs, because it may quote the downstream's response
 		a.mark(&s, &state.Claim)
 		return s
 	case state.Kind == claim.Rejected:

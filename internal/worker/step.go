@@ -189,8 +189,8 @@ func (a *attempt) withdrawCall(ctx context.Context) {
 	}
 }
 
-// poll reads the state of the accepted operation once (W4), under the type's limits and the
-// step's circuit breaker.
+// poll reads the state of the operation that the downstream has accepted, instead of repeating the call (worker/W4).
+// The type's rate limits and the step's circuit breaker apply.
 func (a *attempt) poll(ctx context.Context, step handler.Step) journal.Observation {
 	if why := a.interrupted(ctx); why != "" {
 		return skipped(why)
@@ -240,7 +240,7 @@ func (a *attempt) saveResult(ctx context.Context, step handler.Step, r handler.R
 	return a.lease.FinishStep(context.WithoutCancel(ctx), step.Name, message.StepResult{Ref: r.Ref, Value: r.Value})
 }
 
-// skipped is the observation of a request that was not made. It spends no try.
+// skipped returns the outcome of a request that was not made. It does not count towards the retry limit.
 func skipped(why string) (o journal.Observation) {
 	o.Kind, o.Cause, o.Retry = handler.NotApplied, handler.NotSent, handler.Free
 	o.Description = message.Line("downstream call skipped: " + why)

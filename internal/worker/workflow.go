@@ -13,8 +13,8 @@ import (
 	"oneeffect/internal/workflow"
 )
 
-// flow is one run of a workflow function against the task's journal. While the journal has
-// entries, the function's requests are answered from them. After that, they are carried out.
+// flow is one run of a workflow function against the task's journal. The function requests steps and waits. Those that
+// the journal records get their recorded results, and later ones are carried out.
 type flow struct {
 	*attempt
 	function *workflow.Run
@@ -88,7 +88,7 @@ func (a *attempt) runRound(ctx context.Context) journal.Decision {
 	return first.awaitOtherCode()
 }
 
-// runFunction runs the function once. Patched is false for the declined patches.
+// runFunction runs the workflow function once from the top. Patched returns false for the names in declined.
 func (a *attempt) runFunction(ctx context.Context, declined []string) journal.Decision {
 	// acquire started the function with the first round's payload. Restart it if it was used, or for a later round.
 	if a.flow.served || a.lease.Claim().Rounds.Ended > 0 {
@@ -162,7 +162,7 @@ func (f *flow) invalid(step handler.Step) string {
 	return ""
 }
 
-// step serves a request for a step.
+// step handles the workflow function's request for a step: it returns the recorded result, or runs the step.
 func (f *flow) step(ctx context.Context, step handler.Step, read func(message.StepResult) error) (handler.Reply, journal.Decision) {
 	if why := f.invalid(step); why != "" {
 		return handler.Reply{}, f.stop("%s", why)
@@ -294,8 +294,8 @@ func (f *flow) storableResult(step handler.Step, r handler.Result) (ref, value, 
 	return r.Ref, "", problem
 }
 
-// readValue passes a step's result to the function, or stops the workflow. It never
-// replaces a value by a zero value.
+// readValue passes a step's result to the workflow function. If the result is missing or does not decode, it stops
+// the workflow rather than pass a zero value.
 func (f *flow) readValue(step handler.Step, e journal.Entry, fresh bool, read func(message.StepResult) error) journal.Decision {
 	problem, detail := e.Problem, ""
 	if step.NeedsValue && e.Value == "" {

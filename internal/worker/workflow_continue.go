@@ -24,8 +24,8 @@ func (a *attempt) payload() jsontext.Value {
 	return a.task.Payload
 }
 
-// endRound serves a request to continue with another payload (claim/C28). If it returns proceed, the
-// next round runs in this attempt, and its first write stores the end of this one.
+// endRound handles the workflow's call of Continue (claim/C28). If it returns proceed, the next round runs in this
+// attempt, and that round's first write also stores the end of the current round.
 func (f *flow) endRound(ctx context.Context, payload []byte) journal.Decision {
 	if _, _, d := f.match("", journal.KindStep); d.Action != journal.Continue {
 		return d

@@ -10,8 +10,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// match compares a request with the journal, by position and name (claim/C16). It returns the
-// request's entry if that is recorded. The empty name stands for the function's end.
+// match compares the function's request with the journal, by position and name. A function that differs must make no
+// call (claim/C16). match returns the request's entry if that is recorded. The empty name stands for the function's end.
 func (f *flow) match(name string, kind journal.Kind) (e journal.Entry, recorded bool, d journal.Decision) {
 	current := f.lease.Claim()
 	entries := current.Workflow.Entries
@@ -62,14 +62,14 @@ func asked(name string, kind journal.Kind) string {
 	return "asks for " + describe(name, kind)
 }
 
-// changed ends a run whose function differs from the journal.
+// changed records how the workflow function differs from the journal, and returns a decision that ends this run of it.
 func (f *flow) changed(format string, args ...any) journal.Decision {
 	f.mismatch = fmt.Sprintf(format, args...)
 	return journal.Decision{Action: journal.Wait}
 }
 
-// awaitOtherCode leaves the task to a worker whose function matches the journal (claim/C11). It
-// fails the task if an operator is waiting for a replay, or if no such worker has come.
+// awaitOtherCode leaves the task to a worker whose function matches the journal (claim/C11). It fails the task instead
+// if this run is a replay, whose operator expects a result, or if no such worker has come in time.
 func (f *flow) awaitOtherCode() journal.Decision {
 	current, now := f.lease.Claim(), f.delivery.BrokerNow()
 	description := f.mismatch + ": run a worker with the previous code and stop the others"

@@ -241,7 +241,7 @@ func TestWorkflow_PatchedSeparatesOldAndNewTasks(t *testing.T) {
 		f.deploy("?early a ?late ~s ?new b ~s")
 		f.retry("m")
 		f.expect("copy later, sleeping: a new b")
-		f.deploy("a ~s new b ~s") // the patch is cleaned up
+		f.deploy("a ~s new b ~s") // this release has removed the call of Patched
 		f.retry("m")
 		f.expect("complete, completed: a new b")
 	})

@@ -58,12 +58,13 @@ func (a *attempt) storeMessage(ctx context.Context, id string, retention time.Du
 	return a.StoreMessage(ctx, id, encoded, retention)
 }
 
-// polls reports whether the claim waits for a signal that no wake-up will announce.
+// polls reports whether the workflow must poll its claim for a signal, because it has stored no message with which the
+// signal's sender could wake it up.
 func (a *attempt) polls(c *claim.Claim) bool {
 	return !a.task.Source.HasExecution && c.AwaitsSignal() && c.Workflow.Message.ID == ""
 }
 
-// untilNextPoll returns when a busy claim is requested again.
+// untilNextPoll returns how long to wait before trying again to acquire a busy claim.
 func (a *attempt) untilNextPoll(state claim.State) time.Duration {
 	switch {
 	case !a.polls(&state.Claim):

@@ -68,7 +68,8 @@ func callersOfDeferred(end func()) []string {
 	return <-names
 }
 
-// reportDeferred is no closure, because inlining would give each copy of a closure another name.
+// reportDeferred calls end, and sends the callers of a deferred function to names. It is not a closure, because
+// inlining would give each copy of a closure another name.
 func reportDeferred(names chan<- []string, end func()) {
 	for range 1 { // prevents an inlined defer, so that the runtime makes the call on an ordinary return too
 		defer func() {

@@ -52,7 +52,7 @@ func (a Auth) methods() (n int) {
 
 func (a Auth) header() string { return http.CanonicalHeaderKey(cmp.Or(a.Header, "Authorization")) }
 
-// prefix is what precedes the token in its header.
+// prefix returns the text before the token in its header, such as "Bearer ".
 func (a Auth) prefix() string {
 	switch {
 	case a.Basic != nil:
@@ -98,7 +98,7 @@ func (p *parser) auth(n *yaml.Node) (a Auth) {
 			p.errorf(n.Line, "auth.basic needs a username without a colon, a password, or both")
 		}
 		p.secrets.Add(cmp.Or(a.Basic.Password, a.Basic.Username))
-		p.secrets.Suspects = append(p.secrets.Suspects, a.Basic.Username) // often an API key
+		p.secrets.Suspects = append(p.secrets.Suspects, a.Basic.Username) // a username is often an API key
 	case a.OAuth2 != nil:
 		if u, err := url.Parse(a.OAuth2.TokenURL); err != nil || !isHTTP(u) {
 			p.errorf(at(n, "oauth2", "tokenUrl"), "auth.oauth2.tokenUrl is not of the form http(s)://host/path")
@@ -197,7 +197,7 @@ func (o Options) entraToken(scope string) (tokenFunc, error) {
 
 const maxToken = 64 << 10
 
-// readToken runs for every request, so that a rotated secret takes effect at once.
+// readToken reads a token file. It runs for every request, so that a rotated secret takes effect at once.
 func readToken(path string) (string, error) {
 	file, err := os.Open(path)
 	if err != nil {

@@ -99,8 +99,8 @@ func (d Request) payload(c handler.Call) ([]byte, error) {
 	}{c.Payload, c.Results}, json.Deterministic(true))
 }
 
-// withField returns a copy of v with the key at path. v may be a constant that
-// concurrent calls share.
+// withField returns a copy of v with the idempotency key set at path. v is not modified, because it may be a constant
+// that concurrent calls share.
 func withField(v jq.Value, path []string, key string) (_ jq.Value, err error) {
 	if len(path) == 0 {
 		return key, nil

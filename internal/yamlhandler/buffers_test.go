@@ -22,7 +22,7 @@ func list(size int) string {
 	return `{"ok":true,"items":[` + strings.Repeat(row, size/len(row)) + `{}],"id":"c7"}`
 }
 
-// slowBody counts the bytes that its reader retains until Close, and ends after a delay.
+// slowBody is a response body that ends after a delay. It counts the bytes that have been read until it is closed.
 type slowBody struct {
 	io.Reader
 	read     int64
@@ -116,7 +116,7 @@ func TestResponse_DescriptionNamesTheLimitAndTheFix(t *testing.T) {
 	}
 }
 
-// arrivingBody stalls where it would end, and fails once its request is cancelled.
+// arrivingBody is a response body that pauses before it reports EOF, and fails once its request is cancelled.
 type arrivingBody struct {
 	io.Reader
 	err   func() error

@@ -29,9 +29,9 @@ type caller struct {
 	inWorkflow bool
 
 	pool    http.RoundTripper   // the connections, with the step's tls settings
-	calls   *httpcall.Transport // for the call
-	reads   *httpcall.Transport // for reads from the origin
-	foreign *httpcall.Transport // for reads from elsewhere: it has no client certificate
+	calls   *httpcall.Transport // sends the step's call
+	reads   *httpcall.Transport // sends polls, lookups and health checks to the call's origin
+	foreign *httpcall.Transport // sends them to any other origin, without the client certificate
 }
 
 func (d Request) caller(o Options) (*caller, error) {
@@ -209,7 +209,7 @@ func (h *caller) awaitToken(ctx context.Context) (o handler.Outcome, ready bool)
 	return o, true
 }
 
-// read describes a GET that accompanies a call.
+// read describes a GET that belongs to a step: a poll, a lookup or a health check.
 type read struct {
 	name    string
 	url     *url.URL
@@ -217,8 +217,8 @@ type read struct {
 	result  string
 }
 
-// get returns the response, or nil and an outcome to retry: a failed read shows nothing about
-// the effect. Only the call's origin receives its headers and credentials.
+// get sends a poll, lookup or health check. If that fails, it returns nil and an outcome that causes a retry, because a
+// failed GET shows nothing about the effect. The call's headers and credentials go only to the call's origin.
 func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*response, handler.Outcome) {
 	request, transport := outgoing{method: http.MethodGet, url: r.url, header: baseHeader(h.userAgent)}, h.foreign
 	own := sameOrigin(r.url, h.origin)

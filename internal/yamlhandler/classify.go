@@ -136,7 +136,7 @@ func (r *response) unevaluated(description, name string, err error) handler.Outc
 	} else if errors.Is(err, jq.ErrInternal) {
 		o.Description += ": " + jq.ErrInternal.Error()
 	} else {
-		// gojq quotes a shortened value, in which a secret could no longer be recognised.
+		// Cut off the value that gojq quotes. gojq shortens it, so a secret in it could not be recognised and masked.
 		o.Detail, _, _ = strings.Cut(err.Error(), " (")
 	}
 	return o

@@ -59,8 +59,8 @@ const (
 	proven
 )
 
-// test evaluates an optional condition, and checks it against [response.requires]. in must
-// include the response.
+// test evaluates the condition, which may be nil, and reports whether a match can be trusted on this response
+// (see [response.requires]). in must include the response.
 func (c *condition) test(ctx context.Context, r *response, in input) (match, error) {
 	if c == nil {
 		return unmatched, nil
@@ -108,13 +108,13 @@ func (a alternative) needsStatusOrHeader(ctx context.Context, in input) bool {
 		a.MayRead("status") && slices.ContainsFunc(others, func(status int) bool { return a.falseWith(ctx, in, input{"status": status}) })
 }
 
-// otherValues changes every value of a body, and keeps its fields.
+// otherValues is a jq expression that changes every value of a body, and keeps its field names.
 var otherValues = sync.OnceValues(func() (*jq.Expr, error) {
 	return jq.Compile(`.body | walk(if type == "string" then "?" elif type == "number" then . + 1 elif type == "boolean" then not else . end)`)
 })
 
-// needsBody reports whether the alternative recognises the body, and does not merely find
-// nothing wrong with it, as '.body.error == null' does.
+// needsBody reports whether the match depends on something that is present in the body. A test for absence, such as
+// '.body.error == null', does not count.
 func (a alternative) needsBody(ctx context.Context, r *response, in input) bool {
 	if !a.MayRead("body") {
 		return r.successful() && !a.MayRead("headers") // a constant such as "done: true" is trusted on a 2xx

@@ -161,7 +161,7 @@ var (
 		COPY LOCK MKCOL MOVE PROPFIND PROPPATCH REPORT SEARCH UNLOCK LINK UNLINK MERGE PURGE`)
 )
 
-// checkMethod only warns about an unknown name, because an API may define its own.
+// checkMethod rejects a malformed HTTP method. It only warns about an unknown one, because an API may define its own.
 func (p *parser) checkMethod(line int, method string) {
 	switch {
 	case !methodName.MatchString(method) || method == http.MethodConnect:

@@ -43,8 +43,8 @@ func syntaxError(text string, err error) error {
 	return err
 }
 
-// followsFromUnset reports whether e rejects the form of a URL on a line with an unset
-// variable. The variable has its own error, and the URL may well be correct.
+// followsFromUnset reports whether e is an invalid-URL error on a line with an unset variable. Such an error would
+// mislead: the variable is reported separately, and the URL may well be correct.
 func (p *parser) followsFromUnset(e lineError) bool {
 	return slices.Contains(p.unset, e.line) && strings.Contains(e.text, "http(s)://host/")
 }

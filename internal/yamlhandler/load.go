@@ -37,7 +37,7 @@ type Options struct {
 	Meter         metric.Meter                           // nil: no metrics
 	Propagator    propagation.TextMapPropagator          // nil: W3C trace context
 
-	taskType      string // for errors
+	taskType      string // the handler's type, for error messages
 	oauth2Sources map[string]*oauth2Source
 	buffers       *bufferLimits
 }
@@ -171,7 +171,7 @@ type Request struct {
 	url      *template // nil if URL has no expressions
 	headers  []header
 	encoding encoding
-	body     *jq.Expr // for jsonBody and formBody
+	body     *jq.Expr // builds the body, if encoding is jsonBody or formBody
 	rules    rules
 	poll     *poll
 	lookup   *lookup

@@ -49,7 +49,7 @@ type oauth2Source struct {
 	cached    atomic.Pointer[cachedToken]
 	calls     *semaphore.Weighted // one unit for each non-idempotent call that awaits its response
 
-	refreshing chan struct{} // is full during a refresh, and guards the fields below
+	refreshing chan struct{} // a lock that is held during a refresh; guards the fields below
 	failure    error
 	retryAt    time.Time
 	superseded bool // a failed refresh may have revoked the cached token
@@ -163,7 +163,7 @@ func (s *oauth2Source) renew(ctx context.Context, startBy time.Time, atMostOnce 
 		if s.calls.Acquire(waiting, allCalls) != nil {
 			return "", errTokenPending
 		}
-		s.calls.Release(allCalls) // the lock keeps out new calls
+		s.calls.Release(allCalls) // safe, because s.refreshing keeps new calls from starting
 		token, err := s.refresh(ctx)
 		if err == nil {
 			return token, nil

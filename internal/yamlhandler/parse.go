@@ -146,7 +146,7 @@ func (p *parser) source(s scalar) string {
 	return s.value
 }
 
-// at returns the line of the field at path, or of its nearest parent.
+// at returns the line of the field at path or, if that is missing, of its nearest parent.
 func at(n *yaml.Node, path ...string) int {
 	for _, name := range path {
 		next := field(resolve(n), name)

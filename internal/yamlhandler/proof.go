@@ -42,7 +42,7 @@ func (r *response) requires(v verdict) proof {
 		return statusOrHeader
 	case v == callApplied:
 		return bodyContent
-	case v == operationDone && (r.Status == http.StatusNoContent || r.Status == http.StatusSeeOther): // these need no body
+	case v == operationDone && (r.Status == http.StatusNoContent || r.Status == http.StatusSeeOther): // these statuses normally have no body
 		return anyMatch
 	case v == operationDone, v == effectFound:
 		return r.requiresOfRead(empty)
@@ -51,7 +51,7 @@ func (r *response) requires(v verdict) proof {
 	// A gateway may send such a response after the call was applied.
 	case r.Status == http.StatusRequestTimeout, r.Status >= 500, r.Status < 400 && empty:
 		return statusOrHeader
-	case fromGateway(r.Status) && !r.structured(): // not the body that the condition was written for
+	case fromGateway(r.Status) && !r.structured(): // a gateway's page, not the JSON that the condition expects
 		return statusOrHeader
 	}
 	return anyMatch
@@ -94,7 +94,7 @@ var (
 	gatewayErrors = []int{
 		http.StatusUnauthorized, http.StatusProxyAuthRequired, http.StatusRequestTimeout, http.StatusTooEarly, http.StatusTooManyRequests,
 	}
-	// pollErrors always concern the poll request.
+	// pollErrors always mean that the poll request has failed, never that the operation has.
 	pollErrors = slices.Concat(gatewayErrors, []int{
 		http.StatusMisdirectedRequest, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout,
 	})

@@ -17,7 +17,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// input is what expressions see.
+// input is the object that a handler's jq expressions are evaluated on.
 type input = map[string]jq.Value
 
 // The fields of an input, before and after a response is added.
@@ -89,7 +89,7 @@ func (h *caller) prepare(ctx context.Context, x *exchange, in input) (outgoing, 
 	return h.build(ctx, x.Call, in)
 }
 
-// unprepared is the outcome of an error from prepare. Only an error that every attempt
+// unprepared returns the outcome for an error from prepare. Only an error that every attempt
 // would repeat fails the task.
 func unprepared(err error) handler.Outcome {
 	o := notSent(httpcall.Rejected, "cannot build the request from the payload")
@@ -116,7 +116,7 @@ func unbuilt(o handler.Outcome, err error) handler.Outcome {
 	return o
 }
 
-// build returns the same request on every attempt. Its errors may quote the payload.
+// build builds the HTTP request, which is the same on every attempt. Its errors may quote the payload.
 func (h *caller) build(ctx context.Context, c handler.Call, in input) (r outgoing, err error) {
 	d := &h.declared
 	r = outgoing{method: d.Method, url: h.origin, header: baseHeader(h.userAgent)}

@@ -22,7 +22,7 @@ const (
 	maxSearched  = 64 << 20 // streamed in search of the result
 )
 
-// response is a response that was searched for its result.
+// response is an HTTP response whose body has been read, with the value found at the step's result pointer.
 type response struct {
 	httpcall.Response
 	err    error  // why Body is incomplete
@@ -40,8 +40,8 @@ func (limit bodyTooLarge) Error() string {
 	return fmt.Sprintf("the body is larger than %d bytes", int(limit))
 }
 
-// readResponse decodes a body and searches it for the result pointer. If it is
-// evaluated, it reserves memory to retain as much as expressions can see.
+// readResponse decodes a body and searches it for the result pointer. evaluated means that expressions will read the
+// body: it is then retained up to maxEvaluated, and memory is reserved for that.
 func readResponse(raw *http.Response, pointer string, buffers *reservation, evaluated bool) *response {
 	limit, reserve := maxStored, (func(io.Reader) io.Reader)(nil)
 	if evaluated {

@@ -19,8 +19,8 @@ import (
 // "ref" or "value", "id".
 type reader func(path ...string) bool
 
-// linkSteps lets the earlier steps know which parts of their results a later one reads.
-// Those parts retain the values of variables, because the later step may send them.
+// linkSteps records, in each earlier step, which parts of its result the later step reads.
+// Secret variables are not hidden in those parts, because the later step may need to send them.
 func linkSteps(earlier []Request, later *Request, exprs []*jq.Expr) {
 	all := later.Results
 	for i := range earlier {
@@ -60,7 +60,7 @@ func (d *Request) expect(exprs []*jq.Expr, later secrets) {
 	}
 }
 
-// namedInResults returns the secret variables that a result shows by their names.
+// namedInResults returns the secret variables whose values are replaced by their names in a stored result.
 func (s secrets) namedInResults() (all []httpcall.Replacement) {
 	for _, part := range s.parts {
 		if part.inResults {

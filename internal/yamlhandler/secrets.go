@@ -55,8 +55,8 @@ func (s secrets) describe(u *url.URL) httpcall.Target {
 	return httpcall.Target{URL: shown.String(), Host: shown.Hostname()}
 }
 
-// describeCall is describe with the path as written. Application Insights takes a
-// dependency's target from the host of that URL, so the host cannot be a variable's name.
+// describeCall is like describe, but adds the path as written in the file. The host is never shown as ${NAME}, because
+// Application Insights takes a dependency's target from it.
 func (s secrets) describeCall(u *url.URL, address string) httpcall.Target {
 	target := s.describe(u)
 	_, path, found := strings.Cut(withoutScheme(address), "/")

@@ -25,7 +25,7 @@ func (p *parser) steps(item *yaml.Node, e entry) (requests []Request) {
 			p.errorf(f.Line, "%s belongs in each step", name)
 		}
 	}
-	nodes := slices.Repeat([]*yaml.Node{item}, len(e.Steps)) // merged steps have no lines of their own
+	nodes := slices.Repeat([]*yaml.Node{item}, len(e.Steps)) // steps from a YAML merge key have no line numbers of their own
 	if list := field(item, "steps"); list != nil {
 		nodes = resolve(list).Content
 	}

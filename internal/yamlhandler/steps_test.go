@@ -55,7 +55,7 @@ func TestSteps_EachSendsItsOwnRequest(t *testing.T) {
 	var steps []handler.Step
 	for _, s := range h.Steps {
 		s.Digest, s.Call, s.Probe = "", nil, nil
-		s.Route, s.Expects = handler.Route{}, shape.Example{} // see the root package's TestSent and TestExpected
+		s.Route, s.Expects = handler.Route{}, shape.Example{} // the root package's TestSent and TestExpected check these
 		steps = append(steps, s)
 	}
 	if !reflect.DeepEqual(steps, wantSteps) {

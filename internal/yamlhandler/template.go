@@ -19,7 +19,7 @@ type template struct {
 	exprs    []*jq.Expr
 }
 
-// template finds the expressions before it substitutes variables, so that a
+// template parses a text with {{ expressions }}. It finds the expressions before it substitutes variables, so that a
 // variable's value is never evaluated.
 func (p *parser) template(s scalar, inputs jq.Inputs) *template {
 	t := &template{}
@@ -91,7 +91,7 @@ func (p *parser) checkStepNames(line int, source string, e *jq.Expr, report func
 	}
 }
 
-// compileExpr returns nil after reporting an error.
+// compileExpr compiles a jq expression. If that fails, it reports the error and returns nil.
 func (p *parser) compileExpr(line int, source string, inputs jq.Inputs, compile func(string) (*jq.Expr, error)) *jq.Expr {
 	e, err := compile(p.substitute(source, httpcall.EscapeJSON))
 	character, mistyped := errors.AsType[jq.CharacterError](err)

@@ -58,7 +58,7 @@ func (t TLS) roots() (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// certificate runs for every handshake, so that a rotated certificate takes effect.
+// certificate loads the client certificate. It runs for every handshake, so that a rotated certificate takes effect.
 func (t TLS) certificate(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	cert, err := os.ReadFile(t.Cert)
 	if err != nil {
@@ -75,7 +75,7 @@ func (t TLS) certificate(*tls.CertificateRequestInfo) (*tls.Certificate, error) 
 	return &pair, nil
 }
 
-// withoutPath omits the path, in case the field contains the key itself by mistake.
+// withoutPath removes the path from a file error, in case the user has put the private key itself in place of its path.
 func withoutPath(err error) error {
 	if e, ok := errors.AsType[*os.PathError](err); ok {
 		return fmt.Errorf("%w: set it to the path of a PEM file", e.Err)

@@ -34,7 +34,7 @@ type tokenRequest struct {
 
 func (t *tokenRequest) send(ctx context.Context, config *clientcredentials.Config) (*oauth2.Token, error) {
 	token, err := config.Token(context.WithValue(ctx, oauth2.HTTPClient, &http.Client{Transport: t, CheckRedirect: httpcall.NoRedirect}))
-	if rejected, ok := errors.AsType[*oauth2.RetrieveError](err); ok { // its text has the body, which may repeat the secret
+	if rejected, ok := errors.AsType[*oauth2.RetrieveError](err); ok { // this error's text quotes the body, which may echo the secret
 		return nil, fmt.Errorf("%s: check auth.oauth2", strings.TrimSpace(httpcall.StatusText(rejected.Response.StatusCode)+" "+rejected.ErrorCode))
 	}
 	if err != nil {

@@ -24,10 +24,10 @@ var (
 // may repeat alone.
 type urlPart struct {
 	value     string
-	shown     string // replaces it in diagnostics
-	stored    string // replaces it in a stored poll URL, if set
+	shown     string // replaces the value in logs and errors
+	stored    string // replaces the value in a stored poll URL, if set
 	inHost    bool
-	inResults bool // shown also replaces it in results
+	inResults bool // the value is also replaced in results, by the text in shown
 }
 
 // hideURL records the variables of a declared URL. source is the URL as written, and u is

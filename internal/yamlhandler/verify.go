@@ -38,7 +38,7 @@ type Trial struct {
 	Status     int    `json:"status"`           // 0 if there was no response
 	Ref        string `json:"ref,omitzero"`     // the result, or the accepted operation
 	Error      string `json:"error,omitzero"`   // empty for a success
-	Unknown    bool   `json:"unknown,omitzero"` // it may have created a resource that is not listed
+	Unknown    bool   `json:"unknown,omitzero"` // the outcome is unknown, so the request may have created another resource
 }
 
 // Verify sends a call concurrently, then sequentially, under one key, and compares

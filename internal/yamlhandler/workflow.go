@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// isWorkflow reports whether the handler's calls depend on the task.
+// isWorkflow reports whether the handler must run as a workflow, because a step has when or compensate.
 func (d Declared) isWorkflow() bool {
 	return slices.ContainsFunc(d.Requests, func(r Request) bool { return r.when != nil || r.Compensates != "" })
 }

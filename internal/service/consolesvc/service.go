@@ -22,7 +22,7 @@ func (q *Queues) Dashboard() (*dashboard.Server, error) {
 	return dashboard.New(dashboard.Options{Queues: q, Workers: workers.Report, Log: q.Log})
 }
 
-// Serve serves the dashboard to the browser that launch admits, until ctx is cancelled.
+// Serve serves the dashboard until ctx is cancelled. launch authenticates the operator's browser.
 func (q *Queues) Serve(ctx context.Context, listener net.Listener, launch *auth.Launch) error {
 	pages, err := q.Dashboard()
 	if err != nil {

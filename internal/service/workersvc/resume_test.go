@@ -111,7 +111,8 @@ func TestResume_FollowsTheExpiryOfAShortLock(t *testing.T) {
 		{name: "subscription", sendTo: "shop", Standalone: workersvc.Standalone{Topic: "shop", Subscription: "shipping"}},
 	} {
 		for _, c := range []struct{ lock, lease, limit time.Duration }{
-			{5 * time.Second, 9 * time.Second, 17 * time.Second}, // the shortest lease, and a scheduled retry
+			// The lease cannot be as short as this lock, so resuming also takes a scheduled retry.
+			{5 * time.Second, 9 * time.Second, 17 * time.Second},
 			{15 * time.Second, 9 * time.Second, 16 * time.Second},
 			{time.Minute, 54 * time.Second, 61 * time.Second},
 		} {

@@ -52,7 +52,7 @@ func (s *Service) wireOutboxes() error {
 	return nil
 }
 
-// outboxOf turns the messages of a receipt into entries.
+// outboxOf returns a function that converts an event's outgoing messages to outbox entries.
 func (s *Service) outboxOf(p standalone.Projection, box *outgoing.Dispatcher) cosmos.Outbox {
 	return func(ctx context.Context, entity string, r receipt.Receipt) (_ cosmos.Entries, err error) {
 		entries := make([]outgoing.Entry, len(r.Outgoing))

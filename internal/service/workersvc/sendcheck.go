@@ -19,7 +19,8 @@ import (
 
 const (
 	maxDestinations = 64
-	// sendCheckTimeout limits the attaches, and then the close. Both delay a renewal of the registration.
+	// sendCheckTimeout limits attaching the sender links, and separately closing their connection. The worker
+	// renews its registration only after both.
 	sendCheckTimeout = 7 * time.Second
 	maxCauseBytes    = 300
 )

@@ -150,8 +150,8 @@ func (s *Service) timingFor(ctx context.Context, lock time.Duration) constraints
 	handlers := declarations(s.handlers)
 	t, warnings, err := s.cfg.timing(lock, handlers)
 	if err != nil {
-		// The durations that New validated are safe with any lock. Exiting here would
-		// spend a delivery on every restart.
+		// Keep the durations that New validated, which are safe with any lock. Exiting here would
+		// raise a message's delivery count at every restart.
 		t = s.timing
 		s.deps.Log.LogAttrs(ctx, slog.LevelError, "the configuration does not fit the queue's lock duration", slog.Any("err", err))
 	}

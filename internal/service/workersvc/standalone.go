@@ -45,7 +45,7 @@ func (c *Config) source() standalone.Source {
 	return standalone.Source{Queue: c.Queue, Topic: c.Topic, Subscription: c.Subscription, RetryQueue: c.RetryQueue}
 }
 
-// newConsumer returns nil for a worker that receives the orchestrator's tasks.
+// newConsumer returns the decoder for an existing queue, or nil for a worker that receives the orchestrator's tasks.
 func (c *Config) newConsumer(handlers map[string]*handler.Handler) (*standalone.Consumer, error) {
 	o := c.Options
 	if o.Format == "" && len(handlers) == 0 && len(o.Projections) > 0 {
