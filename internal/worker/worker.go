@@ -65,7 +65,7 @@ func (w *Worker) Handle(ctx context.Context, d delivery.Delivery) delivery.Settl
 		decision := a.run(ctx)               // 3–4, 8–9: call the downstream
 		state, err = a.record(ctx, decision) // 10: complete, fail or release the claim
 	}
-	return a.publishAndSettle(ctx, state, err) // 11: the receiver then settles
+	return a.publishAndSettle(ctx, state, err) // 11: publish the event; the receiver then settles
 }
 
 // Wait returns when every handler has returned, or when ctx is cancelled. A handler that

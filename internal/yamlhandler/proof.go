@@ -57,7 +57,7 @@ func (r *response) requires(v verdict) proof {
 	return anyMatch
 }
 
-// requiresOfRead is requires for a poll or lookup. It is stricter than for a call, because the status describes only
+// requiresOfRead returns what poll.done or lookup.found must test. It is strict, because the status describes only
 // the GET, and not the effect.
 func (r *response) requiresOfRead(empty bool) proof {
 	switch {
@@ -69,7 +69,7 @@ func (r *response) requiresOfRead(empty bool) proof {
 	return anyMatch
 }
 
-// requiresOfPollError is requires for poll.failed on an error response. It is strict, because the error may concern the
+// requiresOfPollError returns what poll.failed must test on an error response. The error may concern the
 // poll request and not the operation. Such an error must never count as "not applied" (worker/W4).
 func (r *response) requiresOfPollError() proof {
 	switch {

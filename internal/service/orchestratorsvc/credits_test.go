@@ -95,7 +95,7 @@ func TestCredits_BulkDiscardUsesAQuarter(t *testing.T) {
 	})
 }
 
-// submitTasks submits n tasks, and waits for the namespace's next credits.
+// submitTasks submits n tasks, and waits until the namespace's throttling credits have been refilled.
 func submitTasks(f *fixture.Fixture, api *client.Client, n int) {
 	for range n {
 		_, err := api.Submit(f.Context(), client.Submission{Type: "letter.print", Payload: []byte("{}")})
