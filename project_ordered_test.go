@@ -66,9 +66,11 @@ func TestProjectAndSend_OrderedCostsOneRequestPerEvent(t *testing.T) {
 			time.Sleep(200 * time.Millisecond) // the relay's next poll is over a second away
 			w.fault("servicebus send", control.Rule{Do: "delay", Delay: control.Duration(10 * time.Millisecond)})
 			from := w.Hub.Last()
-			for i := range events { // faster than their messages are sent
+			// The events arrive faster than their messages are sent, but not within the millisecond in which the
+			// receiver collects a batch. Events of one batch would share a read of the state.
+			for i := range events {
 				w.produce(fmt.Sprint("m", i), "1")
-				time.Sleep(time.Millisecond)
+				time.Sleep(3 * time.Millisecond)
 			}
 			time.Sleep(200 * time.Millisecond)
 			w.expectOut(events, events)
