@@ -20,7 +20,7 @@ func queueChange(e *control.Event) int {
 	return 0
 }
 
-// unsettled follows the messages that the history's processes have yet to settle.
+// unsettled tracks the messages that the history's processes have yet to settle.
 type unsettled struct {
 	read     int // events
 	messages map[messageKey]messageCopies
@@ -32,6 +32,7 @@ type messageCopies struct {
 	task   string
 	copies int
 	due    time.Time
+	sent   time.Time // of the newest copy
 }
 
 // consumed reports whether a process of the history receives from an entity.
@@ -57,6 +58,9 @@ func (b *unsettled) due(h *history, now time.Time) (left []messageKey) {
 		key := messageKey{e.Entity, e.Key}
 		entry := b.messages[key]
 		entry.task = e.CorrelationID
+		if change > 0 {
+			entry.sent = e.At
+		}
 		if entry.copies += change; e.Until != nil {
 			entry.due = *e.Until
 		}
@@ -82,11 +86,17 @@ func (s *simulation) drainMessages() {
 	}
 }
 
-// replayQueued reports whether a task has a message that may be its replay. One waits behind another's
-// retry in a session, and taskctl sends one as it records a failure.
+// replayQueued reports whether a task has an unsettled message that may be its replay. In a session, a replay
+// waits behind another task's retry. taskctl sends a replay right after it records a failure. And an open
+// breaker can postpone a replay, while the claim stays FAILED.
 func (s *simulation) replayQueued(task string) bool {
 	s.keepEvents()
 	b, c := stateOf[unsettled](s), s.h.claim(s.claimID(task))
 	expected := s.plan.has(sessions) || c != nil && pod(c.doc.Owner) == "operator"
-	return expected && slices.ContainsFunc(b.due(s.h, s.hub.Now()), func(key messageKey) bool { return b.messages[key].task == task })
+	replayed, versions := s.operator.replayed[task], s.claimsOf(task)
+	pending := len(versions) > 0 && replayed.After(versions[len(versions)-1].at) // no worker has started the last replay
+	return slices.ContainsFunc(b.due(s.h, s.hub.Now()), func(key messageKey) bool {
+		m := b.messages[key]
+		return m.task == task && (expected || pending && !m.sent.Before(replayed))
+	})
 }
