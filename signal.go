@@ -35,7 +35,7 @@ var ErrSignalRejected = errors.New("signal rejected")
 //
 // It returns nil once the task's claim has the signal and a waiting workflow has been woken, or if the
 // claim already has that IdempotencyKey, even after the task has finished. A signal that precedes its
-// message waits for it for 30 days. After any error but [ErrSignalRejected], repeat the call with the
+// message waits for it for 387 days. After any error but [ErrSignalRejected], repeat the call with the
 // same IdempotencyKey.
 //
 // Pass a Value of the type that the workflow reads. During the wait, one with other JSON types is rejected.

@@ -79,4 +79,7 @@
 //	     round with an effect, the task's effect is never none or compensated.
 //	C29  A signal that precedes its message on an existing queue waits in a claim without a
 //	     fingerprint. The message takes its signals, and is otherwise treated as if no claim existed.
+//	C30  A signal reaches a workflow whose claim has a former id. A worker adds the claim to the key index
+//	     before it waits for a wake-up, and before it copies the signals stored under the present id.
+//	     A sender that has stored a signal there reads the index again. So at least one of them sees the other.
 package claim

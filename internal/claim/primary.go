@@ -10,12 +10,18 @@ import (
 // ReadPrimary is like Read, but the primary replica decides whether the claim exists. Use it if no write follows
 // when the claim is missing, because no write conflict would then reveal that a lagging replica served the read.
 func (m *Manager) ReadPrimary(ctx context.Context, id string) (*Claim, error) {
+	stored, err := m.StoredOnPrimary(ctx, id)
+	current, _ := stored.claim()
+	return current, err
+}
+
+// StoredOnPrimary is ReadPrimary with the claim's ETag and age.
+func (m *Manager) StoredOnPrimary(ctx context.Context, id string) (*Stored, error) {
 	stored, err := m.readPrimary(ctx, m.Store.Record(id))
 	if err != nil {
 		return nil, fmt.Errorf("read claim %s: %w", id, err)
 	}
-	current, _ := stored.claim()
-	return current, nil
+	return stored, nil
 }
 
 // readFor reads the claim of a request. If the request would be rejected as ClaimMissing, readFor confirms that on

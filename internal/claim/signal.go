@@ -89,7 +89,7 @@ func (c *Claim) SignalWarning(s journal.Signal) string {
 	case awaited && s.At.After(wait.Until) && (!behind || next.At.After(wait.Until)):
 		return fmt.Sprintf("this wait will not read the signal, because it timed out at %s: %s", wait.Until.UTC().Format(time.RFC3339), later)
 	case awaited && behind && next.Name == s.Name && next.SameValue(s) && c.NeedsWakeUp() && c.Workflow.Message.ID != "":
-		return "" // the advised way to resend a lost wake-up
+		return "" // no warning: operators are advised to repeat a signal whose wake-up was lost
 	case awaited && behind:
 		return fmt.Sprintf("this wait will not read the signal, because it reads an earlier signal %q, unless that does not decode: %s", next.Name, later)
 	case behind:
@@ -130,8 +130,9 @@ func Signal(current *Claim, e Execution, s journal.Signal, p Policy) (next Claim
 	return next, true
 }
 
-// earlyRetention is how long a signal waits for its message.
-const earlyRetention = 30 * 24 * time.Hour
+// earlyRetention is how long a signal waits for its message. That message may be the timer of a
+// workflow that sleeps under a former id (C30), so the signal outlasts the longest sleep.
+const earlyRetention = journal.MaxDuration + message.TaskLifetime
 
 // AwaitsMessage reports whether the claim only holds signals for a message of an existing queue that no
 // worker has received (C29). It proves no more about the task than a missing claim. c may be nil.
@@ -143,8 +144,8 @@ func (c *Claim) AwaitsMessage() bool {
 // Its timer may be days away, so a message must be sent.
 func (c *Claim) NeedsWakeUp() bool { return c.AwaitsSignal() && c.Signalled() }
 
-// AwaitsSignal reports whether the claim is released for a wait for a signal. The note of a discard
-// hides that reason, but does not end the wait.
+// AwaitsSignal reports whether the claim is released for a wait for a signal. Discarding the task
+// replaces the waiting reason with WaitDiscarded, but does not end the wait.
 func (c *Claim) AwaitsSignal() bool {
 	waiting, w := c.WaitingFor(), c.Workflow
 	return waiting != nil && (waiting.Reason == WaitSignal || waiting.Reason == WaitDiscarded && w != nil && w.Wait.Awaited() != nil)
@@ -163,11 +164,14 @@ func (m *Manager) Signal(ctx context.Context, e Execution, s journal.Signal) (*C
 	return &current, nil
 }
 
-// CopySignals is Signal for all that wait in early, a claim under another id of the task (C29). If the task has
-// not started, that id is a former one, so its signals are the older ones and go first.
+// CopySignals applies Signal to each signal of early, a claim that only holds signals under another id of the task (C29).
+// If current also only holds signals, early has the former id, so its signals are older and are placed first.
 func CopySignals(current *Claim, e Execution, early *Claim, p Policy) (next Claim, write bool) {
+	if current != nil {
+		next = *current
+	}
 	for _, s := range early.Signals {
-		if current != nil && current.MayHaveForgotten(s) { // every delivery copies, so an earlier one has copied it
+		if current != nil && current.MayHaveForgotten(s) { // an earlier delivery has copied it, and a round has consumed it
 			continue
 		}
 		var added bool
@@ -183,16 +187,33 @@ func CopySignals(current *Claim, e Execution, early *Claim, p Policy) (next Clai
 	return next, write
 }
 
-// CopySignals stores the result of CopySignals. Repeating it is harmless.
-func (m *Manager) CopySignals(ctx context.Context, e Execution, early *Claim) error {
-	_, err := m.update(ctx, e.ID, func(current *Claim, _ time.Duration, _ string) (Claim, bool, error) {
-		next, write := CopySignals(current, e, early, m.Policy)
+// CopySignals stores the result of the function CopySignals, and returns the claim. Repeating it is harmless.
+func (m *Manager) CopySignals(ctx context.Context, e Execution, early *Stored) (Claim, error) {
+	current, err := m.update(ctx, e.ID, func(current *Claim, _ time.Duration, _ string) (Claim, bool, error) {
+		next, write := CopySignals(current, e, &early.Claim, m.Policy)
 		return next, write, nil
 	})
-	if err != nil {
-		return fmt.Errorf("copy the signals of claim %s to claim %s: %w", early.ID, e.ID, err)
+	if err == nil {
+		err = m.expireCopied(ctx, early)
 	}
-	return nil
+	if err != nil {
+		return Claim{}, fmt.Errorf("copy the signals of claim %s to claim %s: %w", early.Claim.ID, e.ID, err)
+	}
+	return current, nil
+}
+
+// expireCopied makes a claim whose signals were copied expire before the task's own claim does.
+// Otherwise a later task with the same key would receive those signals again.
+func (m *Manager) expireCopied(ctx context.Context, early *Stored) error {
+	next := early.Claim
+	if next.TTL = seconds(message.TaskLifetime); next.TTL == early.Claim.TTL {
+		return nil
+	}
+	_, err := m.write(ctx, m.Store.Record(next.ID), early, next)
+	if errors.Is(err, message.ErrConflict) {
+		return nil // another process has done this, or has added a signal that is copied later
+	}
+	return err
 }
 
 // FindSignal returns the stored signal with the given id, or nil. c may be nil.

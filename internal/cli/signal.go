@@ -42,7 +42,7 @@ taskctl get shows the JSON that a waiting workflow expects.
 	}
 	c.Flags().StringVar(&key, "idempotency-key", "", "request key; signals with the same task, name and key are delivered once")
 	c.Flags().BoolVar(&force, "force", false, "send a VALUE that is a non-empty object and sets no expected field")
-	c.Flags().BoolVar(&early, "early", false, "on an existing queue: if no message with KEY has been received, store the signal until one is, for up to 30 days")
+	c.Flags().BoolVar(&early, "early", false, "on an existing queue: if no message with KEY has been received, store the signal until one is, for about a year")
 	addMessageType(c, &messageType)
 	t := &target{app: a}
 	return t.run(c, func(c *cobra.Command, args []string) error {

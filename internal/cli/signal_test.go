@@ -105,7 +105,7 @@ func TestSignal_FinishesAnApprovalOnAnExistingQueue(t *testing.T) {
 		{"signal 8 approval" + source, command.ExitFailed, "until its message arrives, pass --early"},
 		{"signal 8 approval --early" + source, command.ExitFailed, "its message type is required"},
 		{"signal 8 approval --early --message-type=ordre" + source, command.ExitFailed, `message type "ordre" has no handler`},
-		{"signal 8 approval --early --message-type=order" + source, command.ExitOK, "the signal waits for one for 30 days"},
+		{"signal 8 approval --early --message-type=order" + source, command.ExitOK, "the signal waits for one for 387 days"},
 		{"get 8" + source, command.ExitOK, "waiting message"},
 	})
 	s.Must(sales.Send(t.Context(), message.Message{ID: "m2", Subject: "order", Body: []byte(`{"id":8}`)}))

@@ -1,6 +1,7 @@
 package cosmos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,6 +39,8 @@ type storedList[T any] struct {
 	outages []typestate.Outage
 	etag    azcore.ETag
 	at      time.Time // the time of the response, by the clock of Cosmos DB
+
+	retention time.Duration // time to live for the next write; zero means that the document never expires
 }
 
 func (l *listItem[T]) read(ctx context.Context) (list storedList[T], err error) {
@@ -91,7 +94,7 @@ func (l *listItem[T]) write(ctx context.Context, list storedList[T]) error {
 	if len(list.entries) > maxListEntries {
 		return fmt.Errorf("write %s: %w: the limit is %d task types", l.id, message.ErrRefused, maxListEntries)
 	}
-	document, err := encode(listDocument[T]{ID: l.id, Entries: list.entries, Outages: list.outages, TTL: -1})
+	document, err := encode(listDocument[T]{ID: l.id, Entries: list.entries, Outages: list.outages, TTL: cmp.Or(int32(list.retention/time.Second), -1)})
 	if err != nil {
 		return err
 	}

@@ -54,8 +54,14 @@ func (s *ClaimStore) Message(ctx context.Context, id string) ([]byte, error) {
 	if !errors.Is(err, message.ErrNotFound) {
 		return document.Message, err
 	}
-	// The item is not in its claim's partition, so a replica may lack it. A batch runs on the primary.
-	err = s.d.onItems(ctx, &operation{name: "read current message", id: item}, containerClaims, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+	// The item is not in its claim's partition, so a replica may have the claim and still lack the item.
+	document, err = readFromPrimary[messageDocument](ctx, s.d, "read current message", item)
+	return document.Message, err
+}
+
+// readFromPrimary reads an item of the claims container in a transactional batch, which runs on the primary replica.
+func readFromPrimary[T any](ctx context.Context, d *Database, name, item string) (document T, err error) {
+	err = d.onItems(ctx, &operation{name: name, id: item}, containerClaims, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		batch := items.NewTransactionalBatch(azcosmos.NewPartitionKeyString(item))
 		batch.ReadItem(item, nil)
 		response, err := items.ExecuteTransactionalBatch(ctx, batch, nil)
@@ -67,5 +73,5 @@ func (s *ClaimStore) Message(ctx context.Context, id string) ([]byte, error) {
 		}
 		return unmarshal(response.OperationResults[0].ResourceBody, &document)
 	})
-	return document.Message, err
+	return document, err
 }

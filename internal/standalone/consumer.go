@@ -194,6 +194,7 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 		Fingerprint: fingerprint,
 		Digits:      digits,
 		Origin:      &claim.Origin{Consumer: c.options.Consumer, Type: storable(m.messageType), Key: storable(key), MessageID: storable(d.OriginalID)},
+		Key:         key,
 		Formers:     formers,
 		Advice:      advice,
 		Body:        m.d.Body,

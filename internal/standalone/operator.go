@@ -62,6 +62,8 @@ type Claims interface {
 	Finder
 	// Message reads the message that a worker has stored for a waiting workflow.
 	Message(ctx context.Context, id string) ([]byte, error)
+	// KeyEntries reads the key index from the primary replica.
+	KeyEntries(ctx context.Context, consumer, key string) ([]claim.KeyEntry, error)
 	// RequireFormat returns an error unless the database has the format version of a feature.
 	RequireFormat(ctx context.Context, required int, feature string) error
 }

@@ -29,7 +29,23 @@ func (o *Operator) SignalKey(ctx context.Context, setup registry.Setup, to Addre
 	if l.setup.Projections = nil; setup.TypeFrom == NoType {
 		l.messageType = ""
 	}
-	return o.signal(ctx, r, func() (claim.Stored, error) { return l.find(ctx) })
+	var target claim.Stored
+	receipt, err := o.signal(ctx, r, func() (_ claim.Stored, err error) {
+		target, err = l.find(ctx)
+		return target, err
+	})
+	if started := target.ETag != "" && !target.Claim.AwaitsMessage(); started || err != nil {
+		return receipt, err
+	}
+	// A worker may have just continued the task under a former id, without seeing this signal (claim/C30).
+	if target, err = l.find(ctx); err != nil {
+		return receipt, SignalError{Err: fmt.Errorf("the signal is stored, but may not have reached its task: %w", err), Incomplete: true}
+	}
+	if target.Claim.ID == receipt.ExecutionID {
+		return receipt, nil
+	}
+	receipt.ExecutionID, receipt.Warning = target.Claim.ID, ""
+	return receipt, o.wake(ctx, &target.Claim)
 }
 
 // SignalRegistered is SignalKey with the setup that the source's workers have registered.
@@ -72,60 +88,93 @@ func (l *locator) find(ctx context.Context) (claim.Stored, error) {
 		return claim.Stored{}, l.reject("the key is empty: pass the key of the task's message")
 	}
 	present, err := l.Claim(ctx, l.messageType, l.to.Key)
-	missing := errors.Is(err, message.ErrNotFound)
-	if !missing && !present.Claim.AwaitsMessage() {
+	if !errors.Is(err, message.ErrNotFound) && !present.Claim.AwaitsMessage() {
 		return present, err
 	}
 	if l.messageType == "" && l.setup.TypeFrom != NoType {
 		return present, l.reject("its message type is required: pass it or, if the messages have none, run the workers with -type-from none")
 	}
-	found, err := Find(ctx, l.Records, []registry.Setup{l.setup}, l.to.Key, l.to.MessageType)
+	tasks, err := l.startedTasks(ctx)
 	if err != nil {
 		return present, err
 	}
-	var own []claim.Stored
-	for _, f := range found {
-		if is, err := l.isTask(ctx, f); err != nil {
-			return present, err
-		} else if is {
-			own = append(own, *f.Claim)
-		}
-	}
-	if i := slices.IndexFunc(own, func(s claim.Stored) bool {
-		return s.Claim.Origin.Type == l.to.MessageType && s.Claim.Origin.Key == l.to.Key
-	}); i >= 0 {
-		return own[i], nil
+	if i := slices.IndexFunc(tasks, func(f Found) bool { return f.Type == l.to.MessageType && f.Key == l.to.Key }); i >= 0 {
+		return l.withEarlySignals(ctx, tasks[i])
 	}
 	switch {
-	case len(own) > 1:
-		return present, l.reject("%d tasks have this key: pass the message type and the full key of one, which taskctl find shows", len(own))
-	case len(own) == 1:
-		return own[0], nil
-	case !missing:
+	case len(tasks) > 1:
+		return present, l.reject("%d tasks have this key: pass the message type and the full key of one, which taskctl find shows", len(tasks))
+	case len(tasks) == 1:
+		return l.withEarlySignals(ctx, tasks[0])
+	case present.Claim.AwaitsMessage():
 		return present, nil
 	}
 	return l.newClaim(ctx)
 }
 
-// isTask reports whether a claim with the key is that of the address. Before -type-from was set, the
-// message's own type was part of its id.
-func (l *locator) isTask(ctx context.Context, f Found) (bool, error) {
+func (l *locator) presentID(key string) string { return ClaimID(l.ConsumerName(), l.messageType, key) }
+
+// startedTasks returns the claims that the address may name. The key index has every claim that would not
+// notice the signal by itself. Find adds finished tasks, and events whose key was given without its source.
+func (l *locator) startedTasks(ctx context.Context) (tasks []Found, _ error) {
+	entries, err := l.Claims.KeyEntries(ctx, l.ConsumerName(), l.to.Key)
+	if err != nil {
+		return nil, err
+	}
+	found, err := Find(ctx, l.Records, []registry.Setup{l.setup}, l.to.Key, l.to.MessageType)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		stored, err := l.manager().StoredOnPrimary(ctx, e.ClaimID)
+		if err != nil {
+			return nil, err
+		}
+		found = slices.DeleteFunc(found, func(f Found) bool { return f.Claim.Claim.ID == e.ClaimID }) // Find may have read a lagging replica
+		if stored != nil {
+			found = append(found, Found{Type: stored.Claim.Origin.Type, Key: l.to.Key, Claim: stored})
+		}
+	}
+	for _, f := range found {
+		if is, err := l.isTask(ctx, f, entries); err != nil {
+			return nil, err
+		} else if is {
+			tasks = append(tasks, f)
+		}
+	}
+	return tasks, nil
+}
+
+// withEarlySignals returns a task's claim. If that has a former id, it first receives the signals
+// that are stored under the present id, so that a new signal cannot overtake them.
+func (l *locator) withEarlySignals(ctx context.Context, f Found) (claim.Stored, error) {
+	stored, c := *f.Claim, &f.Claim.Claim
+	early, err := l.manager().StoredOnPrimary(ctx, l.presentID(f.Key))
+	if early != nil && early.Claim.AwaitsMessage() {
+		stored.Claim, err = l.manager().CopySignals(ctx, claim.Execution{ID: c.ID, TaskType: c.TaskType, Origin: c.Origin, Run: c.Run}, early)
+	}
+	return stored, err
+}
+
+// isTask reports whether a claim that has the address's key also has its message type. A claim from
+// before -type-from records only the type that the message had then.
+func (l *locator) isTask(ctx context.Context, f Found, entries []claim.KeyEntry) (bool, error) {
 	switch c := &f.Claim.Claim; {
 	case c.AwaitsMessage():
 		return false, nil
-	case f.Type == l.messageType, l.setup.TypeFrom == NoType:
+	case f.Type == l.messageType, l.setup.TypeFrom == NoType, slices.Contains(entries, claim.KeyEntry{TaskID: l.presentID(f.Key), ClaimID: c.ID}):
 		return true, nil
 	case l.setup.TypeFrom == "" && f.Type == "" && c.Workflow != nil && !c.Stopped():
 		return false, fmt.Errorf("cannot signal task %q: the workflow with this key has no message type: omit the type, and use the workers' -type-from", storable(l.to.Key))
-	case l.setup.TypeFrom == "", !slices.Contains(l.handlersOf(l.messageType), c.TaskType):
+	case l.setup.TypeFrom == "":
 		return false, nil
-	case f.Type == "", l.setup.Type == "":
-		return true, nil
-	case !c.AwaitsSignal() || c.Workflow.Message.ID == "":
-		return false, nil // if it is the task after all, its next delivery copies the signal
-	default: // one handler runs every type, so only the message can tell
+	case c.AwaitsSignal() && c.Workflow.Message.ID != "":
 		messageType, err := l.typeOfStored(ctx, c)
 		return messageType == l.messageType, err
+	case c.Status == claim.StatusInProgress:
+		return false, nil // it needs no wake-up: if it is the task, its next delivery copies the signal
+	default: // a stopped task has no message to read, but its handler identifies it, unless one handler runs every type
+		return slices.Contains(l.handlersOf(l.messageType), c.TaskType) && (f.Type == "" || l.setup.Type == ""), nil
 	}
 }
 
@@ -170,7 +219,7 @@ func (l *locator) newClaim(ctx context.Context) (none claim.Stored, _ error) {
 		}
 	}
 	origin := &claim.Origin{Consumer: l.ConsumerName(), Type: storable(l.messageType), Key: storable(l.to.Key)}
-	c := claim.Claim{ID: ClaimID(origin.Consumer, l.messageType, l.to.Key), TaskType: storable(name), Origin: origin, Status: claim.StatusInProgress, Run: 1}
+	c := claim.Claim{ID: l.presentID(l.to.Key), TaskType: storable(name), Origin: origin, Status: claim.StatusInProgress, Run: 1}
 	return claim.Stored{Claim: c, WrittenAt: time.Now().UTC().Truncate(time.Second)}, nil
 }
 

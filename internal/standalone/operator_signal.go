@@ -138,8 +138,7 @@ func (o *Operator) storeSignal(ctx context.Context, c *claim.Claim, s journal.Si
 			return nil, err
 		}
 	}
-	manager := &claim.Manager{Store: o.Claims, Process: o.Name, Timeout: o.Timeout}
-	next, err := manager.Signal(ctx, task, s)
+	next, err := o.manager().Signal(ctx, task, s)
 	switch {
 	case err != nil:
 		return nil, SignalError{Err: fmt.Errorf("the signal may still take effect: %w", err), Incomplete: true}
@@ -147,6 +146,10 @@ func (o *Operator) storeSignal(ctx context.Context, c *claim.Claim, s journal.Si
 		return nil, refusedBy(next, next.AcceptsSignal(task, s))
 	}
 	return next, nil
+}
+
+func (o *Operator) manager() *claim.Manager {
+	return &claim.Manager{Store: o.Claims, Process: o.Name, Timeout: o.Timeout}
 }
 
 // refusedBy is cannotSignal for a claim whose state is the cause.

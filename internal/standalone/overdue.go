@@ -78,8 +78,7 @@ func (o *Operator) OverdueWith(ctx context.Context, status claim.Status) ([]Over
 
 // RecordDiscard stops a claim from being reported as overdue, unless a worker has acquired it since it was read.
 func (o *Operator) RecordDiscard(ctx context.Context, c *claim.Claim) error {
-	manager := &claim.Manager{Store: o.Claims, Process: o.Name, Timeout: o.Timeout}
-	return manager.RecordDiscard(ctx, c.ID, c.Fence)
+	return o.manager().RecordDiscard(ctx, c.ID, c.Fence)
 }
 
 // deadLettered identifies the tasks that have a dead letter. A message that Service Bus itself dead-lettered carries

@@ -24,6 +24,8 @@ type attempt struct {
 	key      journal.KeyWindow // the key window of all the handler's steps; a workflow has one per step instead
 	schedule claim.Schedule
 
+	presentID string // the id that the decoder derived; findFormer may switch the task to a former id
+
 	flow     *flow            // set by acquire, if the handler is a workflow
 	permit   Permit           // set by admit; may be nil
 	lease    *claim.Lease     // set by acquire, if it returns claim.Acquired
@@ -37,7 +39,7 @@ type attempt struct {
 }
 
 func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task) *attempt {
-	a := &attempt{Worker: w, delivery: d, task: task, handler: w.Handlers[task.Type]}
+	a := &attempt{Worker: w, delivery: d, task: task, presentID: task.ExecutionID, handler: w.Handlers[task.Type]}
 	a.schedule = claim.Schedule{Deadline: task.Deadline, NotAfter: task.NotAfter, QueuedAt: d.OriginalEnqueuedAt}
 	a.task.NotAfter = message.Latest(task.NotAfter, d.NotAfter)
 	if !task.Source.Expires {

@@ -14,53 +14,66 @@ import (
 type Former struct {
 	ID      string
 	Payload jsontext.Value
-	// SameKey reports that ID stands for the task's present key. Its claim then applies
-	// even with another payload. A key that was misread may belong to an unrelated message.
+	// SameKey reports that ID was derived from the task's correct key, so a claim with that id applies even
+	// if its payload differs. It is false if release 0.2.0 misread the key, which unrelated messages may then share.
 	SameKey bool
 }
 
-// findFormer switches the task to the first of its former claims that exists. The sender of a signal has
-// no message to derive that claim's id from, so signals that wait under another of its ids are copied to it (claim/C29).
+// findFormer switches the task to the first of its former claims that exists. Signals that are stored
+// under the task's other ids are then copied to the claim that runs it (claim/C29, claim/C30).
 func (a *attempt) findFormer(ctx context.Context) error {
-	var early []*claim.Claim
-	err := a.chooseID(ctx, func(ctx context.Context, id string) (*claim.Claim, error) {
-		c, err := a.Claims.ReadPrimary(ctx, id)
-		if c.AwaitsMessage() {
-			early = append(early, c)
+	var early []*claim.Stored
+	own, err := a.chooseID(ctx, func(ctx context.Context, id string) (*claim.Claim, error) {
+		stored, err := a.Claims.StoredOnPrimary(ctx, id)
+		if stored == nil {
+			return nil, err
 		}
-		return c, err
+		if stored.Claim.AwaitsMessage() {
+			early = append(early, stored)
+		}
+		return &stored.Claim, nil
 	})
-	if err != nil {
+	if err != nil || !own {
 		return err
 	}
 	task := claim.Execution{ID: a.task.ExecutionID, TaskType: a.task.Type, Origin: a.task.Origin, Run: 1}
 	for _, c := range early {
-		if err := a.Claims.CopySignals(ctx, task, c); err != nil {
+		if _, err := a.Claims.CopySignals(ctx, task, c); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (a *attempt) chooseID(ctx context.Context, read func(context.Context, string) (*claim.Claim, error)) error {
+// chooseID sets the task's id. own is false if the claim with that id belongs to a message with another
+// payload, so that acquiring it will report a reused key.
+func (a *attempt) chooseID(ctx context.Context, read func(context.Context, string) (*claim.Claim, error)) (own bool, _ error) {
 	t := &a.task
 	former, stored, err := FormerClaim(ctx, read, t.Formers)
 	if stored == nil || err != nil {
-		return err
+		return true, err
 	}
+	matches := stored.Matches("", former.Payload)
+	own = matches || t.Run > 1 // a replay may correct the payload
 	if stored.Status != claim.StatusCompleted && former.ID != t.ExecutionID {
-		// A resend that had no former claim may have finished the task since. Or the create of a stopped
-		// worker has landed after this task started under its present id.
+		// The entry must be written before the read below, or a signal that is stored in between would be missed.
+		if own && a.handler != nil && a.handler.Workflow != nil {
+			if err := a.indexKey(ctx, former.ID, message.TaskLifetime); err != nil {
+				return false, err
+			}
+		}
+		// The task may also have a claim under its present id, which wins in two cases. A resend that derives
+		// no former id may have completed it. Or the former claim is only a stopped worker's delayed create.
 		present, err := read(ctx, t.ExecutionID)
-		corrects := t.Repair != nil // so its payload does not identify the task
+		corrects := t.Repair != nil // a repair changes the payload, so fingerprints cannot be compared
 		same := present != nil && !present.AwaitsMessage() && (corrects || present.Fingerprint == t.Fingerprint && message.SameDigits(present.Digits, t.digits()))
 		if err != nil || same && (present.Status == claim.StatusCompleted || onlyCreated(stored)) {
-			return err
+			return true, err
 		}
 	}
 	t.ExecutionID = former.ID
 	a.traceTask(ctx)
-	if stored.Matches("", former.Payload) {
+	if matches {
 		t.Fingerprint, t.Digits = stored.Fingerprint, stored.Digits
 		if max(t.Run, stored.Run) == 1 {
 			// A downstream may reject a known key with another request. A replay gets the present
@@ -68,7 +81,7 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 			t.Payload = former.Payload
 		}
 	}
-	return nil
+	return own, nil
 }
 
 // onlyCreated reports whether a claim records nothing but its first acquisition.
@@ -82,7 +95,8 @@ func (w *Worker) formerClaim(ctx context.Context, formers []Former) (Former, *cl
 	return FormerClaim(ctx, w.Claims.ReadPrimary, formers)
 }
 
-// FormerClaim is the worker's search of formers. read returns nil if an id has no claim.
+// FormerClaim returns the first former task whose claim has the same payload. Failing that, it returns the
+// first that has a claim and SameKey. read returns nil if an id has no claim.
 func FormerClaim(ctx context.Context, read func(ctx context.Context, id string) (*claim.Claim, error), formers []Former) (found Former, c *claim.Claim, err error) {
 	for _, f := range formers {
 		stored, err := read(ctx, f.ID)
@@ -92,7 +106,7 @@ func FormerClaim(ctx context.Context, read func(ctx context.Context, id string) 
 		case stored == nil, stored.AwaitsMessage():
 		case stored.Matches("", f.Payload):
 			return f, stored, nil
-		case f.SameKey && c == nil: // a conflict, unless a later one matches
+		case f.SameKey && c == nil: // the key was reused, unless a later former task has the same payload
 			found, c = f, stored
 		}
 	}

@@ -31,6 +31,8 @@ type Worker struct {
 	Format func(ctx context.Context, wanted int) (int, error)
 	// StoreMessage stores the message of a workflow that waits for a signal on an existing queue.
 	StoreMessage func(ctx context.Context, id string, encoded []byte, retention time.Duration) error
+	// IndexKey adds the claim of such a workflow to the key index, where the sender of a signal finds it (claim/C30).
+	IndexKey func(ctx context.Context, consumer, key string, entry claim.KeyEntry, retention time.Duration) error
 	// Peers returns how many live workers of the same queue or subscription have a handler for taskType, and how
 	// many are live in total. The counts are no older than since, and include a worker that may be restarting.
 	// While the registrations cannot be read, it returns its last counts and an error.
@@ -94,6 +96,8 @@ type Task struct {
 
 	// Origin is set if the id was derived from the message. It is stored in a new claim.
 	Origin *claim.Origin
+	// Key is set together with Origin. It is the whole business key, which Origin may shorten.
+	Key string
 	// Body is the message's body, decompressed and unwrapped. It is set only if Origin is.
 	Body []byte
 	// Formers lists the ids and payloads under which the message may already have a claim.

@@ -55,7 +55,15 @@ func (a *attempt) storeMessage(ctx context.Context, id string, retention time.Du
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.Claims.Timeout)
 	defer cancel()
-	return a.StoreMessage(ctx, id, encoded, retention)
+	if err := a.StoreMessage(ctx, id, encoded, retention); err != nil {
+		return err
+	}
+	return a.indexKey(ctx, a.task.ExecutionID, retention)
+}
+
+// indexKey lets the sender of a signal find the task's claim by its business key (claim/C30).
+func (a *attempt) indexKey(ctx context.Context, claimID string, retention time.Duration) error {
+	return a.IndexKey(ctx, a.task.Origin.Consumer, a.task.Key, claim.KeyEntry{TaskID: a.presentID, ClaimID: claimID}, retention)
 }
 
 // polls reports whether the workflow must poll its claim for a signal, because it has stored no message with which the

@@ -15,6 +15,7 @@
 //	mutants       broken rules that the search must catch
 //	workflow_*    a second search, described under Workflows
 //	lease         a third, described under Leases
+//	former        a fourth, described under Former ids
 //
 // # Invariants
 //
@@ -135,6 +136,13 @@
 //
 //   - No process takes a claim over until lease and margin have passed since its holder last wrote.
 //   - A worker of this release then does. Only a write of release 0.3.0 can postpone that.
+//
+// # Former ids
+//
+// This search runs worker.Worker.Handle and standalone.Operator.SignalKey, and tries every order of their
+// requests. A workflow has started before -type-from was set, and is sleeping or waiting. Two signals are
+// sent, one after the other. No message type is recorded. With -deep, the worker may crash before any request.
+// In the end the claim has both signals in order, and the workflow has read them or has a wake-up (claim/C30).
 //
 // `make model` explores more than `go test` does.
 package model

@@ -158,6 +158,7 @@ func (x *rerun) handle() {
 		KeyMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 
 		StoreMessage: func(context.Context, string, []byte, time.Duration) error { return nil },
+		IndexKey:     func(context.Context, string, string, claim.KeyEntry, time.Duration) error { return nil },
 	}
 	d := delivery.Delivery{Count: 1, Message: x, LockedAt: at(x.root.hour), Received: time.Now()}
 	if d.OriginalID = msg.id(); !msg.again {

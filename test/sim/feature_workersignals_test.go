@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"oneeffect"
-	"oneeffect/internal/registry"
 	"oneeffect/internal/standalone"
 )
 
@@ -50,9 +49,6 @@ func init() {
 func (s *simulation) signalByKey(sent sentSignal, value string) (status int, detail string) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
-	if !s.findsByKey(ctx, sent.Task) {
-		return s.signalQueue(sent, value)
-	}
 	signal := oneeffect.Signal{Name: sent.Name, Value: json.RawMessage(value), IdempotencyKey: sent.Value}
 	s.mu.Lock()
 	signal.MessageType, signal.Key = s.addressOf(sent.Task)
@@ -81,19 +77,6 @@ func (s *simulation) signalByKey(sent sentSignal, value string) (status int, det
 		s.count(signalsOnRetry)
 	}
 	return http.StatusAccepted, ""
-}
-
-// findsByKey is false for a claim from before -type-from while Worker.Signal may miss it: a replica may lag, or
-// its worker was killed before it recorded the message's type. The signal would then wait for the task's next delivery.
-func (s *simulation) findsByKey(ctx context.Context, task string) bool {
-	c := s.h.claim(s.claimID(task))
-	if !stateOf[typeFrom](s).adopted.Load() || c == nil || c.doc.awaitsMessage() || c.doc.Origin.Type == s.plan.Tasks[task]+"/" {
-		return true
-	}
-	scopes, _ := s.db.Finder().Scopes(ctx) // none after an error
-	return !s.plan.claimsLag() && slices.ContainsFunc(scopes, func(scope registry.Scope) bool {
-		return scope.Consumer == c.doc.Origin.Consumer && scope.Type == c.doc.Origin.Type
-	})
 }
 
 // addressOf returns the type and key that the workers derive from a task's message.

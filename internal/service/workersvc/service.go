@@ -192,6 +192,7 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 		Peers:      s.peers.lookUp,
 
 		StoreMessage: s.conns.Cosmos.Claims().StoreMessage,
+		IndexKey:     s.conns.Cosmos.Claims().IndexKey,
 
 		BusyWait: t.BusyWait, PublishTimeout: t.PublishTimeout, CleanupTimeout: t.SettleTimeout, KeyMargin: t.KeyMargin,
 		Log:      s.deps.Log,

@@ -1,0 +1,52 @@
+package cosmos
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/message"
+)
+
+// keyEntryMargin is added to the retention of an entry, so that frequent deliveries rewrite it only once a day.
+const keyEntryMargin = 24 * time.Hour
+
+type storedKeyEntry struct {
+	claim.KeyEntry
+	Until time.Time `json:"until"`
+}
+
+func keyIndexItem(consumer, key string) string {
+	return fmt.Sprintf("~key:%x", sha256.Sum256(fmt.Appendf(nil, "%d:%s%s", len(consumer), consumer, key)))
+}
+
+// IndexKey makes sure that the key index has an entry for at least the given time. If a key has
+// more than maxListEntries entries, those that expire first are removed.
+func (s *ClaimStore) IndexKey(ctx context.Context, consumer, key string, entry claim.KeyEntry, retention time.Duration) error {
+	index := &listItem[storedKeyEntry]{d: s.d, id: keyIndexItem(consumer, key)}
+	_, err := index.modify(ctx, func(list *storedList[storedKeyEntry]) (changed bool) {
+		until := list.at.Add(retention)
+		if slices.ContainsFunc(list.entries, func(e storedKeyEntry) bool { return e.KeyEntry == entry && e.Until.After(until) }) {
+			return false
+		}
+		entries := slices.DeleteFunc(list.entries, func(e storedKeyEntry) bool { return e.KeyEntry == entry || e.Until.Before(list.at) })
+		entries = append(entries, storedKeyEntry{entry, until.Add(keyEntryMargin)})
+		slices.SortFunc(entries, func(a, b storedKeyEntry) int { return b.Until.Compare(a.Until) })
+		list.entries, list.retention = entries[:min(len(entries), maxListEntries)], entries[0].Until.Sub(list.at)
+		return true
+	})
+	return err
+}
+
+// KeyEntries reads the entries of a key from the primary replica.
+func (s *ClaimStore) KeyEntries(ctx context.Context, consumer, key string) ([]claim.KeyEntry, error) {
+	document, err := readFromPrimary[listDocument[claim.KeyEntry]](ctx, s.d, "read key index", keyIndexItem(consumer, key))
+	if errors.Is(err, message.ErrNotFound) {
+		return nil, nil
+	}
+	return document.Entries, err
+}

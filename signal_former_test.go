@@ -1,0 +1,78 @@
+package oneeffect_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
+
+	"oneeffect"
+	"oneeffect/emulator/control"
+)
+
+// startUnrecorded starts a task whose own type, "order 7", no worker records.
+func (r *renewals) startUnrecorded(body string) {
+	r.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Key: "~scopes"}, Do: "answer", Status: 403})
+	sender, err := r.bus.NewSender("in", nil)
+	r.Must(err)
+	r.Must(sender.SendMessage(r.Context(), &azservicebus.Message{MessageID: new("7"), Subject: new("order 7"), Body: []byte(body)}, nil))
+	time.Sleep(10 * time.Second)
+}
+
+func TestSignal_WakesAFormerClaimOfAnUnrecordedType(t *testing.T) { // claim/C30: a signal reaches a claim with a former id
+	for _, typeFrom := range []string{"none", `"t"`} {
+		for _, lag := range []time.Duration{time.Millisecond, 20 * time.Second} {
+			withRenewals(t, func(r *renewals) {
+				r.deploy("t", "")
+				r.Must(r.Hub.SetLag("claims", control.Lag{Duration: control.Duration(lag)}))
+				r.startUnrecorded(`{"month":1}`)
+				r.Must(r.deploy("t", typeFrom).Signal(r.Context(), signalOf("cancel", "e1")))
+				time.Sleep(2 * time.Minute)
+				r.expect("order 7", "1/charge = too dear")
+			})
+		}
+	}
+}
+
+// disconnectFor lets time pass without any connection, because months of keep-alive frames take long to simulate.
+func (r *renewals) disconnectFor(d time.Duration) {
+	r.stop()
+	r.Must(r.bus.Close(r.Context()))
+	time.Sleep(d)
+	r.bus = r.ServiceBusSDK("test")
+}
+
+func TestSignal_OutlastsTheSleepOfAFormerClaimButNotTheClaim(t *testing.T) {
+	const day = 24 * time.Hour
+	withRenewals(t, func(r *renewals) {
+		r.workflow = func(wf *oneeffect.Workflow[renewal]) (string, error) {
+			wf.Sleep("trial", time.Duration(wf.Payload.Month)*30*day)
+			return oneeffect.WaitForSignal[string](wf, "cancel", day)
+		}
+		r.deploy("t", "")
+		r.startUnrecorded(`{"month":6}`)
+		r.Must(r.deploy("t", "none").Signal(r.Context(), signalOf("cancel", "e1")))
+		r.disconnectFor(180 * day)
+		r.deploy("t", "none")
+		r.expect("order 7", " = too dear")
+
+		r.disconnectFor(60 * day)
+		r.deploy("t", "none")
+		r.produce("7", `{"month":0}`)
+		r.expect("", "") // the new task with the same key gets no signal
+	})
+}
+
+func TestSignal_IsNotCopiedToTheFormerClaimOfAnotherMessage(t *testing.T) {
+	withRenewals(t, func(r *renewals) {
+		r.deploy("t", "")
+		r.startUnrecorded(`{"month":1,"note":"other"}`)
+		w := r.deploy("t", ".body.note")
+		r.Must(w.Signal(r.Context(), signalOf("cancel", "e1")))
+		r.startUnrecorded(`{"month":1,"note":"t"}`) // dead-lettered, because its former id belongs to the first message
+		r.Must(w.Signal(r.Context(), signalOf("cancel", "e2")))
+		if c := r.claim("order 7"); len(c.Signals) > 0 {
+			r.t.Errorf("the task of type other got %v", c.Signals)
+		}
+	})
+}

@@ -1,0 +1,307 @@
+package model
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/delivery"
+	"oneeffect/internal/handler"
+	"oneeffect/internal/message"
+	"oneeffect/internal/registry"
+	"oneeffect/internal/standalone"
+	"oneeffect/internal/worker"
+)
+
+// formerSetup has one handler for every type, so only the message shows which type a claim has.
+var formerSetup = registry.Setup{
+	Service: registry.ServiceWorker, Consumer: "q", Format: standalone.FormatJSON, Key: ".body.id", Type: "h", TypeFrom: ".body.kind",
+}
+
+var formerMessage = delivery.Dead{Metadata: delivery.Metadata{Subject: "order 7"}, Body: []byte(`{"id":"7","kind":"order"}`)}
+
+// formerCase is the start of one search.
+type formerCase struct {
+	sleeps bool // the workflow sleeps before it waits, and its timer is due
+
+	// A mutant ignores the requests of one side of the protocol.
+	noIndexOnWait, noIndexOnDelivery, noSecondRead bool
+}
+
+// formerWorld is what the worker and the sender share.
+type formerWorld struct {
+	formerCase
+	t       *testing.T
+	claims  map[string]claim.Stored
+	entries []claim.KeyEntry
+	woken   bool
+}
+
+// formerProcess is the worker or the sender. It implements their view of Cosmos DB and Service Bus.
+type formerProcess struct {
+	*formerWorld
+	standalone.Claims
+	standalone.Bus
+
+	proceed       chan bool     // receives true for the next request, or false for a crash; nil if the process runs alone
+	paused        chan struct{} // the process sends on it before each request, and when it is done
+	responses     string        // everything that the process has observed, which determines what it does next
+	crashed, done bool
+	indexReads    int // during the present signal
+}
+
+// start runs a process until its first request.
+func (w *formerWorld) start(run func(*formerProcess)) *formerProcess {
+	p := &formerProcess{formerWorld: w, proceed: make(chan bool), paused: make(chan struct{})}
+	go func() {
+		run(p)
+		p.done = true
+		p.paused <- struct{}{}
+	}()
+	<-p.paused
+	return p
+}
+
+// request waits until the search lets the process make its next request.
+func (p *formerProcess) request(do func() (response string)) error {
+	if p.proceed != nil && !p.crashed {
+		p.paused <- struct{}{}
+		p.crashed = !<-p.proceed
+	}
+	if p.crashed {
+		return message.ErrRefused
+	}
+	p.responses += do() + ";"
+	return nil
+}
+
+func (p *formerProcess) Record(id string) claim.Record                    { return formerRecord{p, id} }
+func (p *formerProcess) RequireFormat(context.Context, int, string) error { return nil }
+func (p *formerProcess) Encode() ([]byte, error)                          { return nil, nil }
+func (p *formerProcess) Message(context.Context, string) ([]byte, error)  { return nil, nil }
+func (p *formerProcess) ReadStored([]byte) (delivery.Dead, error)         { return formerMessage, nil }
+
+func (p *formerProcess) SendStored(context.Context, string, []byte, map[string]string) error {
+	p.woken = true
+	return nil
+}
+
+func (p *formerProcess) KeyEntries(context.Context, string, string) (entries []claim.KeyEntry, err error) {
+	if p.indexReads++; p.noSecondRead && p.indexReads > 1 {
+		return nil, nil
+	}
+	err = p.request(func() string {
+		entries = slices.Clone(p.entries)
+		return strconv.Itoa(len(entries))
+	})
+	return entries, err
+}
+
+func (p *formerProcess) indexKey(_ context.Context, _, _ string, e claim.KeyEntry, retention time.Duration) error {
+	if onDelivery := retention == message.TaskLifetime; onDelivery && p.noIndexOnDelivery || !onDelivery && p.noIndexOnWait || slices.Contains(p.entries, e) {
+		return nil
+	}
+	return p.request(func() string {
+		p.entries = append(p.entries, e)
+		return "indexed"
+	})
+}
+
+type formerRecord struct {
+	*formerProcess
+	id string
+}
+
+func (r formerRecord) Read(context.Context) (stored claim.Stored, err error) {
+	err = r.request(func() string {
+		stored = r.claims[r.id]
+		return string(stored.ETag)
+	})
+	if stored.Age = time.Since(stored.WrittenAt); err == nil && stored.ETag == "" {
+		return claim.Stored{}, message.ErrNotFound
+	}
+	return stored, err
+}
+
+func (r formerRecord) Exists(ctx context.Context) (bool, error) {
+	if r.claims[r.id].ETag != "" { // no claim is deleted, so the order of this request does not matter
+		return true, nil
+	}
+	_, err := r.Read(ctx)
+	if errors.Is(err, message.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func (r formerRecord) Create(_ context.Context, c claim.Claim) (claim.ETag, error) {
+	return r.write(c, "", message.ErrExists)
+}
+
+func (r formerRecord) Replace(_ context.Context, c claim.Claim, unchanged claim.ETag) (claim.ETag, error) {
+	return r.write(c, unchanged, message.ErrConflict)
+}
+
+func (r formerRecord) write(c claim.Claim, unchanged claim.ETag, conflict error) (etag claim.ETag, err error) {
+	err = r.request(func() string {
+		if r.claims[r.id].ETag == unchanged {
+			etag = unchanged + claim.ETag(strconv.Itoa(len(c.Signals)))
+			r.claims[r.id] = claim.Stored{Claim: c, ETag: etag, WrittenAt: time.Now()}
+		}
+		return string(etag)
+	})
+	if err == nil && etag == "" {
+		err = conflict
+	}
+	return etag, err
+}
+
+// noRecords is a replica that has neither the message types nor the claims.
+type noRecords struct{ standalone.Records }
+
+func (noRecords) Scopes(context.Context) ([]registry.Scope, error) { return nil, nil }
+func (noRecords) Claim(context.Context, string) (claim.Stored, error) {
+	return claim.Stored{}, message.ErrNotFound
+}
+
+func (w *formerWorld) function(ask handler.Ask, _ handler.Call) (handler.Outcome, error) {
+	if w.sleeps {
+		ask(handler.Request{Kind: handler.AskSleep, Step: handler.Step{Name: "pause"}, Wait: time.Hour})
+	}
+	for _, name := range []string{"first", "second"} {
+		ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: name}, Wait: 24 * time.Hour, Read: func(message.StepResult) error { return nil }})
+	}
+	return outcomes[succeeded], nil
+}
+
+func (p *formerProcess) deliver(typeFrom string) {
+	s := formerSetup
+	consumer, err := standalone.NewConsumer(standalone.Options{Format: s.Format, Key: s.Key, Type: s.Type, TypeFrom: typeFrom, Consumer: s.Consumer}, []string{s.Type})
+	if err != nil {
+		p.t.Error(err)
+		return
+	}
+	w := &worker.Worker{
+		Decode: consumer.Decode, Claims: &claim.Manager{Store: p, Timeout: time.Minute, Policy: flowPolicy},
+		Handlers:  map[string]*handler.Handler{s.Type: {Workflow: p.function, Retry: handler.RetryPolicy{Attempts: 3, BackoffMax: time.Second}}},
+		KeyMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
+		StoreMessage: func(context.Context, string, []byte, time.Duration) error { return nil }, IndexKey: p.indexKey,
+	}
+	d := delivery.Delivery{Metadata: formerMessage.Metadata, Body: formerMessage.Body, Count: 2, Message: p, LockedAt: time.Now(), Received: time.Now()}
+	d.OriginalEnqueuedAt = time.Now()
+	w.Handle(p.t.Context(), d)
+}
+
+func (p *formerProcess) sendSignals() {
+	o := &standalone.Operator{Source: standalone.Source{Queue: "q"}, Bus: p, Claims: p, Records: noRecords{}, Timeout: time.Minute}
+	for _, name := range []string{"first", "second"} {
+		p.indexReads = 0
+		if _, err := o.SignalKey(p.t.Context(), formerSetup, standalone.Address{Key: "7", MessageType: "order"}, standalone.SignalRequest{Name: name, Key: name}); err != nil {
+			p.t.Error(err)
+		}
+	}
+}
+
+// formerMove is one choice of the search.
+type formerMove int
+
+const (
+	workerRequests formerMove = iota
+	senderRequests
+	workerCrashes
+)
+
+// play runs both processes to their end, and returns a violation or "". choose picks one of the possible moves in a state.
+func (c formerCase) play(t *testing.T, choose func(state string, moves []formerMove) formerMove) string {
+	w := &formerWorld{formerCase: c, t: t, claims: map[string]claim.Stored{}}
+	alone := &formerProcess{formerWorld: w}
+	alone.deliver("")
+	time.Sleep(time.Hour + time.Minute)
+
+	receiver := w.start(func(p *formerProcess) {
+		if c.sleeps {
+			p.deliver(formerSetup.TypeFrom)
+		}
+	})
+	sender := w.start((*formerProcess).sendSignals)
+	for !receiver.done || !sender.done {
+		var moves []formerMove
+		if !sender.done {
+			moves = append(moves, senderRequests)
+		}
+		if !receiver.done {
+			moves = append(moves, workerRequests)
+		}
+		if !receiver.done && *deep {
+			moves = append(moves, workerCrashes)
+		}
+		move, p := choose(fmt.Sprint(receiver.responses, receiver.crashed, sender.responses), moves), receiver
+		if move == senderRequests {
+			p = sender
+		}
+		p.proceed <- move != workerCrashes
+		<-p.paused
+	}
+	if receiver.crashed { // Service Bus delivers the message again
+		time.Sleep(time.Hour)
+		alone.deliver(formerSetup.TypeFrom)
+	}
+
+	switch stored := w.claims[standalone.ClaimID("q", formerMessage.Subject, "7")].Claim; {
+	case len(stored.Signals) != 2 || stored.Signals[0].Name != "first":
+		return fmt.Sprintf("the claim has the signals %v", stored.Signals)
+	case stored.Status != claim.StatusCompleted && !w.woken:
+		return "the workflow has no wake-up"
+	}
+	return ""
+}
+
+// search plays every move from every state, and stops at the first violation.
+func (c formerCase) search(t *testing.T) (states int, violation string) {
+	seen := map[string]bool{}
+	for queue := [][]formerMove{nil}; len(queue) > 0 && violation == "" && !t.Failed(); queue = queue[1:] {
+		path, step := queue[0], 0
+		synctest.Test(t, func(t *testing.T) {
+			violation = c.play(t, func(state string, moves []formerMove) formerMove {
+				if step == len(path) {
+					for _, other := range moves[1:] {
+						if !seen[state] {
+							queue = append(queue, append(slices.Clone(path), other))
+						}
+					}
+					seen[state], path = true, append(path, moves[0])
+				}
+				step++
+				return path[step-1]
+			})
+		})
+		if violation != "" {
+			violation = fmt.Sprint(violation, " after the moves ", path)
+		}
+	}
+	return len(seen), violation
+}
+
+func TestFormerID_SignalsReachTheWorkflowInOrder(t *testing.T) { // claim/C30: a signal reaches a claim with a former id
+	for _, c := range []formerCase{{}, {sleeps: true}} {
+		states, violation := c.search(t)
+		if t.Logf("%+v: %d states", c, states); violation != "" {
+			t.Errorf("%+v: %s", c, violation)
+		}
+	}
+}
+
+func TestFormerID_SearchCatchesMutants(t *testing.T) {
+	for _, c := range []formerCase{{noIndexOnWait: true}, {sleeps: true, noIndexOnDelivery: true}, {sleeps: true, noSecondRead: true}} {
+		if _, violation := c.search(t); violation == "" {
+			t.Errorf("%+v: no violation", c)
+		}
+	}
+}
