@@ -234,3 +234,16 @@ func TestOpen_NeverEchoesASecret(t *testing.T) {
 		}
 	}
 }
+
+func TestContainerNames_ApplyToReservedRepairs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		db := w.open(func(o *cosmos.Options) { o.Database, o.Containers.Claims = "blue", "blue-claims" })
+		w.Must(db.Setup(t.Context()))
+		for _, digest := range []string{"first", "second"} {
+			if stored, err := db.Finder().ReserveRepair(t.Context(), "17", digest); stored != "first" || err != nil {
+				t.Errorf("reserving %q returns %q, %v", digest, stored, err)
+			}
+		}
+	})
+}

@@ -17,7 +17,7 @@ type reservedRepair struct {
 // letter. It returns the stored digest. If the list is full, the oldest reservations are dropped: a reservation
 // matters only until its dead letter is removed.
 func (f Finder) ReserveRepair(ctx context.Context, deadLetter, digest string) (stored string, err error) {
-	if claims, err := f.d.readContainer(ctx, containerClaims); err != nil || claims == nil {
+	if claims, err := f.d.readContainer(ctx, f.d.options.Containers.Claims); err != nil || claims == nil {
 		return digest, err // a worker with only projections needs no claims container
 	}
 	if err := f.d.requireFormatMarker(ctx); err != nil {
