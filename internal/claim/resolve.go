@@ -123,7 +123,7 @@ func (c *Claim) resolvable(r ResolveRequest) (string, error) {
 	case r.Step == "" && c.ResolvedEarlier("", r.Ref):
 		return "", cannotResolve("a step of an earlier round was resolved with this result reference, and round %d has failed at step %q: if that call was applied, use its own reference or name the step", c.Round(), step.Name)
 	case step.NeedsValue && r.Value == nil:
-		return "", cannotResolve("the workflow reads the result of step %q: supply it as the value, in JSON", step.Name)
+		return "", cannotResolve("the workflow receives the result of step %q: supply it as the value, in JSON", step.Name)
 	}
 	_, pending := c.PendingStep()
 	if meant := c.Repeats(ResolveRequest{Ref: r.Ref}); meant != nil && (pending || c.Workflow == nil) && c.Effect() != journal.EffectUnknown {
