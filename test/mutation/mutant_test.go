@@ -184,7 +184,7 @@ func TestTable_MatchesTheCode(t *testing.T) {
 		if _, err := m.write(t.TempDir()); err != nil {
 			t.Error(err)
 		}
-		line := regexp.MustCompile(`func ` + m.name() + `\(t \*testing\.T\) \{(.*)`)
+		line := regexp.MustCompile(`(?m)(?:^//.*\n)*^func ` + m.name() + `\(t \*testing\.T\) \{(.*)`)
 		files, err := filepath.Glob(filepath.Join(root, m.pkg(), "*_test.go"))
 		if err != nil {
 			t.Fatal(err)
