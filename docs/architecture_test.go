@@ -134,10 +134,11 @@ func in(names ...string) func(string) bool {
 
 var product = []group{
 	{"commands", func(pkg string) bool { return strings.HasPrefix(pkg, "cmd/") }},
-	{"services", in("internal/worker", "internal/orchestrator", "internal/deadletter", "internal/api", "internal/projector")},
-	{"state machines", in("internal/claim", "internal/execution", "internal/receipt")},
-	{"adapters", in("internal/servicebus", "internal/cosmos", "internal/yamlhandler", "internal/httpcall")},
+	{"services", in("internal/worker", "internal/admission", "internal/standalone", "internal/relay", "internal/orchestrator", "internal/deadletter", "internal/api", "internal/projector")},
+	{"state machines", in("internal/claim", "internal/journal", "internal/execution", "internal/receipt", "internal/fleetrate")},
+	{"adapters", in("internal/servicebus", "internal/cosmos", "internal/outgoing", "internal/yamlhandler", "internal/httpcall")},
 	{"messages", in("internal/message")},
+	{"demonstrations", func(pkg string) bool { return strings.HasPrefix(pkg, "internal/demo/") }},
 	{"wiring and support", func(pkg string) bool { return strings.HasPrefix(pkg, "internal/") }},
 }
 

@@ -227,7 +227,7 @@ func (in billInputs) millionTasks(d billedDeployment) []billLine {
 func billTable(title string, project, fullStack []billLine) string {
 	var table strings.Builder
 	var totals [2]float64
-	fmt.Fprintf(&table, "| %s | `init` project | | Full stack | |\n|---|---|--:|---|--:|\n", title)
+	fmt.Fprintf(&table, "| %s | `init` project | Its cost | Full stack | Its cost |\n|---|---|--:|---|--:|\n", title)
 	for i, p := range project {
 		f := fullStack[i]
 		fmt.Fprintf(&table, "| %s | %s | $%.2f | %s | $%.2f |\n", p.item, p.quantity, p.dollars, f.quantity, f.dollars)
