@@ -82,4 +82,5 @@
 //	C30  A signal reaches a workflow whose claim has a former id. A worker adds the claim to the key index
 //	     before it waits for a wake-up, and before it copies the signals stored under the present id.
 //	     A sender that has stored a signal there reads the index again. So at least one of them sees the other.
+//	     Once they are copied, the signals under the present id expire before the claim does.
 package claim

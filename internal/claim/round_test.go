@@ -147,7 +147,7 @@ func TestAcquire_TakesTheSignalsThatPrecedeItsMessage(t *testing.T) {
 	req.Source, req.Origin = claim.ExistingQueue, &claim.Origin{Consumer: "orders", Key: "7", MessageID: "m1"}
 	early, _ := claim.Signal(nil, claim.Execution{ID: req.ID, Origin: &claim.Origin{Consumer: "orders", Key: "7"}, Run: 1}, journal.Signal{ID: "s", Name: "go", At: requested}, claim.Policy{})
 	stored := claim.Stored{Claim: early, Age: time.Hour}
-	if _, overdue := stored.Overdue(claim.Circumstances{Now: requested.Add(time.Hour)}); overdue || early.TTL != 30*24*3600 {
+	if _, overdue := stored.Overdue(claim.Circumstances{Now: requested.Add(time.Hour)}); overdue || early.TTL != 387*24*3600 {
 		t.Errorf("overdue %t, time to live %d", overdue, early.TTL)
 	}
 	next, s, _ := claim.Acquire(&early, time.Hour, req, ours, policy)
@@ -177,5 +177,31 @@ func TestAcceptsSignal_UnreadSignalsDoNotExcludeTheAwaitedOne(t *testing.T) {
 	}
 	if next, write := claim.Signal(c, e, cancel, policy); !write || next.AcceptsSignal(e, cancel) == nil {
 		t.Errorf("write %t, or a second one is accepted", write)
+	}
+}
+
+// Signals that were copied to a former claim expire before it, but a signal that was not copied stays (claim/C30).
+func TestCopySignals_ExpiresOnlyWhatItCopied(t *testing.T) {
+	for _, newer := range []bool{false, true} {
+		withEnv(t, func(t *testing.T, w *env) {
+			m, present := w.manager("a"), claim.Execution{ID: "present", Origin: &claim.Origin{Key: "7"}, Run: 1}
+			w.acquire(m, task()).Close()
+			_, err := m.Signal(t.Context(), present, journal.Signal{ID: "1", Name: "go"})
+			w.Must(err)
+			early, err := m.StoredOnPrimary(t.Context(), present.ID)
+			w.Must(err)
+			if newer {
+				_, err = m.Signal(t.Context(), present, journal.Signal{ID: "2", Name: "go"})
+				w.Must(err)
+			}
+			_, err = m.CopySignals(t.Context(), claim.Execution{ID: task().ID, Run: 1}, early)
+			w.Must(err)
+
+			w.hub.Jump(22 * 24 * time.Hour)
+			left, err := m.ReadPrimary(t.Context(), present.ID)
+			if copied := w.stored().Claim.Signals; err != nil || len(copied) != 1 || (left != nil) != newer {
+				t.Errorf("newer signal %t: copied %v, left %v, error %v", newer, copied, left, err)
+			}
+		})
 	}
 }

@@ -23,6 +23,11 @@ var authorityMutants = []mutant{
 		"claim.TestContinue_EarlierEffectIsNeverNoneOrCompensated",
 	},
 	{
+		"C30", "copied signals outlast their task", "claim/signal.go",
+		`err = m.expireCopied(ctx, early)`, ``,
+		"claim.TestCopySignals_ExpiresOnlyWhatItCopied",
+	},
+	{
 		"C29", "a message drops the signals that preceded it", "claim/acquire.go",
 		`c.Signals = early.Signals`, `c.Signals = nil`,
 		"claim.TestAcquire_TakesTheSignalsThatPrecedeItsMessage",
