@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// examples caches Of by type: a workflow declares its steps again in every attempt.
+// examples caches the results of the function Of by type, because a workflow declares its steps again in every attempt.
 var examples sync.Map
 
 // Of returns an example of what encoding/json decodes into a T. It calls no method of T.
@@ -37,7 +37,8 @@ func Nullable(t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]())
 }
 
-// describer describes each struct once per level, because the types of an SDK refer to each other.
+// describer builds the Node for a Go type. It caches the Node of each struct by nesting depth, because structs that
+// refer to each other, as those of an SDK do, would otherwise be visited many times.
 type describer map[level]*Node
 
 type level struct {
@@ -45,7 +46,7 @@ type level struct {
 	depth int
 }
 
-// node describes t. outer has the structs and arrays that contain it.
+// node returns the Node for type t. outer lists the struct, slice and array types in which t is nested.
 func (d describer) node(t reflect.Type, outer []reflect.Type) *Node {
 	for i := 0; i < MaxDepth && t.Kind() == reflect.Pointer; i++ { // a pointer type may refer to itself
 		t = t.Elem()
@@ -80,7 +81,7 @@ func (d describer) node(t reflect.Type, outer []reflect.Type) *Node {
 
 var textUnmarshaler = reflect.TypeFor[encoding.TextUnmarshaler]()
 
-// object lists the fields of t, and then those that its embedded structs add.
+// object returns the Node for struct t: first its own fields, then the fields of its embedded structs.
 func (d describer) object(t reflect.Type, outer []reflect.Type) *Node {
 	n := &Node{}
 	for i, structs := 0, []reflect.Type{t}; i < len(structs); i++ {

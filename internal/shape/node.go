@@ -7,11 +7,11 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Node is a part of an expected value. The zero value stands for any value.
+// Node is one element in the tree that describes an expected JSON value. The zero Node stands for any value.
 type Node struct {
-	fields []field // of an object
-	item   *Node   // of an array
-	sample string  // the JSON of anything else
+	fields []field // set if the value is an object
+	item   *Node   // the element, if the value is an array
+	sample string  // example JSON for any other value, such as 0 or false
 }
 
 type field struct {
@@ -36,8 +36,8 @@ func (n *Node) Item() *Node {
 	return n.item
 }
 
-// Example returns n within the limits. It omits the deepest levels first, and then the last
-// fields. It is the zero value if n stands for any value.
+// Example encodes n as example JSON within MaxBytes and MaxDepth. To fit, it omits the deepest levels first, and then
+// the last fields. It returns the zero Example if n stands for any value.
 func (n *Node) Example(caseSensitive bool) Example {
 	top := *n
 	for depth := MaxDepth; ; {
@@ -55,7 +55,7 @@ func (n *Node) Example(caseSensitive bool) Example {
 	}
 }
 
-// write stops soon after MaxBytes.
+// write appends n to b as JSON, down to the given depth. It adds no more fields once b exceeds MaxBytes.
 func (n *Node) write(b *strings.Builder, depth int) {
 	switch {
 	case len(n.fields) > 0:
@@ -64,7 +64,7 @@ func (n *Node) write(b *strings.Builder, depth int) {
 			if i > 0 {
 				b.WriteByte(',')
 			}
-			name, _ := jsontext.AppendQuote(nil, n.fields[i].name) // it replaces invalid UTF-8
+			name, _ := jsontext.AppendQuote(nil, n.fields[i].name) // fails only on invalid UTF-8, which it replaces
 			b.Write(append(name, ':'))
 			n.fields[i].node.write(b, depth-1)
 		}

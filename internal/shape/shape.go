@@ -1,9 +1,9 @@
-// Package shape describes the JSON that a handler expects from an operator or a signal, and
-// detects a value whose field names were guessed. A decoder skips unknown fields, so the
-// handler would act on zero values.
+// Package shape describes the JSON that a handler expects in a signal or from an operator, and
+// detects a value that has the wrong field names. A JSON decoder skips unknown fields, so without
+// this check the handler would act on zero values.
 //
-// An example is built from a Go type or from jq expressions, never from a value, so it contains
-// no user data.
+// The description is an [Example]. It is built from a Go type or from jq expressions, never from
+// a value, so it contains no user data.
 package shape
 
 import (
@@ -18,23 +18,24 @@ import (
 	"strings"
 )
 
-// Limits of an example, which every write of its claim pays for.
+// An Example is kept small because it is stored in a claim, and adds to the cost of every write of that claim.
 const (
 	MaxBytes = 1 << 10
-	MaxDepth = 4 // of objects and arrays
+	MaxDepth = 4 // levels of nested objects and arrays
 )
 
-// Example is stored in a claim. The zero value accepts everything.
+// Example shows the JSON that a handler expects, such as {"approved":false}. It is stored in the task's claim.
+// The zero Example accepts every value.
 type Example struct {
-	// JSON is text, because Cosmos DB may reorder fields. In it, null stands for any value, and an
-	// empty object or array for any content.
+	// JSON is stored as a string, because Cosmos DB may reorder the fields of an object. In the example, null
+	// stands for any value, and an empty object or array for any content.
 	JSON          string `json:"json"`
-	CaseSensitive bool   `json:"caseSensitive,omitzero"` // jq is; encoding/json is not
+	CaseSensitive bool   `json:"caseSensitive,omitzero"` // field names must match in case: true for jq, false for Go
 	Nullable      bool   `json:"nullable,omitzero"`      // the Go type reads null as nil
 }
 
-// Check returns an error if value is a non-empty object that sets no field of the example, or an
-// array that contains one. Null does not set a field. Invalid JSON and wrong types are left to the decoder.
+// Check returns an error if value is a non-empty object that sets no field of the example, or an array that contains
+// such an object. A null field does not count as set. Invalid JSON and wrong types are left to the decoder.
 func (e Example) Check(value []byte) error {
 	if !e.misses(decode([]byte(e.JSON)), decode(value)) {
 		return nil
@@ -42,8 +43,9 @@ func (e Example) Check(value []byte) error {
 	return fmt.Errorf("the value sets none of the expected fields: write it like %s", e.Template())
 }
 
-// CheckResult is Check for the result of a step. An empty string, which later steps would use as an id, sets
-// no field, and the example itself must have none. False or zero can be a real result.
+// CheckResult is like Check, for the result of a step. A field with an empty string does not count as set, because
+// later steps might use it as an id. An unchanged copy of an example with such a field is also rejected.
+// A field that is false or 0 does count, because that can be a real result.
 func (e Example) CheckResult(value []byte) error {
 	if e.IsCopy(value) && strings.Contains(e.JSON, `:""`) {
 		return errors.New("the value is only the example: fill in its empty strings")
@@ -58,15 +60,16 @@ func (e Example) CheckResult(value []byte) error {
 	return nil
 }
 
-// Unset reports whether value certainly sets nothing that the example expects, as {} or no value does.
-// False or zero can be a real result.
+// Unset reports whether value certainly sets nothing that the example expects, for instance because it is {} or
+// missing. A field that is false or 0 counts as set.
 func (e Example) Unset(value []byte) bool {
 	got := withoutEmptyStrings(decode(value))
 	fields, isObject := got.(map[string]any)
 	return (e.HasValues() || e.isMap()) && (got == nil || isObject && len(fields) == 0 || e.CheckResult(value) != nil)
 }
 
-// isMap tells a map, which expects any field, from struct{}, which expects none.
+// isMap reports whether the example describes a Go map. Both a map and struct{} have the example {}, but
+// only a map is nullable.
 func (e Example) isMap() bool { return e.JSON == "{}" && e.Nullable }
 
 func allNull(fields map[string]any) bool {
@@ -78,7 +81,7 @@ func allNull(fields map[string]any) bool {
 	return true
 }
 
-// withoutEmptyStrings replaces them with null, in place.
+// withoutEmptyStrings replaces every empty string in a decoded JSON value with nil. It modifies value.
 func withoutEmptyStrings(value any) any {
 	switch v := value.(type) {
 	case string:
@@ -97,8 +100,8 @@ func withoutEmptyStrings(value any) any {
 	return value
 }
 
-// CheckInput is Check for a value that a person has typed. It also rejects an empty value, and a wrong JSON
-// type, which the decoder would report only after the value is stored. null fits a map, an array and a field.
+// CheckInput is like Check, for a value that a person has typed. It also rejects an empty value and a wrong JSON
+// type, which the decoder would report only after the value is stored. It accepts null for a map, an array or a field.
 func (e Example) CheckInput(value []byte) error {
 	want, got := decode([]byte(e.JSON)), decode(value)
 	fields, isObject := got.(map[string]any)
@@ -111,13 +114,15 @@ func (e Example) CheckInput(value []byte) error {
 	return e.Check(value)
 }
 
-// Decodes reports whether the handler reads value, as far as the example shows. It may read it as empty.
+// Decodes reports whether the handler can decode value, judging by the example. The decoded value may be empty.
 func (e Example) Decodes(value []byte) bool {
 	want, got := decode([]byte(e.JSON)), decode(value)
-	return !e.mistyped(want, got) && (got != nil || want == nil || e.Nullable || e.CaseSensitive) // jq reads any field of null
+	// CaseSensitive means that the handler uses jq, in which reading a field of null is no error.
+	return !e.mistyped(want, got) && (got != nil || want == nil || e.Nullable || e.CaseSensitive)
 }
 
-// ReadAs describes what a handler gets from a value that it decodes, and that sets no field.
+// ReadAs returns what the handler would see after decoding a value that sets no field: "nil", or the
+// example with its zero values.
 func (e Example) ReadAs(value []byte) string {
 	if decode(value) == nil {
 		return "nil"
@@ -130,12 +135,13 @@ var token = regexp.MustCompile(`"(?:[^"\\]|\\.)*":?|\w+`)
 
 var placeholders = map[string]string{`""`: "<string>", "0": "<number>", "false": "<true|false>", "null": "<value>"}
 
-// Template is the example with a placeholder for each zero value, which nobody should copy.
+// Template returns the example with a placeholder, such as <string>, for each zero value, so that an operator
+// does not copy the zero values.
 func (e Example) Template() string {
 	return token.ReplaceAllStringFunc(e.JSON, func(t string) string { return cmp.Or(placeholders[t], t) })
 }
 
-// HasValues reports whether a handler could act on the example as if it were a real value.
+// HasValues reports whether the example contains zero values, which a handler could mistake for real ones.
 func (e Example) HasValues() bool { return e.JSON != "" && e.JSON != "{}" }
 
 // IsCopy reports whether value is the example with all its zero values.
@@ -167,7 +173,7 @@ func (e Example) mistyped(want, got any) bool {
 	return false
 }
 
-// names reports whether the decoder reads a field with this name as the expected one.
+// names reports whether the handler's decoder treats the two field names as the same.
 func (e Example) names(name, expected string) bool {
 	return name == expected || !e.CaseSensitive && strings.EqualFold(name, expected)
 }

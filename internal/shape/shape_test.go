@@ -113,14 +113,14 @@ func TestCheck_RejectsOnlyAnObjectWithoutExpectedFields(t *testing.T) {
 	}
 }
 
-// A value that Check rejects is one from which encoding/json reads nothing.
+// If Check rejects a value, encoding/json must read no field from that value.
 func FuzzCheck(f *testing.F) {
 	for _, seed := range []string{`{"id":1}`, `{"nAme":"x"}`, `{"ident":1}`, `{"\u0049D":2}`} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, value []byte) {
 		var decoded base
-		if message.CheckCanonical(value) != nil { // a resolve or signal rejects duplicate names first
+		if message.CheckCanonical(value) != nil { // such JSON, e.g. with duplicate names, never reaches Check
 			return
 		}
 		if Of[base]().Check(value) != nil && json.Unmarshal(value, &decoded) == nil && decoded != (base{}) {

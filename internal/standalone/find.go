@@ -16,13 +16,13 @@ import (
 
 const (
 	findConcurrency = 16
-	maxReceipts     = 200 // per key
+	maxReceipts     = 200
 )
 
 // FindStore is what Find reads.
 type FindStore interface {
 	Scopes(ctx context.Context) ([]registry.Scope, error)
-	// Claim returns message.ErrNotFound if there is none.
+	// Claim returns message.ErrNotFound if no claim has the id.
 	Claim(ctx context.Context, id string) (claim.Stored, error)
 	ReceiptFinder
 }
@@ -30,18 +30,18 @@ type FindStore interface {
 // Found is the claim or the receipt of a message.
 type Found struct {
 	Consumer  string
-	Type, Key string // of the message
+	Type, Key string // the message's type and key
 
 	Claim *claim.Stored
 
 	Receipt           *receipt.Receipt
-	Container, Entity string // of the receipt
+	Container, Entity string // where the receipt is stored
 }
 
-// Find returns the claims and receipts that the workers of existing queues have stored under a
-// key, at any age. It derives their ids from the scopes that workers have recorded, the names
-// of their handlers and the given message types, and scans nothing. After an error it also
-// returns what the other reads found.
+// Find returns the claims and receipts that standalone workers have stored under a message key, however old they are.
+// It scans no container, but computes the possible ids. An id also depends on the message type, so Find tries
+// messageTypes, the handlers' names, and the types and key prefixes that workers have recorded (registry.Scope).
+// If a read fails, Find returns the error together with what the other reads found.
 func Find(ctx context.Context, store FindStore, setups []registry.Setup, key string, messageTypes ...string) ([]Found, error) {
 	recorded, err := store.Scopes(ctx)
 	if err != nil {
@@ -66,7 +66,7 @@ func Find(ctx context.Context, store FindStore, setups []registry.Setup, key str
 		}
 	}
 	errs := make([]error, len(claims))
-	_ = concurrency.ForEach(len(claims), findConcurrency, func(i int) error { // errors are results
+	_ = concurrency.ForEach(len(claims), findConcurrency, func(i int) error { // errors are collected in errs
 		c := &claims[i]
 		switch stored, err := store.Claim(ctx, ClaimID(c.Consumer, c.Type, c.Key)); {
 		case err == nil:
@@ -84,7 +84,8 @@ func Find(ctx context.Context, store FindStore, setups []registry.Setup, key str
 	return found, cmp.Or(errs...)
 }
 
-// candidates returns the types and full keys under which a worker may have stored a key.
+// candidates returns each combination of message type and key, with and without a recorded key prefix, under which
+// a worker may have stored the message.
 func candidates(setup registry.Setup, recorded []registry.Scope, key string, messageTypes []string) (list []Found) {
 	guessed := slices.Concat([]string{""}, messageTypes, setup.Types)
 	for _, p := range setup.Projections {
@@ -109,12 +110,13 @@ func candidates(setup registry.Setup, recorded []registry.Scope, key string, mes
 
 func receiptKey(setup registry.Setup, f Found) string {
 	if setup.Service == registry.ServiceProjector {
-		return f.Key // its events have their own key, whatever their type
+		return f.Key // the projector service does not add the event's type to the key
 	}
 	return scopedKey(f.Type, f.Key)
 }
 
-// findReceipts returns the receipts of some keys and, for a mark, that of the repair under any key.
+// findReceipts returns the receipts of the keys in byKey. If a receipt records that an operator's repair replaced
+// its event, findReceipts also returns the receipt of that repair, which may have another key.
 func findReceipts(ctx context.Context, store FindStore, container string, byKey map[string]Found) (found []Found, err error) {
 	all, matches := newReceipts(), map[place]Found{}
 	for key, f := range maps.Clone(byKey) {

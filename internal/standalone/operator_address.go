@@ -19,11 +19,11 @@ import (
 // Address identifies a task by its message, which may not have arrived yet.
 type Address struct {
 	Key         string
-	MessageType string // not needed if the worker's type comes from NoType
+	MessageType string // not needed if the workers run with -type-from none
 }
 
-// SignalKey is Signal for the task of an address. If that has no claim, the signal waits for the
-// message (claim/C29). setup is how the source's workers read messages.
+// SignalKey is like Signal, but finds the task by its message's key and type. If the task has no claim yet, the
+// signal is stored until the message arrives (claim/C29). setup describes how the source's workers read messages.
 func (o *Operator) SignalKey(ctx context.Context, setup registry.Setup, to Address, r SignalRequest) (wire.SignalReceipt, error) {
 	l := locator{Operator: o, setup: setup, to: to, messageType: to.MessageType}
 	if l.setup.Projections = nil; setup.TypeFrom == NoType {
@@ -37,7 +37,8 @@ func (o *Operator) SignalKey(ctx context.Context, setup registry.Setup, to Addre
 	if started := target.ETag != "" && !target.Claim.AwaitsMessage(); started || err != nil {
 		return receipt, err
 	}
-	// A worker may have just continued the task under a former id, without seeing this signal (claim/C30).
+	// The signal was stored for a task that had not started. Meanwhile, a worker may have continued the task under
+	// an id from an earlier release or configuration, and missed the signal. So search again (claim/C30).
 	if target, err = l.find(ctx); err != nil {
 		return receipt, SignalError{Err: fmt.Errorf("the signal is stored, but may not have reached its task: %w", err), Incomplete: true}
 	}
@@ -57,8 +58,8 @@ func (o *Operator) SignalRegistered(ctx context.Context, to Address, r SignalReq
 	return o.SignalKey(ctx, setup, to, r)
 }
 
-// WorkflowSetup returns the newest setup of the source's workers, with the handlers of all. It reports
-// whether any of those may be a workflow.
+// WorkflowSetup returns the newest setup that a worker of the source has registered, extended with the handlers of
+// the other workers. found reports whether any of the handlers may be a workflow.
 func (o *Operator) WorkflowSetup() (setup registry.Setup, found bool) {
 	requires := map[string]int{}
 	for _, r := range slices.Backward(o.Fleet.Current(o.Source.Entity())) {
@@ -74,15 +75,17 @@ func (o *Operator) WorkflowSetup() (setup registry.Setup, found bool) {
 	return setup, found
 }
 
-// locator finds the claim of an address.
+// locator finds the claim of the task that an Address identifies. The claim has either the task's present id, which
+// workers derive now, or a former id, which an earlier release or configuration derived from the same message.
 type locator struct {
 	*Operator
 	setup       registry.Setup
 	to          Address
-	messageType string // the type in the task's present id
+	messageType string // the message type from which the present id is derived
 }
 
-// find returns the claim under the present id, or else under a former one, or else a new claim.
+// find returns the task's claim. It tries the present id first, and then former ids. If no claim exists, it
+// returns a new claim that is not stored yet.
 func (l *locator) find(ctx context.Context) (claim.Stored, error) {
 	if strings.TrimSpace(l.to.Key) == "" {
 		return claim.Stored{}, l.reject("the key is empty: pass the key of the task's message")
@@ -114,8 +117,9 @@ func (l *locator) find(ctx context.Context) (claim.Stored, error) {
 
 func (l *locator) presentID(key string) string { return ClaimID(l.ConsumerName(), l.messageType, key) }
 
-// startedTasks returns the claims that the address may name. The key index has every claim that would not
-// notice the signal by itself. Find adds finished tasks, and events whose key was given without its source.
+// startedTasks returns the claims of started tasks that match the address. It combines two searches:
+//   - The key index lists the claims under former ids that would miss a signal stored under the present id.
+//   - Find adds finished tasks, and events whose key the caller gave without the event's source as a prefix.
 func (l *locator) startedTasks(ctx context.Context) (tasks []Found, _ error) {
 	entries, err := l.Claims.KeyEntries(ctx, l.ConsumerName(), l.to.Key)
 	if err != nil {
@@ -145,8 +149,8 @@ func (l *locator) startedTasks(ctx context.Context) (tasks []Found, _ error) {
 	return tasks, nil
 }
 
-// withEarlySignals returns a task's claim. If that has a former id, it first receives the signals
-// that are stored under the present id, so that a new signal cannot overtake them.
+// withEarlySignals returns the claim of f. If that claim has a former id, earlier signals may be stored under the
+// task's present id. They are first copied to the claim, so that a new signal cannot overtake them.
 func (l *locator) withEarlySignals(ctx context.Context, f Found) (claim.Stored, error) {
 	stored, c := *f.Claim, &f.Claim.Claim
 	early, err := l.manager().StoredOnPrimary(ctx, l.presentID(f.Key))
@@ -156,8 +160,8 @@ func (l *locator) withEarlySignals(ctx context.Context, f Found) (claim.Stored, 
 	return stored, err
 }
 
-// isTask reports whether a claim that has the address's key also has its message type. A claim from
-// before -type-from records only the type that the message had then.
+// isTask reports whether f, a claim with the address's key, also has the address's message type. Comparing the types
+// is not enough: a claim that was created before -type-from was set records the type as it was derived then.
 func (l *locator) isTask(ctx context.Context, f Found, entries []claim.KeyEntry) (bool, error) {
 	switch c := &f.Claim.Claim; {
 	case c.AwaitsMessage():
@@ -172,8 +176,9 @@ func (l *locator) isTask(ctx context.Context, f Found, entries []claim.KeyEntry)
 		messageType, err := l.typeOfStored(ctx, c)
 		return messageType == l.messageType, err
 	case c.Status == claim.StatusInProgress:
-		return false, nil // it needs no wake-up: if it is the task, its next delivery copies the signal
-	default: // a stopped task has no message to read, but its handler identifies it, unless one handler runs every type
+		// This task needs no wake-up. If the signal is meant for it, its next delivery copies the signal.
+		return false, nil
+	default: // a stopped task has no stored message, so compare handlers, unless one handler runs every type
 		return slices.Contains(l.handlersOf(l.messageType), c.TaskType) && (f.Type == "" || l.setup.Type == ""), nil
 	}
 }
@@ -188,11 +193,11 @@ func (l *locator) typeOfStored(ctx context.Context, c *claim.Claim) (string, err
 	if err != nil {
 		return "", err
 	}
-	m, err := reader.read(ctx, delivery.Delivery{Metadata: stored.Metadata, CorrelationID: stored.CorrelationID, Body: stored.Body}) // zero if it has no type
+	m, err := reader.read(ctx, delivery.Delivery{Metadata: stored.Metadata, CorrelationID: stored.CorrelationID, Body: stored.Body}) // m is zero if the message has no type
 	return m.messageType, faultOnly(err)
 }
 
-// handlersOf returns the names that the handler of a message type may have, the best first.
+// handlersOf returns the names under which a handler for messageType may be registered, in order of precedence.
 func (l *locator) handlersOf(messageType string) []string {
 	if l.setup.Type != "" {
 		return []string{l.setup.Type}
@@ -200,7 +205,8 @@ func (l *locator) handlersOf(messageType string) []string {
 	return slices.Collect(formats[l.setup.Format].routeNames([]string{messageType}))
 }
 
-// newClaim returns the claim for a signal that precedes its message, unless no workflow would ever read it.
+// newClaim builds a claim to hold a signal that arrives before the task's message. It returns an error if no
+// workflow would ever read the signal.
 func (l *locator) newClaim(ctx context.Context) (none claim.Stored, _ error) {
 	s, names := l.setup, l.handlersOf(l.messageType)
 	i := slices.IndexFunc(names, func(name string) bool { return slices.Contains(s.Types, name) })
@@ -223,7 +229,8 @@ func (l *locator) newClaim(ctx context.Context) (none claim.Stored, _ error) {
 	return claim.Stored{Claim: c, WrittenAt: time.Now().UTC().Truncate(time.Second)}, nil
 }
 
-// checkNotHandlerName rejects the name of a handler whose messages have so far had only other types.
+// checkNotHandlerName returns an error if the caller seems to have passed a handler's name as the message type:
+// workers have recorded message types for that handler, and none of them equals its name.
 func (l *locator) checkNotHandlerName(ctx context.Context) error {
 	scopes, err := l.Records.Scopes(ctx)
 	var seen []string

@@ -17,31 +17,33 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// SignalRequest is a value for the workflow of a task.
+// SignalRequest describes a signal to send to a task's workflow.
 type SignalRequest struct {
 	Name  string
-	Value jsontext.Value // empty: null
-	Key   string         // recognises a repeated request; may be empty
+	Value jsontext.Value // an empty Value is sent as null
+	Key   string         // optional idempotency key
 	Force bool           // accept a value that sets none of the fields that the workflow expects
 
-	// MustDecode rejects a value that the pending wait would ignore, for a caller that shows no warning.
+	// MustDecode rejects a value that the waiting workflow could not decode and would ignore. Such a value is
+	// otherwise accepted with a warning, so set MustDecode if the caller does not show warnings.
 	MustDecode bool
 }
 
-// SignalError is a signal that was rejected and not stored, unless it is Incomplete.
+// SignalError reports that sending a signal failed. Unless Incomplete is set, the signal was not stored.
 type SignalError struct {
 	Err        error
-	Unexpected bool   // SignalRequest.Force would let it pass
-	Temporary  bool   // the task may accept it after a replay, or once a round has made room
-	Incomplete bool   // it may still take effect, and a repeat with the same key finishes the work
-	State      string // Err without its cause, if the wake-up was not sent
+	Unexpected bool   // the value sets no expected field; SignalRequest.Force skips this check
+	Temporary  bool   // the task may accept the signal after a replay, or when a new round frees space
+	Incomplete bool   // the signal may still take effect; repeat the request with the same key
+	State      string // if only the wake-up failed, the text of Err without its cause
 }
 
 func (e SignalError) Error() string { return e.Err.Error() }
 func (e SignalError) Unwrap() error { return e.Err }
 
-// Signal succeeds once a claim has the signal and any wake-up is sent (claim/C17). The receipt is Repeated
-// if the claim already had one with the same name and key, even if the task has finished since.
+// Signal stores a signal in a claim, and sends a wake-up if the workflow needs one. It succeeds only after both
+// (claim/C17). The result has Repeated set if the claim already had a signal with the same name and idempotency key,
+// even if the task has finished since.
 func (o *Operator) Signal(ctx context.Context, claimID string, r SignalRequest) (wire.SignalReceipt, error) {
 	return o.signal(ctx, r, func() (claim.Stored, error) {
 		read, err := o.Claims.Record(claimID).Read(ctx)
@@ -89,9 +91,9 @@ func (o *Operator) signal(ctx context.Context, r SignalRequest, find func() (cla
 	return wire.SignalReceipt{ExecutionID: c.ID, Name: s.Name, SignalID: s.ID, AcceptedAt: stored.At, Repeated: repeated, Warning: warning}, err
 }
 
-// Waiting returns up to limit tasks that wait for a signal, in the order of their timeouts, after those
-// whose signal is stored and that no worker has continued. If more may wait,
-// it prefers the most recently written claims.
+// Waiting returns up to limit tasks that wait for a signal. Tasks whose signal has arrived, but which no worker has
+// continued yet, come first. The others follow in the order of their timeouts. The result more is true if the list
+// may be incomplete; the list then has the most recently written claims.
 func (o *Operator) Waiting(ctx context.Context, limit int) (tasks []claim.Stored, more bool, err error) {
 	found, err := o.Records.Waiting(ctx, o.ConsumerName(), limit+1)
 	tasks = slices.DeleteFunc(found.Claims, func(s claim.Stored) bool {
@@ -115,7 +117,7 @@ func (o *Operator) StoredMessage(ctx context.Context, c *claim.Claim) (delivery.
 	return o.Bus.ReadStored(encoded)
 }
 
-// storeSignal returns the claim with a signal that c lacks.
+// storeSignal validates the new signal s, adds it to claim c in Cosmos DB, and returns the updated claim.
 func (o *Operator) storeSignal(ctx context.Context, c *claim.Claim, s journal.Signal, r SignalRequest) (*claim.Claim, error) {
 	task := claim.Execution{ID: c.ID, TaskType: c.TaskType, Origin: c.Origin, Run: c.Run}
 	if err := c.AcceptsSignal(task, s); err != nil {
@@ -152,7 +154,7 @@ func (o *Operator) manager() *claim.Manager {
 	return &claim.Manager{Store: o.Claims, Process: o.Name, Timeout: o.Timeout}
 }
 
-// refusedBy is cannotSignal for a claim whose state is the cause.
+// refusedBy returns the error for a signal that claim c cannot accept in its current state.
 func refusedBy(c *claim.Claim, why error) error {
 	e := cannotSignal(c.Origin.Key, why)
 	e.Temporary = !c.Stopped() && (c.AwaitsMessage() || c.Workflow != nil && c.Workflow.Undoing == "" && !c.FunctionFailed())
@@ -163,8 +165,9 @@ func cannotSignal(task string, why error) SignalError {
 	return SignalError{Err: fmt.Errorf("cannot signal task %q: %w", task, why)}
 }
 
-// wake sends the stored message of a workflow whose signal has arrived, unless it polls its claim. The
-// wake-up never starts a run or creates a claim, and has a new MessageId to pass duplicate detection.
+// wake continues a workflow whose signal has arrived, by resending its stored message as a wake-up. A workflow without
+// a stored message polls its claim instead. A wake-up never starts a run or creates a claim. It has a new MessageId,
+// so that duplicate detection does not drop it.
 func (o *Operator) wake(ctx context.Context, c *claim.Claim) error {
 	if !c.NeedsWakeUp() || c.Workflow.Message.ID == "" {
 		return nil

@@ -13,11 +13,12 @@ import (
 )
 
 const (
-	scopeDelay   = time.Second // collects the scopes of a worker's first messages
+	scopeDelay   = time.Second // delays the first write, so that it covers several messages
 	scopeTimeout = 2 * time.Second
 )
 
-// scopeLog has the first registry.MaxScopes scopes that a consumer has seen.
+// scopeLog holds the first registry.MaxScopes scopes that a consumer has seen. A scope is a message type and a key
+// prefix, which Find needs to compute a claim's id from a key.
 type scopeLog struct {
 	grown chan struct{}
 
@@ -25,7 +26,8 @@ type scopeLog struct {
 	seen []registry.Scope
 }
 
-// noteScopes remembers the scopes of a message with the given key, including its former one.
+// noteScopes adds the message's type and key prefix to the scopeLog. It also adds the type that the message
+// would have without -type-from, because an older claim may be stored under that type.
 func (c *Consumer) noteScopes(m parsed, key string) {
 	prefix := ""
 	if scope, _, scoped := strings.Cut(key, " "); scoped && key == m.key && (c.options.Format == FormatCloudEvents || c.options.Format == FormatEventGrid) {
@@ -36,7 +38,8 @@ func (c *Consumer) noteScopes(m parsed, key string) {
 	defer l.mu.Unlock()
 	for _, messageType := range []string{m.messageType, m.ownType()} {
 		s := registry.Scope{Consumer: c.options.Consumer, Type: messageType, KeyPrefix: prefix}
-		// With -type-from, the message's own type may be unique: it must leave room for the others.
+		// The type that -type-from overrides may differ in every message. Such types get a lower limit, so that
+		// they cannot fill the log.
 		limit := registry.MaxScopes
 		if messageType != m.messageType {
 			limit /= 4
@@ -55,8 +58,9 @@ func (l *scopeLog) signal() {
 	}
 }
 
-// RecordScopes passes the consumer's scopes to add whenever it has seen a new one, after a delay that
-// grows to registry.Interval, until stop is called. A failure is only a warning.
+// RecordScopes saves the scopes (message types and key prefixes) that the consumer has seen, until stop is called.
+// After each new scope it waits, and then calls add with all scopes. The wait doubles each time, up to
+// registry.Interval. If add fails, RecordScopes tries again; it logs a warning the first time.
 func (c *Consumer) RecordScopes(ctx context.Context, add func(context.Context, []registry.Scope) error) (stop func()) {
 	l, recorded, warned := &c.scopes, 0, false
 	detached := context.WithoutCancel(ctx) // a worker that drains still sees messages
@@ -85,7 +89,7 @@ func (c *Consumer) RecordScopes(ctx context.Context, add func(context.Context, [
 		for delay := scopeDelay; running.Err() == nil; delay = min(2*delay, registry.Interval) {
 			select {
 			case <-l.grown:
-				_ = message.Pause(running, delay) // the loop checks running
+				_ = message.Pause(running, delay) // the loop condition handles cancellation
 			case <-running.Done():
 			}
 			record()

@@ -9,8 +9,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Former is a task as an earlier release or configuration derived it from the same message.
-// A worker never creates a claim for it, but continues one that exists (W8).
+// Former is the id and payload that an earlier release or configuration derived from a task's message. A worker never
+// creates a claim under a former id, but continues such a claim if it exists (W8).
 type Former struct {
 	ID      string
 	Payload jsontext.Value
@@ -19,8 +19,8 @@ type Former struct {
 	SameKey bool
 }
 
-// findFormer switches the task to the first of its former claims that exists. Signals that are stored
-// under the task's other ids are then copied to the claim that runs it (claim/C29, claim/C30).
+// findFormer switches the task to a former id (see Former) if a claim exists under that id. Signals that are stored
+// under the task's other ids are then copied to the chosen claim (claim/C29, claim/C30).
 func (a *attempt) findFormer(ctx context.Context) error {
 	var early []*claim.Stored
 	own, err := a.chooseID(ctx, func(ctx context.Context, id string) (*claim.Claim, error) {
@@ -45,8 +45,8 @@ func (a *attempt) findFormer(ctx context.Context) error {
 	return nil
 }
 
-// chooseID sets the task's id. own is false if the claim with that id belongs to a message with another
-// payload, so that acquiring it will report a reused key.
+// chooseID decides whether the task runs under its present id or a former id, and updates a.task. It returns false
+// if the chosen claim belongs to a message with another payload. Acquiring that claim will report a reused key.
 func (a *attempt) chooseID(ctx context.Context, read func(context.Context, string) (*claim.Claim, error)) (own bool, _ error) {
 	t := &a.task
 	former, stored, err := FormerClaim(ctx, read, t.Formers)
@@ -56,14 +56,16 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 	matches := stored.Matches("", former.Payload)
 	own = matches || t.Run > 1 // a replay may correct the payload
 	if stored.Status != claim.StatusCompleted && former.ID != t.ExecutionID {
-		// The entry must be written before the read below, or a signal that is stored in between would be missed.
+		// The key index lets the sender of a signal find the former claim. Write the index entry before the read
+		// below. In the other order, a signal that is stored between the two would be missed.
 		if own && a.handler != nil && a.handler.Workflow != nil {
 			if err := a.indexKey(ctx, former.ID, message.TaskLifetime); err != nil {
 				return false, err
 			}
 		}
-		// The task may also have a claim under its present id, which wins in two cases. A resend that derives
-		// no former id may have completed it. Or the former claim is only a stopped worker's delayed create.
+		// The task may also have a claim under its present id. That claim is used instead in two cases:
+		//   - It is completed, as by a resent message from which no former id is derived.
+		//   - The former claim records no work: it is only the delayed create request of a worker that has stopped.
 		present, err := read(ctx, t.ExecutionID)
 		corrects := t.Repair != nil // a repair changes the payload, so fingerprints cannot be compared
 		same := present != nil && !present.AwaitsMessage() && (corrects || present.Fingerprint == t.Fingerprint && message.SameDigits(present.Digits, t.digits()))
@@ -76,8 +78,8 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 	if matches {
 		t.Fingerprint, t.Digits = stored.Fingerprint, stored.Digits
 		if max(t.Run, stored.Run) == 1 {
-			// A downstream may reject a known key with another request. A replay gets the present
-			// payload, because the former one may be why the run failed.
+			// The first run keeps the former payload, because a downstream may reject a known idempotency key
+			// with a different request. A replay gets the present payload: the former may have caused the failure.
 			t.Payload = former.Payload
 		}
 	}
@@ -90,13 +92,13 @@ func onlyCreated(c *claim.Claim) bool {
 		!c.Pending.CallStarted && c.Pending.Accepted == nil && (c.Workflow == nil || len(c.Workflow.Entries) == 0)
 }
 
-// formerClaim returns the first former task that has a claim, and that claim, or nil.
+// formerClaim calls FormerClaim with w.Claims.ReadPrimary as the read function.
 func (w *Worker) formerClaim(ctx context.Context, formers []Former) (Former, *claim.Claim, error) {
 	return FormerClaim(ctx, w.Claims.ReadPrimary, formers)
 }
 
-// FormerClaim returns the first former task whose claim has the same payload. Failing that, it returns the
-// first that has a claim and SameKey. read returns nil if an id has no claim.
+// FormerClaim returns the first element of formers that has a claim with a matching payload, and that claim. Failing
+// that, it returns the first element that has SameKey set and any claim. read must return nil if an id has no claim.
 func FormerClaim(ctx context.Context, read func(ctx context.Context, id string) (*claim.Claim, error), formers []Former) (found Former, c *claim.Claim, err error) {
 	for _, f := range formers {
 		stored, err := read(ctx, f.ID)
