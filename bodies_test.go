@@ -51,7 +51,7 @@ func bodiesOf(city string) []amqpBody {
 	}
 }
 
-// parcels is a worker on an existing queue, and its downstream, which fails each first request.
+// parcels is a fixture with a worker on an existing queue, and a downstream that fails each task's first request.
 type parcels struct {
 	*fixture.Fixture
 	bus *azservicebus.Client

@@ -67,8 +67,8 @@ type Config struct {
 	Credential azcore.TokenCredential
 	// Logger defaults to slog.Default.
 	Logger *slog.Logger
-	// TracerProvider and MeterProvider default to no telemetry. In a Config that was read
-	// from the environment, the OTEL_ variables apply to each that is nil, and to logs.
+	// TracerProvider and MeterProvider default to no telemetry. If the Config was read from the
+	// environment, the OTEL_ variables configure each provider that is nil, and the export of logs.
 	TracerProvider trace.TracerProvider
 	MeterProvider  metric.MeterProvider
 
@@ -80,10 +80,10 @@ type Config struct {
 	// CosmosTransport carries Cosmos DB requests. An *http.Client implements it.
 	CosmosTransport policy.Transporter
 
-	parsed *workersvc.Config // from flags and variables; nil otherwise
+	parsed *workersvc.Config // set only if the Config was read from flags and environment variables
 }
 
-// bindings pairs each plain field with its counterpart in the service's configuration.
+// bindings pairs the public fields of c with the corresponding fields of the internal configuration s.
 func (c *Config) bindings(s *workersvc.Config) []binding {
 	return []binding{
 		bind(&c.ServiceBusNamespace, &s.Namespace),

@@ -20,10 +20,10 @@ type downstream struct {
 	unreachable atomic.Pointer[string] // the address that the last at-most-once call could not connect to
 }
 
-// method is the call, the lookup or the health check of a step.
+// method is one of a step's functions: its downstream call, its lookup or its health check.
 type method func(context.Context, handler.Call, *httpcall.Call) handler.Outcome
 
-// wrap runs m as one call of the worker's HTTP client, and removes URLs from its outcome.
+// wrap converts m to a handler.Func, which tracks m's HTTP requests as one call and removes URLs from m's outcome.
 func (d *downstream) wrap(atMostOnce bool, m method) handler.Func {
 	return func(ctx context.Context, c handler.Call) (o handler.Outcome) {
 		ctx, requests := d.worker.calls.Begin(ctx, httpcall.Step{Task: c.Task, Name: d.name, AtMostOnce: atMostOnce})

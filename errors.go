@@ -19,8 +19,8 @@ import (
 // error instead.
 //
 // The call counts as not applied if all its requests were rejected (a 4xx other than 408) or
-// never sent. So does one whose last request got a 2xx or 5xx, which the handler reads as a
-// refusal. But the effect is unknown if a request:
+// never sent. It also counts as not applied if its last request got a 2xx or 5xx that the
+// handler interprets as a refusal. But the effect is unknown if a request:
 //
 //   - got no response, or is still running;
 //   - got a 2xx, 408 or 5xx, and another followed it or ran at the same time; or
@@ -46,7 +46,7 @@ func RetryAfter(d time.Duration, err error) error {
 // Class is what an error states about the effect of a call.
 type Class string
 
-// The classes. A nil error has the empty one.
+// The values of Class. The class of a nil error is "".
 const (
 	ClassUnknown    Class = "unknown"     // the call may have been applied
 	ClassPermanent  Class = "permanent"   // not applied, and a retry cannot succeed

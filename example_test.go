@@ -94,7 +94,7 @@ func ExampleHandleSteps() {
 	steps := oneeffect.HandleSteps[Order](oneeffect.NewWorker(oneeffect.Config{}), "order.invoice")
 	charged := oneeffect.AddStep(steps, "charge", oneeffect.Idempotent(24*time.Hour), chargeOrder)
 
-	// The task of every later step has the result.
+	// A later step reads an earlier step's result from its Task.
 	task := oneeffect.Task[Order]{}.WithResult("charge", Charge{ID: "ch_7"})
 	fmt.Println(charged.Result(task))
 	// Output: {ch_7} <nil>

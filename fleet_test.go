@@ -47,7 +47,8 @@ func TestWithFleetRate_RejectsValuesThatAreNotPositive(t *testing.T) {
 	}
 }
 
-// A test that was written for 0.3.0 may have a downstream that does not serve the health check.
+// The test kit does not run a health check before a handler's first call. Users' tests from release 0.3.0 rely on
+// that, because their fake downstream may not serve the check.
 func TestKit_SkipsTheHealthCheckBeforeTheFirstCall(t *testing.T) {
 	failing := oneeffect.WithHealthCheck(func(context.Context) error { return errors.New("404 Not Found") })
 	oneeffecttest.Run(t, oneeffecttest.Options{

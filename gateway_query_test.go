@@ -20,8 +20,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// The changelog's query finds tasks whose outcome an earlier release took from a gateway's error. To produce the same
-// records with the current release, this test uses conditions that name the status.
+// An earlier release could mistake a gateway's error for the downstream's response. The changelog has a query that
+// finds the affected tasks. To produce such records now, this test's YAML conditions name the gateway's status.
 func TestChangelog_QueryFindsTheVerdictsOfGatewayErrors(t *testing.T) {
 	changelog, err := os.ReadFile("CHANGELOG.md")
 	if err != nil {

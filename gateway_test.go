@@ -22,7 +22,7 @@ type vendorReply struct {
 	body   string
 }
 
-// dialect is one vendor's responses, with YAML conditions that classify all of them correctly.
+// dialect describes one style of API: its responses, and YAML conditions that classify all of them correctly.
 // An empty condition is left out of the handler.
 type dialect struct {
 	applied, refused, quota      vendorReply
@@ -56,7 +56,7 @@ var dialects = []dialect{
 	},
 }
 
-// The statuses that a gateway may return before it forwards a request, and after the vendor has applied it.
+// The statuses that a gateway may return before it forwards a request, and after the downstream has applied it.
 var (
 	beforeEffect = []int{302, 400, 401, 403, 404, 407, 408, 413, 425, 429, 500, 502, 503, 504}
 	afterEffect  = []int{200, 408, 500, 502, 503, 504}
@@ -67,11 +67,11 @@ func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
 // gatewayOrder is a task's payload. Each order has its own random source, which chooses the faults of its requests.
 type gatewayOrder struct {
 	N       int
-	Refused string // the step that the vendor refuses, if any
+	Refused string // the step that the downstream rejects, if any
 	Faults  bool
 }
 
-// gatewayVendor is a vendor behind a gateway. The first part of a path names the step.
+// gatewayVendor is a fake downstream behind a faulty gateway. The first segment of a request's path names the step.
 type gatewayVendor struct {
 	dialect
 	seed  uint64
@@ -98,7 +98,7 @@ func (v *gatewayVendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	intervene := func(statuses []int) {
 		e := downstream.GatewayError{Status: pick(random, statuses), Body: pick(random, downstream.GatewayBodies())}
 		if r.Method == http.MethodGet && random.IntN(3) == 0 {
-			e.Status = http.StatusOK // a read that loses its body
+			e.Status = http.StatusOK // the GET succeeds, but the gateway drops the response body
 		}
 		if e.Status == http.StatusOK {
 			e.Body = downstream.GatewayEmpty
@@ -134,7 +134,7 @@ func (v *gatewayVendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if v.effects[effect] > 0 && reply.status != 202 {
 			intervene(afterEffect)
 		} else {
-			intervene(afterEffect[1:]) // no 200: without its body or Location, it would look like a success
+			intervene(afterEffect[1:]) // skip status 200: an empty 200 would wrongly look like a success
 		}
 		return
 	}
@@ -143,7 +143,7 @@ func (v *gatewayVendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(w, reply.body)
 }
 
-// call declares one request with random conditions of the vendor's dialect.
+// call returns the YAML of one step. It picks the response conditions at random from those that suit this downstream.
 func (v *gatewayVendor) call(r *rand.Rand, step string, throttled bool) string {
 	url := func(read string) string { return `"http://api/` + step + read + `?order={{ .payload | tojson }}"` }
 	rejected := pick(r, []string{"rejected", "rejected", "retry"})
@@ -168,7 +168,8 @@ func (v *gatewayVendor) call(r *rand.Rand, step string, throttled bool) string {
 
 var gatewaySeeds = flag.Int("gateway-seeds", 4, "random handlers in TestGateway_NoVerdictContradictsTheLedger")
 
-// enoughGatewaySeeds is the number of seeds with which every kind of effect must occur. make test-long runs that many.
+// enoughGatewaySeeds is the number of seeds from which the test also requires every kind of effect to have occurred.
+// "make test-long" runs that many.
 const enoughGatewaySeeds = 32
 
 // Invariant yamlhandler/D7: a condition that tests only the body is not trusted on a response that a gateway may have

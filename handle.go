@@ -24,8 +24,8 @@ type Task[P any] struct {
 	// IdempotencyKey is the same on every attempt and differs between steps. It is empty
 	// for an [AtMostOnce] call.
 	IdempotencyKey string
-	// FirstCallAt does not change once a call may have been applied. Use it instead of
-	// time.Now in a request.
+	// FirstCallAt is a timestamp that no longer changes once a call may have been applied. Use it
+	// instead of time.Now in a request, so that a retry sends the same request.
 	FirstCallAt time.Time
 	// Attempt counts the acquisitions of the task's claim, from 1, including those after a wait,
 	// a crash or a replay. It is not the count of tries that [WithAttempts] limits. It always
@@ -49,9 +49,9 @@ func (t Task[P]) Logger() *slog.Logger {
 	return Call{ID: t.ID, Type: t.Type, Step: t.step, Attempt: t.Attempt, log: t.log}.Logger()
 }
 
-// Message returns the task's message on an existing queue, and otherwise false. A resend with
-// the same key is the same task, but may have other ids and properties: put one into a request
-// only if the producer repeats it.
+// Message returns the task's message. It returns false unless the worker reads an existing queue.
+// A resent message with the same key is the same task, but may have other ids and properties.
+// So put an id or property into a request only if the producer repeats it in every resend.
 func (t Task[P]) Message() (Message, bool) {
 	if t.source == nil {
 		return Message{}, false

@@ -24,9 +24,11 @@ type registration struct {
 	options  options
 	stepwise bool    // created by HandleSteps
 	errs     []error // from adding steps; the worker reports them when it validates its handlers
-	funcs    []any   // the steps' functions, for Invoke, which alone knows their type arguments
+	funcs    []any   // the steps' typed functions, which Invoke calls
 
-	lastResult shape.Example // an example of the newest step's result; a resolve must fit it only if a later step is added
+	// lastResult describes the result of the step that was added last. A result that an operator supplies when
+	// resolving that step is checked against it only if another step follows.
+	lastResult shape.Example
 }
 
 func (w *Worker) register(taskType string, opts []Option) *registration {
@@ -51,7 +53,8 @@ func (r *registration) check() error {
 	return nil
 }
 
-// stepOptions adds a step's options to the defaults that were passed to the function parent.
+// stepOptions applies a step's options on top of the handler's defaults. parent is the name of the function that
+// registered the handler, for an error message.
 func (r *registration) stepOptions(opts []Option, parent string) options {
 	o := options{timeout: r.options.timeout, digest: r.options.digest, health: r.options.health}.with(opts)
 	o.require(o.task == taskOptions{}, "attempts, backoff, deadline and limits apply to the whole task: pass them to %s", parent)

@@ -36,7 +36,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// probedKinds runs the probes. It omits the requests that clean up, because their responses are ignored.
+// probedKinds runs the probes, and returns the kinds of request that they sent. It omits cleanup requests, because
+// the probes ignore their responses.
 func probedKinds(t *testing.T) map[string]string {
 	var probed kinds
 	inWorld(t, func(_ *testing.T, w *world) {
@@ -126,7 +127,8 @@ func TestProbes_CoverTheRequestsInTheSource(t *testing.T) {
 	}
 }
 
-// parseSource returns the selected names and the string literals of packages, each with a position.
+// parseSource returns the selector names (Name in x.Name) and the string literals in the Go files of dirs. Each maps
+// to its position in the source.
 func parseSource(t *testing.T, dirs ...string) (selected, literals map[string]string) {
 	selected, literals = map[string]string{}, map[string]string{}
 	positions := token.NewFileSet()

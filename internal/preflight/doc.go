@@ -14,8 +14,8 @@
 //	F3  A probe deletes what it created, even if it is interrupted.
 //	F4  Every probe has a timeout.
 //	F5  Every kind of request that processing and the operator's tools make is probed.
-//	F6  A rejected request fails its probe, unless the product falls back to a plain form.
-//	    Then the result says so, and another probe tests the plain form.
+//	F6  A rejected request fails its probe, unless oneeffect can fall back to a simpler request. The
+//	    result then reports the fallback, and another probe tests the simpler request.
 //
 // The probes call the SDKs directly, because the adapters would mask the behaviour
 // under test.

@@ -66,8 +66,8 @@ func query(ctx context.Context, s *store) (string, bool, error) {
 		within == 2 && across == 2 && old == 0, errors.Join(acrossErr, oldErr)
 }
 
-// feedHeaders is an SDK pipeline policy, and the context key of its headers. It sets the position of a change feed
-// request through those headers, as the orchestrator does.
+// feedHeaders is an SDK pipeline policy that adds headers from the context to a request. It is also their context key.
+// The headers set the position in the change feed, as the orchestrator's requests do.
 type feedHeaders struct{}
 
 func (feedHeaders) Do(r *policy.Request) (*http.Response, error) {

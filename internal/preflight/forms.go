@@ -16,8 +16,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The probes of this file use every construct of the product's patches and queries (F5). They
-// cannot call the product's stores, whose items have other partition keys and outlive a run.
+// The probes in this file use every feature that oneeffect's patches and queries use (preflight/F5). They cannot
+// call oneeffect's own stores, whose items have other partition keys and would outlive the probes.
 
 // Patch conditions that are true for the item that upsertSample writes, and false once it has been patched.
 const (
@@ -81,7 +81,8 @@ func (p *partition) patchInBatch(ctx context.Context, patch azcosmos.PatchOperat
 	return response.Value, err
 }
 
-// patchForm sends a patch that must be applied, and then one that its condition or ETag must stop.
+// patchForm returns a probe that sends two patches. Cosmos DB must apply the first, and reject the second because of
+// its condition or ETag.
 func patchForm(name string, send patchSender, condition string) func(context.Context, *store) (string, bool, error) {
 	return func(ctx context.Context, s *store) (string, bool, error) {
 		p, remove := s.partition(name, "item", "other", "sibling")

@@ -30,7 +30,7 @@ func peekBeyondEnd(ctx context.Context, b *broker) (string, bool, error) {
 		found, err := r.PeekMessages(ctx, 1, &azservicebus.PeekMessagesOptions{FromSequenceNumber: &from})
 		return len(found), err
 	}
-	if _, err := peek(0); err != nil { // tests the fallback peek, and connects before a message is locked
+	if _, err := peek(0); err != nil { // connects first; oneeffect falls back to this peek from 0
 		return "", false, err
 	}
 	_, m, err := b.sent(ctx, "peek")
@@ -69,7 +69,8 @@ func peekDeadLetter(ctx context.Context, b *broker) (string, bool, error) {
 }
 
 func releaseUncounted(ctx context.Context, b *broker) (string, bool, error) {
-	// A receive call that times out leaves credit. The SDK releases what then arrives.
+	// A receive call that times out leaves its credit on the link, so the next message arrives while no call is
+	// waiting. The SDK releases that message, which must not raise its delivery count.
 	id := "preflight-release-uncounted-" + b.nonce
 	_, err := b.receiveNow(ctx, b.receiver, id, time.Second)
 	if err == nil {

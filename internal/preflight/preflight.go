@@ -22,8 +22,8 @@ type Options struct {
 	Store  cosmos.Options
 	Broker servicebus.Options
 
-	// Queue is an empty queue for the probes alone, with a lock of LockFor, MaxDelivery
-	// deliveries and duplicate detection. Without one, a queue is made and deleted,
+	// Queue names an empty queue that only the probes use. It must have the lock duration LockFor, the
+	// MaxDeliveryCount MaxDelivery, and duplicate detection. If Queue is "", Run creates a temporary queue,
 	// which needs the right to manage the namespace.
 	Queue string
 

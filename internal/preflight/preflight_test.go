@@ -23,7 +23,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-// world is both emulators, with the product's containers, and a queue "probes".
+// world is the test fixture: both emulators, with oneeffect's containers and a queue named "probes".
 type world struct {
 	*fixture.Fixture
 	t       *testing.T

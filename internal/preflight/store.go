@@ -29,7 +29,7 @@ type store struct {
 	throttled atomic.Bool // a request has ended with 429 since the current probe started
 }
 
-// Do is a policy that notes throttling.
+// Do implements an SDK pipeline policy that records whether Cosmos DB has throttled a request.
 func (s *store) Do(r *policy.Request) (*http.Response, error) {
 	response, err := r.Next()
 	if err == nil && response.StatusCode == http.StatusTooManyRequests {

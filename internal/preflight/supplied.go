@@ -113,8 +113,8 @@ func (b *broker) peekProbes(ctx context.Context, from *azservicebus.Receiver) (f
 	return found, nil
 }
 
-// receiveAfterPeek receives only while a peek finds the message and nothing foreign. A receive
-// call that waits would lock whatever arrives, and spend one of its deliveries.
+// receiveAfterPeek receives only after a peek has found the wanted message, and no message of an application.
+// A receive call that waited would lock whatever arrives, and raise that message's delivery count.
 func (b *broker) receiveAfterPeek(ctx context.Context, from *azservicebus.Receiver, id string, within time.Duration) (*azservicebus.ReceivedMessage, error) {
 	for start := time.Now(); time.Since(start) < within; {
 		found, err := b.peekProbes(ctx, from)

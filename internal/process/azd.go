@@ -2,8 +2,8 @@ package process
 
 import "strings"
 
-// azdSettings are the parameters and outputs of the templates, without ONEEFFECT_. A shell has
-// them after it has exported "azd env get-values". No command reads them.
+// azdSettings lists the parameters and outputs of the Azure templates, without their ONEEFFECT_ prefix. They become
+// environment variables when a user exports "azd env get-values", but no oneeffect command reads them.
 var azdSettings = strings.Fields(`
 	AKS_NODE_COUNT AKS_NODE_SIZE AKS_ZONES ALERT_EMAIL API_URL CLIENT_ID COLLECTOR_IMAGE COLLECTOR_URL
 	COSMOS_CAPACITY COSMOS_ENDPOINT COSMOS_ID COSMOS_MAX_THROUGHPUT CREATE_RETRY_QUEUE DATABASE DEMO DEMO_URL DESTINATIONS EVIDENCE

@@ -147,9 +147,9 @@ const (
 	emulatorConnectionString = "Endpoint=sb://127.0.0.1:5672;SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE;UseDevelopmentEmulator=true;"
 )
 
-// OrEmulators defaults an interactive command to the emulators of `make run`. If only one of
-// Service Bus and Cosmos DB is configured, and it is not local, the other stays unset, so that
-// a command never runs half in Azure.
+// OrEmulators makes an interactive command use the emulators of `make run` by default. If only one of Service Bus
+// and Cosmos DB is configured, and it is not local, the other stays unset. So a command never mixes Azure and
+// an emulator.
 func (s *Settings) OrEmulators() {
 	hasBus := s.ConnectionString != "" || s.Namespace != ""
 	_, localCosmos := OnLoopback(s.Endpoint)

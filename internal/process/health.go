@@ -31,12 +31,13 @@ const (
 type Health struct {
 	Ready func(context.Context) error // checks everything that the process needs to finish work
 
-	// CheckSend, if set, checks the destinations before each renewal of the registration.
+	// CheckSend, if set, checks that the process may send to the queues and topics of -send-to. It runs before each
+	// renewal of the process's registration in Cosmos DB.
 	CheckSend func(context.Context) *registry.SendCheck
 
 	mu         sync.Mutex
 	deliveries streak // the failures since any delivery succeeded
-	retries    streak // the repeated failures of messages, since a delivery last finished work
+	retries    streak // failures of messages that had failed before, since work last finished
 }
 
 // streak is a series of failed deliveries.
@@ -128,5 +129,5 @@ func (h *Health) Observe(provider metric.MeterProvider) (stop func(), err error)
 		o.ObserveInt64(gauge, stalled)
 		return nil
 	}, gauge)
-	return func() { _ = registration.Unregister() }, err // the provider lives as long as the process
+	return func() { _ = registration.Unregister() }, err
 }

@@ -36,9 +36,9 @@ func TuneGC(env Environment) {
 	}
 }
 
-// LimitGarbage is for a process whose live heap is large at times, when gcPercent would let the heap grow to five
-// times that. It sets a soft memory limit that follows the memory in use, and never exceeds GOMEMLIMIT.
-// Adjusting the GC percentage instead would take effect too late.
+// LimitGarbage sets a soft memory limit that follows the memory in use, and never exceeds GOMEMLIMIT. Use it if the
+// live heap is sometimes large, because gcPercent would then let the heap grow to five times that size.
+// Lowering the GC percentage at such a time would take effect too late.
 func LimitGarbage() { adjustLimit(debug.SetMemoryLimit(-1)) }
 
 // adjustLimit sets the soft memory limit from the memory in use, and runs again after each garbage collection.

@@ -11,9 +11,10 @@
 //	    nothing: an unreadable message, other content under a known key, a rejection
 //	    by the effect, a write that Cosmos DB refuses for its content, or an item
 //	    that is still missing after the wait of P3.
-//	P3  An event with an unknown result is retried; a webhook gets a 503. An event that
-//	    needs a missing item waits without using a delivery or a concurrency slot: 10
-//	    seconds on the first delivery, and as long as n failed deliveries on the n-th.
+//	P3  An event with an unknown result is retried; a webhook gets a 503. An event that needs a
+//	    missing item waits without using a delivery or a concurrency slot. It waits 10 seconds on
+//	    its first delivery. On its n-th delivery, it waits as long as the backoffs of n failed
+//	    deliveries take.
 //	P4  A message id or webhook delivery id affects no decision. It is stored in the
 //	    receipt for diagnosis.
 //	P5  A webhook is accepted only if its body and timestamp are signed with one of its

@@ -42,8 +42,8 @@ func (p *Projector) Apply(ctx context.Context, d delivery.Delivery, e receipt.Ev
 	e.Effect = untilExpiry(d, e.Effect)
 	decision, err := p.record(ctx, d, e)
 	if errors.Is(err, receipt.ErrNoItem) && d.Retries < d.Count {
-		// The event that creates the item may be queued behind this one. An outage may have failed its delivery as
-		// often as this one's, so wait as long as the backoffs of those deliveries took.
+		// The item is missing, and the event that creates it may still be queued. After an outage, that event may
+		// have failed as often as this one, so wait as long as the backoffs of that many deliveries take.
 		wait := delivery.Hold(d.Retries + 1).Delay
 		p.Log.LogAttrs(ctx, slog.LevelInfo, "waiting for the item to be created", slog.String("event", e.Key), slog.Duration("delay", wait))
 		return d.ByExpiry(delivery.InPlace(wait))
@@ -92,8 +92,8 @@ func settlementFor(e receipt.Event, d receipt.Decision, err error, m delivery.De
 	return delivery.Done()
 }
 
-// report logs, traces and counts the result of an event. A gap is a warning, because the
-// skipped versions will be stale when they arrive.
+// report logs, traces and counts the result of an event. It warns if the event skipped versions, because the
+// skipped events will be ignored as stale when they arrive.
 func report(ctx context.Context, log *slog.Logger, c *Counters, source string, e receipt.Event, d receipt.Decision, err error, attrs ...slog.Attr) {
 	level := slog.LevelInfo
 	attrs = append(attrs, slog.String("event", e.Key), slog.Int64("version", e.Version))

@@ -43,7 +43,8 @@ type Chain struct {
 	marks   []Ref // where the marks are stored
 }
 
-// Follow follows the marks of an original. Receipts never change, so all callers find the same chain.
+// Follow finds where a rejected event is or will be recorded, by following the marks that point from the event to its
+// repairs. Receipts never change, so all callers find the same chain.
 func Follow(original Ref, lookup Lookup) Chain {
 	c := Chain{End: original, origin: original, form: original}
 	spare := SpareKey(original.Key)
@@ -81,12 +82,12 @@ func (c Chain) marked(place Ref) bool { return slices.ContainsFunc(c.marks, plac
 // Status is what the receipts show about a rejected event.
 type Status int
 
-// The statuses.
+// The values of Status.
 const (
 	Unrecorded Status = iota // the event has no receipt, so it can be replayed or repaired
 	KeyTaken                 // another event has its key, so it can only be repaired
 	Recorded                 // a duplicate of the event has a receipt
-	Replaced                 // its original, or another repair of that, has a receipt
+	Replaced                 // the event is superseded: its original or another repair has a receipt
 	Contested                // the producer sent another body under the original's key, perhaps a correction
 )
 

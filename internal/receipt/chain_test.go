@@ -41,7 +41,7 @@ func TestRepair_AnyHistoryAppliesEachEventOnce(t *testing.T) {
 
 var historyPlaces = [][2]string{{"a", "x"}, {"a", "y"}, {"b", "x"}, {"b", "y"}}
 
-// form is a message: an event's original, or an edit of it.
+// form is one version of an event's message: the original, or an operator's edit.
 type form struct {
 	receipt.Ref
 	original receipt.Ref

@@ -32,13 +32,16 @@
 //	R10  An event without a version is never stale, and its receipt never expires.
 //	R11  An effect's rejection is final only if it was decided from the current item and
 //	     the event has no receipt. It writes nothing.
-//	R12  An event whose former key has a receipt is not applied again.
-//	R13  Of an event and its repairs, at most one is applied, even if they differ in entity
-//	     or key. A rejected repair can be repaired again, even if another event has taken its
-//	     place. That event's receipt never counts as its own.
+//	R12  An event is not applied again if it has a receipt under a former key: the key that an
+//	     earlier release or configuration gave it.
+//	R13  Of an event and its repairs, at most one is applied, even if they differ in entity or key.
+//	     A rejected repair can be repaired again, even if an unrelated event has since been recorded
+//	     under the same entity and key. The unrelated event's receipt never counts as the repair's.
 //
-// A repair's receipts and marks name the original in repair-of. An event with an invalid
-// partition key is marked in the partition oneeffect:invalid, and its duplicates are
+// A repair is an operator's edit of a rejected event. If it changes the entity or key, it first
+// writes a mark: a receipt in the original's place that points to the repair. Both the mark and
+// the repair's receipt name the original in the field repair-of. If the original has an invalid
+// partition key, its mark is stored in the partition oneeffect:invalid, and its duplicates are
 // dead-lettered as InvalidMessage again.
 //
 // The package does not provide:

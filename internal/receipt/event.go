@@ -31,8 +31,8 @@ type Rejection struct {
 	Err    error  // may quote the event or the state
 }
 
-// WriteRefused is the reason of a Rejection by Cosmos DB. Unlike an outage or a missing
-// role, it concerns one entity or event, and does not end by itself.
+// WriteRefused is the Rejection.Reason when Cosmos DB refuses a write because of its content. Unlike an outage or a
+// missing role, such a failure affects only one entity or event, and retrying does not help.
 const WriteRefused = "WriteRefused"
 
 // ErrUniqueKey is the Rejection of a write that violates a unique key of the container. A

@@ -11,13 +11,14 @@ import (
 // for it, but if one exists, the event is not applied again (receipt/R12).
 type Former struct {
 	Event
-	// SameKey reports that Key corresponds only to the event's current key. A receipt with other content is then
-	// a conflict. Otherwise an earlier release has misread the key, and that receipt may be an unrelated event's.
+	// SameKey is true if no unrelated event can have this former Key. A receipt with other content is then a
+	// conflict. SameKey is false if an earlier release misread the key, so that unrelated events may share it.
 	SameKey bool
 }
 
-// findFormer looks for a receipt under the event's former keys, and returns the zero Decision if none applies. It reads
-// the item first. If the event is applied under a former key after the search, this recording's write then fails.
+// findFormer looks for a receipt under the event's former keys, and returns the zero Decision if none applies.
+// It reads the item before the receipts. So if another process applies the event under a former key after this
+// search, the item has changed and this call's conditional write fails.
 func (r *recording) findFormer(ctx context.Context) (d Decision, err error) {
 	if len(r.event.Formers) > 0 && r.current == nil {
 		if err := r.item(ctx); err != nil {
@@ -39,8 +40,8 @@ func (r *recording) findFormer(ctx context.Context) (d Decision, err error) {
 	return d, nil
 }
 
-// primaryReceipt reads a receipt, and asks the primary replica whether it exists. No write to that receipt follows
-// that would reveal a read from a lagging replica (receipt/R7).
+// primaryReceipt reads a receipt, and asks the primary replica whether it exists. Usually the next write reveals a
+// read from a lagging replica (receipt/R7), but the caller does not write this receipt.
 func (rec *Recorder) primaryReceipt(ctx context.Context, e Event) (r Receipt, exists bool, err error) {
 	limited, cancel := context.WithTimeout(ctx, rec.Timeout)
 	defer cancel()
@@ -58,9 +59,10 @@ func (e Event) presentRef(original Ref) Ref {
 	return original
 }
 
-// moveChain is for an original that was rejected under a former key. Unless its chain of repairs ends at a receipt, it
-// adds a mark that points to the current key. Duplicates and later dead letters know only the current key, and at
-// most one of them all may be applied (receipt/R13).
+// moveChain handles the repair of an event whose key has changed since the event was rejected, as after setting
+// -type-from. Duplicates and later dead letters have only the new key, yet the event may be applied only once
+// (receipt/R13). So unless the event or a repair is already recorded, moveChain writes a mark (see chain.go) that
+// points to the new key.
 func (r *chainReader) moveChain(ctx context.Context, original, present Ref, d Delivery) (Chain, error) {
 	for range maxAttempts {
 		c := Follow(original, func(entity, key string) *Receipt { return r.read(ctx, entity, key) })
@@ -75,7 +77,7 @@ func (r *chainReader) moveChain(ctx context.Context, original, present Ref, d De
 	return Chain{}, errors.New("gave up marking it")
 }
 
-// unmarked returns the formers, except those whose receipt is one of the chain's own marks.
+// unmarked removes each entry of formers whose stored receipt is only a mark of this chain: a pointer to a repair.
 func (c Chain) unmarked(formers []Former) []Former {
 	return slices.DeleteFunc(slices.Clone(formers), func(f Former) bool { return c.marked(f.Ref()) })
 }

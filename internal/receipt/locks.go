@@ -7,11 +7,10 @@ import (
 	"sync"
 )
 
-// entityLocks serialises the recordings of each entity within a process (R9).
+// entityLocks lets a process record only one event of each entity at a time (receipt/R9).
 //
-// The waiter with the lowest version goes next. A broker without sessions delivers a
-// burst of events about one entity at once, and one that is overtaken here would be
-// stale for no reason.
+// The waiter with the lowest version goes next. Without sessions, Service Bus delivers several events of one entity
+// concurrently. If a higher version went first, the lower ones would needlessly be rejected as stale.
 type entityLocks struct {
 	mu      sync.Mutex
 	waiters map[string][]*waiter // has an entry exactly while the entity is locked

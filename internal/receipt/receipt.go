@@ -15,7 +15,7 @@ import (
 // Class is the result of one delivery of an event.
 type Class string
 
-// The classes.
+// The values of Class.
 const (
 	Applied   Class = "RECEIPT_COMMITTED_EFFECT_APPLIED"
 	Duplicate Class = "DUPLICATE_SUPPRESSED"
@@ -26,7 +26,7 @@ const (
 // Outcome is the result that a receipt stores.
 type Outcome string
 
-// The outcomes.
+// The values of Outcome.
 const (
 	OutcomeApplied Outcome = "applied"
 	OutcomeStale   Outcome = "stale"
@@ -83,7 +83,7 @@ type Receipt struct {
 	Found    int64          `json:"found"`          // the item's previous version, or 0 if there was no item
 	Gap      int64          `json:"gap,omitzero"`   // versions skipped between Found and Version
 	Delta    int64          `json:"delta,omitzero"` // Event.Delta
-	W        string         `json:"w"`              // nonce of the recording that wrote it
+	W        string         `json:"w"`              // random nonce that identifies the writer
 	Delivery string         `json:"delivery,omitzero"`
 	Trace    string         `json:"trace,omitzero"` // W3C traceparent, if sampled
 	TTL      int            `json:"ttl"`            // seconds
@@ -91,8 +91,8 @@ type Receipt struct {
 	Unknown  jsontext.Value `json:",embed"`
 
 	// These JSON names have a hyphen, so that they cannot collide with a container's partition key field.
-	RepairOf   *Ref `json:"repair-of,omitzero"`   // the original, if a repair wrote the receipt
-	ReplacedBy *Ref `json:"replaced-by,omitzero"` // if set, the receipt is only a mark that points to a repair
+	RepairOf   *Ref `json:"repair-of,omitzero"`   // if this event is an operator's repair, the event that it replaces
+	ReplacedBy *Ref `json:"replaced-by,omitzero"` // if set, the event was not applied, and this repair replaces it
 
 	Outgoing []Outgoing `json:"-"` // written in the receipt's batch, as documents of their own
 }

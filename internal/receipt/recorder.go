@@ -61,11 +61,11 @@ type recording struct {
 	readReceipt   bool    // the next attempt starts by reading the receipt
 	receiptExists bool    // a write reported that the receipt exists, so a 404 may be replica lag
 	current       *Stored // the item, or nil if it must be read
-	synced        bool    // confirm has read the latest data, so a rejection is final
+	synced        bool    // the confirm method has read the latest data, so a rejection is final
 	races         int
 
 	itemExists bool // creating the item reported a conflict
-	phantoms   int  // conflicts with a document that did not exist
+	phantoms   int  // how many writes conflicted with a document that then did not exist
 }
 
 func (r *recording) run(ctx context.Context) (Decision, error) {
@@ -198,9 +198,9 @@ func (r *recording) write(ctx context.Context) (Decision, error) {
 	return Decision{}, r.writeFailed(err)
 }
 
-// confirm runs a rejected event's effect again on the latest data. The rejection may have come from an outdated item,
-// or from a state that already includes this event, and it made no write that would reveal either.
-// The receipt is read after the item, so that it is at least as new.
+// confirm runs the effect again on the latest data, after it has rejected the event. The first run may have seen an
+// outdated item, or an item to which this event was already applied. A rejection writes nothing, so no conflict
+// would reveal either case. The receipt is read after the item, so that it is at least as new.
 func (r *recording) confirm(ctx context.Context) (Decision, error) {
 	bounded, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()

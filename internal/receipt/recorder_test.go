@@ -53,7 +53,7 @@ func TestRecord_AppliesOnceUnderAnyTransportID(t *testing.T) {
 	})
 }
 
-// Invariant receipt/R9: recording an event takes a limited number of attempts.
+// Recording a new event costs one read and one batch. The test also counts the requests for a duplicate (receipt/R9).
 func TestRecord_CostsOneReadAndOneBatch(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		e := reservation(t, 10)

@@ -9,8 +9,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// MaxMarks limits how often rejected repairs can move an event to another entity or key. Redeliveries can use up the
-// limit, so it does not apply to a repair that the effect accepts.
+// MaxMarks limits how often an event can be moved to another entity or key by repairs that are then rejected.
+// A repair that the effect accepts is exempt, because redeliveries alone can use up the limit.
 const MaxMarks = 20
 
 var (
@@ -18,9 +18,9 @@ var (
 	errKeyInUse  = &Rejection{Reason: message.RepairRejected, Err: errors.New("the edited event has the entity and key of another event: repair it again with an unused key")}
 )
 
-// Repair records e in place of a rejected original, unless the original or another repair of it has been recorded.
-// A mark that only points to another repair does not stop e: that repair may be rejected, and the event must not
-// be lost. Errors are those of Record.
+// Repair records e, an operator's edit, in place of the rejected event original. It does not apply e if the original
+// or another repair is already recorded. A repair that has only been started does not block e, because that repair
+// may be rejected, and the event must not be lost. Repair returns the same errors as Record.
 func (rec *Recorder) Repair(ctx context.Context, original Ref, e Event, d Delivery) (Decision, error) {
 	reader := &chainReader{Recorder: rec, found: map[Ref]*Receipt{}}
 	lookup := func(entity, key string) *Receipt { return reader.read(ctx, entity, key) }
@@ -100,8 +100,9 @@ func (rec *Recorder) recordAtEnd(ctx context.Context, c Chain, e Event, d Delive
 	return decision, err
 }
 
-// mark tries to write a receipt at the chain's end that points to the repair to. Another repair may win, which the next
-// read shows. The mark has the outcome "stale", so that release 0.2.0 also suppresses the replaced event.
+// mark tries to write a mark at the end of chain c: a receipt that changes nothing and points to the given repair.
+// If another repair writes there first, the caller's next read shows it. A mark has the outcome "stale", so that
+// release 0.2.0 also suppresses the replaced event.
 func (rec *Recorder) mark(ctx context.Context, c Chain, to Ref, d Delivery) error {
 	ctx, cancel := context.WithTimeout(ctx, rec.Timeout)
 	defer cancel()

@@ -24,7 +24,8 @@ var original = addTo("a", "t1", 1)
 // repair, two more checks, and the effect.
 const batchesOfARepair = 6
 
-// repair returns the class of a repair of original in a new process, or the reason of its rejection.
+// repair applies e as a repair of the event original, with a new Recorder. It returns the resulting class, or the
+// reason for a rejection.
 func (w *world) repair(process string, e receipt.Event) string {
 	d, err := w.recorder(process).Repair(w.t.Context(), original.Ref(), e, receipt.Delivery{})
 	if r, ok := errors.AsType[*receipt.Rejection](err); ok {
@@ -174,7 +175,7 @@ func TestRepair_LimitsItsMarks(t *testing.T) {
 			w.wantRepair(addTo("b", fmt.Sprint(i), -1), "Negative")
 		}
 		w.wantRepair(addTo("c", "t1", -1), message.RepairRejected)
-		w.wantRepair(addTo("b", fmt.Sprint(receipt.MaxMarks-1), -1), "Negative") // the last key again, which needs no new mark
+		w.wantRepair(addTo("b", fmt.Sprint(receipt.MaxMarks-1), -1), "Negative") // reusing the last key does not count towards MaxMarks
 		w.wantRepair(addTo("c", "t1", 1), receipt.Applied)
 		w.wantTotal(1)
 	})

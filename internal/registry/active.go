@@ -19,7 +19,7 @@ const (
 	ActivityRunning  = "running"  // the worker is live, or was killed recently
 	ActivityDraining = "draining" // the worker has stopped receiving, and has not recorded its exit
 	ActivityExited   = "exited"   // the worker has exited or is lost, but one of its writes may still be applied
-	ActivityJoined   = "joined"   // a 0.3.0 worker of another source has started, which erases draining workers' entries
+	ActivityJoined   = "joined"   // a 0.3.0 worker has started, and may have erased a draining worker's entry
 	ActivityLeased   = "leased"   // a claim whose lease has not expired
 )
 

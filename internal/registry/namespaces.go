@@ -27,11 +27,10 @@ func NamespaceOf(address string) string {
 	return host
 }
 
-// In returns the fleet as a process that connects to the namespace sees it: the registrations
-// of other namespaces are moved to Elsewhere.
+// In returns the fleet with the registrations of other Service Bus namespaces moved to Elsewhere.
 //
-// One namespace can have several host names, so a different host name alone proves nothing. It counts as another
-// namespace only if its workers read a source of the same name as this namespace's, under another consumer name.
+// One namespace can have several host names, so a different host name alone proves nothing. A host counts as another
+// namespace only if its workers read a source that has the same name as one here, but use another consumer name.
 func (f Fleet) In(namespace string) Fleet {
 	if namespace == "" {
 		return f
@@ -75,8 +74,9 @@ func (r Record) In(namespace string, now time.Time) Record {
 	return own
 }
 
-// Namespaces returns the sorted namespaces that use a consumer. With several, a key that was processed
-// in one is a duplicate in the others. Stopped workers count, because they may be scaled to zero.
+// Namespaces returns the sorted Service Bus namespaces whose workers use this consumer name. Such namespaces share
+// claims, so a key that was processed in one is a duplicate in the others. Stopped workers count, because their
+// deployment may be scaled to zero.
 func (f Fleet) Namespaces(consumer string) []string {
 	return namespacesOf(slices.DeleteFunc(f.Everywhere().withCurrentConsumer(), func(r Registration) bool { return r.Consumer != consumer }))
 }

@@ -19,8 +19,8 @@ const maxUnusedBytes = 16 << 10
 // workerBytes is about the size of a stored Worker and its key.
 const workerBytes = 300
 
-// Record is the stored form of all registrations. Replicas share one copy of their Setup, so
-// a worker that has gone leaves nothing behind unless its Setup was new.
+// Record is the Cosmos DB item that holds all registrations. Workers with the same configuration share one stored
+// Setup, so the item does not grow as replicas come and go.
 type Record struct {
 	Setups  map[string]StoredSetup  `json:"setups"`  // by Entry.SetupID
 	Workers map[string]StoredWorker `json:"workers"` // by Entry.Process
@@ -70,8 +70,8 @@ func (s Setup) encoded() []byte {
 	return text
 }
 
-// With returns the record with the entry, and without the workers that can have nothing in flight
-// and the setups that have expired or exceed maxUnusedBytes.
+// With returns the record with e added. It drops workers that can no longer have a call or write in flight, and
+// setups that have expired or exceed maxUnusedBytes.
 func (r Record) With(e Entry) Record {
 	now := e.Worker.LastSeen
 	next := Record{Setups: map[string]StoredSetup{}, Workers: map[string]StoredWorker{}}

@@ -87,8 +87,8 @@ type Worker struct {
 	Stopped   bool      `json:"stopped,omitzero"` // the worker has stopped receiving, and may be draining; not set by a crash
 	Stalled   string    `json:"stalled,omitzero"` // why it finishes no work
 
-	// A worker of 0.3.0 lacks the remaining fields. When it joins, it also erases them from
-	// the entries of the others, until their next write.
+	// A worker of release 0.3.0 does not write the fields below. When it starts, it also erases them from the
+	// other workers' entries, until those workers write again.
 	Build
 	StoreSeconds float64 `json:"storeTimeoutSeconds,omitzero"` // its -store-timeout
 	Exited       bool    `json:"exited,omitzero"`              // it has finished draining
@@ -123,7 +123,7 @@ func (w Worker) Live(now time.Time) bool { return !w.Stopped && now.Sub(w.LastSe
 // Registration is a Setup and the workers that have it.
 type Registration struct {
 	Setup
-	Workers []Worker  // the live ones, or else the last one; never empty; the most recently seen first
+	Workers []Worker  // the live workers, most recently seen first; if none is live, the last worker
 	Since   time.Time // when its first known worker started
 	Resumed time.Time // when a worker of the source started after all had stopped
 }
@@ -149,7 +149,7 @@ func (f Fleet) Sources() (paths []string) {
 	return slices.Compact(paths)
 }
 
-// Of returns the registrations of a source, including those that no worker has any more.
+// Of returns the registrations of a source, including those without a live worker.
 func (f Fleet) Of(source string) []Registration {
 	return slices.DeleteFunc(slices.Clone(f.Registrations), func(r Registration) bool { return r.Source() != strings.ToLower(source) })
 }

@@ -26,7 +26,7 @@ type Work struct {
 // Alarm names a type or source that has work and no live worker.
 type Alarm = wire.Unserved
 
-// Serves reports whether a live worker reads the source and has the type, unless that is empty.
+// Serves reports whether a live worker reads the source and handles taskType. An empty taskType matches every worker.
 func (f Fleet) Serves(source, taskType string) bool { return f.CountLive(source, taskType) > 0 }
 
 // CountLive returns how many live workers read the source and have the type. An empty type matches every worker.
@@ -39,9 +39,9 @@ func (f Fleet) CountLive(source, taskType string) (n int) {
 	return n
 }
 
-// Expects reports whether a stopped worker that has the type may be restarting. That worker must have run at the same
-// time as the caller's Setup or a live one, which shows that it was not simply replaced. It is expected for Grace
-// after it stops, and for Grace again when a worker of the source starts after all had stopped.
+// Expects reports whether a stopped worker with a handler for taskType may be restarting. Two conditions must hold:
+//   - It ran at the same time as a worker with the caller's Setup or a live Setup, so it was not simply replaced.
+//   - At most Grace has passed since it was last seen, or since the source got a worker again after all had stopped.
 func (f Fleet) Expects(own Setup, taskType string) bool {
 	source := own.Source()
 	others := slices.DeleteFunc(f.Of(source), func(r Registration) bool { return !r.Live(f.Now) && !bytes.Equal(r.encoded(), own.encoded()) })

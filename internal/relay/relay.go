@@ -20,8 +20,8 @@ import (
 	"oneeffect/internal/backoff"
 )
 
-// ErrPostponed is returned by Send for an entry that it has reported and will offer again later.
-// It neither stops a round nor makes the polls faster.
+// ErrPostponed is returned by Source.Send for an entry whose failure the Source has already reported, and that it will
+// list again later. The relay continues with the other entries, and does not poll faster.
 var ErrPostponed = errors.New("the entry is postponed")
 
 // Source is an outbox whose entries, of type E, are divided into lanes.
@@ -74,7 +74,7 @@ type relay[L comparable, E any] struct {
 
 // lane is the state of one group of entries, which is kept from one pass over them (a round) to the next.
 type lane struct {
-	running, again bool // again: a survey found entries during the round
+	running, again bool // again means that a poll found entries while a round was running
 	cursor         string
 	oldest         time.Duration
 	oldestAt       time.Time // when oldest was set
@@ -114,7 +114,7 @@ func (r *relay[L, E]) surveyFailed(ctx context.Context, began time.Time) {
 	r.reportAge(ctx)
 }
 
-// startRounds starts a round in each lane that has entries, and drops the lanes that have none.
+// startRounds starts sending each group of entries (lane) that the last poll found, and drops the empty lanes.
 func (r *relay[L, E]) startRounds(ctx context.Context, survey Survey[L]) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

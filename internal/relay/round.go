@@ -62,9 +62,10 @@ func (r *relay[L, E]) drain(ctx context.Context, lane L, from string, result *ro
 	return from
 }
 
-// sendPage sends the entries that it can reserve. All replicas read the same pages, so if mayLeave is set, the whole
-// page is left to the replica that reserves its first entry. Until a send has succeeded, the replicas share a page
-// instead, so that an outage does not cost one page of failed sends for each.
+// sendPage sends the entries that it can reserve. All replicas read the same pages. If mayLeave is set and the first
+// entry cannot be reserved, sendPage leaves the whole page to another replica and returns true.
+// The caller sets mayLeave only after a send has succeeded. During an outage the replicas therefore share one page,
+// instead of each failing on a page of its own.
 func (r *relay[L, E]) sendPage(ctx context.Context, entries []E, mayLeave bool, result *round) (left bool) {
 	result.read += len(entries)
 	reserve, reserved := result.read >= r.ReserveFrom, 0

@@ -42,7 +42,7 @@ func TestReplay_OutlastsOneRejectedAttach(t *testing.T) {
 	}
 }
 
-// Invariant servicebus/S14: a peek or a removal of dead letters continues on a new link if its link fails.
+// If every new link is rejected too, Browse must return the error at once instead of trying more links (servicebus/S14).
 func TestBrowse_ReportsALastingRejectionAtOnce(t *testing.T) {
 	for _, condition := range notRetriedBySDK {
 		t.Run(condition, func(t *testing.T) {

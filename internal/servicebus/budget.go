@@ -17,8 +17,9 @@ import (
 const StandardCredits = 1000
 
 const (
-	// A budget gets 1/commandShare or 1/backgroundShare of the namespace's credits, and can save them up for
-	// burstTime. So in any second, a process spends at most 25% on commands, and at most 2.5% on background work.
+	// Operators' commands get 1/commandShare of the namespace's credits, and background work gets 1/backgroundShare.
+	// Each can save up credits for burstTime. So in any second, a process spends at most 25% of the credits on
+	// commands, and at most 2.5% on background work.
 	commandShare, backgroundShare = 5, 50
 	burstTime                     = time.Second / 4
 

@@ -41,8 +41,8 @@ var everyCondition = []string{
 
 const condBusy = string(condServerBusy)
 
-// strike is a test that injects one fault into one operation of worker, the client named "worker-1".
-// The world's own client is not affected.
+// strike is the fixture of a test that injects one fault into one operation of the client "worker-1". The client
+// that sets up the test is not affected.
 type strike struct {
 	*world
 	worker *Client

@@ -102,8 +102,8 @@ func (q *DeadLetterQueue) withReceiver(ctx context.Context, use func(*sdkReceive
 	return nil
 }
 
-// repeatableError is ErrTransient, because every operation on the queue is safe to repeat. It
-// omits that error's text, "not applied", which an operator would read as being about the task.
+// repeatableError matches ErrTransient, because every operation on a dead-letter queue is safe to repeat. It omits
+// the text of ErrTransient, "not applied", which an operator would take as a statement about the task.
 type repeatableError string
 
 func (e repeatableError) Error() string { return string(e) }
@@ -112,8 +112,8 @@ func (repeatableError) Unwrap() error   { return message.ErrTransient }
 func deadLetter(m *azservicebus.ReceivedMessage) delivery.Dead {
 	body, _ := anyBodyOf(m) // an unreadable body is reported as empty
 	meta := metadataOf(m)
-	// metadataOf treats a DeadLetterReason as a sign that a tool has resubmitted the message. Every dead letter
-	// has a reason, so only the property counts here.
+	// metadataOf sets UnverifiedID if a message has a DeadLetterReason, a sign that a tool has resubmitted it. Every
+	// dead letter has a reason, so here UnverifiedID must come from the application property alone.
 	meta.UnverifiedID = meta.Text(delivery.PropertyUnverifiedID) == "true"
 	return delivery.Dead{
 		Metadata: meta,

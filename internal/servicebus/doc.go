@@ -9,17 +9,17 @@
 //
 // The invariants:
 //
-//	S1   A message is requested only when a handler slot is free. It keeps that slot, and
-//	     the receiver keeps receiving until it has arrived, even if it is throttled or gated. One that
-//	     arrives just between two receive calls is released without increasing its delivery
-//	     count, or abandoned if the release fails. A
-//	     waiting message frees its slot. So does one whose work is recorded, for at most
-//	     as many messages as there are slots.
+//	S1   A message is requested only when a handler slot is free. The slot stays reserved until the
+//	     message has arrived, and the receiver keeps receiving until then, even if it is throttled
+//	     or its Gate is closed. A message that arrives between two receive calls is released, which
+//	     does not increase its delivery count; if the release fails, the message is abandoned. A
+//	     message frees its slot while it waits. It also frees its slot once its work is recorded,
+//	     but the number of such unsettled messages is limited to the number of slots.
 //	S2   A lock is renewed from the time of receipt, by the monotonic clock. Losing it
 //	     does not interrupt the handler: the redelivery finds the recorded outcome.
-//	S3   Lock renewal stops before a message is settled. Settlement continues after the
-//	     work is cancelled, and has a timeout. One whose link closes is repeated like a
-//	     throttled one (S9). A failure is counted and logged, and redelivery repairs it.
+//	S3   Lock renewal stops before a message is settled. Settlement continues after the work is
+//	     cancelled, and has a timeout. If its link closes, the settlement is repeated as if it had
+//	     been throttled (S9). A failed settlement is counted and logged, and redelivery repairs it.
 //	S4   A scheduled retry message is sent before the original is completed, so a crash
 //	     in between leaves two messages, never none. It uses no delivery count, and is
 //	     not created if the lock has expired. It carries the number of consecutive
@@ -35,32 +35,35 @@
 //	     line when it recovers. It recovers within a minute of the broker, without a
 //	     restart. An unresponsive link is replaced within IdleTimeout, unless throttling
 //	     delays its check; messages sent on it are redelivered when their locks expire.
-//	S9   Throttling, reported by the broker or through Throttle, halves the concurrency.
-//	     It recovers when the throttling stops. Outside a session, a throttled settlement keeps
-//	     its slot and is repeated for one lock duration, or until shutdown. So does one that
-//	     times out although its lock can be renewed, but it does not reduce the concurrency.
+//	S9   Throttling, reported by the broker or through Throttle, halves the concurrency. The
+//	     concurrency recovers when the throttling stops. Outside a session, a throttled settlement
+//	     keeps its slot and is repeated for one lock duration, or until shutdown. A settlement that
+//	     times out although its lock can be renewed is repeated in the same way, but does not reduce
+//	     the concurrency.
 //	S10  Each delivery has a span that is a child of the sender's span and linked to it.
 //	     Sends, settlements and scheduled retries have their own spans. With telemetry
 //	     off, no telemetry data is created.
-//	S11  On an entity that requires sessions, each slot handles one session, and receives
-//	     a message only after settling the previous one. A session is released when it is
-//	     empty, when it has used its share, or when a message's state is unknown. That
-//	     message is then redelivered before later ones.
+//	S11  On an entity that requires sessions, each slot handles one session, and receives a message
+//	     only after settling the previous one. A session is released when it is empty, when it has
+//	     used its share of time, or when the state of one of its messages is unknown. That message
+//	     is then redelivered before later ones.
 //	S12  A scheduled retry or a replay is the producer's whole message, except for its
 //	     MessageId, its time to live and what the broker sets. The original id travels in
 //	     a property. So does the expiry, until the message is dead-lettered or replayed.
-//	S13  No call into the SDK blocks its caller for ever. One that outlasts its context is
-//	     abandoned, and its outcome is unknown. If it stays blocked, its connection is
+//	S13  No call into the SDK blocks its caller for ever. A call that outlasts its context is
+//	     abandoned, and its outcome is unknown. If the call stays blocked, its connection is
 //	     replaced. The number of abandoned calls is limited.
-//	S14  A link that fails is replaced, whatever the error. One that keeps failing is tried
-//	     on a new connection, at most every ten seconds, which replaces the old one if it
-//	     works. Calls in progress and other receivers are not interrupted. Throttling and
-//	     the rejection of one message are not failures. A peek or a removal of dead letters
-//	     continues on the new link. A session whose lock cannot be renewed is accepted again.
-//	     An idle receiver follows within a minute, even if its own link stays open. So does
-//	     one whose namespace stops responding. It keeps its link until another one attaches.
-//	S15  Without a retry queue, a message that waits in place is released when the receiver
-//	     stops or yields it. That spends no delivery, unless Service Bus rejects the release or
-//	     the message's link has closed. So a task also leaves an idle link before that is
-//	     replaced, in its first three deliveries, unless it is about to expire.
+//	S14  A link that fails is replaced, whatever the error. Throttling and the rejection of one
+//	     message do not count as failures. A link that keeps failing is tried on a new connection,
+//	     at most every ten seconds. If the link works there, the new connection replaces the old
+//	     one. Calls in progress and other receivers are not interrupted. A peek or a removal of dead
+//	     letters continues on the new link. A session whose lock cannot be renewed is accepted
+//	     again. An idle receiver moves to the new connection within a minute, even if its own link
+//	     stays open. It also moves within a minute if its namespace stops responding. It keeps its
+//	     old link until a new link has attached.
+//	S15  Without a retry queue, a message that waits in place is released when the receiver stops,
+//	     or leaves the message to another receiver. A release does not increase the delivery count,
+//	     unless Service Bus rejects it or the message's link has closed. So a waiting task is also
+//	     released before its link is replaced for being idle, provided that the task is in its first
+//	     three deliveries and is not about to expire.
 package servicebus

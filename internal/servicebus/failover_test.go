@@ -23,7 +23,7 @@ var formerNamespaces = map[string][]control.Rule{
 	"ignores all":      {silent("put-token"), silent("attach"), silent("peek"), silent("deliver"), silent("complete"), silent("renew-lock"), silent("renew-session-lock"), silent("send")},
 }
 
-// The receivers work until the failover. Its time varies, so that it hits each stage of their waits.
+// The test varies the time of the failover, so that it hits the receiver at each stage of its wait for messages.
 // Invariant servicebus/S14: after a failover, links move to a new connection within a minute.
 func TestFailover_ReceiverResumesWithinAMinute(t *testing.T) {
 	for name, load := range map[string]failoverLoad{

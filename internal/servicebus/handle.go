@@ -137,7 +137,7 @@ func (r *receiveLoop) handleWithRetries(ctx context.Context, d *lockedMessage) (
 	}
 }
 
-// callHandler runs the handler once. A handler that must wait uses the delivery's Slot, and never calls the receiver.
+// callHandler runs the handler once. It creates the handler on the first call.
 func (r *receiveLoop) callHandler(ctx context.Context, d *lockedMessage, current delivery.Delivery) delivery.Settlement {
 	r.handlerOnce.Do(func() { r.handler = r.newHandler(ctx, d.Lock) })
 	d.slot.Enter()

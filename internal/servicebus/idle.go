@@ -23,7 +23,7 @@ const (
 // should get the next messages.
 var errIdle = errors.New("the AMQP link has been idle for too long")
 
-// idleState is what has happened on a link since its last message.
+// idleState tracks a link's waits and connection checks since its last message.
 type idleState struct {
 	waited   time.Duration // the total time that receive calls have waited
 	failures int           // how many checks by checkIdle have failed

@@ -23,8 +23,8 @@ type link struct {
 	users     atomic.Int32         // renewals and settlements in progress
 	successor atomic.Pointer[link] // takes over renewals and settlements when this link closes
 
-	// vacated is cancelled when the link's waiting messages must be released. drained is cancelled after that,
-	// when the link can deliver no more messages.
+	// vacated is cancelled when the messages that wait locked for a retry must be given back to Service Bus.
+	// drained is cancelled later, when the link can deliver no more messages.
 	vacated, drained   context.Context
 	vacate, setDrained context.CancelFunc
 }

@@ -22,9 +22,9 @@ type renewer struct {
 	stopped chan struct{}      // closed when the goroutine has exited
 }
 
-// startRenewal renews a message's lock until it is released. Most messages are settled before their
-// first renewal, so the goroutine starts only then. The schedule uses the monotonic clock,
-// because LockedUntil would add clock skew. A session has its own lock.
+// startRenewal renews a message's lock until the renewer is stopped. Most messages are settled before their first
+// renewal is due, so the goroutine starts only at that time. The schedule uses the monotonic clock, because
+// LockedUntil would add clock skew. A message in a session needs no renewal: the session has the lock.
 func (r *receiveLoop) startRenewal(ctx context.Context, d *lockedMessage) {
 	if d.session != nil {
 		return
@@ -114,7 +114,7 @@ func (r *receiveLoop) renewLoop(ctx context.Context, lockedAt time.Time, lock ti
 	}
 }
 
-// renewOnce calls once with a timeout of half the renewal interval, which leaves time for another attempt.
+// renewOnce makes one renewal attempt. Its timeout is half the renewal interval, which leaves time for another attempt.
 func renewOnce(ctx context.Context, interval time.Duration, once func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, interval/2)
 	defer cancel()

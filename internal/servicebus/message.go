@@ -30,8 +30,8 @@ type lockedMessage struct {
 	session *session // nil outside a session
 }
 
-// lockedOnLink wraps a message that arrived on the current link. Its lock was acquired shortly before
-// received, so broker time derived from it is late by the transit time, never early.
+// lockedOnLink wraps a message that arrived on the current link at the time received. Service Bus locked it slightly
+// earlier, so a broker time that is derived from the lock lags by the transit time, and is never ahead.
 func (r *receiveLoop) lockedOnLink(ctx context.Context, m *azservicebus.ReceivedMessage, received time.Time) *lockedMessage {
 	r.link.unsettled.Add(1)
 	d := r.newLockedMessage(m, received)

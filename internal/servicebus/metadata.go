@@ -43,7 +43,7 @@ func metadataOf(m *azservicebus.ReceivedMessage) delivery.Metadata {
 // textOf returns the text of an optional message field. It decodes the field if amqpfilter has escaped it.
 func textOf(field *string) string { return amqpvalue.Text(value(field)) }
 
-// unlimitedTTL is the largest time to live of an AMQP header, 49 days. It stands for any longer one.
+// unlimitedTTL is the largest time to live that fits in an AMQP header, 49 days. Any longer TTL has this value too.
 const unlimitedTTL = math.MaxUint32 * time.Millisecond
 
 // expiryOf returns when a producer's message expires, or zero. Service Bus has already
@@ -80,8 +80,8 @@ func timeProperty(m *azservicebus.ReceivedMessage, name string) time.Time {
 
 func timeText(at time.Time) string { return at.UTC().Format(time.RFC3339Nano) }
 
-// deadLetterProperties returns the application properties to set on a dead letter. They
-// keep its identity and blank its expiry, so that it runs once if another tool resubmits it.
+// deadLetterProperties returns the application properties to set on a dead letter, in case another tool resubmits it.
+// They preserve the message's identity and clear its expiry, so that the resubmitted task runs, but only once.
 func (d *lockedMessage) deadLetterProperties(s delivery.Settlement) map[string]any {
 	properties := map[string]any{}
 	setOrigin(properties, d.Metadata)

@@ -180,7 +180,7 @@ func (r *receiveLoop) watchSlots() (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	return func() { _ = registration.Unregister() }, nil // the provider lives as long as the process
+	return func() { _ = registration.Unregister() }, nil
 }
 
 // errorType returns the low-cardinality class of an error.

@@ -18,7 +18,7 @@ const (
 	oldestTimeout = 5 * time.Second // limits one request
 	oldestHead    = 128             // how many messages are read from the head of the queue before the search starts to skip
 	oldestPeek    = 8               // how many messages one peek returns; each costs a throttling credit
-	oldestUseful  = 2 * time.Minute // a shorter estimate of the wait is reported as unknown, since it would suggest that all is well
+	oldestUseful  = 2 * time.Minute // a shorter estimated wait could hide a backlog, so it is reported as unknown
 )
 
 // ErrBacklogUnknown reports that Oldest found no waiting message, but cannot rule one out.

@@ -14,8 +14,8 @@ import (
 // lock. So a session whose renewals fail is released and accepted again (servicebus/S14). Another process may get the
 // session in between, so the receiver does this only in the last third of the lock, when most handlers have finished.
 
-// offerWait is how long one wait for a session's new link to be handed over lasts (see handOver). It can be short,
-// because Service Bus grants a session to one accept before it rejects a competing one.
+// offerWait limits one wait to pass a session's new link between two goroutines (see handOver). It can be short,
+// because Service Bus grants a session to one accept call before it rejects a competing call.
 const offerWait = 500 * time.Millisecond
 
 // renewOrReaccept extends the lock of a session, which was last extended at renewed.
@@ -23,8 +23,8 @@ func (r *receiveLoop) renewOrReaccept(ctx context.Context, s *session, renewed t
 	if failing := s.unconfirmed.Swap(true); !failing || time.Since(renewed) < s.lock*2/3 {
 		err := s.link.Load().RenewSessionLock(ctx, nil)
 		translated := translate("renew the lock of a session", err)
-		// A lost lock does not return here. The SDK may have released the session to repair its links, and then
-		// found it locked, so try to accept it again below.
+		// If the lock is reported as lost, continue below and accept the session again. The SDK may have released the
+		// session to repair its links, and then found it locked.
 		if !errors.Is(translated, errLockLost) || errors.Is(err, errStuck) || s.lost.Err() != nil {
 			s.unconfirmed.Store(useRenew.failed(err))
 			return translated
@@ -61,9 +61,9 @@ func (r *receiveLoop) reaccept(ctx context.Context, s *session) (*sdkSession, er
 	return link, translate("accept a session again", err)
 }
 
-// handOver passes the newly accepted link of s to holder, if holder is working on the same session and is trying to
-// accept it again. That is needed because Service Bus grants a released session to an accept that is already
-// waiting, which may be another goroutine's in this receiver.
+// handOver passes the newly accepted link of s to holder, which is the same session in another goroutine of this
+// receiver. It does so only if holder is trying to accept the session again. Service Bus grants a released session
+// to an accept call that is already waiting, so holder's own call may not get it.
 func (s *session) handOver(holder *session) bool {
 	for start := time.Now(); holder.unconfirmed.Load() && time.Since(start) < sessionFirst; {
 		select {

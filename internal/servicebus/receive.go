@@ -16,11 +16,11 @@ import (
 	"oneeffect/internal/message"
 )
 
-// receiveLoop is the state of one Run. Only the goroutine of receive changes link, outage and the
-// receive mode. Every other goroutine belongs to a wait group that run waits for.
+// receiveLoop is the state of one call of Receiver.Run. Only the goroutine that runs the receive method changes the
+// fields link, outage and bySession. Every other goroutine belongs to a wait group that the run method waits for.
 //
-// Methods take two contexts: ctx is Run's and stops receiving; work is the handlers' and is
-// cancelled a grace period later.
+// Methods take two contexts. ctx is Run's context, whose cancellation stops receiving. work is the handlers' context,
+// which is cancelled a grace period later.
 type receiveLoop struct {
 	Receiver  // a copy, with the defaults filled in
 	entity    string

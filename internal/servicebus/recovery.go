@@ -25,7 +25,7 @@ const (
 	useAccept             // a wait for a session
 	useRenew              // a lock renewal on a separate management link
 	useSettle             // a settlement on a separate management link
-	useShared             // a renewal or settlement on the receiver that gets messages, which a failure must not replace
+	useShared             // a renewal or settlement through the receiving link, which is kept if the call fails
 )
 
 // patience returns how long a call may outlast its context before it is abandoned. A receive or accept is abandoned
@@ -37,14 +37,14 @@ func (u use) patience() time.Duration {
 	return abandonAfter
 }
 
-// disproves reports whether a successful call of kind u shows that calls of kind failed work again. For example, a
-// successful attach does not show that the link can receive.
+// disproves reports whether a successful call of kind u shows that the link has recovered from a failed call of the
+// given kind. For example, a successful attach does not show that the link can receive.
 func (u use) disproves(failed use) bool {
 	return u == failed || u == useAccept && failed == useAttach || u == useRenew && failed == useSettle
 }
 
-// succeeded reports whether the link works. It does if a wait finds nothing, or if the management
-// link responds that a lock is lost.
+// succeeded reports whether a call's result shows that its link works. That includes two errors: a wait that found
+// nothing, and a response on the management link that a lock is lost.
 func (u use) succeeded(err error) bool {
 	return err == nil ||
 		u == useReceive && errors.Is(err, context.DeadlineExceeded) ||

@@ -262,7 +262,7 @@ func TestManage_RepeatsOnlyACallThatTheSDKCancels(t *testing.T) {
 // receiver notices the detach, its next receive call and the settlements each open a link, and one of those links
 // is leaked with its credit.
 // Invariant servicebus/S1: a message that was requested is handled or given back, and is not left locked.
-// Invariant servicebus/S14: after a failover, links move to a new connection within a minute.
+// Invariant servicebus/S14: a failed link is replaced, whatever the error.
 func TestRecovery_NoticesADetachThatFollowsMessages(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		ids := []string{"a", "b", "c"}

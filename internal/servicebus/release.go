@@ -22,7 +22,7 @@ const vacateQuiet = 300 * time.Millisecond
 // releases reports whether the receiver gives messages back by an AMQP release, which does not raise their delivery count.
 func (r *receiveLoop) releases() bool { return r.RetryInPlace && r.retryQueue() == "" }
 
-// vacate releases the messages that wait on the current link, before that link closes.
+// vacate prepares the current link for closing. It gives the messages that wait locked for a retry back to Service Bus.
 func (r *receiveLoop) vacate(work context.Context, late []*azservicebus.ReceivedMessage) {
 	l := r.link
 	l.vacate()

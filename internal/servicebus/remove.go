@@ -71,7 +71,7 @@ func compareRefs(a, b delivery.Ref) int {
 	return cmp.Or(cmp.Compare(a.Sequence, b.Sequence), slices.Compare(a.Digest[:], b.Digest[:]))
 }
 
-// lockedLetter is a dead letter that a sweep has received.
+// lockedLetter is a dead letter that Remove has received, and so locked.
 type lockedLetter struct {
 	ref delivery.Ref
 	*azservicebus.ReceivedMessage
@@ -157,9 +157,9 @@ func (s *sweep) run(ctx context.Context) error {
 	})
 }
 
-// pace waits until the credit budget allows the next page, and returns the page's size. It always uses the faster
-// budget of commands, because a sweep's locks block other removals. From s.hurry on it does not wait, because the
-// sweep could never finish once its first locks have expired.
+// pace waits until the budget of throttling credits allows the next page, and returns the page's size. It always uses
+// the larger budget, that of operators' commands, because the locks that it holds block other removals. After the
+// time s.hurry it no longer waits, because the removal could never finish once its first locks have expired.
 func (s *sweep) pace(ctx context.Context, size int) (int, error) {
 	b := &s.q.client.budgets.commands
 	if !s.hurry.IsZero() && time.Now().After(s.hurry) {

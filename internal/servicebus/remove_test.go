@@ -34,8 +34,8 @@ func TestRemove_ContinuesAfterItsLinkHasClosed(t *testing.T) {
 	}
 }
 
-// The lock token is lost with the delivery, so nothing can release the message before its lock expires.
-// Invariant servicebus/S14: a peek or a removal of dead letters continues on a new link if its link fails.
+// If a delivery is lost in transit, so is its lock token. The dead letter then stays locked until the lock expires,
+// and Remove must report that (servicebus/S14).
 func TestRemove_ReportsADeliveryThatWasLost(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.deadLetter("OutcomeUnknown", "a")

@@ -35,7 +35,7 @@ type schedulingPause struct {
 // backoff and nothing else. Queued messages carry this name, so it cannot change.
 const propertyFailures = "oneeffect-in-vain"
 
-// propertyHops counts the workers that have handed a task on because they lack its handler.
+// propertyHops counts the workers that have passed a task to another worker because they lack its handler.
 const propertyHops = "oneeffect-hops"
 
 // retryQueue is the queue that scheduled retries go to, if any. It is never the topic,
@@ -49,7 +49,8 @@ func (r *receiveLoop) scheduleRetry(ctx context.Context, d *lockedMessage, s del
 		return false
 	}
 	err := r.sendRetry(ctx, d, s)
-	// The probe may have created a duplicate, so double the pause. Completing the original ends the pause.
+	// This retry tested whether scheduling works again, and may have created a duplicate. So double the pause.
+	// The pause ends if the original message is then completed.
 	if pause != nil && (err == nil || errors.Is(err, message.ErrUnknown)) {
 		r.pause.Store(&schedulingPause{time.Now(), min(2*pause.length, maxSendPause)})
 	}

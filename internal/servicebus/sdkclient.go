@@ -29,8 +29,9 @@ type sdkClient struct {
 	current      atomic.Pointer[connection] // changed under mu
 	replacements atomic.Int64               // how many stuck connections were replaced
 
-	endPeekFailure atomic.Pointer[error] // the error of ping's peek at LastSequence, until it peeks at the first message
-	endPeekStrikes atomic.Int32          // consecutive pings in which only the peek at the first message succeeded
+	// endPeekFailure is the error of ping's peek at LastSequence. It is kept until ping has peeked at the first message.
+	endPeekFailure atomic.Pointer[error]
+	endPeekStrikes atomic.Int32 // consecutive pings in which only the peek at the first message succeeded
 
 	mu       sync.Mutex          // guards the fields below; never held over I/O
 	users    map[*connection]int // reference counts: one per link, and one for being current or spare

@@ -88,9 +88,9 @@ func (s *sdkSender) SendMessageBatch(ctx context.Context, b *azservicebus.Messag
 	return s.send(ctx, func(sdk *azservicebus.Sender) error { return sdk.SendMessageBatch(ctx, b, o) })
 }
 
-// send makes a transfer. The SDK reports a link that closes with unauthorized-access or
-// message-size-exceeded exactly as it reports a rejection, although the message may have arrived.
-// Such an error retires the link, and closing the link shows which it was.
+// send runs transfer on the link. If the link closes with unauthorized-access or message-size-exceeded, the message
+// may have arrived, but the SDK returns the same error as for a rejected message. To distinguish the two, send closes
+// the link after such an error: closing fails if Service Bus has closed the link already.
 func (s *sdkSender) send(ctx context.Context, transfer func(*azservicebus.Sender) error) error {
 	in, err := s.acquire(ctx)
 	if err != nil {
@@ -103,9 +103,9 @@ func (s *sdkSender) send(ctx context.Context, transfer func(*azservicebus.Sender
 	return err
 }
 
-// sdkReceiver replaces its receiving link only when receiving or peeking fails, because closing
-// it would leave the messages in transit locked. Once its management link has failed or been idle, it
-// renews and settles by token on a second receiver, which has no credit.
+// sdkReceiver wraps the SDK's receiver. It replaces the receiving link only when a receive or peek fails, because
+// closing that link would leave the messages in transit locked. If only the management link has failed or been idle,
+// a second SDK receiver, which requests no messages, takes over renewals and settlements by lock token.
 type sdkReceiver struct {
 	messages, locks sdkLink[*azservicebus.Receiver]
 	separate        atomic.Bool // renewals and settlements by token use r.locks instead of r.messages

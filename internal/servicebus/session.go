@@ -126,9 +126,9 @@ func (r *receiveLoop) startSession(ctx, work context.Context) (started int, err 
 	return 1, nil
 }
 
-// earlyDeadline reports only two thirds of the time that it has left. The SDK sends the deadline to
-// Service Bus as the time to wait, so the response would otherwise always arrive just too late. A fixed
-// deadline would not do: go-amqp also applies it to the frames that follow the response.
+// earlyDeadline is a context whose Deadline reports only two thirds of the remaining time. The SDK sends the deadline
+// to Service Bus as the time to wait for a session, so the response would otherwise always arrive just too late.
+// A fixed earlier deadline would not work, because go-amqp also applies it to the frames that follow the response.
 type earlyDeadline struct{ context.Context }
 
 func (e earlyDeadline) Deadline() (time.Time, bool) {
@@ -275,9 +275,8 @@ func (r *receiveLoop) lockedInSession(ctx context.Context, m *azservicebus.Recei
 	return d
 }
 
-// renewSession renews a session's lock. The SDK reacquires a lost session that no other
-// receiver has. Settling the current message then fails, but no other handler runs it
-// concurrently.
+// renewSession renews a session's lock. If the lock was lost and no other receiver has the session, the SDK acquires
+// it again. Settling the current message then fails, but no other handler runs that message concurrently.
 func (r *receiveLoop) renewSession(ctx context.Context, s *session) {
 	lost := func(err error) {
 		s.lose()

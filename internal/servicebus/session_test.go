@@ -133,7 +133,7 @@ func TestSession_IsOrderedAndUsesOneSlot(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S11: a session is released when it is empty, or has used its share of time.
+// Invariant servicebus/S11: a session is released when it is empty.
 func TestSession_IsReleasedWhenEmpty(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		stop := w.run(w.sessions(1), complete)
@@ -155,7 +155,7 @@ func TestSession_IsReleasedWhenEmpty(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S11: a session is released when it is empty, or has used its share of time.
+// Invariant servicebus/S11: a busy session is released after maxSessionTime, so that other sessions get a slot.
 func TestSession_BusyOneYieldsToOthers(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var j callLog

@@ -21,8 +21,8 @@ var errUndecided = errors.New("the handler returned no settlement: the message i
 // another receiver has settled it.
 var errLockExpired = errors.New("the lock has expired: no retry is scheduled, because Service Bus redelivers the message")
 
-// settle performs an action and returns the one it performed. Lock renewal stops first,
-// because a renewal that overtook the settlement would report a lost lock (S3).
+// settle settles a message, and returns the action that it actually took. It stops renewing the lock first, because
+// a renewal that arrived after the settlement would report a lost lock (servicebus/S3).
 func (r *receiveLoop) settle(ctx context.Context, d *lockedMessage, action delivery.Action, s delivery.Settlement) (delivery.Action, error) {
 	d.renewer.stopAndWait()
 	var err error
@@ -126,8 +126,8 @@ func (r *receiveLoop) sendSettlement(ctx context.Context, d *lockedMessage, acti
 // before the SDK's second attempt.
 func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.Time, d *lockedMessage, action delivery.Action, s delivery.Settlement) error {
 	if d.session != nil {
-		// One attempt, which ends before the SDK would repair the link. The message of a lost
-		// session belongs to the next receiver, which gets it first.
+		// In a session, make only one attempt, which times out before the SDK would repair the link. If the
+		// session is lost, make none: the session's next receiver gets this message first.
 		if d.session.lost.Err() != nil {
 			return errLockLost
 		}

@@ -65,8 +65,8 @@ func (r *receiveLoop) stopReceiving(work context.Context) {
 	r.dispatch(work, r.late)
 }
 
-// withdrawCredit makes sure that the current link delivers nothing more. It returns the messages that the caller must
-// still dispatch: those in late and those that were in transit, unless it has released them.
+// withdrawCredit makes sure that the current link delivers nothing more. It adds the messages that were in transit to
+// the slice late, and returns those that it has not released. The caller must dispatch them.
 func (r *receiveLoop) withdrawCredit(work context.Context, late []*azservicebus.ReceivedMessage) []*azservicebus.ReceivedMessage {
 	defer r.link.setDrained()
 	if r.releases() {

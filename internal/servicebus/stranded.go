@@ -85,10 +85,11 @@ func (s *strandedMessages) linkClosed(entity string, m *azservicebus.ReceivedMes
 	return slices.Contains(s.closed[strings.ToLower(entity)], reordered(m.LockToken))
 }
 
-// maxReturning limits the links on which a receiver abandons stranded messages.
+// maxReturning limits how many stranded messages a receiver abandons at once. Each needs its own link.
 const maxReturning = 16
 
-// returnStranded abandons stranded messages until the receiver has stopped and none is left.
+// returnStranded abandons the messages that the SDK failed to release, so that they do not stay locked. It returns
+// when the receiver has stopped and no such message is left.
 func (r *receiveLoop) returnStranded(work context.Context) {
 	tokens := r.Client.stranded.of(r.entity)
 	var returning errgroup.Group
@@ -109,8 +110,8 @@ func (r *receiveLoop) returnStranded(work context.Context) {
 // strandedBackoff spaces the attempts to abandon a stranded message. It does not grow, because a task is waiting.
 var strandedBackoff = backoff.Policy{Min: throttledWait, Max: throttledWait, Late: 0.5}
 
-// abandonStranded tries for one lock duration, or until the grace period expires. It uses its own
-// link, because the receive loop may replace the others.
+// abandonStranded abandons a message by its lock token. It retries for one lock duration, or until the grace period
+// expires. It uses its own link, because the receive loop may replace the other links.
 func (r *receiveLoop) abandonStranded(work context.Context, token [16]byte) {
 	r.Log.LogAttrs(work, slog.LevelWarn, "Service Bus did not take back an unhandled message, usually because of throttling; abandoning it, which counts as a delivery")
 	l, err := r.openLink()

@@ -77,7 +77,7 @@ func TestTrace_WritesThreeProperties(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S7: the trace context is sent as traceparent, tracestate and Diagnostic-Id.
+// Invariant servicebus/S7: the trace context is read from traceparent, or else from Diagnostic-Id.
 func TestTrace_PrefersTraceparent(t *testing.T) {
 	c, err := Dial(Options{ConnectionString: connectionString})
 	if err != nil {

@@ -60,7 +60,7 @@ func newWatchdog(abandoned *atomic.Int32, onStuck func()) *Watchdog {
 type pendingCall struct {
 	result    chan error
 	abandoned chan struct{} // closed when the caller has stopped waiting
-	verdict   *time.Timer   // gives up the connection, unless the abandoned call returns first
+	verdict   *time.Timer   // declares the connection stuck, unless the abandoned call returns first
 }
 
 // Call returns the error of call, which must use ctx. After a failure, call may still be

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// A receiver may yield (see yielder) yieldBurst times in quick succession, and then once per yieldInterval.
-	// Each yield attaches a new link, which spends throttling credits.
+	// A receiver yields when it lets other receivers get the next messages. It may do so yieldBurst times in quick
+	// succession, and then once per yieldInterval. Each yield attaches a new link, which spends throttling credits.
 	yieldBurst    = 10
 	yieldInterval = 5 * time.Second
 	// yieldBatch is the minimum time between yields, so that messages that arrived together cause only one.

@@ -329,7 +329,7 @@ func (c *Consumer) noHandler(ctx context.Context, d delivery.Delivery, m parsed)
 	}
 	s.Type, s.Key = m.messageType, key
 	var formers []worker.Former
-	// A message that waits in place (locked) may have been released by another worker, which does not raise Count.
+	// InPlace also counts as seen before: another worker may have released such a message, which does not raise Count.
 	if seenBefore := d.Count > 1 || d.InPlace || d.MessageID != d.OriginalID; seenBefore && s.Key != "" {
 		// A worker that had the handler may have started the task, so the dead letter names the claim.
 		s.Claim = ClaimID(c.options.Consumer, m.messageType, key)
@@ -357,7 +357,8 @@ func (c *Consumer) route(types []string) string {
 	return ""
 }
 
-// routeNames yields the names that a handler or projection of these types may have, the best first.
+// routeNames yields the names under which a handler or projection for these types may be registered, in order
+// of precedence.
 func (f format) routeNames(types []string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for _, messageType := range types {

@@ -18,7 +18,8 @@
 //   - The trace context is that of the send, if tracing is on.
 //   - A wake-up, which a signal sends, has oneeffect-wake-up, and so have its retries.
 //
-// Release 0.2.0 read some keys and bodies differently. Its records are found under the former
-// id, even without -type-from. An unfinished run keeps its payload, and a replay gets the
-// corrected one. If 0.2.0 ignored or garbled the key, its record counts only for the same payload.
+// Release 0.2.0 read some keys and bodies differently. A worker also looks for claims and receipts
+// under the id that 0.2.0 derived, even without -type-from. An unfinished run keeps the payload as
+// 0.2.0 read it, and a replay gets the corrected payload. If 0.2.0 ignored or garbled the key, its
+// claim or receipt applies only to a message with the same payload.
 package standalone

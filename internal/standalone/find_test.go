@@ -93,7 +93,8 @@ func TestFind_ClaimsAndReceiptsOfEverySourceWithoutAScan(t *testing.T) {
 				requests, units = requests+1, units+e.Charge
 			}
 		}
-		// The scopes, nine claim ids, the container's settings and a query of each partition.
+		// The expected requests read the recorded message types, nine possible claim ids and the container's settings,
+		// and query each partition.
 		if t.Logf("%d requests, %.1f RU", requests, units); requests > 13 || units > 16 {
 			t.Errorf("the search took %d requests and %.1f RU", requests, units)
 		}

@@ -27,7 +27,7 @@ type reading struct {
 type identity struct {
 	messageType, key string
 	payload          jsontext.Value
-	sameKey          bool // key corresponds only to the message's current key, so no unrelated message can have it
+	sameKey          bool // false if unrelated messages may share this key; see worker.Former.SameKey
 }
 
 func (a identity) equal(b identity) bool {

@@ -16,7 +16,7 @@ import (
 // Registered decodes messages with the settings that the current and earlier workers of a source have registered.
 type Registered struct {
 	workers  []registeredWorker // the most recently seen first
-	complete bool               // every registration is readable, and workers of this format version try to register
+	complete bool               // no worker should be missing: all registrations are readable, and the database format is 3 or later
 }
 
 type registeredWorker struct {

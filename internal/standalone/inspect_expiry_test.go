@@ -9,7 +9,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A projection's message names no claim, and needs none.
+// An event for a projection has no claim, so a missing claim does not make its replay unsafe.
 func TestInspect_ExpiredEventIsSafeToReplay(t *testing.T) {
 	now := time.Now()
 	dead := delivery.Dead{Metadata: delivery.Metadata{OriginalID: "m1", OriginalEnqueuedAt: now}, Reason: message.MessageExpired}

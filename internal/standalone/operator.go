@@ -18,7 +18,7 @@ import (
 // Operator lists, replays, resolves and discards the dead letters of a standalone worker, and signals
 // its workflows, for taskctl and the console. It is safe for concurrent use.
 //
-// An error of Service Bus is a QueueError, and one of the caller's IDs is a SelectionError.
+// A Service Bus failure is returned as a QueueError, and a wrong dead-letter ID as a SelectionError.
 type Operator struct {
 	Source     Source
 	Consumer   string // the worker's consumer name; empty: the source's default
@@ -99,7 +99,7 @@ func (e QueueError) Unwrap() error { return e.Err }
 // Target returns the queue that receives replays, or "" if there is none.
 func (o *Operator) Target() string { return cmp.Or(o.Source.Queue, o.Source.RetryQueue) }
 
-// ConsumerName returns the scope of the worker's claim ids.
+// ConsumerName returns the worker's consumer name, from which its claim ids are derived.
 func (o *Operator) ConsumerName() string { return cmp.Or(o.Consumer, o.Source.Consumer()) }
 
 // sourceFlags returns the flags with which taskctl reads the same dead letters.

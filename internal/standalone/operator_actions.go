@@ -156,8 +156,8 @@ func (o *Operator) announce(ctx context.Context, m deadletter.Message, reason st
 	return err
 }
 
-// Discard removes dead letters, and leaves the status of their claims unchanged. One whose call may have
-// succeeded must be selected explicitly.
+// Discard removes dead letters, and leaves the status of their claims unchanged. A dead letter whose downstream call
+// may have succeeded is removed only if the operator has selected it explicitly.
 func (o *Operator) Discard(ctx context.Context, a Action) (deadletter.Progress, error) {
 	b := bulkRun{Action: a, o: o, bulk: deadletter.Bulk[*Result]{Discard: true}}
 	b.bulk.Plan = func(r *Result) (func() error, error) {

@@ -83,7 +83,8 @@ type bulkRun struct {
 	notRemoved RemovalError
 }
 
-// run stops at the first failure that is not caused by the dead letter itself.
+// run applies the action to the selected dead letters. It stops at the first failure that is not specific to one
+// dead letter.
 func (b *bulkRun) run(ctx context.Context) (deadletter.Progress, error) {
 	r, err := b.o.read(ctx, b.Selection)
 	if err != nil {
@@ -203,9 +204,10 @@ func (b *bulkRun) apply(ctx context.Context, q entityQueue, messages iter.Seq2[*
 		}
 		return left, err
 	}
-	// To reach a dead letter, a removal must also lock the kept messages ahead of it. So it waits until it would
-	// delete at least as many messages as it keeps, which makes the total cost linear. In an error queue, each lock
-	// counts as a delivery, so a removal that would lock kept messages waits until the end.
+	// To reach a dead letter, a removal must also lock every message ahead of it that stays in the queue. So the
+	// removal waits until it would delete at least as many messages as stay, which makes the total cost linear.
+	// If dead letters are forwarded to an ordinary queue, each lock there counts as a delivery. A removal that would
+	// lock other messages then waits until the end.
 	b.bulk.RemovalDue = func(done int) bool {
 		kept := b.ahead - done
 		return len(b.IDs) == 0 && done >= max(deadletter.RemovalBatch, kept) && (kept == 0 && b.From == 0 || !q.Forwarded())

@@ -99,7 +99,7 @@ func (c *console) send(entity string, bodies ...string) {
 	time.Sleep(10 * time.Second)
 }
 
-// request returns the page, or the address that it redirects to. A form makes it a POST.
+// request sends a GET, or a POST if form is set. It returns the page's HTML, or the target of a redirect.
 func (c *console) request(address string, form url.Values, header ...string) string {
 	r, w := httptest.NewRequest(http.MethodGet, address, strings.NewReader(form.Encode())), httptest.NewRecorder()
 	if form != nil {
@@ -113,7 +113,7 @@ func (c *console) request(address string, form url.Values, header ...string) str
 	return w.Header().Get("Location") + w.Body.String()
 }
 
-// expect checks that a page has each text or, after a "!", lacks it.
+// expect checks that the page contains each text. A text with the prefix "!" must be absent instead.
 func (c *console) expect(page string, texts ...string) {
 	c.t.Helper()
 	for _, text := range texts {
@@ -125,7 +125,8 @@ func (c *console) expect(page string, texts ...string) {
 
 var hiddenField = regexp.MustCompile(`<input type="hidden" name="(\w+)" value="([^"]*)">`)
 
-// fill returns the hidden fields of the form in the element with an id, a reason and the given fields.
+// fill returns the values to submit for the form in the element with the given id: its hidden fields, a reason,
+// and the extra fields.
 func fill(page, id string, fields ...string) url.Values {
 	_, page, _ = strings.Cut(page, ` id="`+id+`"`)
 	page, _, _ = strings.Cut(page, "</form>")

@@ -19,7 +19,7 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// Given is a source as an operator has named it. Its registrations supply the empty fields.
+// Given is a queue or subscription that the operator has named. Empty fields are filled from its workers' registrations.
 type Given struct {
 	standalone.Source
 	Consumer, EventsTopic, ErrorQueue string

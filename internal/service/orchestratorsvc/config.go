@@ -154,7 +154,8 @@ func (c *Config) lock() time.Duration { return cmp.Or(c.Lock, constraints.MaxLoc
 
 // Constraints returns the values that the configuration constraints apply to.
 func (c *Config) Constraints() constraints.Settings {
-	// A retry's MessageId has the longest suffix. The others contain a run or a fence, of at most 19 digits.
+	// Of the suffixes that oneeffect appends to a MessageId, a retry's is the longest. The other suffixes contain
+	// a run number or a fencing token, of at most 19 digits.
 	suffix := len(message.CopyMessageID("", rand.Text()))
 	return constraints.Settings{
 		Events: constraints.Entity{Lock: constraints.Is("-lock", c.lock())},

@@ -169,7 +169,8 @@ func TestCredits_ThrottledDiscardFinishes(t *testing.T) {
 		f.OfferCredits("tasks", 200)
 		response, err := api.DiscardDeadLetters(t.Context(), client.BulkRequest{Reason: "test"})
 		f.Must(err)
-		// The SDK's jitter decides whether the removal ends within the request's two minutes.
+		// The SDK's random retry delays decide whether the removal finishes within the request's two minutes.
+		// So each dead letter must be either gone, or reported as being removed in the background.
 		for _, r := range response.Results {
 			gone := countEvents(f, func(e control.Event) bool { return removed(e) && e.Key == fmt.Sprint("dead-", r.Sequence) })
 			if gone != 1 && !strings.Contains(r.Detail, "background") {

@@ -84,7 +84,7 @@ func (s *Service) checkAll(ctx context.Context) error {
 	return errors.Join(err, s.missingResource())
 }
 
-// stalledRow returns this replica's row among the workers, or none unless it is stalled.
+// stalledRow returns a row for this orchestrator in the list of workers, but only if the orchestrator is stalled.
 func (s *Service) stalledRow(ctx context.Context) []registry.WorkerRow {
 	err := s.health.Check(ctx)
 	if err == nil || time.Since(s.started) < startupGrace {

@@ -19,8 +19,8 @@ func (s *Service) setup() registry.Setup {
 	return setup
 }
 
-// receive runs the subscription's receiver, and a second one for the retry queue. That one
-// takes a message at a time: a replayed event that overtakes an earlier one makes it stale.
+// receive runs one receiver for the subscription and one for the retry queue. The latter handles one message at a
+// time, because a replayed event would be rejected as stale if a later version overtook it.
 func (s *Service) receive(ctx context.Context) error {
 	if s.cfg.RetryQueue == "" {
 		return s.receiver.Run(ctx, s.projector.Handle)

@@ -117,7 +117,7 @@ func (s *Service) serveHealth(w http.ResponseWriter, r *http.Request) {
 // Run applies messages until ctx is cancelled, then drains and closes the connections.
 func (s *Service) Run(ctx context.Context) error { return s.Serve(ctx, nil) }
 
-// Serve is Run that also serves Handler on listener, unless it is nil.
+// Serve is like Run, and also serves Handler on listener if listener is not nil.
 func (s *Service) Serve(ctx context.Context, listener net.Listener) error {
 	log := s.deps.Log
 	_, unchecked := constraints.Check(s.cfg.constraints())

@@ -19,8 +19,8 @@ func (s *Service) checkContainers(ctx context.Context) (err error) {
 	return err
 }
 
-// recheckContainers repeats checkContainers until Cosmos DB has shown every container, because
-// the projector may start first. An unusable container is an error.
+// recheckContainers repeats checkContainers until every container has been found, because the projector may start
+// before they exist. It returns an error if a container is unusable.
 func (s *Service) recheckContainers(ctx context.Context) error {
 	for message.Pause(ctx, startupRetry) == nil {
 		if err := s.checkContainers(ctx); err == nil || errors.Is(err, cosmos.ErrDiffers) {

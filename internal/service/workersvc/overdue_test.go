@@ -27,7 +27,7 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// shop has workers whose task charges, and then waits a minute to ship.
+// shop is a fixture whose workers run a task of two steps: it charges an order, and waits a minute to ship it.
 type shop struct {
 	*fixture.Fixture
 	t       *testing.T
@@ -270,7 +270,7 @@ func TestOverdue_NotWhileQueuedOrPaused(t *testing.T) {
 	})
 }
 
-// A task that a breaker defers writes nothing to its claim.
+// A task that an open circuit breaker holds back writes nothing to its claim, but must not count as overdue.
 func TestOverdue_NotBehindABreakerWithoutPausePoll(t *testing.T) {
 	fixture.Run(t, shopOptions(), func(t *testing.T, f *fixture.Fixture) {
 		s := &shop{Fixture: f, t: t, source: plainQueue, ignorePauses: true}
@@ -425,7 +425,7 @@ func TestOverdue_DeadLetterIsLostOnlyAfterACompleteRead(t *testing.T) {
 	})
 }
 
-// partitioned has one dead letter, of partition 1. The emulator has no partitions.
+// partitioned fakes a partitioned queue, which the emulator does not support. It has one dead letter, in partition 1.
 type partitioned struct {
 	standalone.Bus
 	delivery.DeadLetterQueue

@@ -32,7 +32,8 @@ func (s *Service) newPeers() *peers {
 	return &peers{read: s.conns.Cosmos.Fleet, own: s.setup(), source: s.setup().Source(), log: s.deps.Log, lock: make(chan struct{}, 1)}
 }
 
-// count returns how many live workers have the type, and how many there are. If Cosmos DB fails, the last result applies.
+// count returns the number of live workers that handle taskType, and the number of all live workers. If Cosmos DB
+// fails, it uses the registrations that it read last.
 func (p *peers) count(ctx context.Context, taskType string) (having, live int) {
 	fleet, _ := p.readSince(ctx, time.Time{})
 	return fleet.CountLive(p.source, taskType), fleet.CountLive(p.source, "")

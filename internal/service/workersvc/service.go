@@ -97,7 +97,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 	return s, nil
 }
 
-// wire creates everything that does not depend on the lock duration.
+// wire creates the parts of the service that do not depend on the lock duration.
 func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 	meter := s.deps.Telemetry.Metrics.Meter("oneeffect/worker")
 	options := admission.Options{Handlers: s.handlers, Slots: s.cfg.Slots, Poll: s.cfg.PausePoll, Worker: s.cfg.ID, Log: s.deps.Log, Meter: meter}
@@ -124,7 +124,7 @@ func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 		LockDuration: cmp.Or(s.cfg.Lock, constraints.MaxLock), SettleTimeout: s.timing.SettleTimeout, Grace: s.timing.Drain(),
 		Gate: s.admission.Gate, Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
 	}
-	if s.cfg.PausePoll > 0 { // a worker that ignores other workers' outages does not leave messages to them either
+	if s.cfg.PausePoll > 0 { // only a worker that polls the others' outages can leave messages to them
 		s.receiver.Yield = s.admission.Yields
 	}
 	s.receiver.Handled, s.health.Ready = s.health.Handled, s.Ready

@@ -95,7 +95,7 @@ func (s *Service) wireStandalone() error {
 	if len(s.cfg.Projections) == 0 {
 		return nil
 	}
-	r.Gate = nil // projections run even while no handler can
+	r.Gate = nil // keep receiving for the projections, even while no handler can run
 	counters, err := projector.NewCounters(s.deps.Telemetry.Metrics.Meter("oneeffect/projector"))
 	s.stores, s.projectors = map[string]*cosmos.ReceiptStore{}, map[string]*projector.Projector{}
 	for _, p := range s.cfg.Projections {
