@@ -22,7 +22,7 @@ type result struct {
 	letterRow
 	Outcome    deadletter.Outcome
 	Detail     string
-	NeedsCheck bool // the task may have had an effect
+	NeedsCheck bool // the task may have had an effect, so an operator must check the downstream
 }
 
 // tally is what an action has done so far.

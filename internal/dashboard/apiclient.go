@@ -19,7 +19,7 @@ type problem apierror.Error
 
 func (p *problem) Error() string { return p.Title + ": " + p.Detail }
 
-// detailOf returns the text of an error without a problem's title.
+// detailOf returns the text of err. For an error response from the API, it leaves out the title.
 func detailOf(err error) string {
 	if p, ok := errors.AsType[*problem](err); ok {
 		return p.Detail
@@ -51,7 +51,8 @@ func (rec *responseRecorder) Write(text []byte) (int, error) {
 	return rec.body.Write(text)
 }
 
-// call sends a request to the API as the user of r (P2). An error response is a *problem.
+// call sends a request to the API as the user of r, so that the API's rules apply (dashboard/P2). It returns an
+// error response as a *problem.
 func (s *Server) call(r *http.Request, method, path string, header http.Header, body, into any) (etag string, err error) {
 	var text []byte
 	if body != nil {
@@ -63,7 +64,8 @@ func (s *Server) call(r *http.Request, method, path string, header http.Header, 
 	if err != nil {
 		return "", fmt.Errorf("request %s: %w", path, err)
 	}
-	if !api.PrincipalOf(r.Context()).MaySend(req) { // authentication checked the permission for r, not for req
+	// Authentication has checked only the browser's request r. The API request may need another role.
+	if !api.PrincipalOf(r.Context()).MaySend(req) {
 		return "", missingRole(api.Needs(req))
 	}
 	req.Host, req.RemoteAddr = r.Host, r.RemoteAddr

@@ -37,7 +37,7 @@ type bulkPage struct {
 	tally
 	Source  string
 	Results []result // failed, then skipped, then done
-	Confirm string   // the IDs that the preview would change
+	Confirm string   // for the confirmation form: the IDs that the action would change
 	Gone    int      // how many previewed items no longer match
 	Stopped *problem
 }
@@ -51,7 +51,8 @@ func (p bulkPage) Inert() *deadletter.Filter {
 		return nil
 	}
 	p.Filter.Verdict = deadletter.Inert
-	// Some skipped messages have the same verdict but can never run. Exclude them by also filtering on the reason.
+	// Other skipped messages may also have the verdict Inert, but could not run even on a fixed worker. Exclude them by
+	// also filtering on the dead-letter reason.
 	if slices.ContainsFunc(skipped, func(r result) bool { return r.isSpent(p.Source) }) {
 		p.Filter.Reason = skipped[i].Reason
 	}
@@ -151,7 +152,7 @@ func (s *Server) renderPart(w http.ResponseWriter, name string, data bulkPage) e
 	return errors.Join(s.templates.ExecuteTemplate(w, name, data), response.Flush())
 }
 
-// selection is the form value that selects the dead letters matching f.
+// selection encodes the filter f as the value of a form field.
 func selection(f deadletter.Filter) (string, error) {
 	text, err := json.Marshal(f)
 	return string(text), err

@@ -19,8 +19,8 @@ type earlySignal struct {
 	Task      task // only the fields that render the signal form are set
 }
 
-// earlySignals returns a signal form for each source that has a workflow. If a form was rejected, submitted
-// names its source, and that source's form shows the error.
+// earlySignals returns a signal form for each source that has a workflow. After a rejected form, the argument
+// "submitted" is the name of that form's source, and its new form shows the error.
 func earlySignals(sources []Source, key, submitted string, rejected rejectedForm) (forms []earlySignal) {
 	for _, source := range sources {
 		setup, found := source.WorkflowSetup()
@@ -37,7 +37,7 @@ func earlySignals(sources []Source, key, submitted string, rejected rejectedForm
 	return forms
 }
 
-// signalAt gives the task a signal form, whose address has the given query.
+// signalAt adds a signal form to the task. query is the query string of the URL that the form posts to.
 func (t *task) signalAt(query url.Values) {
 	t.address = func(string) string { return findSignalPath + "?" + query.Encode() }
 	t.hidden = func() []field { return nil }

@@ -74,7 +74,7 @@ type deadLettersPage struct {
 	Groups   deadletter.Summary
 	Next     string
 	Done     string // the execution that was replayed
-	Did, To  string // after an action on a message: the success text, and the message's key
+	Did, To  string // after an action on a message: Did is the success text, To the message's key
 
 	Overdue    []standalone.Overdue // the source's overdue tasks; only on the first, unfiltered page
 	OverdueErr error
@@ -100,7 +100,7 @@ func (p deadLettersPage) Link(group deadletter.Filter) string {
 	return deadLettersPath + "?" + query.Encode()
 }
 
-// bulkTarget is what the buttons of a bulk action select.
+// bulkTarget describes the dead letters to which a set of bulk replay and discard buttons applies.
 type bulkTarget struct {
 	Source string
 	Filter deadletter.Filter

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// submitAction forwards an execution's form to the API (P2).
+// submitAction forwards a form on an execution's page to the API, which makes every change (dashboard/P2).
 func (s *Server) submitAction(w http.ResponseWriter, r *http.Request, escaped, action string) {
 	id, err := url.PathUnescape(escaped)
 	if err != nil {
@@ -42,7 +42,7 @@ func (s *Server) submitAction(w http.ResponseWriter, r *http.Request, escaped, a
 	}
 }
 
-// changeExecution performs an action, and returns the key of its success message in confirmations.
+// changeExecution performs an action through the API. done selects the success message from the confirmations map.
 func (s *Server) changeExecution(r *http.Request, id, action string, form url.Values) (done string, err error) {
 	route, reason := action, form.Get("reason")
 	var body any = wire.Action{Reason: reason}

@@ -29,14 +29,14 @@ type findPage struct {
 	Early   []earlySignal // signal forms, shown if no source has the key
 }
 
-// keyResult is what one source has under a key.
+// keyResult is the result of searching one source for a business key.
 type keyResult struct {
 	letterTable
 	Records []record
 	Problem string
 }
 
-// record is a receipt, or a claim with its task.
+// record is one document that a search has found: a receipt, or a claim with a description of its task.
 type record struct {
 	standalone.Found
 	Task task

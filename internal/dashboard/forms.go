@@ -55,8 +55,8 @@ func (f rejectedForm) status() int {
 	return f.problem.Status
 }
 
-// showOnlyError shows a rejected form's error without its page if the user may not read that
-// page, and reports whether it did (P2).
+// showOnlyError handles a rejected form of a user who lacks the Read role. Such a user must not see the form's page
+// (dashboard/P2), so it shows the error alone. It reports whether it has written a response.
 func (s *Server) showOnlyError(w http.ResponseWriter, r *http.Request, section string, rejected rejectedForm) bool {
 	if rejected.problem == nil || api.PrincipalOf(r.Context()).May(api.Read) {
 		return false
@@ -71,7 +71,7 @@ func invalid(detail string) *problem {
 
 const staleTitle = "Nothing was done"
 
-// stale rejects a form whose task has changed since its page was loaded.
+// stale returns the error for a form whose task has changed since the page was loaded.
 func stale(status int) *problem {
 	return &problem{Status: status, Title: staleTitle, Detail: "the task has changed since the form was loaded, possibly because this action was already taken"}
 }

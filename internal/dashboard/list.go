@@ -38,7 +38,8 @@ type statusCheckbox struct {
 func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	data := listPage{layout: s.layout(r, "Executions", "/"), Type: query.Get("type"), Text: query.Get("q"), First: query.Get("after") == ""}
-	data.LastEventID = s.Live.LastEventID() // before the read, so that no change is missed
+	// Get the event ID before reading the list, so that live updates cover any change in between.
+	data.LastEventID = s.Live.LastEventID()
 	if s.executionExists(r, data.Text) {
 		http.Redirect(w, r, "/executions/"+url.PathEscape(data.Text), http.StatusSeeOther)
 		return

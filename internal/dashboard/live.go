@@ -20,7 +20,7 @@ import (
 // Limits of live updates.
 const (
 	batchInterval = 250 * time.Millisecond // the minimum time between events
-	maxChanges    = 100                    // per event; above this, subscribers reload
+	maxChanges    = 100                    // changes per event; with more, browsers reload the page
 	maxBehind     = 16                     // events buffered per subscriber, and retained for reconnects
 	heartbeat     = 15 * time.Second
 	writeTimeout  = 5 * time.Second  // for one write to one subscriber
@@ -35,7 +35,7 @@ type Live struct {
 	mu          sync.Mutex
 	lastID      uint64 // starts at random, so that IDs from another process do not match
 	changed     map[string]execution.Summary
-	reload      bool     // anything may have changed
+	reload      bool     // the next event tells browsers to reload, because the changes are unknown
 	recent      [][]byte // the newest events, ending with lastID
 	subscribers map[chan []byte]struct{}
 	stopped     bool
@@ -231,7 +231,8 @@ func (s stream) forward(ctx context.Context, events <-chan []byte) {
 	}
 }
 
-// send sets its own deadline, because the server's write timeout would end the stream.
+// send writes text to the subscriber. It sets a new write deadline each time, because the server's write timeout
+// would otherwise end the stream.
 func (s stream) send(text []byte) bool {
 	if err := s.controller.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
 		return false

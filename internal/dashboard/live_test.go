@@ -87,7 +87,8 @@ func changed(ids ...string) []execution.Summary {
 	return page
 }
 
-// Subscribers receive the changes in order, batched into events (dashboard/P3).
+// Changes that follow each other quickly are batched into one event. If there are too many, subscribers are told to
+// reload instead (dashboard/P3).
 func TestLive_BatchesChangesInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, stop := startLive(t, 2)
@@ -234,7 +235,7 @@ func TestLive_ReloadsWhenTooFarBehind(t *testing.T) {
 	})
 }
 
-// When the change feed restarts, every page reloads (dashboard/P3).
+// Publish(nil) means that anything may have changed, so subscribers are told to reload (dashboard/P3).
 func TestLive_ReloadsWhenChangesAreUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, stop := startLive(t, 1)
@@ -308,7 +309,7 @@ func TestLive_SubscribersShareOneChangeFeed(t *testing.T) {
 	})
 }
 
-// Reconnecting makes the browser authenticate again.
+// The server closes a stream after ten minutes, so that the browser must reconnect and authenticate again.
 func TestLive_ClosesStreamAfterTenMinutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, stop := startLive(t, 2)

@@ -47,7 +47,8 @@ func messageTask(source Source, m deadletter.Message, rejected rejectedForm) tas
 	} else if text, readable := standalone.ReadableBody(m.Dead); !readable || len(text) > maxEditable {
 		t.CannotRepair, t.Offers.Repair = "a form cannot hold a binary or very large body", false
 	}
-	// The claim's age is not available here. Draw the diagram only if no worker holds the claim, which needs no age.
+	// To draw a claim that a worker holds, the diagram needs the claim's age, which is not available here. So draw it
+	// only if no worker holds the claim.
 	if c := m.Claim; c != nil && (c.Status != claim.StatusInProgress || c.Released) {
 		t.Timeline = drawTimeline(api.TimelineOfClaim(claim.Stored{Claim: *c}))
 	}

@@ -67,7 +67,9 @@ func (q queueLetters) bulk(r *http.Request, request bulkRequest, report func(res
 		Report: func(r standalone.Result, p deadletter.Progress) {
 			shown := messageResult(q.source.Name, r)
 			if request.Action == "replay" && r.Outcome == deadletter.Skipped && request.Filter.Verdict == "" && !request.Filter.Replays(r.Verdict) {
-				shown.Detail = r.Why // do not advise filtering by verdict: most of these messages would still not run
+				// Show the verdict's explanation. The default text would advise selecting the message by its verdict,
+				// but most such messages would still not run.
+				shown.Detail = r.Why
 			}
 			report(shown, p.Total)
 		},

@@ -258,7 +258,7 @@ func (s *Server) renderError(w http.ResponseWriter, r *http.Request, section str
 	s.render(w, r, p.Status, "problem.html", f)
 }
 
-// problemOf returns what the user is shown for err. Any other error than a problem is logged.
+// problemOf returns the error to show the user for err. It logs err unless that is already a *problem.
 func (s *Server) problemOf(r *http.Request, err error) *problem {
 	if p, ok := errors.AsType[*problem](err); ok {
 		return p

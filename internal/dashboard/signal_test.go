@@ -81,7 +81,8 @@ func TestSignalForm_SendsTheExampleOnlyIfConfirmed(t *testing.T) {
 	})
 }
 
-// In a session, the worker holds the claim while it waits, so no reason for waiting is recorded.
+// On a queue with sessions, the worker holds the claim while the workflow waits, so the claim records no reason for
+// waiting. The page must still ask for the signal.
 func TestTask_AsksForTheSignalOfAWaitInPlace(t *testing.T) {
 	withDashboard(t, func(_ *testing.T, d *testDashboard) {
 		d.CreatePrint("a")

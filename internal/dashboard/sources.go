@@ -47,7 +47,7 @@ func (s Source) forActions() api.Source {
 	return api.Source{Now: s.Fleet.Now, ReplayDelay: s.ReplayDelay, CannotSend: s.CheckReplay(standalone.Action{}, deadletter.ReplayOptions{})}
 }
 
-// source returns the source with a name.
+// source returns the queue or subscription with the given name.
 func (s *Server) source(r *http.Request, name string) (Source, error) {
 	if s.opts.Queues != nil {
 		sources, err := s.opts.Queues.Sources(r.Context())

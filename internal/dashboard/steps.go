@@ -14,12 +14,14 @@ import (
 )
 
 const (
-	openRows   = 8   // how many of the newest rows stay unfolded, so that the actions stay near the top
+	// openRows is how many of the newest steps are visible. The others are collapsed, so that the page's
+	// forms stay near the top.
+	openRows   = 8
 	maxNamed   = 4   // the most steps that one sentence names
-	inlineData = 100 // characters; a longer value is folded
+	inlineData = 100 // a value with more characters is collapsed
 )
 
-// stepRow is a step or wait, with what was sent for it.
+// stepRow is one row of the steps table: a step or wait, with the downstream and key of its call.
 type stepRow struct {
 	diagram.Row
 	Sent wire.Sent
@@ -68,7 +70,7 @@ func (t task) appliedInRound() string {
 	return "steps " + strings.Join(names, ", ")
 }
 
-// StepTable folds the earlier rows of a long task.
+// StepTable returns the table of the task's steps. If there are many, the earlier rows are collapsed.
 func (t task) StepTable() stepTable {
 	rows := t.stepRows()
 	if folded := len(rows) - openRows; folded >= openRows/2 {
@@ -94,8 +96,8 @@ func (t task) journalRows() (rows []stepRow) {
 	return rows
 }
 
-// declaredRows returns the steps that the journal's rows do not include: the finished ones, the
-// current one and, after a failure, those that have not run.
+// declaredRows returns a row for each of the task's steps that is not already listed. It covers the finished steps,
+// the current step and, after a failure, the steps that have not run.
 func (t task) declaredRows(listed []stepRow) (rows []stepRow) {
 	isNew := func(name string) bool {
 		same := func(r stepRow) bool { return r.Name == cmp.Or(name, t.Type) }

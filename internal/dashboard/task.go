@@ -23,7 +23,7 @@ type task struct {
 	Instead    string // advice that replaces the usual one, because the task's message is missing
 
 	CannotRepair  string // for a message: why a repair is not offered
-	AwaitedSignal string // the signal that this copy's form sends; see SignalForms
+	AwaitedSignal string // the name of the signal that the signal form sends; set by SignalForms
 
 	address  func(action string) string
 	hidden   func() []field // returns the hidden fields that all of the task's forms share
@@ -204,7 +204,7 @@ func (t task) Advice() string {
 	return ""
 }
 
-// Why returns the server's advice, unless the page has already given it in its own words.
+// Why returns the explanation of the verdict, or "" if the page already gives the same advice in its own words.
 func (t task) Why() string {
 	plainDoubt := t.Offers.Assert && t.Offers.Verdict == deadletter.OutcomeUnknown && !t.FailedWith(message.ClaimMissing)
 	if !t.Offers.Compensation.Unverified && (t.Discarded || t.Offers.CannotSend != nil || plainDoubt || t.StoppedByDownstream()) {

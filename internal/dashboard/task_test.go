@@ -20,13 +20,13 @@ func (d *testDashboard) page(id string) string {
 	return d.do(http.MethodGet, "/executions/"+id, nil).Body.String()
 }
 
-// answers returns the part of a page that precedes the timeline and the details.
+// answers returns the summary at the top of a task's page, without the timeline and the details.
 func answers(page string) string {
 	page, _, _ = strings.Cut(page, `<details class="more"`)
 	return page
 }
 
-// expect checks that a page has each text or, after a "!", lacks it.
+// expect checks that the page contains each text. A text with the prefix "!" must be absent instead.
 func (d *testDashboard) expect(page string, texts ...string) {
 	d.T.Helper()
 	for _, text := range texts {
@@ -36,7 +36,8 @@ func (d *testDashboard) expect(page string, texts ...string) {
 	}
 }
 
-// fill returns the hidden fields of the form in the element with an id, and a reason.
+// fill returns the values to submit for the form in the HTML element with the given id: its hidden fields, and a
+// sample reason.
 func fill(page, id string) url.Values {
 	_, page, _ = strings.Cut(page, ` id="`+id+`"`)
 	page, _, _ = strings.Cut(page, "</form>")

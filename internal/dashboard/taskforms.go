@@ -119,7 +119,7 @@ func (t task) ValueField(action string) valueField {
 // errUnedited rejects a form that still has the zero values that it was prefilled with.
 var errUnedited = invalid("the value is still the example, so nothing was changed: edit it, or select “Use the example unchanged” if you mean these values")
 
-// exampleOf returns what the value of a form was prefilled with.
+// exampleOf returns the example JSON with which the form's value field was prefilled.
 func exampleOf(form url.Values) shape.Example { return shape.Example{JSON: form.Get("example")} }
 
 // readValue reads the value of a resolve or a signal. It is nil if the field is empty.

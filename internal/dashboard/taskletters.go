@@ -85,7 +85,7 @@ func (q taskLetters) bulk(r *http.Request, request bulkRequest, report func(resu
 	return err
 }
 
-// batchesOf returns the API's requests: one for a preview, and otherwise as many as the IDs need.
+// batchesOf splits a bulk action into API requests of at most deadletter.MaxBulk IDs. A preview is one request.
 func batchesOf(request bulkRequest) (batches []wire.BulkRequest, err error) {
 	batch := wire.BulkRequest{Filter: wire.Filter(request.Filter), Reason: request.Reason, DryRun: request.Preview}
 	if request.Preview {

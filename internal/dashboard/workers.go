@@ -64,7 +64,7 @@ func (b *banner) set(report registry.Report) alarms {
 	return b.alarms
 }
 
-// get returns the alarms, and whether this caller must renew them.
+// get returns the cached alarms. If outdated is true, the caller must read them again.
 func (b *banner) get() (_ alarms, outdated bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

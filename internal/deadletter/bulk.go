@@ -59,7 +59,7 @@ var ErrRemovalContinues = errors.New("the message is deep in the queue, and is b
 // Bulk drives every replay, resolve and discard of several dead letters or executions: it plans,
 // applies, removes and reports.
 type Bulk[T any] struct {
-	Progress // the caller sets Total
+	Progress // the counts so far; the caller sets Total
 	DryRun   bool
 	Discard  bool // the action is a discard: a result is reported after the removal, and fails if that fails
 
@@ -145,7 +145,8 @@ func (b *Bulk[T]) record(r Result[T]) {
 	}
 }
 
-// flush removes the dead letters that are done, and reports the results that have waited for that.
+// flush removes the dead letters of the items that were applied. It then reports the results that were waiting for
+// that removal.
 func (b *Bulk[T]) flush() error {
 	if len(b.done) == 0 {
 		return b.report()
@@ -171,7 +172,7 @@ func (b *Bulk[T]) report() (err error) {
 	return err
 }
 
-// Each returns items for Run.
+// Each converts a slice to the iterator that Bulk.Run accepts.
 func Each[T any](items []T) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		for i := 0; i < len(items) && yield(items[i], nil); i++ {

@@ -14,10 +14,10 @@
 // letter behind but cannot lose one.
 //
 // An ID names one dead letter even if its queue is recreated. The API runs one Bulk per
-// request, and its clients Follow the requests of a larger action.
+// request, and its clients use Follow to send all the requests of a larger action.
 //
 //	O4  Viewing a dead letter changes nothing. Its verdict predicts the result of a
 //	    replay.
-//	O6  A bulk replay of tasks runs only executions whose verdict is safe or, if the
-//	    filter selects them explicitly, handler changed.
+//	O6  A bulk replay of tasks runs only the executions whose verdict is "safe". It also runs
+//	    those with the verdict "handler changed", if the filter selects them explicitly.
 package deadletter

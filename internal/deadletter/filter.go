@@ -41,8 +41,8 @@ func (f *Filter) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*wire.Filter)(f), json.RejectUnknownMembers(true))
 }
 
-// Matches checks the filter's fields except IDs, Key and Verdict. The last two need reads from Cosmos DB.
-// taskType is empty if the message is unreadable.
+// Matches reports whether d matches the filter. It ignores IDs, and also Key and Verdict, which would need reads
+// from Cosmos DB. taskType is empty if the message is unreadable.
 func (f Filter) Matches(d delivery.Dead, taskType string) bool {
 	return (f.Type == "" || f.Type == taskType) && (!f.Unreadable || taskType == "") &&
 		(f.Reason == "" || f.Reason == ReasonOf(d)) && (f.Cause == "" || f.matchesCause(causeOf(d.Description))) &&
@@ -68,24 +68,25 @@ func (f Filter) MatchesVerdict(v Verdict) bool { return f.Verdict == "" || f.Ver
 // is deployed again.
 func (f Filter) Replays(v Verdict) bool { return v == Safe || v == HandlerChanged && f.explicit() }
 
-// Discards reports whether a bulk discard includes a dead letter. With needsCheck, the dead letter may be the
-// last trace of an effect, so the operator must select it explicitly. Filtering by the verdict Safe is not
-// explicit enough, because that word suggests that no check is needed.
+// Discards reports whether a bulk discard includes a dead letter with verdict v. If needsCheck is set, the dead
+// letter may be the last trace of an effect. The filter must then select it by ID, sequence number, reason or
+// verdict. The verdict Safe does not count, because that word suggests that no check is needed.
 func (f Filter) Discards(v Verdict, needsCheck bool) bool {
 	return !needsCheck || f.NamesFailure() || v != Safe && f.explicit()
 }
 
-// NamesFailure reports whether the filter names the dead letters or their reason.
+// NamesFailure reports whether the filter selects by ID, sequence number or dead-letter reason.
 func (f Filter) NamesFailure() bool { return f.Reason != "" || f.Sequences != nil || f.IDs != nil }
 
-// explicit reports whether the filter names the dead letters or their kind of failure.
+// explicit reports whether the filter selects by ID, sequence number, dead-letter reason or verdict.
 func (f Filter) explicit() bool { return f.Verdict != "" || f.NamesFailure() }
 
-// identifier matches a word with a digit or an @, or else an HTTP status and the start of
-// its text.
+// identifier matches the words that differ from task to task: those with a digit or an @. It also matches the start
+// of an HTTP status such as "404 Not Found", so that causeOf can leave the status unchanged.
 var identifier = regexp.MustCompile(`\b[1-5]\d\d [A-Z][A-Za-z]|[\w.+-]*[\d@][\w.@+-]*`)
 
-// causeOf reduces a description to what failures of one cause have in common.
+// causeOf replaces the IDs, numbers and addresses in an error description with "#", so that failures with the same
+// cause have the same text.
 func causeOf(description string) string {
 	cause := identifier.ReplaceAllStringFunc(message.Line(description), func(word string) string {
 		if strings.Contains(word, " ") {

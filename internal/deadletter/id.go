@@ -19,7 +19,7 @@ func IDOf(r delivery.Ref) ID { return ID{r.Sequence, fmt.Sprintf("%x", r.Digest[
 
 var idPattern = regexp.MustCompile(`^(\d+)(?:-([0-9a-f]{4}))?$`)
 
-// InvalidIDError is text that is neither an ID nor a sequence number.
+// InvalidIDError reports a text that is neither an ID nor a sequence number.
 type InvalidIDError string
 
 func (e InvalidIDError) Error() string {
@@ -60,7 +60,7 @@ func (s IDs) Has(d delivery.Dead) (bool, error) {
 	return len(s[d.Sequence]) > 0, nil
 }
 
-// ReusedError is an ID whose sequence number belongs to another message.
+// ReusedError reports that the sequence number in an ID now belongs to another message.
 type ReusedError ID
 
 func (e ReusedError) Error() string {

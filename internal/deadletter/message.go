@@ -23,7 +23,7 @@ type Message struct {
 	Entity       string // the queue or subscription that dead-lettered it
 	SourceFlags  string // the taskctl flags that select its source, for commands in the advice
 	Run          int    // the run that the message requested
-	ClaimID      string // empty if the message names none and none was found
+	ClaimID      string // the id of the message's claim; empty if it is unknown
 	Unidentified bool   // the message may have a claim that could not be found
 
 	DerivedType, DerivedKey string // the type and key that a registered worker would derive; set if there is no claim
@@ -69,7 +69,8 @@ func (m *Message) Judge(stored *claim.Stored, now time.Time) {
 	default:
 		m.Verdict, m.Why = Inert, whyInert
 	}
-	if m.Verdict != PayloadConflict && !m.replaced() { // otherwise the claim describes a different payload than this message's
+	// Use the claim's details only if the claim has this message's payload.
+	if m.Verdict != PayloadConflict && !m.replaced() {
 		m.Why, m.Compensation = withResolvedSteps(m.Why, m.Claim), CompensationOf(m.Claim)
 	}
 }
@@ -155,7 +156,7 @@ func (m Message) Key() string {
 	return cmp.Or(key, m.DerivedKey)
 }
 
-// Version changes whenever the task runs, finishes or is resolved.
+// Version returns a text that changes whenever the message's task runs, finishes or is resolved.
 func (m Message) Version() string {
 	if m.Claim == nil {
 		return "none"

@@ -38,10 +38,13 @@ func (m Message) Replay(o ReplayOptions) (delivery.Dead, error) {
 	out := m.Resubmission(o.Reason)
 	switch {
 	case m.OfAnotherRun() && m.needsOption():
-		setRun(out, m.Claim.Run, ReplayOptions{}) // the worker makes no call, and dead-letters it for the current run
+		// Request the run that has already failed. The worker then makes no call, and dead-letters the message
+		// again. The new dead letter belongs to the current run, so it accepts the operator's options.
+		setRun(out, m.Claim.Run, ReplayOptions{})
 	case m.failed():
 		setRun(out, m.Claim.Run+1, o)
-	case o.Asserted && m.Claim != nil: // start a new run, so that a repeated assertion cannot cover that run's failure
+	// Request a new run. If that run fails, repeating this assertion then does not apply to the new failure.
+	case o.Asserted && m.Claim != nil:
 		setRun(out, max(m.Run, m.Claim.Run)+1, ReplayOptions{})
 	case o.Asserted:
 		setRun(out, m.Run+1, ReplayOptions{})
@@ -130,8 +133,8 @@ func (m Message) FailAbandoned(ctx context.Context, claims claim.Store, timeout 
 	return err
 }
 
-// CarriesTask reports whether discarding the message gives up an unfinished or failed task: no
-// worker holds it, no retry is scheduled, and no later run has a dead letter of its own.
+// CarriesTask reports whether discarding the message would give up an unfinished or failed task. That is so if no
+// worker holds the claim, no retry is scheduled, and no later run has a dead letter of its own.
 func (m Message) CarriesTask() bool {
 	if m.failed() && m.abandoned == nil && max(m.Run, m.FailedRun().Run) < m.Claim.Run {
 		return false
@@ -165,8 +168,8 @@ func (m Message) PlanResolve(r claim.ResolveRequest) (claim.Claim, error) {
 	return next, nil
 }
 
-// outdatedByResolve reports whether the dead letter may describe a step before the one
-// at which its claim has now failed.
+// outdatedByResolve reports whether the dead letter may be about a step that an operator has already resolved,
+// while the claim has since failed at a later step.
 func (m Message) outdatedByResolve() bool {
 	n := len(m.Claim.Resolutions)
 	return n > 0 && m.Claim.AwaitsRun() == nil && m.Run <= m.Claim.Resolutions[n-1].Run

@@ -60,13 +60,13 @@ func (e Extent) Covers(d delivery.Dead) bool {
 
 // Limits of one call of Select.
 const (
-	maxPeeked   = 10_000 // dead letters
-	maxExamined = 1000   // verdicts; each costs one or two reads
+	maxPeeked   = 10_000 // the most dead letters to peek at
+	maxExamined = 1000   // the most verdicts to compute; each costs one or two reads
 
-	selectTime = 15 * time.Second // half of taskctl's request timeout
+	selectTime = 15 * time.Second // the longest search; half of taskctl's request timeout
 )
 
-// Selector picks dead letters of one kind in two stages.
+// Selector selects dead letters in two stages: first by the message alone, then by its records in Cosmos DB.
 type Selector[T any] struct {
 	// Candidate reports whether a dead letter may match, judging by the message alone.
 	Candidate func(delivery.Dead) (bool, error)

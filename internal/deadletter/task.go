@@ -21,13 +21,13 @@ type Task struct {
 	needsCheck bool          // an operator must check for an effect before a discard
 }
 
-// OfCurrentRun reports whether the dead letter is that of its execution's last run.
+// OfCurrentRun reports whether the dead letter belongs to the latest run of its execution.
 func (t Task) OfCurrentRun() bool { return t.Run == t.CurrentRun && t.Verdict != PayloadConflict }
 
-// OfExecution reports whether a dead letter has the payload of a stored execution.
+// OfExecution reports whether the dead letter's execution exists, and has the same payload as the dead letter.
 func OfExecution(d wire.DeadLetter) bool { return d.Status != "" && d.Verdict != PayloadConflict }
 
-// Record is what is stored about an execution.
+// Record holds an execution, its claim, and the other facts from which a verdict is computed.
 type Record struct {
 	Execution       *execution.Execution // nil if none is stored
 	Claim           *claim.Claim         // nil if none is stored
@@ -38,7 +38,7 @@ type Record struct {
 	Now             time.Time     // by the Cosmos DB clock
 }
 
-// judge sets the verdict from the record of the task's execution.
+// judge sets the verdict from the task's execution and claim.
 func (t *Task) judge(r Record) {
 	if r.Execution != nil {
 		t.Status, t.CurrentRun, t.ETag = string(r.Execution.Status), r.Execution.Run, string(r.ETag)
@@ -148,7 +148,8 @@ func (r Record) replayVerdict() (Verdict, string) {
 	}
 	verdict, why := judgeClaim(c, r.Now, w)
 	switch {
-	case verdict == OutcomeUnknown && (c.Run >= e.Run || e.Status == execution.Failed): // keep this verdict, unless the failure was already replayed
+	// An unknown outcome in the claim is the verdict, unless a replay has already started a later run.
+	case verdict == OutcomeUnknown && (c.Run >= e.Run || e.Status == execution.Failed):
 	case e.Uncertain():
 		return OutcomeUnknown, w.outcomeUnknown
 	case c.Status == claim.StatusInProgress && c.Pending.CallStarted && (!c.Plan.Idempotent || c.Plan.NonIdempotent != ""):

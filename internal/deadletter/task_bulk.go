@@ -108,7 +108,7 @@ func Follow(request wire.BulkRequest, post func(wire.BulkRequest) (wire.BulkResp
 	return p, nil
 }
 
-// countTime is how long the first request of a bulk action spends on its total.
+// countTime limits how long the first request of a bulk action spends counting the matching dead letters.
 const countTime = 20 * time.Second
 
 // continuation returns the follow-up request for the dead letters from sequence number next on. Its filter

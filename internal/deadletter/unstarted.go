@@ -34,7 +34,8 @@ func (m Message) stopped() Message {
 	return m
 }
 
-// For returns m as a replay with these options sees it. Call FailAbandoned on the result before sending the replay.
+// For prepares m for a replay with options o. If they replace the payload, the claim may be marked FAILED in
+// memory. Call FailAbandoned on the result to store that, before sending the replay.
 func (m Message) For(o ReplayOptions) Message {
 	if m.Repairs(o) {
 		return m.stopped()

@@ -82,8 +82,8 @@ func judgeClaim(c *claim.Claim, now time.Time, w wording) (Verdict, string) {
 	return Safe, w.safe
 }
 
-// CorrectionOf returns the last resolved step if its value may be why the task has failed, and can
-// still be replaced. c may be nil.
+// CorrectionOf returns the step that an operator resolved last, if the operator's value may have caused the task's
+// failure and can still be replaced. c may be nil.
 func CorrectionOf(c *claim.Claim) wire.Correction {
 	if c == nil || c.Failure == nil || len(c.Resolutions) == 0 {
 		return wire.Correction{}

@@ -12,7 +12,8 @@ import (
 	"oneeffect/internal/receipt"
 )
 
-// A dead letter's verdict predicts the result of its replay (deadletter/O4).
+// A verdict predicts the result of a replay (deadletter/O4): it is Safe only if claim.Acquire accepts a replay
+// without options.
 func TestVerdict_SafeOnlyIfAPlainReplayAcquiresTheClaim(t *testing.T) {
 	now := time.Now()
 	for name, test := range map[string]struct {

@@ -60,14 +60,14 @@ type Delivery struct {
 	CorrelationID       string
 	Body                []byte
 	Count               int           // 1 on the first delivery
-	ConsecutiveFailures int           // from the Settlement that scheduled this retry
-	Hops                int           // from the Settlement that scheduled this retry
+	ConsecutiveFailures int           // for backoff; from the Settlement that scheduled this retry
+	Hops                int           // how many workers in a row lacked the handler for this message
 	NotAfter            time.Time     // from an earlier Settlement; set if the message continues a workflow
 	InSession           bool          // the message blocks its session until it is settled
 	InPlace             bool          // every retry keeps the message locked
 	Sequence            int64         // the Service Bus sequence number
 	LockedAt            time.Time     // broker time at which the lock was acquired: LockedUntil minus Lock
-	Received            time.Time     // this process's clock at that moment, or a little later
+	Received            time.Time     // this process's time at LockedAt, or a little later
 	LockAtMost          time.Duration // LockedUntil minus EnqueuedTime, an upper limit of Lock; zero if unknown
 	Lock                time.Duration // the entity's lock duration, as the receiver has observed it
 	Retries             int           // how often the handler was called again while the message stayed locked

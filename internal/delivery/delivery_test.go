@@ -45,7 +45,7 @@ func TestAction_ZeroIsDistinct(t *testing.T) {
 	}
 }
 
-// A worker's clock is never compared with a server's (claim/C6).
+// BrokerNow is right even if the worker's clock differs from the broker's, because it never compares them (claim/C6).
 func TestBrokerNow_IgnoresClockSkew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		// The broker's clock is an hour behind ours.

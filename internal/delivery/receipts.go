@@ -24,7 +24,9 @@ func (m Metadata) Receipts() (refs []ReceiptRef) {
 // original. An event that was edited back to its original content still counts as edited.
 func (m Metadata) Replaces(event ReceiptRef) (original ReceiptRef, edited bool) {
 	refs := m.Receipts()
-	if len(refs) == 0 || refs[0].Container != event.Container { // a resubmit to a topic reaches other projections
+	// A message that is resubmitted to a topic also reaches other projections, so ignore another container's
+	// receipt.
+	if len(refs) == 0 || refs[0].Container != event.Container {
 		return ReceiptRef{}, false
 	}
 	return refs[0], refs[0] != event || len(refs) > 1 || m.Text(PropertyRepair) != ""

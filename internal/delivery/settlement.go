@@ -95,8 +95,9 @@ func InPlace(delay time.Duration) Settlement {
 	return s
 }
 
-// holdBackoff spreads the default of ten deliveries over a Cosmos DB outage of 45 minutes, while a short outage
-// delays a message only by seconds. Max is the longest that a receiver holds a message: two five-minute locks.
+// holdBackoff is the backoff of Hold. It makes the default ten deliveries outlast a Cosmos DB outage of 45 minutes,
+// while a short outage delays a message only by seconds. Max is the longest that a receiver keeps a message locked:
+// twice a five-minute lock.
 var holdBackoff = backoff.Policy{Min: 10 * time.Second, Max: 10 * time.Minute, Early: 0.1}
 
 // Hold schedules the retry of a subscription's message after its count-th failed delivery. A subscription cannot

@@ -10,7 +10,7 @@ import (
 // that message have it too.
 const PropertyWakeUp = "oneeffect-wake-up"
 
-// NewWakeUp returns a unique value of PropertyWakeUp, for a claim that has this many signals.
+// NewWakeUp returns a value for PropertyWakeUp: the number of signals in the claim, and a random id.
 func NewWakeUp(signals int) string { return strconv.Itoa(signals) + " " + rand.Text() }
 
 // WakeUp returns the two parts of PropertyWakeUp, or zero values if the message has no valid one.

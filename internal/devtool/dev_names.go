@@ -37,8 +37,8 @@ func chooseBuiltIns(file servicebus.Config, flags broker.Config) (b builtIns) {
 		b.names.EventsTopic = b.rename(message.TaskEvents, "-events-topic")
 	}
 
-	// The sample projector must not consume messages from an entity of the -config file. It is no clash if
-	// -subscription adds a subscription to the projector's topic.
+	// Find the sample projector's entity names that the user has taken, because the projector must not consume the
+	// user's messages. The -subscription flag may add a subscription to the projector's topic without a clash.
 	var taken []string
 	if findQueue(all, inventory.Topic) != nil || hasTopic(file.Namespace, inventory.Topic) {
 		taken = append(taken, inventory.Topic)

@@ -149,7 +149,7 @@ func TestRun_ExplainsBadArguments(t *testing.T) {
 	}
 }
 
-// "make install-check" builds and runs the generated module.
+// This test does not build or run the generated module. "make install-check" does that.
 func TestInit_WritesAModule(t *testing.T) {
 	for source, want := range map[string]string{"../..": "=> ./third_party/oneeffect\n", "https://git.example/r.git@v1.0.0": "=> git.example/r.git v1.0.0"} {
 		dir := filepath.Join(t.TempDir(), "my worker")

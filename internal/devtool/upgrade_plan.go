@@ -59,8 +59,8 @@ func planUpgrade(dir string, lib library) (*upgradePlan, error) {
 		case addedParameters[name] != nil:
 			errs = append(errs, u.planParameters(name))
 		case name == devConfigFile && !exists(u.path(name)):
-			// Write the emulators' configuration only if it is valid. It is not if the deployment parameters take an
-			// entity's name from a variable.
+			// Write the emulators' configuration only if it is valid. It is invalid if the deployment parameters use a variable
+			// as an entity's name.
 			if _, err := servicebus.ReadConfig(bytes.NewReader(files[name])); err == nil {
 				u.writes[name] = files[name]
 			}
@@ -112,7 +112,8 @@ func (u *upgradePlan) planFile(name string, content []byte) error {
 	current, previous, next := u.project.checksum(stored), u.previous[name], u.next[name]
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		if previous == "" { // the file is new in this release; otherwise the user has deleted it
+		// Write a missing file only if it is new in this release. Otherwise the user has deleted it.
+		if previous == "" {
 			u.writes[name] = content
 		}
 	case err != nil:

@@ -53,8 +53,8 @@ func (s *story) unrecorded(m Moment) (none wire.StepSent) {
 	return none
 }
 
-// replayedSince reports whether a new run started after attempt m. Only in a new run can the handler change
-// the format of a key whose call had an unknown outcome (claim/C11).
+// replayedSince reports whether a new run started after attempt m. If none did, the claim still shows the key that
+// m used: while a call's outcome is unknown, the key's format can change only in a new run (claim/C11).
 func (s *story) replayedSince(m Moment) bool {
 	attempts := slices.DeleteFunc(s.attempts(), func(e Moment) bool { return e.Fence < m.Fence || e.End == claim.EndResolved })
 	return slices.ContainsFunc(attempts[:max(len(attempts)-1, 0)], func(e Moment) bool { return strings.HasPrefix(e.End, claim.EndFailed) })

@@ -37,7 +37,7 @@ func TestOf_ShowsALongKeyWhole(t *testing.T) {
 	}
 }
 
-// A diagram shows only what was recorded or can be inferred (diagram/G1).
+// A task of an existing queue has no orchestrator, so its diagram must not invent one (diagram/G1).
 func TestOf_DrawsNoOrchestratorForAnExistingQueue(t *testing.T) {
 	line := drawn()
 	line.Standalone = true

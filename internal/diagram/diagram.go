@@ -98,8 +98,8 @@ func (d *Diagram) bounded() {
 // maxLabel is the maximum length of an arrow's label, in characters.
 const maxLabel = 110
 
-// plain returns text as one printable line (diagram/G3), truncated after most characters. Line breaks and
-// tabs become spaces. Other unprintable characters, including bidirectional overrides, become U+FFFD.
+// plain returns text as one printable line (diagram/G3). The argument "most" limits its length in characters. Line
+// breaks and tabs become spaces. Other unprintable characters, including bidirectional overrides, become U+FFFD.
 func plain(text string, most int) string {
 	var b strings.Builder
 	n := 0

@@ -228,8 +228,8 @@ func (s *story) busy(m Moment) {
 	s.steps = append(s.steps, step{from: claims, to: claims, Arrow: Arrow{Label: label, Mark: Busy}, remark: true})
 }
 
-// fenced adds a remark that writes with the old fencing token are rejected after a takeover (claim/C4). If
-// the timeline records such a rejected write, seen draws that instead.
+// fenced adds a remark that writes with the old fencing token are rejected after a takeover (claim/C4). If the
+// timeline records such a rejected write, story.seen draws that write instead.
 func (s *story) fenced(fence int64) {
 	if s.refused(fence) {
 		return
@@ -313,8 +313,8 @@ func (s *story) nextFence(i int) int64 {
 	return s.t.Claim.Fence + 1
 }
 
-// failed draws an attempt that ended in a failure. If another process recorded the failure, it used the next
-// fencing token, which then belongs to no attempt.
+// failed draws an attempt that ended in a failure. Either its own worker recorded the failure, or another process
+// did. The latter raises the fencing token, and so leaves a gap between the attempts' tokens.
 func (s *story) failed(w who, i int, recorded bool) {
 	m := s.t.Entries[i]
 	reason := strings.TrimPrefix(m.End, claim.EndFailed)
@@ -347,8 +347,8 @@ func (s *story) silent(w who, m Moment) {
 	s.add(w, w, Arrow{Label: "stopped before recording a result", Mark: Crash, Inferred: true})
 }
 
-// finder returns the participant that ended attempt m on behalf of its worker, with the next fencing token.
-// The claim names only its latest writer, so if it was written again since, finder returns the claim store.
+// finder returns the process that found attempt m abandoned and ended it. The claim names only its latest writer.
+// If the claim was written again since, finder returns the claim store's lifeline instead.
 func (s *story) finder(m Moment) who {
 	switch c := s.t.Claim; {
 	case c == nil || c.Fence != m.Fence+1:

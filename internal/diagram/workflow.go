@@ -44,7 +44,7 @@ func (s *story) stepLabel(name string) string {
 	return detail("step", name)
 }
 
-// omittedCalls remarks that an attempt of a workflow retains only its newest calls.
+// omittedCalls adds a remark if the attempt may have made more calls than the claim retains.
 func (s *story) omittedCalls(m Moment) {
 	if s.workflow() != nil && len(m.Calls) >= claim.MaxWorkflowCalls {
 		s.remark(downstream, time.Time{}, "earlier calls, if any, are not retained: the journal lists every step")

@@ -39,7 +39,7 @@ func (a *app) storeOptions(database string) (cosmos.Options, error) {
 	return o, nil
 }
 
-// newRun creates the directory of a run and records what the run tested.
+// newRun creates a directory for the evidence of a test run, and records which namespace and database it tests.
 func (a *app) newRun(dir, purpose, serviceBus, database string) (*evidence.Run, error) {
 	version, revision := command.BuildInfo()
 	return evidence.NewRun(dir, evidence.About{

@@ -27,8 +27,8 @@ type event struct {
 	Rule        string `json:"rule"`
 }
 
-// eventLog is a client of the emulators' control interface. It retains the events read since the call of
-// skip.
+// eventLog reads the emulators' event log through their control API. It retains the events that it has read since
+// its skip method was called.
 type eventLog struct {
 	base string
 	seen []event
@@ -50,7 +50,7 @@ func (l *eventLog) skip(ctx context.Context) error {
 	return err
 }
 
-// await returns the first event since skip that matches, and waits for one if necessary.
+// await returns the first retained event that satisfies match, and waits for one if necessary.
 func (l *eventLog) await(ctx context.Context, what string, match func(event) bool) (event, error) {
 	for from := 0; ; {
 		for ; from < len(l.seen); from++ {

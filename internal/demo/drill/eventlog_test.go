@@ -8,7 +8,8 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// A dropped event may be the awaited one, so await must fail. Events dropped before skip do not matter.
+// If the event log overflows, the awaited event may be among those dropped, so await must fail. An overflow before
+// the call of skip does not matter.
 func TestEventLog_ReportsDroppedEvents(t *testing.T) {
 	if testing.Short() {
 		t.Skip("overflows the event log")

@@ -88,7 +88,8 @@ func (a *app) runPreflight(ctx context.Context, database string, o preflight.Opt
 	return verdicts, nil
 }
 
-// preflightRecords converts verdicts to evidence. A failed verdict invalidates its run.
+// preflightRecords converts the results of preflight checks to evidence records. A failed check invalidates the
+// evidence.
 func preflightRecords(verdicts []preflight.Verdict) []evidence.Record {
 	verdicts = slices.DeleteFunc(slices.Clone(verdicts), func(v preflight.Verdict) bool { return v.Optional })
 	records := make([]evidence.Record, len(verdicts))
@@ -100,8 +101,8 @@ func preflightRecords(verdicts []preflight.Verdict) []evidence.Record {
 	return records
 }
 
-// savePreflight writes the verdicts as a run of their own if dir is set, and returns its
-// location.
+// savePreflight writes the results as an evidence run under dir, and returns its location. It does nothing if dir
+// is empty.
 func (a *app) savePreflight(dir string, verdicts []preflight.Verdict) (saved string, err error) {
 	if dir == "" {
 		return "", nil

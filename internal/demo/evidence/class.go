@@ -8,7 +8,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Class computes the record's class from its observations (evidence/V2).
+// Class classifies the record, for example as Applied or Duplicate, from its observations alone (evidence/V2).
 func (r Record) Class() Class {
 	switch {
 	case r.Kind == KindCell && r.Cell != nil:
@@ -63,7 +63,8 @@ func classify(f Fields) Class {
 	}
 	last := f.DeliveryAttempt[len(f.DeliveryAttempt)-1]
 	if torn(*sent, states) {
-		if last.Reported != "" || f.DeliveryAttempt[0].Ended != Killed { // only the faulty consumer reports no class
+		// A repeated effect is expected only of the faulty consumer, which is killed first and reports no class.
+		if last.Reported != "" || f.DeliveryAttempt[0].Ended != Killed {
 			return Unclassified
 		}
 		return NonAtomic
@@ -109,7 +110,8 @@ func step(sent Sent, before, after State, last Attempt) Class {
 		return Unclassified
 	case stands.Digest != sent.Digest:
 		return Conflict
-	case last.ID != stands.Delivery || last.Count > 1: // a new message, or a redelivery of the first
+	// The last attempt is not the delivery that wrote the receipt: it is another message, or a redelivery.
+	case last.ID != stands.Delivery || last.Count > 1:
 		return Duplicate
 	}
 	return Unclassified

@@ -41,7 +41,7 @@ func TestAppend_RejectsIncompleteRecord(t *testing.T) {
 	}
 }
 
-// A record's class is computed from its observations (evidence/V2).
+// A record's Class, such as Applied or Duplicate, is computed from the stored states that it observed (evidence/V2).
 func TestClass_FollowsFromStoredState(t *testing.T) {
 	c := Cases()[0]
 	opened := State{Version: 9, Stock: 100}

@@ -1,14 +1,14 @@
 // Package evidence records what a test run did and did not demonstrate, in a form that
 // a third party can verify.
 //
-//	probe, crash cell, preflight ──Append──▶ records.jsonl ──Close──▶ manifest.json (head)
+//	probe, crash test, preflight ──Append──▶ records.jsonl ──Close──▶ manifest.json (head)
 //	                                              │
 //	                            Verify, offline ◀─┴─▶ page
 //
 // The record is the Idempotent Event Receipt Record, version 1. It has ten fields:
 // event key, business entity, version, delivery attempt, receipt state, side effect,
 // duplicate decision, ordering decision, evidence, residual risk. The evidence field
-// separates vendor statements, observations and inferences.
+// separates statements from Microsoft's documentation, observations and inferences.
 //
 //	V1  A record that lacks any of the ten fields is EVIDENCE_INCOMPLETE. It is not
 //	    appended, and a file that contains one fails verification.
@@ -20,9 +20,9 @@
 //	    recompute it. The head hash is therefore returned to the caller and stored in a
 //	    manifest, and verification requires one of the two.
 //	V5  A run has one writer and its own, newly created directory.
-//	V6  A probe run includes every probe, each with the fixtures in its table.
-//	V7  A source that is due for review produces a notice. It never changes the
-//	    verification result.
+//	V6  A probe run includes every probe, each with the fixtures that Cases lists for it.
+//	V7  A cited documentation page whose review date has passed produces a notice. It never
+//	    changes the verification result.
 //	V8  Evidence is invalid if a preflight check of the same run fails. Verification then
 //	    fails and names the check. The report page shows this first and draws no
 //	    conclusion.

@@ -38,7 +38,7 @@ func TestWritePage_ShowsObservationsAndLimits(t *testing.T) {
 	if !strings.Contains(text, `content="default-src &#39;none&#39;; base-uri &#39;none&#39;; form-action &#39;none&#39;; style-src &#39;sha256-`) {
 		t.Error("its policy allows more than its own style")
 	}
-	// A source that is due for review produces a notice, and does not change the result (evidence/V7).
+	// A cited page whose review date has passed produces a notice, and does not change the result (evidence/V7).
 	if late := page(t, report, beforeReview.AddDate(0, 2, 0)); strings.Count(late, `class="notice"`) != 3 || !strings.Contains(late, "6 of 6 as expected") {
 		t.Error("past the review it should carry three notices, and be as good as before")
 	}

@@ -15,8 +15,8 @@ const Version = "idempotent-event-receipt-record/v1"
 // Kind is the type of a record.
 type Kind string
 
-// The kinds of record. Each has its details in one field of Record: About, Probe, Cell or Preflight. Only
-// probes and crash cells must have the ten Fields.
+// The kinds of record. Each has its details in one field of Record: About, Probe, Cell or Preflight. Only the
+// records of probes and of crash-test cases (cells) must have the ten Fields.
 const (
 	KindRun       Kind = "run" // the first record of a file: what ran, where, and which sources it cites
 	KindProbe     Kind = "probe"
@@ -24,7 +24,7 @@ const (
 	KindPreflight Kind = "preflight"
 )
 
-// Class is the result that a record's observations imply.
+// Class is the result that a record's observations imply, such as Applied or Duplicate.
 type Class string
 
 // The classes. The first four are those of package receipt.
@@ -36,8 +36,8 @@ const (
 	NonAtomic  = Class("NON_ATOMIC_DUPLICATE_RISK")
 	Incomplete = Class("EVIDENCE_INCOMPLETE")
 
-	Held   = Class("HELD")   // a crash cell or preflight check had the expected result
-	Broken = Class("BROKEN") // a crash cell or preflight check had an unexpected result
+	Held   = Class("HELD")   // a crash-test case or preflight check had the expected result
+	Broken = Class("BROKEN") // a crash-test case or preflight check had an unexpected result
 
 	// Unclassified means that the observations fit no class, so the run fails verification.
 	Unclassified = Class("UNCLASSIFIED")
@@ -60,7 +60,7 @@ type Record struct {
 	Expected Class `json:"expected,omitzero"`
 	Observed Class `json:"observed,omitzero"` // computed by Append
 
-	Fields // required for probes and crash cells
+	Fields // required for probes and crash-test cases
 
 	Hash string `json:"hash,omitzero"` // SHA-256 of the canonical JSON of all other fields
 }
@@ -70,7 +70,7 @@ type Fields struct {
 	EventKey          string    `json:"eventKey,omitzero"`
 	BusinessEntity    string    `json:"businessEntity,omitzero"`
 	Version           int64     `json:"version,omitzero"`
-	DeliveryAttempt   []Attempt `json:"deliveryAttempt,omitzero"` // in order; the class describes the last
+	DeliveryAttempt   []Attempt `json:"deliveryAttempt,omitzero"` // in order; the record's Class describes the last attempt
 	ReceiptState      string    `json:"receiptState,omitzero"`
 	SideEffect        string    `json:"sideEffect,omitzero"`
 	DuplicateDecision string    `json:"duplicateDecision,omitzero"`
@@ -87,20 +87,20 @@ type Attempt struct {
 	Sequence  int64  `json:"sequence,omitzero"` // Service Bus sequence number
 	Process   string `json:"process"`           // the process that handled the delivery
 	Ended     string `json:"ended"`             // the settlement, HTTP status or exit status, such as "complete" or Killed
-	Reported  Class  `json:"reported,omitzero"` // the class that the process reported; checked against the observations
+	Reported  Class  `json:"reported,omitzero"` // the result that the process reported, such as Applied or Duplicate
 }
 
-// Evidence separates vendor statements, observations and inferences.
+// Evidence separates what Microsoft's documentation states, what the run observed, and what is inferred.
 type Evidence struct {
 	VendorFacts       []VendorFact  `json:"vendorFacts"`
 	LocalObservations []Observation `json:"localObservations"`
 	Inference         []string      `json:"inference"`
 }
 
-// VendorFact is a statement from a vendor's documentation, with the date when it was last checked.
+// VendorFact is a statement from Microsoft's documentation, with the date when it was last checked.
 type VendorFact struct {
 	Claim    string `json:"claim"`
-	Source   string `json:"source"` // Source.Locator
+	Source   string `json:"source"` // the Locator of the cited Source
 	Checked  Date   `json:"checked"`
 	ReviewBy Date   `json:"reviewBy"`
 }
@@ -175,7 +175,7 @@ type Cell struct {
 	Observed Counts   `json:"observed"`
 }
 
-// Counts are the totals at the end of a crash cell, each read from the system that stores it.
+// Counts are the totals at the end of a crash-test case, each read from the system that stores it.
 type Counts struct {
 	Effects     int `json:"effects"`
 	Completions int `json:"completions"`
@@ -204,7 +204,7 @@ type About struct {
 // PurposeProbes marks a run that must contain every probe (evidence/V6).
 const PurposeProbes = "probes"
 
-// Source is a page of vendor documentation, with what it does and does not support.
+// Source is a page of Microsoft's documentation, with the statements that it does and does not support.
 type Source struct {
 	Title        string `json:"title"`
 	Locator      string `json:"locator"`

@@ -294,8 +294,8 @@ func (c Case) differences(r Record) []string {
 		ids[i] = a.ID
 	}
 	compare("the transport ids", strings.Join(ids, " "), strings.Join(c.Deliveries, " "))
-	// Use the computed class, not the recorded one: it guarantees at least two observed states, so stocks is
-	// not empty.
+	// Compute the class instead of trusting the recorded one. If it is as expected, the record has at least two
+	// observed states, so stocks is not empty.
 	if r.Class() == c.Expected && c.Before > 0 {
 		var stocks []int64
 		for _, o := range r.Evidence.LocalObservations {
@@ -376,7 +376,7 @@ func (r Report) blamed(sequence int) bool {
 	return slices.ContainsFunc(r.Problems, func(p Problem) bool { return p.Sequence == sequence })
 }
 
-// Passes reports whether every record has its expected class and verification found no problem.
+// Passes reports whether every record shows its expected result and verification found no problem.
 func (r Report) Passes() bool {
 	for _, kind := range []Kind{KindProbe, KindCell, KindPreflight} {
 		if t := r.Count(kind); t.Of != t.AsExpected {

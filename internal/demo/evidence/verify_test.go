@@ -30,7 +30,7 @@ func TestVerify_PassesCompleteRun(t *testing.T) {
 	if notices := report.Notices(time.Date(2026, 12, 31, 23, 0, 0, 0, time.UTC)); len(notices) != 0 {
 		t.Errorf("on the day of the review: %v", notices)
 	}
-	// A source that is due for review produces a notice, and does not change the result (evidence/V7).
+	// A cited page whose review date has passed produces a notice, and does not change the result (evidence/V7).
 	if notices := report.Notices(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)); len(notices) != 3 || !report.Passes() {
 		t.Errorf("past the review: %d notices, want 3, and no failure", len(notices))
 	}
@@ -187,7 +187,7 @@ func TestVerify_DetectsRecomputedChainByHead(t *testing.T) {
 			t.Errorf("%s: it passes", says)
 		}
 	}
-	// If the manifest is forged too, only a separately stored head reveals the change.
+	// If the manifest is forged too, only a separately stored copy of the last hash reveals the change.
 	to := rewrite(t, dir, again)
 	text, err := os.ReadFile(filepath.Join(to, ManifestFile))
 	if err != nil {

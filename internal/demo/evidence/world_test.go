@@ -87,7 +87,7 @@ func records(t *testing.T) []Record {
 	return all
 }
 
-// recorded writes the records as a run, and returns its directory and head.
+// recorded writes the records as a run, and returns its directory and the hash of its last record.
 func recorded(t *testing.T, purpose string, all []Record) (dir, head string) {
 	t.Helper()
 	run, err := NewRun(t.TempDir(), about(purpose))

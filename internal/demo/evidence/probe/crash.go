@@ -19,10 +19,12 @@ import (
 
 // Order tells a child process of the crash-window probe what to do.
 type Order struct {
-	Broken   bool   // run the faulty consumer instead of the projector
-	Kill     bool   // kill the process: the faulty consumer before its receipt, the projector before settling
+	Broken bool // run the faulty consumer instead of the projector
+	// Kill makes the process kill itself. The faulty consumer dies before it writes its receipt, and the
+	// projector before it settles the message.
+	Kill     bool
 	Token    string // the probe run's token, which its messages carry as CorrelationID
-	Delivery string // MessageID
+	Delivery string // the MessageID of the message to handle
 }
 
 // processName identifies this process in a record.
@@ -161,7 +163,7 @@ func (p *Probes) window(ctx context.Context, c evidence.Case, broken bool) (evid
 		func() error {
 			look := p.look
 			if broken {
-				look = p.lookChanged // a child process made this write too
+				look = p.lookChanged // the faulty consumer's redelivery also ran in a child process
 			}
 			return look(ctx, f, p.Inventory, "after redelivery")
 		},

@@ -142,7 +142,7 @@ func (f *findings) record() evidence.Record {
 	return r
 }
 
-// say adds the case's vendor facts, inferences and residual risks to r.
+// say adds the case's fixed texts to r: statements from Microsoft's documentation, inferences and residual risks.
 func (f *findings) say(r *evidence.Record) {
 	says := words(f.c)
 	r.Evidence.VendorFacts = []evidence.VendorFact{}
@@ -224,7 +224,7 @@ func (f *findings) orderingDecision(before, after evidence.State) string {
 	return fmt.Sprintf("stale: version %d is not greater than %d, and the version stays %d", f.event.Version, before.Version, after.Version)
 }
 
-// subjectRecord returns the record for a case whose subject is another record.
+// subjectRecord returns the record of a case that tests the validation of records. subject is the record under test.
 func subjectRecord(c evidence.Case, subject evidence.Fields) ([]evidence.Record, error) {
 	text, err := json.Marshal(subject)
 	if err != nil {

@@ -29,7 +29,7 @@ func TestProbes_PassTwiceInARow(t *testing.T) {
 	})
 }
 
-// want runs a case, and checks that its record is complete and has the expected class.
+// want runs a case, and checks that its record is complete and shows the expected result.
 func (w *world) want(c evidence.Case, do func(context.Context, evidence.Case) ([]evidence.Record, error)) evidence.Record {
 	w.t.Helper()
 	records, err := do(w.t.Context(), c)

@@ -111,8 +111,8 @@ func (u *Unguarded) clear(ctx context.Context, container, entity string, keys ..
 	return nil
 }
 
-// handle returns the faulty consumer. It skips an event that has a receipt, but it applies the effect and
-// writes the receipt in two separate requests. It calls between after the first and before the second.
+// handle returns the faulty consumer. It skips an event that has a receipt, but it applies the effect and writes
+// the receipt in two separate requests. The callback "between" runs between those requests.
 func (u *Unguarded) handle(between func(d delivery.Delivery)) servicebus.Handle {
 	return func(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 		m, err := inventory.ParseStockEvent(d.Body)

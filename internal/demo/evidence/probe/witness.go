@@ -23,7 +23,7 @@ type witness struct {
 // Enabled returns true, so that the witness sees records of every level.
 func (w *witness) Enabled(context.Context, slog.Level) bool { return true }
 
-// Handle extracts the class or settlement from a record about the watched message.
+// Handle reads the projector's result, or the settlement, from a log record about the watched message.
 func (w *witness) Handle(ctx context.Context, r slog.Record) error {
 	said := map[string]string{}
 	r.Attrs(func(a slog.Attr) bool {

@@ -14,7 +14,8 @@ type claim struct {
 	claim  string
 }
 
-// said holds the fixed text of a case's record: vendor facts, inferences and residual risks.
+// said holds the fixed texts of a case's record: statements from Microsoft's documentation, inferences and residual
+// risks.
 type said struct {
 	facts           []claim
 	inference, risk []string
