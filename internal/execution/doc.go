@@ -24,8 +24,9 @@
 //	    the failed step is resolved as applied, without a call, and another run does the
 //	    steps after it.
 //	E8  Only a RUNNING execution can be cancelled, and CANCELLED is final.
-//	E9  A parent that is not cancelled follows its children: RUNNING while one runs, also
-//	    after a replay, then COMPLETED if all are, and otherwise FAILED.
+//	E9  The status of a parent that is not cancelled follows from its children. It is RUNNING
+//	    while any child runs, including a replayed one. After that, it is COMPLETED if all
+//	    children are, and otherwise FAILED.
 //
 // Package orchestrator ensures that every execution finishes (E4 to E6).
 package execution

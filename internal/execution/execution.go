@@ -58,11 +58,11 @@ type Execution struct {
 	History     []Note         `json:"history"`
 	Unknown     jsontext.Value `json:",embed"`
 
-	Digits string    `json:"digits,omitzero"` // message.Digits of the request
-	RunAt  time.Time `json:"runAt,omitzero"`  // the earliest start
+	Digits string    `json:"digits,omitzero"` // tells apart long decimals that Request rounds; see message.Digits
+	RunAt  time.Time `json:"runAt,omitzero"`  // the earliest time at which the task may start
 	NewKey bool      `json:"newKey,omitzero"` // this run uses a new idempotency key
 
-	Key string `json:"key,omitzero"` // the BusinessKey that it, its batch or its parent was submitted under
+	Key string `json:"key,omitzero"` // the idempotency key of the submission; see BusinessKey
 
 	KeyFromValues bool `json:"keyFromValues,omitzero"` // taskctl derived the key from a row of a file
 	ResolvingRun  int  `json:"resolvingRun,omitzero"`  // the run that an operator has started to resolve; see BarRepair

@@ -19,8 +19,9 @@ import (
 // child, and a batch has at most 100 operations.
 const MaxChildren = 90
 
-// GroupSize is the number of children whose results share a document. It lets the largest fan-out fit in one
-// batch of 100: the parent, its payloads, 90 outbox entries and eight further group documents.
+// GroupSize is the number of children whose results are stored in one document. With this size, the largest fan-out
+// fits in one transactional batch of 100 operations: the parent, its payloads, 90 outbox entries, and eight
+// documents for the groups after the first.
 const GroupSize = 10
 
 // maxParentID leaves room for the suffix of a child's ID.
@@ -163,7 +164,8 @@ func Join(parent Execution, child Child, now time.Time) (Change, Decision, error
 		n.From, n.To = change.Note.From, change.Note.To
 		change.Note = n
 	} else if len(parent.History) < maxNotes+MaxChildren {
-		change.Note = n // the higher limit leaves room for a note about every child
+		// A parent's history may exceed maxNotes, so that there is room for a note about every child.
+		change.Note = n
 	}
 	return change, d, nil
 }

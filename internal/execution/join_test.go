@@ -140,7 +140,7 @@ func TestJoin_WithoutReadEqualsJoinAfterRead(t *testing.T) {
 				t.Errorf("%v: concluded twice: %s", ends, d)
 			}
 		}
-		seen.History, unseen.History = nil, nil // the join without a read has one more note
+		seen.History, unseen.History = nil, nil // the histories differ: FirstJoin leads to one more note
 		if !reflect.DeepEqual(seen, unseen) {
 			t.Errorf("%v:\nseen   %+v\nunseen %+v", ends, seen, unseen)
 		}
@@ -186,7 +186,7 @@ func TestJoin_LimitsHistory(t *testing.T) {
 	}
 }
 
-// A completion after a cancel is recorded, and the execution stays CANCELLED (execution/E3).
+// A child's completion is recorded in its cancelled parent, which stays CANCELLED (execution/E3).
 func TestJoin_CancelledParentStaysCancelled(t *testing.T) {
 	e := newParent(t, 1)
 	e.Status, e.EndedAt = execution.Cancelled, ended

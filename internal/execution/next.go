@@ -19,7 +19,8 @@ type Change struct {
 
 	ResolvingRun int // 0: unchanged
 
-	// Marked lets the write succeed if the caller's ETag is outdated only because the execution's Mark was cleared.
+	// Marked lets the write succeed if the caller's ETag is outdated only because the execution's "unsent" Mark was
+	// cleared after its task was sent.
 	Marked bool
 
 	// Joined is set if a child's state changes.
@@ -50,7 +51,7 @@ const (
 	_             Decision = iota
 	Transition             // the status changes
 	Record                 // only the history changes
-	NoOp                   // a duplicate, or obsolete
+	NoOp                   // the event is a duplicate or obsolete, and changes nothing
 	Contradiction          // violates an invariant: dead-letter the event and change nothing
 	Refusal                // the request is not allowed in the current state
 )

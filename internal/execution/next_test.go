@@ -223,7 +223,7 @@ func completionOf(digest string) func(int) message.Event {
 	return func(run int) message.Event { return completion(run, digest) }
 }
 
-// A completion that does not match the stored result changes nothing (execution/E2).
+// If a COMPLETED execution has no stored result, a completion cannot match it and changes nothing (execution/E2).
 func TestNext_CompletedWithoutResultIsContradiction(t *testing.T) {
 	current := inStatus(execution.Completed)
 	current.Result = nil
@@ -232,7 +232,7 @@ func TestNext_CompletedWithoutResultIsContradiction(t *testing.T) {
 	}
 }
 
-// Every sequence of up to five events, in every order, from every state.
+// The test applies every sequence of up to five events to every status, and checks the invariants after each event.
 func TestNext_EveryOrderKeepsInvariants(t *testing.T) {
 	events := []message.Event{completion(1, "sha256:first"), completion(2, "sha256:first"), completion(2, "sha256:other"), failure(1), failure(2), failure(3)}
 	var walk func(before execution.Execution, depth int)
@@ -308,7 +308,8 @@ func TestNext_RecordsIgnoredEventOnce(t *testing.T) {
 	}
 }
 
-// Late events leave the status unchanged (execution/E3), and get one note for each fencing token.
+// A failure after completion is only noted in the history (execution/E3). A second such failure gets its own note
+// if it has another fencing token.
 func TestNext_RecordsEachFence(t *testing.T) {
 	event := failure(2)
 	change, _ := execution.Next(inStatus(execution.Completed), event, now)
@@ -357,7 +358,8 @@ func TestNext_TransitionsWithFullHistory(t *testing.T) {
 	}
 }
 
-// While the event's ETag matches, deciding without a read equals deciding after one.
+// Next decides the same for Expected(run) as for the stored execution. So while an event's ETag matches, the
+// orchestrator need not read the execution.
 func TestNext_ExpectedEqualsRead(t *testing.T) {
 	for run := 1; run <= 3; run++ {
 		started := inStatus(execution.Running)

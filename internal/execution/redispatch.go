@@ -23,9 +23,9 @@ const RedispatchID = "~redispatch"
 // maxRedispatchWait ensures that a task is sent again within a day after a long outage.
 const maxRedispatchWait = 24 * time.Hour
 
-// NextRedispatch decides whether a run's task is sent again, and returns the new count (E5).
-// counted is nil before the first re-dispatch, which is always due. age is the time since
-// the last one. The waits double, starting with first.
+// NextRedispatch decides whether the reconciler resends a run's task now, and returns the new count of resends
+// (orchestrator/E5). The argument "counted" is the stored count, or nil before the first resend, which is always
+// due. age is the time since the last resend. The wait between resends starts at "first", and doubles each time.
 func NextRedispatch(current Execution, counted *Redispatch, age, first time.Duration) (next Redispatch, due bool) {
 	next = Redispatch{ID: RedispatchID, ExecutionID: current.ExecutionID, Kind: KindRedispatch, Run: current.Run, Count: 1}
 	if counted == nil || counted.Run < current.Run {

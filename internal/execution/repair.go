@@ -23,7 +23,7 @@ type Repair struct {
 	After  jsontext.Value `json:"-"`
 }
 
-// RequestOf returns the fingerprint and digits of the payload of a run.
+// RequestOf returns the fingerprint and the message.Digits of the payload that the given run uses.
 func (e Execution) RequestOf(run int) (request, digits string) {
 	for _, r := range slices.Backward(e.Repairs) {
 		if r.Run <= run {

@@ -14,8 +14,8 @@ func SignalEntry(id string, run int, s journal.Signal) Entry {
 	return Entry{ID: KindOutbox + ":~signal:" + s.ID, ExecutionID: id, Kind: KindOutbox, Run: run, Signal: &s}
 }
 
-// Signal decides whether an execution accepts a signal (orchestrator/E10). It returns the note for the
-// history, which is zero once signals would leave no room for more important notes.
+// Signal decides whether an execution accepts a signal (orchestrator/E10), and returns a note for its history. If
+// the history is already long, the note is zero, to leave room for more important notes.
 func Signal(current Execution, s journal.Signal, now time.Time) (Note, error) {
 	switch {
 	case len(current.Children) > 0:

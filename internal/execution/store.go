@@ -34,13 +34,13 @@ type Store interface {
 	// Create writes an execution and its outbox entries in one transactional batch and
 	// returns its ETag, or message.ErrExists.
 	Create(ctx context.Context, e Execution, entries ...Entry) (ETag, error)
-	// CreateMarked is Create with a Mark in place of the outbox entry.
+	// CreateMarked is like Create, but marks the execution as unsent (see Mark) instead of writing an outbox entry.
 	CreateMarked(ctx context.Context, e Execution) (ETag, error)
-	// ClearMark removes a mark and creates outbox entries, in one write. It returns
-	// message.ErrConflict unless the execution is RUNNING and marked in the mark's run.
+	// ClearMark removes an execution's unsent mark and creates outbox entries, in one write. It returns
+	// message.ErrConflict unless the execution is RUNNING and run m.Run is marked as unsent.
 	ClearMark(ctx context.Context, m Mark, entries ...Entry) error
-	// Marks lists the unsent marks of executions whose last write has an age between least and most, by the clock of
-	// Cosmos DB. It returns about a hundred at a time, in no order.
+	// Marks lists the executions that are marked as unsent, and whose last write has an age from "least" to "most" by
+	// the clock of Cosmos DB. It returns about a hundred at a time, in no order.
 	Marks(ctx context.Context, least, most time.Duration, after Cursor) ([]Mark, Cursor, error)
 	Load(ctx context.Context, id string) (Stored, error)
 	// LoadState is like Load, for callers that need no payload. It returns large and repaired payloads as null.
@@ -48,14 +48,14 @@ type Store interface {
 	// LoadLatest is Load, but confirms message.ErrNotFound at the primary replica. It
 	// therefore finds what another process has just created.
 	LoadLatest(ctx context.Context, id string) (Stored, error)
-	// LoadPrimary is Load for a version that is no older than the primary replica's.
+	// LoadPrimary is like Load, but its result is at least as new as the version on the primary replica.
 	LoadPrimary(ctx context.Context, id string) (Stored, error)
 	// Change applies a transition in one conditional patch, or returns message.ErrConflict.
 	Change(ctx context.Context, id string, change Change, unchanged ETag) (ETag, error)
-	// Join writes a child's result to its parent in one conditional patch, and returns
-	// the parent. It returns message.ErrConflict unless the parent has the child at that
-	// index, as RUNNING, and at no later run. Large payloads are null. With more than
-	// GroupSize children, the result may be the zero value while one of them is running.
+	// Join writes a child's result to its parent in one conditional patch. It returns message.ErrConflict unless the
+	// parent lists that child at j.Index, as RUNNING, and not in a later run. Otherwise it returns the parent, with
+	// large payloads as null. For a parent with more than GroupSize children, it may return the zero value instead
+	// while a child is still running.
 	Join(ctx context.Context, id string, j Joined, n Note) (Stored, error)
 	// Reopen applies a change and creates an outbox entry in one transactional batch, or
 	// returns message.ErrConflict.
@@ -83,8 +83,8 @@ type Store interface {
 	UnsentIn(ctx context.Context, lane Lane, age time.Duration, after Cursor) ([]Entry, Cursor, error)
 	// MarkStopped sets Entry.Stopped, which also resets the entry's age.
 	MarkStopped(ctx context.Context, entry Entry) error
-	// Unchanged lists the IDs of executions in a status whose last write has an age between least and most, by the
-	// clock of Cosmos DB. It returns about a hundred at a time, in no order.
+	// Unchanged lists the IDs of the executions with a given status whose last write has an age from "least" to "most",
+	// by the clock of Cosmos DB. It returns about a hundred at a time, in no order.
 	Unchanged(ctx context.Context, in Status, least, most time.Duration, after Cursor) ([]string, Cursor, error)
 	// Due lists the RUNNING executions that the reconciler should check, in pages like Unchanged. Their last write
 	// and their runAt are at least as old as age, and any IdleUntil has passed.
@@ -97,8 +97,8 @@ type Store interface {
 	Redispatch(ctx context.Context, r Redispatch, unchanged ETag) error
 }
 
-// NewlyDue limits Store.Due to the executions that became due for the reason By, at most Within ago. The zero
-// value is no limit.
+// NewlyDue limits Store.Due to the executions that became due recently. By selects the reason, and Within how far
+// to look back. The zero value is no limit.
 type NewlyDue struct {
 	By     DueBy
 	Within time.Duration
@@ -139,5 +139,5 @@ type Filter struct {
 
 	// ExceptTypes and DueBy take effect only in Cosmos DB queries.
 	ExceptTypes []string
-	DueBy       time.Time // a whole second; if set, no execution that is scheduled or idle beyond it
+	DueBy       time.Time // a whole second; if set, excludes executions that are scheduled or suspended until later
 }

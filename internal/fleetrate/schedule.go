@@ -4,8 +4,8 @@
 // free tokens in a stored Schedule, by one conditional write, and at most once a second. No
 // token is given out twice or given back, so the limit holds however workers start, stop or die.
 //
-// A token may be used up to a tenth of the period late. That permits 1.1 n + 1 calls in a period,
-// and leaves another tenth for the error of the clock, which is that of Service Bus.
+// A token may be used up to a tenth of the period late. A limit of n calls per period therefore permits
+// 1.1 n + 1. Another tenth is left for errors in the workers' estimates of the Service Bus clock.
 package fleetrate
 
 import (
@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// maxAhead is further ahead than any worker reserves tokens. A later token was reserved with a wrong clock.
+	// maxAhead exceeds how far ahead any worker reserves tokens. A token beyond it must come from a wrong clock.
 	maxAhead = time.Minute
 	// maxWaiting limits how many deferred tasks Schedule.book assumes to be queuing inside a worker. It is well below
 	// the number of tasks that can wait in one worker.
@@ -60,15 +60,16 @@ func (s *Schedule) advance(now time.Time, interval time.Duration) {
 	}
 }
 
-// book advances NextReturn after a worker has scheduled deferred tasks to return, up to the time until. booked
-// is the time that their calls need. Other workers may have chosen the same return times, and such tasks then
-// queue in their workers. NextReturn therefore advances by a part of booked even if it is already past until.
+// book records that a worker has deferred tasks, and advances NextReturn so that further tasks return after them.
+// The argument "until" is the end of their return times, and "booked" is how long their calls take at the limit.
+// Other workers may have chosen the same return times, so that tasks queue up when they return. To allow for that,
+// NextReturn always advances by a part of "booked", even if it is already later than "until".
 func (s *Schedule) book(now, until time.Time, booked time.Duration) {
 	waiting := min(booked/2, maxWaiting*time.Duration(s.Interval))
 	s.NextReturn = message.Latest(until, message.Latest(s.NextReturn, now).Add(waiting))
 }
 
-// order is what a worker wants to reserve.
+// order describes the tokens that a worker wants to reserve: how many, in which period, and how far apart.
 type order struct {
 	count       int
 	from, until time.Time

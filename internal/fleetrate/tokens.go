@@ -64,7 +64,7 @@ type Tokens struct {
 	free          time.Time // the time of the first token that no worker had reserved, as last read
 }
 
-// New returns the tokens of a limit.
+// New returns a worker's Tokens for the given rate limit. It has reserved none yet.
 func New(rate message.Rate) *Tokens {
 	interval := min(float64(rate.Period)/rate.Calls, float64(message.TaskLifetime))
 	return &Tokens{interval: max(time.Duration(interval), minInterval), late: min(rate.Period/10, maxLate), free: time.Now()}
@@ -111,7 +111,7 @@ func (t *Tokens) Wait(now time.Time) (wait time.Duration, ok bool) {
 // Assign sets a token aside for a task.
 func (t *Tokens) Assign() { t.assigned++ }
 
-// Withdraw reverses an assignment to a task that made no request.
+// Withdraw undoes Assign, for a task that made no request.
 func (t *Tokens) Withdraw() { t.assigned = max(t.assigned-1, 0) }
 
 // Ready records how long a task took from its assignment until it could make its request.
@@ -157,12 +157,14 @@ type Request struct {
 	err             error
 }
 
-// Plan returns the next request, or how long to wait before Plan is called again.
+// Plan returns the next request to reserve tokens. If none is due, it returns how long to wait before calling Plan
+// again.
 func (t *Tokens) Plan(now time.Time, d Demand) (r *Request, wait time.Duration) {
 	// Reserve further ahead if Cosmos DB is slow: the next reservation needs a read and a write, and a slow write
 	// often conflicts.
 	ahead := lookAhead + 3*t.writeTook
-	// A task that already holds its claim may reserve further ahead, and so overtakes other workers' unstarted tasks.
+	// Give priority to tasks that already hold their claim: their worker may reserve tokens further ahead than workers
+	// whose tasks have not started.
 	overtakes := d.Claimed > 0 && t.free.Sub(now) > ahead
 	if overtakes {
 		ahead += 2 * round
@@ -190,7 +192,7 @@ func (t *Tokens) Plan(now time.Time, d Demand) (r *Request, wait time.Duration) 
 	return &Request{order: o, interval: t.interval, offset: t.offset, delay: t.lead + t.writeTook, ahead: ahead, nextReturn: t.nextReturn, booked: t.booked}, 0
 }
 
-// Send makes the request. It needs no lock.
+// Send reserves the requested tokens in the stored schedule. The caller need not hold the lock that guards Tokens.
 func (r *Request) Send(ctx context.Context, store Store, taskType string) {
 	sent := time.Now()
 	r.err = store.UpdateSchedule(ctx, taskType, func(s *Schedule, stored time.Time) bool {
@@ -217,7 +219,7 @@ func (r *Request) Send(ctx context.Context, store Store, taskType string) {
 	})
 }
 
-// Finish adds the tokens of a request that has been sent, and returns its error.
+// Finish adds the tokens that r.Send has reserved to t, and returns the error of r.Send.
 func (t *Tokens) Finish(r *Request, now time.Time) error {
 	// The jitter keeps workers that have started together from colliding in every round.
 	t.writtenAt = now.Add(rand.N(round / 10))

@@ -28,7 +28,8 @@ func Adapt(h message.Handler) *Handler {
 		}
 		if prober, ok := h.(message.Prober); ok {
 			step.Probe = func(ctx context.Context, after message.FailureClass) error {
-				return prober.Probe(ctx, s.Name, cmp.Or(after, message.FailureUnavailable)) // a Prober expects a class
+				// The failure class is empty before a worker's first call, but a Prober always expects one.
+				return prober.Probe(ctx, s.Name, cmp.Or(after, message.FailureUnavailable))
 			}
 		}
 		adapted.Steps = append(adapted.Steps, step)

@@ -19,7 +19,7 @@ type own struct {
 func (h own) Declaration() message.Declaration                   { return h.declared }
 func (h own) Call(context.Context, message.Call) message.Outcome { return h.outcome }
 
-// querying is a handler like own that also implements the optional interfaces, such as message.Poller.
+// querying is a handler that also implements the optional interfaces, such as message.Poller.
 type querying struct{ own }
 
 func (querying) Poll(context.Context, message.Call) message.Outcome {

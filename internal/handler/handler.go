@@ -58,7 +58,7 @@ type Step struct {
 	ReadOnly   bool // the step has no effect. It is also Idempotent, without a KeyWindow
 	NeedsValue bool // the workflow cannot continue without the result's value
 
-	// These fields apply only to a declared list of steps that runs as a workflow.
+	// These fields apply only if the handler declares a fixed list of steps, and that list runs as a workflow.
 	Listed      bool     // the step is from such a list, so its Digest must not change even after it has finished
 	Last        bool     // the step's result is also the result of the task
 	Later       []string // the names of the steps after it

@@ -39,13 +39,13 @@ func (f KeyForm) Write(key string) string {
 	return ""
 }
 
-// Sent identifies a call to its downstream.
+// Sent records which downstream a call went to, and with which idempotency key.
 type Sent = wire.Sent
 
 // Route is what is known about a step's call before it is made. The claim stores it, so that an operator can
 // look for the call if the worker dies. It does not affect how the task runs.
 type Route struct {
-	Sent         // its Key is set only if Form cannot derive it
+	Sent         // Sent.Key is set only if it cannot be derived from the idempotency key and Form
 	Form KeyForm `json:"form,omitzero"` // how the idempotency key is written
 }
 

@@ -9,10 +9,10 @@ import (
 	"oneeffect/internal/shape"
 )
 
-// Workflow chooses a task's steps as it runs. The worker runs it from the top in every
-// attempt, so it must make the same requests whenever it gets the same replies, and cause
-// no effect itself. It returns an Applied outcome with the task's result, or an error,
-// which starts the compensations. Of c, only Task, Type, Payload, Round and OriginalKey are set.
+// Workflow chooses a task's steps as it runs. The worker runs it from the top in every attempt. It must therefore
+// make the same requests whenever it gets the same replies, and cause no effect itself. It returns an Applied
+// outcome with the task's result, or an error, which starts the compensations. Only these fields of c are set:
+// Task, Type, Payload, Round and OriginalKey.
 type Workflow func(ask Ask, c Call) (Outcome, error)
 
 // Ask passes a request to the worker. If the task must wait or has failed, Ask does not

@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/handler"
 )
 
-// Step describes what a call belongs to.
+// Step describes the task and step for which a call is made.
 type Step struct {
 	Task       string // the execution's id, for spans
 	Name       string // equal for calls that share a circuit breaker
@@ -60,7 +60,8 @@ func (c *Call) Correct(o handler.Outcome) handler.Outcome {
 	if doubt := c.evidence.doubt(); doubt != "" && o.Kind == handler.NotApplied {
 		o.Kind, o.Description = handler.Unknown, "the effect is unknown, because "+doubt+": "+o.Description
 		c.report.noteOverruled()
-		if o.Cause == handler.Conflict { // the conflict may be with the earlier request; a retry fetches its result
+		// The conflict may be with this call's own earlier request. Retry, to get that request's result.
+		if o.Cause == handler.Conflict {
 			o.Retry = cmp.Or(o.Retry, handler.Counted)
 		}
 	}
@@ -112,14 +113,14 @@ func (c *Call) retainSpan(s *span) {
 	}
 }
 
-// record is one request within one call.
+// record links one HTTP request to a call that may have made it.
 type record struct {
 	call  *Call
 	entry entry
 }
 
-// start adds a request, or returns false if the call must not repeat it. own is false if
-// another call may have made the request.
+// start records that the call is about to send r. It returns false if r is a repeat that the call must not send.
+// The argument "own" is false if r may belong to another call.
 func (c *Call) start(r *request, own bool) (*record, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -139,8 +140,8 @@ func (c *Call) start(r *request, own bool) (*record, bool) {
 	return &record{call: c, entry: c.evidence.start(r.identity, r.effectful)}, true
 }
 
-// finish records the request's result. health is false if the request may have gone to another step's
-// downstream, so that the result must not affect this call's circuit breaker.
+// finish records the request's result. The argument "health" states whether the result counts for this call's
+// circuit breaker. It is false if the request may have gone to another step's downstream.
 func (r *record) finish(got result, health bool) {
 	r.call.mu.Lock()
 	defer r.call.mu.Unlock()

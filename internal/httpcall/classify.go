@@ -35,9 +35,9 @@ func (m Meaning) Outcome(description string) handler.Outcome {
 	return handler.Outcome{Kind: m.Kind, Retry: m.Retry, Report: handler.Report{Description: description}}
 }
 
-// Rules adapt the status rules to one downstream.
+// Rules adapt the classification of HTTP statuses to one downstream.
 type Rules struct {
-	InProgress     int    // the status for "the first call is still running", or 0
+	InProgress     int    // the status that means "an earlier call with this key is still running", or 0
 	ReplayedHeader string // the header that marks a stored response, if any
 	Repeatability  bool   // the downstream implements OASIS Repeatable Requests
 }

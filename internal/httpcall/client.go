@@ -44,8 +44,8 @@ func (c *Client) Begin(ctx context.Context, step Step) (context.Context, *Call) 
 	return ctx, call
 }
 
-// HTTP returns a client that follows no redirects. A request whose context has no call
-// belongs to fallback, which may be nil.
+// HTTP returns a client that follows no redirects. If a request's context identifies no call, the request is
+// attributed to the fallback call, which may be nil.
 func (c *Client) HTTP(fallback *Call) *http.Client {
 	return &http.Client{Transport: clientTransport{c, fallback}, CheckRedirect: NoRedirect}
 }
@@ -53,7 +53,8 @@ func (c *Client) HTTP(fallback *Call) *http.Client {
 // NoRedirect is an http.Client's CheckRedirect that returns the redirect itself.
 func NoRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
-// owners returns the first candidate that is running, or else all running calls.
+// owners returns the calls to which a request is attributed: the first candidate that is still running or, if none
+// is, all running calls.
 func (c *Client) owners(candidates ...*Call) owners {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,9 +8,10 @@
 //
 //	H1  net/http never resends a request that it has started to write, unless the request
 //	    is a read without an idempotency key.
-//	H2  A call is not reported as "not applied" if one of its requests has no response, or
-//	    may have been applied and is not the one whose response the handler interprets.
-//	    Reads, token requests and requests that were never sent are no such evidence.
+//	H2  A call is not reported as "not applied" if one of its requests has no response. Nor
+//	    is it if a request may have been applied, other than the request whose response the
+//	    handler interprets. Reads, token requests and requests that were never sent do not
+//	    count.
 //	H3  An at-most-once call does not repeat a request whose outcome is unknown.
 //	H4  Spans and recorded errors contain no path or query of a Go handler's URL.
 package httpcall

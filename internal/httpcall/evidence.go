@@ -9,19 +9,19 @@ import (
 // further request is treated as a possible repeat.
 const maxUnknown = 1000
 
-// evidence is what the requests of one call show about its effect. The handler is trusted to interpret only the
-// response to its last request, such as a 200 whose body declines a payment. If the handler's error may come
-// from another request, that 200 counts as a possible effect too.
+// evidence collects what the HTTP requests of one call show about its effect. A handler may report "not applied"
+// after a 200, for example if the body declines a payment. That is trusted only for the call's last request. If the
+// handler's error may come from another request, the 200 counts as a possible effect.
 type evidence struct {
-	started, active int           // requests of any kind
+	started, active int           // how many requests have started, and how many are in flight
 	pending         []fingerprint // effectful requests that have no result yet
 	unknown         []fingerprint // effectful requests whose outcome is unknown
-	rejected        []fingerprint // up to two different effectful requests that failed cleanly
-	provisional     string        // a doubt about the last request; it is moved to reason if another request starts
+	rejected        []fingerprint // up to two different effectful requests that were certainly not applied
+	provisional     string        // why the last request may have had an effect; counts only if another request follows
 	reason          string        // why the call may have had an effect
 }
 
-// entry is a request in the evidence.
+// entry describes one request of the call.
 type entry struct {
 	identity  fingerprint
 	effectful bool
@@ -90,7 +90,8 @@ func (e *evidence) repeats(identity fingerprint, includePending bool) bool {
 	return len(e.unknown) == maxUnknown || slices.Contains(e.unknown, identity) || includePending && slices.Contains(e.pending, identity)
 }
 
-// doubt returns why the call cannot be "not applied", or "".
+// doubt returns why the call may have had an effect, even if its handler reports none. It returns "" if the
+// requests give no reason to doubt the handler.
 func (e *evidence) doubt() string {
 	if len(e.pending) > 0 {
 		return cmp.Or(e.reason, "a request was still running when the handler returned")

@@ -28,8 +28,8 @@ type Response struct {
 	Body   []byte
 }
 
-// ReadResponse reads up to limit+1 bytes of the body, through wrap if it is set. rest
-// continues after them, and is nil if there is no body to read. An error means that Body
+// ReadResponse reads up to limit+1 bytes of the body into r.Body. If wrap is not nil, the body is read through it.
+// The reader "rest" returns the remaining bytes, and is nil if there is no body to read. An error means that r.Body
 // is incomplete.
 func ReadResponse(raw *http.Response, limit int, wrap func(io.Reader) io.Reader) (r Response, rest io.Reader, err error) {
 	r = Response{Status: raw.StatusCode, Header: raw.Header}
@@ -84,7 +84,8 @@ func StatusText(status int) string {
 	return strings.TrimSpace(strconv.Itoa(status) + " " + http.StatusText(status))
 }
 
-// StatusClass is empty unless the status concerns the downstream as a whole.
+// StatusClass returns the circuit breaker's failure class for an HTTP status. It is empty unless the status
+// concerns the downstream as a whole, as a 503 does.
 func StatusClass(status int) message.FailureClass {
 	switch status {
 	case http.StatusUnauthorized:

@@ -15,7 +15,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Mask stands for a secret that has no name.
+// Mask is the text that replaces a secret, if the secret has no name to show instead.
 const Mask = "***"
 
 // The minimum lengths of a secret that is masked. Shorter values would match ordinary text by chance.
@@ -30,7 +30,7 @@ var CredentialName = regexp.MustCompile(`(?i)(api|access|auth|subscription|funct
 // Secrets are values of a request that a response or an error may repeat.
 type Secrets struct {
 	Credentials []string // masked everywhere, results included
-	Suspects    []string // may be ordinary settings, so results keep them
+	Suspects    []string // possibly secret; not masked in results, because they may be ordinary settings
 }
 
 // secretsOf returns the secrets of a Go handler's request, which may be nil.
@@ -101,8 +101,8 @@ func Masks(values ...[]string) (all []Replacement) {
 	return all
 }
 
-// ReplaceSecrets replaces the values in text, also in their URL and JSON encodings. It skips a value that has
-// fewer than shortest bytes.
+// ReplaceSecrets replaces each secret value in text, also in its URL and JSON encodings. It skips a value whose
+// length in bytes is below the argument "shortest".
 func ReplaceSecrets(text string, all []Replacement, shortest int) string {
 	for _, r := range LongestFirst(all) {
 		if len(r.Value) < shortest || !strings.Contains(text, longestRun(r.Value)) {

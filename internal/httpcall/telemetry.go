@@ -123,7 +123,7 @@ func (s *span) stop(got result) {
 	}
 }
 
-// describe adds the outcome of the call whose last request this is.
+// describe adds a call's outcome to s, which is the span of the call's last request.
 func (s *span) describe(o handler.Outcome) {
 	kind := cmp.Or(o.Kind, handler.Unknown)
 	s.SetAttributes(keyEffect.String(kind.String()))

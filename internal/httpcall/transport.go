@@ -15,9 +15,9 @@ type Kind int
 
 // The kinds.
 const (
-	Mixed   Kind = iota // all except GET, HEAD and OAuth token requests
-	Effects             // all, whatever their method
-	Reads               // none
+	Mixed   Kind = iota // all requests may have an effect, except GET, HEAD and OAuth token requests
+	Effects             // all requests may have an effect, whatever their method
+	Reads               // no request has an effect
 )
 
 // Options configure a [Transport].

@@ -78,7 +78,9 @@ func (w *wire) hooks() *httptrace.ClientTrace {
 			w.awaiting.Store(!w.resendable)
 		},
 		GotFirstResponseByte: func() {
-			if !w.standard { // a wrapper may first fetch a token under the request's context
+			// A wrapping transport may fetch an access token under the request's context. The write that follows the
+			// token's response is then not a resend.
+			if !w.standard {
 				w.awaiting.Store(false)
 			}
 		},

@@ -65,7 +65,8 @@ func TestTransport_DoesNotResendOnHTTP1(t *testing.T) {
 			}
 			server.Start()
 			defer server.Close()
-			// Two idle connections, so that a resend needs no dial that cancellation could stop.
+			// Leave two idle connections in the pool. With one, a resend would have to dial, and cancelling the context would
+			// be enough to stop it.
 			pool := NewPool(0)
 			defer pool.CloseIdleConnections()
 			fillPool(t, pool, server.URL)
@@ -124,7 +125,7 @@ func resetStreams(code byte, streams *atomic.Int32) func(*http.Server, *tls.Conn
 	}
 }
 
-// net/http must not resend a request that it has started to write, except a read without a key (httpcall/H1).
+// After these HTTP/2 stream errors, net/http resends a POST. The Transport must prevent that (httpcall/H1).
 func TestTransport_DoesNotResendOnHTTP2(t *testing.T) {
 	for name, code := range map[string]byte{"PROTOCOL_ERROR": 1, "REFUSED_STREAM": 7} {
 		for _, body := range []string{"", "{}"} {

@@ -142,7 +142,8 @@ func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision
 		}
 		return d
 	}
-	// A wait may end up to one backoff after the deadline, so that retries that spend a try stay spaced out.
+	// Limit the wait. It may end up to one backoff after the deadline, because retries that spend a try continue after
+	// the deadline and must stay spaced out.
 	longest := min(max(c.Deadline.Sub(c.Now), c.Retry.BackoffMax, j.requestedWait(o, c)), c.NotAfter.Sub(c.Now))
 	d.Pause.Delay = max(min(d.Pause.Delay, longest), time.Second)
 	d.Pause.Until, d.Pause.Description = c.Now.Add(d.Pause.Delay), message.Clip(d.Pause.Description, MaxSummary)

@@ -157,7 +157,7 @@ func TestDecide_Table(t *testing.T) {
 	}
 }
 
-// An idempotent call is made only within its key window (worker/W2).
+// The last retry is scheduled within the key window, even if Retry-After asks for a longer wait (worker/W2).
 func TestDecide_LastRetryIsDueBeforeTheKeyExpires(t *testing.T) {
 	d := decide(handler.Unknown, handler.Counted, func(s *situation) { s.seen.After, s.LastCallLead = 48*time.Hour, time.Minute })
 	if want := 24*time.Hour - 16*time.Minute; d.Pause.Delay != want {
@@ -165,7 +165,7 @@ func TestDecide_LastRetryIsDueBeforeTheKeyExpires(t *testing.T) {
 	}
 }
 
-// A workflow chooses its steps as it runs, so the journal must work without a plan.
+// A workflow chooses its steps as it runs, so the journal must record steps that no Plan lists in advance.
 func TestJournal_RecordsStepsWithoutAPlan(t *testing.T) {
 	var j Journal
 	for i := range 3 {

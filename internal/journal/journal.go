@@ -9,8 +9,8 @@
 //	not applied  ─▶ Wait, then call again; or Fail
 //	unknown      ─▶ Wait, then repeat the call with the same key; or look up; or Fail
 //
-// Decide sees only the pending step, never the list of steps. What an attempt leaves behind when
-// its worker dies is judged by claim.Acquire, from InDoubt and the Plan.
+// Decide sees only the pending step, never the list of steps. If a worker dies during an attempt,
+// claim.Acquire decides how the task continues, from Journal.InDoubt and Journal.Plan.
 // Package claim stores the journal and states its invariants (claim/C11, C13 and C14).
 package journal
 
@@ -119,7 +119,8 @@ func (j *Journal) Pause(p Pause) {
 			pending.Lookups++
 		}
 	case !j.earlierDoubt():
-		pending.CallStarted = false // if set, its write was not confirmed, so the worker made no call
+		// No non-idempotent call was made. CallStarted may still be set, for example if its write was not confirmed.
+		pending.CallStarted = false
 		if p.NothingApplied {
 			pending.Unrecorded = 0
 		}

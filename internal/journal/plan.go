@@ -96,7 +96,7 @@ func (j *Journal) firstUnfinished(steps []PlannedStep) (PlannedStep, bool) {
 	return PlannedStep{}, false
 }
 
-// PendingStep returns the pending step, if the plan identifies it.
+// PendingStep returns the first step in j.Plan that has no result, and false if there is none.
 func (j *Journal) PendingStep() (PlannedStep, bool) { return j.firstUnfinished(j.Plan.Steps) }
 
 // AtMostOnce reports whether the pending step is known to be non-idempotent, so that
@@ -120,19 +120,21 @@ func (j *Journal) CanLookUp() bool {
 	return step.Lookup
 }
 
-// Adopt continues the task under another handler's plan.
+// Adopt replaces the stored list of steps with p, the list of the handler that now runs the task.
 func (j *Journal) Adopt(p Plan) {
 	if !j.InDoubt() {
-		j.Pending.Unrecorded = 0 // the old plan proves that no call is in doubt; the new plan might not
+		// The old list of steps proves that no call is in doubt. Record that now, because the new list might not
+		// prove it.
+		j.Pending.Unrecorded = 0
 	}
 	if j.Plan = p; !p.Workflow {
 		j.Workflow = nil
 	}
 }
 
-// ChangedStep returns a step that was or may have been applied, and that a handler with
-// plan p would not recognise (claim/C11). The name is empty for a handler without steps, and
-// for a workflow that has begun without an effect.
+// ChangedStep reports whether a handler with the steps p differs too much to continue the task (claim/C11). It
+// returns a step that was or may have been applied, and that the handler would not recognise. The name is empty for
+// a handler without named steps, and for a workflow that has started but has had no effect.
 func (j *Journal) ChangedStep(p Plan) (name string, changed bool) {
 	switch {
 	case j.Workflow != nil:
@@ -149,8 +151,8 @@ func (j *Journal) ChangedStep(p Plan) (name string, changed bool) {
 		}
 	}
 	if n := len(j.Resolutions); j.Plan.Steps == nil && n > 0 {
-		// The claim had no plan, so the operator may have resolved a later step than the failed one. Look for a step
-		// that this would skip.
+		// The claim did not list its handler's steps, so the operator may have resolved a later step than the failed one.
+		// Check that every step before the resolved one has finished.
 		if skipped, ok := j.firstUnfinished(p.Steps[:p.index(j.Resolutions[n-1].Step)+1]); ok {
 			return skipped.Name, true
 		}
@@ -181,8 +183,8 @@ func (j *Journal) newestEffect() string {
 	return slices.MaxFunc(slices.Sorted(maps.Keys(j.Steps)), func(a, b string) int { return j.Plan.index(a) - j.Plan.index(b) })
 }
 
-// KeyDropped reports, for a task without planned steps, that a call may have been made
-// with a key and that a handler with plan p might repeat it without one.
+// KeyDropped reports whether a call may have been made with an idempotency key, and a handler with the steps p
+// might repeat it without one. It applies only to a claim that does not list its handler's steps.
 func (j *Journal) KeyDropped(p Plan) bool {
 	return j.Plan.Steps == nil && j.InDoubt() && !p.Idempotent && (j.Plan.Idempotent || j.Plan.NonIdempotent != p.NonIdempotent || p.severalNonIdempotent())
 }

@@ -9,9 +9,9 @@ import (
 
 // This file supports an operator's resolve, for a fixed list of steps and for a workflow.
 
-// FailedStep returns the step that a resolve applies to: the pending step, or else a finished step whose value
-// is unusable. The name is empty for a handler without steps, and for a workflow that failed between steps.
-// known is false if the claim has no plan that identifies the step.
+// FailedStep returns the step that a resolve applies to: the pending step, or else a finished step whose value is
+// unusable. The name is empty for a handler without steps, and for a workflow that failed between steps. The result
+// "known" is false if the task is no workflow and its claim does not list its steps.
 func (j *Journal) FailedStep() (step PlannedStep, known bool) {
 	if step, pending := j.PendingStep(); pending || j.Workflow == nil || !j.Workflow.LacksValue() {
 		return step, j.Plan.Steps != nil || j.Workflow != nil

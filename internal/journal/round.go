@@ -19,8 +19,8 @@ type Rounds struct {
 
 	Removed int             `json:"removed,omitzero"` // how many signals the ended rounds removed from the claim
 	Signals []RemovedSignal `json:"signals,omitzero"` // the newest removed signals, at most MaxSignals
-	// Resolves identifies the newest resolves of the ended rounds. Each has two hashes of its result reference:
-	// one with the step's name and one without.
+	// Resolves lets ResolvedEarlier recognise the newest steps that operators resolved in the ended rounds. It has two
+	// hashes for each: one of the step's name and result reference, and one of the reference alone.
 	Resolves []string `json:"resolves,omitzero"`
 }
 

@@ -49,17 +49,17 @@ type Workflow struct {
 	// it, resumes the workflow after a wait. Any other message that arrives during the wait may therefore be dropped
 	// (claim/C18).
 	Carrier string `json:"carrier,omitzero"`
-	// Overtook is set if the Carrier message acquired the claim although another message was expected to. A worker
-	// may already have dropped another delivery of the Carrier message, which then cannot be dead-lettered. So if
-	// the task fails, its other messages must not be dropped.
+	// Overtook is set if the message that Carrier names acquired the claim while another message was expected to resume
+	// the workflow. A worker may then already have completed another delivery of the Carrier message as a duplicate, so
+	// it can no longer be dead-lettered. If the task fails, its other messages must therefore not be dropped.
 	Overtook bool `json:"overtook,omitzero"`
 
 	// Message refers to a stored copy of the task's message, if a signal must send that copy to wake the workflow.
 	// It requires format version 4.
 	Message StoredMessage `json:"message,omitzero"`
 
-	// Changes counts the changes from claim.Lease.Stage that the journal contains, so that a repeated write applies
-	// none of them twice.
+	// Changes counts the changes that claim.Lease.Stage has queued and that the journal already contains. A repeated
+	// write uses it to apply no change twice.
 	Changes int `json:"changes,omitzero"`
 }
 
@@ -112,7 +112,7 @@ const (
 // Applied reports whether the entry is a step that had an effect.
 func (e Entry) Applied() bool { return e.Kind == KindStep && e.Rejection == nil }
 
-// IsStep reports whether the entry is that of a call.
+// IsStep reports whether the entry records a call, and not a wait or patch.
 func (e Entry) IsStep() bool { return e.Kind == KindStep || e.Kind == KindRead || e.Kind == KindUndo }
 
 // Result returns the result of a step's entry.
@@ -123,8 +123,8 @@ func (e Entry) Result() message.StepResult {
 	return message.StepResult{Ref: e.Ref, Value: []byte(e.Value)}
 }
 
-// StoredName returns the name under which any text is recorded: the text itself if it is
-// short and printable, and otherwise its start and a hash.
+// StoredName returns the name of a step or wait as the journal stores it. A short, printable name is unchanged. Any
+// other is replaced by its start and a hash.
 func StoredName(name string) string {
 	escaped := strings.Count(name, `"`) + strings.Count(name, `\`) // JSON needs two bytes for each
 	if len(name)+escaped <= MaxName && message.Line(name) == name {

@@ -10,7 +10,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// JSON that two parsers could interpret differently is rejected (message/M3).
+// Each line of the corpus has a JSON text and its canonical form or, if the text must be rejected (message/M3), the
+// cause.
 func TestCanonical_MatchesCorpus(t *testing.T) {
 	file, err := os.Open("testdata/payloads.txt")
 	if err != nil {
@@ -48,7 +49,7 @@ func TestCanonical_MatchesCorpus(t *testing.T) {
 	}
 }
 
-// JSON that two parsers could interpret differently is rejected (message/M3).
+// Canonical rejects JSON that is nested too deeply, because parsers differ in the depth that they accept (message/M3).
 func TestCanonical_LimitsNesting(t *testing.T) {
 	const deep = 10_001 // one more than the reader allows
 	if _, err := message.Canonical([]byte(strings.Repeat("[", deep) + strings.Repeat("]", deep))); err == nil {

@@ -22,7 +22,7 @@ const (
 // Message is an outgoing message.
 type Message struct {
 	ID            string // MessageID
-	CorrelationID string // the execution
+	CorrelationID string // the execution's id
 	Subject       string // the event type
 	Session       string // SessionID, for ordered delivery; may be empty
 	Body          []byte

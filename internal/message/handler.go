@@ -85,7 +85,7 @@ type Declaration struct {
 // Step is one of a Handler's calls. See handler.Step.
 type Step struct {
 	Name      string
-	Keyed     bool // idempotent
+	Keyed     bool // the step is idempotent
 	KeyWindow time.Duration
 	Timeout   time.Duration
 	Plan      string // the PlanDigest of the request, or empty
@@ -135,8 +135,8 @@ func Stepwise(taskType string, steps ...Step) (Declaration, error) {
 	return d, nil
 }
 
-// Check validates a Declaration that may not come from Stepwise. If it claimed to be Keyed
-// although a step is not, that step could be repeated.
+// Check validates a Declaration, which may have been built without Stepwise. If Keyed were set although a step is
+// not idempotent, the worker could repeat that step.
 func (d Declaration) Check() error {
 	if len(d.Steps) == 0 {
 		return nil

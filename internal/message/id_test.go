@@ -122,7 +122,8 @@ func TestMessageID_NeverCollides(t *testing.T) {
 	}
 }
 
-// Each run of an execution has its own fixed MessageID (message/M4).
+// TaskMessageID returns the same id whenever it is called for the same run. message/M4 keeps other ids distinct
+// from it.
 func TestMessageID_IsStableForRun(t *testing.T) {
 	if a, b := message.TaskMessageID("82f3", 3), message.TaskMessageID("82f3", 3); a != b {
 		t.Errorf("%s, then %s", a, b)

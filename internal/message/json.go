@@ -120,7 +120,7 @@ func Canonical(text []byte) ([]byte, error) {
 	return canonicalWith(text, canonicalNumber)
 }
 
-// canonicalWith applies RFC 8785 to everything but numbers, which format rewrites.
+// canonicalWith applies RFC 8785 to everything but numbers. It passes each number to the format function instead.
 func canonicalWith(text []byte, format func(literal string) string) ([]byte, error) {
 	sorted := jsontext.Value(bytes.Clone(text))
 	if err := sorted.Canonicalize(jsontext.CanonicalizeRawInts(false), jsontext.CanonicalizeRawFloats(false)); err != nil {

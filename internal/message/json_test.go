@@ -91,7 +91,7 @@ func TestCanonical_MatchesRFC8785Numbers(t *testing.T) {
 	}
 }
 
-// JSON that two parsers could interpret differently is rejected (message/M3).
+// A number is rejected only if it is outside the float64 range (message/M3). The error gives its location.
 func TestCanonical_RejectsNumbersOutOfRange(t *testing.T) {
 	const outOfRange = "number out of range"
 	for _, test := range []struct{ literal, rejection string }{

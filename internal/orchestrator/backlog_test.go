@@ -19,7 +19,8 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// The task of every created execution is sent at least once, despite a crash or an outage (orchestrator/E6).
+// After a Service Bus outage, two replicas share the backlog in the outbox, and send every task (orchestrator/E6)
+// without duplicates.
 func TestRelay_ReplicasShareABacklog(t *testing.T) {
 	apitest.RunCluster(t, 10, func(t *testing.T, c *apitest.Cluster) {
 		const backlog, clients = 600, 64
@@ -34,7 +35,9 @@ func TestRelay_ReplicasShareABacklog(t *testing.T) {
 		c.Go(env.Relay)
 		var items string
 		_, requests := c.Cost(func() { items = itemRequests(c, func() { time.Sleep(59 * time.Second) }) })
-		if n := strings.Count(items, ",") + 1; n > 2*2*100+2 || requests-n > 120 { // a reservation and a read per entry
+		// During the outage, each of the two replicas may try one page of 100 entries, with two requests per
+		// entry: a reservation and a read.
+		if n := strings.Count(items, ",") + 1; n > 2*2*100+2 || requests-n > 120 {
 			t.Errorf("a round during the outage made %d requests for items and %d queries, want one page per replica", n, requests-n)
 		}
 		a.FailSends(nil)
@@ -101,7 +104,7 @@ func TestReconcile_ReachesDeepAndLateDeadLetters(t *testing.T) {
 	})
 }
 
-// The reconciler does not resend a task that is only waiting (orchestrator/E5).
+// The reconciler does not resend a task while it is scheduled, deferred or paused (orchestrator/E5).
 func TestReconcile_LeavesWaitingTasksAlone(t *testing.T) {
 	const day = 24 * time.Hour
 	for name, test := range map[string]struct {
@@ -152,7 +155,8 @@ func TestReconcile_ResendsADeferredTaskAtItsHandlersDeadline(t *testing.T) {
 	})
 }
 
-// A task that workers seem to be deferring may have been lost, so it is resent at its deadline (orchestrator/E5).
+// A task whose claim waits for a worker with its handler may also have been lost, so it is resent at its deadline
+// (orchestrator/E5).
 func TestReconcile_ResendsADeferredTaskThatWaitsForAHandlerAtItsDeadline(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()

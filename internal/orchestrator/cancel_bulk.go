@@ -62,7 +62,8 @@ func (o *Orchestrator) UnstoppedIn(ctx context.Context, lane execution.Lane, tas
 	return slices.DeleteFunc(found, func(s execution.Summary) bool { return s.ExecutionID == "" }), next, err
 }
 
-// unstartedChild returns a child of the given type that has no execution, and otherwise the zero value.
+// unstartedChild returns a summary of the child with the given id, if the child has the given type and its
+// execution is not created yet. Otherwise it returns the zero value.
 func (o *Orchestrator) unstartedChild(ctx context.Context, parent execution.Execution, id, taskType string) (s execution.Summary, err error) {
 	child, err := parent.NewChild(id)
 	if err != nil || child.Type != taskType {
@@ -76,7 +77,8 @@ func (o *Orchestrator) unstartedChild(ctx context.Context, parent execution.Exec
 	return s, nil
 }
 
-// unmarked returns a cancelled execution whose claim does not show the cancel, and otherwise the zero value.
+// unmarked returns the summary of a cancelled execution if its claim does not record the cancel yet. Otherwise it
+// returns the zero value.
 func (o *Orchestrator) unmarked(ctx context.Context, stored execution.Stored) (s execution.Summary, err error) {
 	c, err := o.ReadClaim(ctx, stored.Execution.ExecutionID)
 	if err != nil || c != nil && c.Stopped() {

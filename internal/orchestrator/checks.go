@@ -90,7 +90,8 @@ func (r *reconciler) checkOld(ctx context.Context, id string) error {
 		err = r.extendWorkflow(ctx, current, &c)
 	}
 	if found != claim.FoundAbandoned || current.At.Before(c.SuspendedUntil().Add(r.ReconcileAge)) {
-		return err // no resend: the task is not abandoned, or its wait has just ended and its message is still queued
+		// Resend only an abandoned task. If a workflow's wait has just ended, its message is probably still queued.
+		return err
 	}
 	current.Execution = Extended(current.Execution, &c)
 	return errors.Join(err, r.redispatch(ctx, current, &c))
@@ -256,12 +257,12 @@ func (r *reconciler) redispatch(ctx context.Context, current execution.Stored, c
 		return err
 	}
 	if withPayload.Execution.Run != e.Run {
-		return nil // a repair may have given the later run another payload
+		return nil // the run changed between the two reads, and the payload may have changed with it
 	}
 	e.Payload = withPayload.Execution.Payload
 	err = r.Store.Redispatch(ctx, next, counted.ETag)
 	if errors.Is(err, message.ErrExists) || errors.Is(err, message.ErrConflict) {
-		return nil // another replica won, and sends
+		return nil // another replica stored the count first, and sends the task
 	}
 	if err != nil {
 		return err

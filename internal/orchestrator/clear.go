@@ -16,7 +16,7 @@ import (
 const (
 	maxPendingClears = 10_000      // executions whose dead letters await removal; the reconciler finds any others
 	maxInherited     = 1000        // unfinished removals that bulk requests have handed over
-	clearReach       = 1000        // findObsolete reads at least this many dead letters, if there are as many
+	clearReach       = 1000        // findObsolete reads at least this far into the dead-letter queue
 	clearRest        = time.Second // the pause after reading several pages, so that further replays share one pass
 	clearRetry       = 30 * time.Second
 	clearAttempts    = 12 // enough retries to outlast the message locks of a process that died
@@ -129,7 +129,7 @@ func (o *Orchestrator) Clear(ctx context.Context) error {
 		}
 		o.Log.LogAttrs(ctx, levelOf(ctx, err), "dead letters removed", slog.Int("executions", len(pending)), slog.Int("removed", len(found)-len(left)), slog.Int("left", len(left)), slog.Any("err", err))
 		if read > deadletter.MaxPage {
-			_ = message.Pause(ctx, clearRest) // the select reports a cancellation
+			_ = message.Pause(ctx, clearRest) // the loop's next select notices a cancelled ctx
 		}
 	}
 }
@@ -156,7 +156,8 @@ func levelOf(ctx context.Context, err error) slog.Level {
 	return slog.LevelInfo
 }
 
-// obsolete returns the id of d's execution, and whether pending lists d for removal.
+// obsolete returns the id of the dead letter's execution. It also reports whether the dead letter is to be removed,
+// according to the map of pending removals.
 func obsolete(d delivery.Dead, pending map[string]handled) (string, bool) {
 	task, err := message.ParseTask(d.Body)
 	h, ok := pending[task.ExecutionID]

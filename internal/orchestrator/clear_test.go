@@ -14,8 +14,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The dead letters of a replayed, resolved or discarded run are removed (orchestrator/E7). A dead letter of
-// another payload, run or execution stays, because an operator has yet to look at it.
+// The dead letter of a replayed or resolved run is removed (orchestrator/E7). A dead letter of another payload, run
+// or execution stays, because an operator has yet to look at it.
 func TestClear_RemovesOnlyObsoleteDeadLetters(t *testing.T) {
 	const same = `{"to":"Ada"}`
 	for name, test := range map[string]struct {

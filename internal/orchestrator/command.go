@@ -18,12 +18,12 @@ type Precondition func(execution.ETag) bool
 // A decider computes a change to an execution without I/O, as the functions of package execution do.
 type decider func(current execution.Execution, now time.Time) (execution.Change, execution.Decision, error)
 
-// operation is one operator command. next decides from the stored execution, and apply
-// writes the decision.
+// operation is one operator command. Its "next" function decides on a change to the stored execution, and its
+// "apply" function writes that change.
 type operation struct {
 	name   string
 	match  Precondition
-	dryRun bool // stop before apply
+	dryRun bool // decide, but write nothing
 	next   decider
 	apply  func(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error)
 }

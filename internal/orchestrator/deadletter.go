@@ -55,7 +55,7 @@ func (s taskSource) Dismiss(ctx context.Context, t deadletter.Task, by execution
 		_, _, err := s.o.operate(ctx, t.ExecutionID, s.o.discarding(by, judgedVersion(t)))
 		return err
 	}
-	// No failed execution can record this discard, so the log does.
+	// The dead letter has no failed execution whose history could record the discard, so log it.
 	s.o.Log.LogAttrs(ctx, slog.LevelWarn, "operation", slog.String("operation", "discard"), slog.String("message", t.MessageID),
 		slog.Int64("sequence", t.Sequence), slog.String("by", by.Name), slog.String("reason", by.Reason))
 	return nil

@@ -63,7 +63,7 @@ func (p *passes) start() {
 	p.startedAt, p.yielded, p.backlog = time.Now(), false, 0
 }
 
-// next removes and returns the pass whose turn it is.
+// next removes the first open pass from the list and returns it, so that the caller can read its next page.
 func (p *passes) next(period time.Duration) (next pass) {
 	if len(p.open) == 0 || p.backlog >= period/2 && len(p.open) < maxPasses {
 		p.start()
@@ -83,7 +83,7 @@ func (r *reconciler) sweepOld(ctx context.Context) (more bool, err error) {
 		err = message.Pause(ctx, r.debt())
 	}
 	if err != nil {
-		r.due.open = nil // a cursor can expire
+		r.due.open = nil // start again, because the error may be an expired cursor
 		return false, err
 	}
 	listed := time.Now()
@@ -107,7 +107,8 @@ func (r *reconciler) sweepOld(ctx context.Context) (more bool, err error) {
 	return available && len(r.due.open) > 0, failures.err()
 }
 
-// forgetWorkers makes the next check that needs the format, the type states or the fleet read them again.
+// forgetWorkers drops the cached database format, task type states and list of workers. The next check that needs
+// one of them reads it again.
 func (r *reconciler) forgetWorkers(ctx context.Context) {
 	// IdleUntil requires format 4, because an orchestrator of 0.3.0 would not clear it on a signal or a replay.
 	r.mayIdle = readOnce(func() (bool, error) {

@@ -26,7 +26,7 @@ func (o *Orchestrator) Handle(ctx context.Context, d delivery.Delivery) delivery
 		o.Log.LogAttrs(ctx, slog.LevelWarn, "message not processed", slog.String("message", d.MessageID), slog.String("reason", message.InvalidMessage), slog.Any("err", err))
 		return delivery.Reject(message.InvalidMessage, err.Error())
 	}
-	// The event returns the ETag that its task was sent with, which usually saves a read.
+	// The event carries the ETag that its task was sent with. If that still matches, the execution need not be read.
 	expected := execution.Stored{Execution: execution.Expected(event.Run()), ETag: execution.ETag(event.ExecutionETag())}
 	decision, err := o.transition(ctx, event, expected)
 	if err == nil {
@@ -47,8 +47,8 @@ func (o *Orchestrator) Handle(ctx context.Context, d delivery.Delivery) delivery
 	return delivery.Done().WithResult(decision.Writes(), nil)
 }
 
-// transition decides an event from current and writes under its ETag. If there is no
-// ETag, or the write does not succeed, it reads the execution and decides again.
+// transition applies an event to the given state of the execution, with a write that is conditional on its ETag. If
+// there is no ETag, or the write does not succeed, it reads the execution and decides again.
 func (o *Orchestrator) transition(ctx context.Context, event message.Event, current execution.Stored) (execution.Decision, error) {
 	id, now := event.ExecutionID(), time.Now().UTC()
 	marked := o.marksAllowed() && current.Execution.Run == 1 // clearing the unsent mark may have changed the ETag

@@ -12,14 +12,14 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// Extended returns e with the notAfter that the waits of its workflow have extended. c is its claim, or nil.
+// Extended returns e with the later notAfter of its claim c, which a workflow's waits extend. c may be nil.
 func Extended(e execution.Execution, c *claim.Claim) execution.Execution {
 	e.NotAfter = c.LastsUntil(e.NotAfter)
 	return e
 }
 
-// ScheduleOf returns the schedule that a worker applies to an execution. fleet has the handlers' own
-// deadlines, and states has the pauses.
+// ScheduleOf returns the time limits that a worker applies to an execution. It takes the handlers' own deadlines
+// from fleet, and the pauses of task types from states.
 func (o *Orchestrator) ScheduleOf(e execution.Execution, fleet registry.Fleet, states typestate.States) claim.Schedule {
 	schedule := claim.Schedule{Deadline: e.Deadline, NotAfter: e.NotAfter, QueuedAt: e.StartOf(e.Run), Length: fleet.Deadline(o.Queue, e.Type)}
 	if pause := states.Pause(e.Type); e.Status == execution.Running || pause.At.Before(e.EndedAt) && !pause.Paused {

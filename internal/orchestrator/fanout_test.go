@@ -54,7 +54,8 @@ func cancelExecution(t *testing.T, env *apitest.Env, id string) {
 	}
 }
 
-// The task of every created execution is sent at least once, despite a crash or an outage (orchestrator/E6).
+// If a parent was stored but its children never started, the relay creates them and sends their tasks
+// (orchestrator/E6).
 func TestRelay_StartsChildren(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		storeFanOut(t, env, "82f3", 3)
@@ -142,7 +143,8 @@ func TestFanOut_ChildWithUsedIDFails(t *testing.T) {
 	})
 }
 
-// A parent's cancel succeeds only after the claim of every child records it (orchestrator/E8).
+// A parent's cancel fails if a child cannot be updated. Repeating it cancels every child and its claim
+// (orchestrator/E8).
 func TestCancel_ParentCancelsChildrenAndClaims(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		ids := env.CreateFanOut(2)

@@ -50,7 +50,7 @@ func (o *Orchestrator) joinWithoutRead(ctx context.Context, id string, child exe
 // conclude gives a parent the status that its children imply.
 func (o *Orchestrator) conclude(ctx context.Context, current execution.Stored) error {
 	if current.ETag == "" {
-		return nil // a child is still running, or there is nothing to check
+		return nil // the caller passed the zero value: the parent's status cannot have changed
 	}
 	return o.updateParent(ctx, current, current.Execution.ExecutionID, func(e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 		change, d := execution.Conclude(e, now)

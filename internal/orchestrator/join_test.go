@@ -127,7 +127,8 @@ func TestJoin_RedeliveryFinishesInterruptedJoin(t *testing.T) {
 	})
 }
 
-// No parent stays RUNNING: the reconciler records lost results and starts missing children (orchestrator/E4, E5).
+// The reconciler records a child's result that never reached its parent, and starts a missing child
+// (orchestrator/E4, E5).
 func TestReconcile_JoinsAndStartsChildren(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		storeFanOut(t, env, "82f3", 2)
@@ -210,7 +211,7 @@ func TestJoin_InterruptedConclusionIsRepaired(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 				child := env.CreateFanOut(1)[0]
 				event := eventFor(sentTasks(t, env)[child], "")
-				// The second patch is the parent's transition.
+				// Fail the second patch of the parent, which changes its status. The first records the child's result.
 				env.ArmExecutions(control.Rule{Name: "end", Match: control.Match{Operation: "patch", Key: "82f3"}, Nth: 2, Do: "answer", Status: 403})
 				if s := env.Deliver(event, 1); s.Action == delivery.Complete {
 					t.Fatalf("%s, although the parent has not finished", s.Action)
@@ -228,7 +229,7 @@ func TestJoin_InterruptedConclusionIsRepaired(t *testing.T) {
 	}
 }
 
-// A completion is recorded once, even if the response to its write is lost (execution/E1).
+// A parent records a child's completion once, even if the write or its response is lost (execution/E1).
 func TestJoin_LostResponseIsOneJoin(t *testing.T) {
 	for _, when := range []string{"before", "after"} {
 		t.Run(when, func(t *testing.T) {

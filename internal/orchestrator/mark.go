@@ -21,8 +21,8 @@ import (
 //	it was sent, and waits     the sender clears the mark before any relay considers it
 //	it may not have been sent  the mark is exchanged for an outbox entry
 
-// markLookBack is how far a sweep overlaps the previous one, for clocks and replicas that lag.
-// The reconciler resends a task that is missed nevertheless (E5).
+// markLookBack is how far a sweep for unsent marks overlaps the previous one, to allow for clock skew and replica
+// lag. If a task is still missed, the reconciler resends it (E5).
 const markLookBack = time.Minute
 
 // markLife is how long the process that sent a task waits before it clears the unsent mark. It has the rest of
@@ -40,7 +40,7 @@ func (o *Orchestrator) reserveMark(e execution.Execution) bool {
 		o.marks.reserve(e.ExecutionID, time.Now().Add(o.markLife()))
 }
 
-// submitMarked stores an execution with a mark and sends its task.
+// submitMarked stores an execution that is marked as unsent, and sends its task.
 func (o *Orchestrator) submitMarked(ctx context.Context, e execution.Execution, entry execution.Entry) (execution.ETag, error) {
 	etag, err := o.Store.CreateMarked(ctx, e)
 	if err != nil {
@@ -120,9 +120,9 @@ func (o *Orchestrator) clearEach(ctx context.Context, marks []execution.Mark) er
 	return concurrency.ForEach(len(marks), dispatchConcurrency, func(i int) error { return o.clearIfRunning(ctx, marks[i]) })
 }
 
-// clearIfRunning is clearMark for a task that another replica may have finished. If the previous mark had ended
-// that way, it reads the execution first: a point read is the cheapest request, and a rejected write may need a
-// second request (cosmos/K11). Otherwise, as in a backlog, it writes at once.
+// clearIfRunning clears an unsent mark, unless another replica has already finished the task. If that happened to
+// the previous task, it reads the execution first: a point read is the cheapest request, while a rejected write may
+// need a second request (cosmos/K11). Otherwise the task is probably still queued, so it writes at once.
 func (o *Orchestrator) clearIfRunning(ctx context.Context, mark execution.Mark) error {
 	if o.marks.endedElsewhere.Load() {
 		if stored, err := o.Store.LoadState(ctx, mark.ExecutionID); err == nil && stored.Execution.Status != execution.Running {
@@ -139,9 +139,8 @@ func (o *Orchestrator) logUncleared(ctx context.Context, err error) {
 	}
 }
 
-// sweepMarks sends the tasks whose marks a crash has left behind, until ctx is cancelled.
-// The first sweep covers all RUNNING executions. Later ones cover only those written since
-// the last sweep that found nothing.
+// sweepMarks sends the tasks that a crash has left marked as unsent, until ctx is cancelled. The first sweep covers
+// all RUNNING executions. Later ones cover only those written since the last sweep that found nothing.
 func (o *Orchestrator) sweepMarks(ctx context.Context) {
 	tick := time.NewTicker(o.RelayPeriod)
 	defer tick.Stop()

@@ -68,7 +68,8 @@ func TestMark_PromptTaskCostsTwoWrites(t *testing.T) {
 	}
 }
 
-// If another replica has finished a task, its sender needs only a read to drop the unsent mark (orchestrator/O9).
+// Once a replica has found that another one finished its task, it reads each execution before it clears the unsent
+// mark. It then saves the write if the task has finished (orchestrator/O9).
 func TestMark_TaskFinishedElsewhereCostsOneRead(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		sender, other := c.Replica(), c.Replica()
@@ -149,7 +150,8 @@ func TestMark_BacklogIsSentOnce(t *testing.T) {
 	})
 }
 
-// A task that waits in the queue is not sent again (orchestrator/O9).
+// The unsent mark is cleared even after a slow send or a Cosmos DB outage, so the task is not sent again
+// (orchestrator/O9).
 func TestMark_SlowOrRetriedClearSendsNothing(t *testing.T) {
 	t.Run("the send takes most of its timeout", func(t *testing.T) {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -178,7 +180,8 @@ func TestMark_SlowOrRetriedClearSendsNothing(t *testing.T) {
 	})
 }
 
-// The task of every created execution is sent at least once, despite a crash or an outage (orchestrator/E6).
+// A crash has left executions marked as unsent. Two replicas send all their tasks (orchestrator/E6), without
+// duplicates.
 func TestMark_ReplicasSendWhatACrashLeftOnce(t *testing.T) {
 	for name, down := range map[string]time.Duration{"running replicas": 0, "replicas that start a day later": 24 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
@@ -208,9 +211,11 @@ func TestMark_ReplicasSendWhatACrashLeftOnce(t *testing.T) {
 	}
 }
 
-// The task of every created execution is sent at least once, despite a crash or an outage (orchestrator/E6).
+// A task that is marked as unsent is sent after an outage of Service Bus, even if Cosmos DB failed too
+// (orchestrator/E6).
 func TestMark_OutageLosesNoTask(t *testing.T) {
-	for _, operation := range []string{"replace", "batch", "query"} { // the relay never uses replace, so that case blocks nothing
+	// The relay never uses "replace", so in that case only Service Bus is down.
+	for _, operation := range []string{"replace", "batch", "query"} {
 		t.Run("Cosmos DB also rejects "+operation, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 				startRelay(env)

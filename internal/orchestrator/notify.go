@@ -58,7 +58,7 @@ func (s notifyingStore) Create(ctx context.Context, e execution.Execution, entri
 	return etag, err
 }
 
-// noticeSubject is what a notification needs from its execution.
+// noticeSubject holds the fields of an execution that its notification needs.
 type noticeSubject struct {
 	taskType, parent string
 	run              int
@@ -68,10 +68,10 @@ func subjectOf(e execution.Execution) *noticeSubject {
 	return &noticeSubject{taskType: e.Type, parent: e.ParentID, run: e.Run}
 }
 
-// queuedNotice is a stored notice that is published without waiting for the relay's next round.
+// queuedNotice is a notification in the outbox that is published at once, without waiting for the relay's next poll.
 type queuedNotice struct {
 	entry       execution.Entry
-	subject     *noticeSubject // nil: read the execution
+	subject     *noticeSubject // if nil, these fields are read from the stored execution
 	traceparent string
 	at          time.Time
 }
@@ -171,7 +171,9 @@ func notification(entry execution.Entry, subject *noticeSubject) (message.Messag
 		Status: n.Status, Run: entry.Run, EndedAt: n.EndedAt,
 	}
 	if f.Type == execution.TypeOrchestration {
-		f.Run = min(f.Run, subject.run) // an older orchestrator stores the run of the last child
+		// For a parent, an older orchestrator stored the last child's run in the entry, which may exceed the
+		// parent's run.
+		f.Run = min(f.Run, subject.run)
 	}
 	if n.Result != nil {
 		f.ResultRef = n.Result.Ref

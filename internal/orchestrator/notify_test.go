@@ -48,7 +48,7 @@ func TestNotify_EveryFinalState(t *testing.T) {
 				env.PutClaim(children[1], apitest.Failed)
 				env.Deliver(message.Event{Failed: &message.Failed{ExecutionID: children[1], Orchestration: "82f3", Run: 1, Fence: 3, Reason: "x"}}, 1)
 				env.Post("/v1/executions/82f3:1/resolve", `{"reason":"x","resultRef":"/c/2"}`, 200, "")
-				wait := time.Second // the relay leaves entries of this age alone
+				wait := time.Second // too short for the relay to pick up an outbox entry
 				if fault != "none" {
 					env.RelayFor(wait)
 					topic.FailSends(nil)

@@ -19,7 +19,7 @@ type ownMarks struct {
 	isOpen bool
 	byID   map[string]ownMark
 
-	endedElsewhere atomic.Bool // the last attempt to clear a mark found that it had ended
+	endedElsewhere atomic.Bool // the last mark that this process tried to clear was already gone
 }
 
 type ownMark struct {
@@ -35,7 +35,7 @@ func (m *ownMarks) open() {
 	}
 }
 
-// close makes reserve refuse new marks, and returns the marks of all sent tasks.
+// close stops the use of new unsent marks, and returns the marks of all tasks that were sent.
 func (m *ownMarks) close() (sent []execution.Mark) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -48,8 +48,8 @@ func (m *ownMarks) close() (sent []execution.Mark) {
 	return sent
 }
 
-// reserve registers a mark, or returns false if none may be used. Call it before the send, because the task may
-// finish before the send returns.
+// reserve notes that an execution will be marked as unsent, or returns false if it must get an outbox entry
+// instead. Call it before the send, because the task may finish before the send returns.
 func (m *ownMarks) reserve(id string, due time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -60,7 +60,7 @@ func (m *ownMarks) reserve(id string, due time.Time) bool {
 	return true
 }
 
-// sent records a send. It reports whether the caller must clear the mark at once.
+// sent records that a task was sent. It reports whether the caller must clear the task's unsent mark at once.
 func (m *ownMarks) sent(mark execution.Mark) (overdue bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

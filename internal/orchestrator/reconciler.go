@@ -26,7 +26,7 @@ const DefaultReconcileRU = 500
 const (
 	deadLetterPage = 100       // dead letters requested at once
 	recheckEvery   = 12        // sweeps after which checked dead letters are checked again
-	maxRemembered  = 1_000_000 // checked dead letters; further ones are checked in every sweep
+	maxRemembered  = 1_000_000 // how many checked dead letters are remembered; others are checked in every sweep
 	maxOutages     = 3         // a sweep ends after this many consecutive checks without a response
 )
 
@@ -74,7 +74,7 @@ func (o *Orchestrator) Reconcile(ctx context.Context) error {
 	}
 }
 
-// reconciler is the state of one Reconcile.
+// reconciler holds the state of one call of Reconcile.
 type reconciler struct {
 	*Orchestrator
 	cost   delivery.RequestUnits
@@ -91,8 +91,8 @@ type reconciler struct {
 	mayIdle    func() (bool, error)             // cached for one page of executions
 }
 
-// debt returns how long to wait to stay within the budget. One second's worth may be
-// spent in a burst.
+// debt returns how long the reconciler must wait to stay within its budget of request units. It may spend one
+// second's budget in a burst.
 func (r *reconciler) debt() time.Duration {
 	if earliest := time.Now().Add(-time.Second); r.paidAt.Before(earliest) {
 		r.paidAt = earliest
@@ -102,7 +102,7 @@ func (r *reconciler) debt() time.Duration {
 	return time.Until(r.paidAt)
 }
 
-// paced checks one item as soon as the budget allows.
+// paced waits until the reconciler is within its budget of request units, and then checks one item.
 func paced[T any](ctx context.Context, r *reconciler, check func(context.Context, T) error, item T) error {
 	if err := message.Pause(ctx, r.debt()); err != nil {
 		return err

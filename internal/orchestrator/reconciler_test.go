@@ -118,7 +118,7 @@ func TestReconcile_OldExecutionByClaimState(t *testing.T) {
 		run     int
 		stored  func(*claim.Claim)
 		after   time.Duration // from creation to the claim's last write
-		later   time.Duration // from then to the check
+		later   time.Duration // from the claim's last write to the check
 		status  execution.Status
 		failure string
 		claim   claim.Status
@@ -242,8 +242,8 @@ func TestReconcile_LaterRunBlocksNoOtherDeadLetter(t *testing.T) {
 	})
 }
 
-// All replicas find that the task was never resent, before the first one stores its count of resends.
-// Only that replica may resend the task (orchestrator/E5).
+// Three replicas decide at the same time to resend a task. Only the replica that stores the count of resends first
+// may send it (orchestrator/E5).
 func TestReconcile_OnlyOneReplicaResends(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
@@ -328,7 +328,7 @@ func TestReconcile_PagesThroughFailedExecutions(t *testing.T) {
 	})
 }
 
-// One peek at the dead-letter queue, and one query each for RUNNING and FAILED.
+// An idle sweep makes one peek at the dead-letter queue, and one query each for RUNNING and FAILED executions.
 func TestReconcile_IdleRoundCostsThreeRequests(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		before := env.Fixture.Hub.Last()

@@ -19,9 +19,9 @@ import (
 // that replicas share the work. With fewer entries, an occasional duplicate is cheaper than the extra write.
 const minBacklog = 4
 
-// Relay publishes notifications, and sends what a crash or an outage left in the outbox,
-// until ctx is cancelled. Each lane has its own loop (O8). One query per period finds the
-// lanes that have entries.
+// Relay publishes notifications, and sends what a crash or an outage left in the outbox, until ctx is cancelled.
+// Tasks, cancels and notifications each have their own loop, called a lane, so that none delays another (O8). One
+// query per period finds the lanes that have entries.
 func (o *Orchestrator) Relay(ctx context.Context) error {
 	var loops sync.WaitGroup
 	defer loops.Wait()
@@ -44,7 +44,7 @@ func (o *Orchestrator) recordOutboxAge(ctx context.Context, oldest time.Duration
 // relaySource is the outbox of the executions, for package relay.
 type relaySource struct{ o *Orchestrator }
 
-// unsent is an outbox entry and the means to read its execution.
+// unsent is an outbox entry, with a function that reads its execution.
 type unsent struct {
 	execution.Entry
 	load func() (execution.Stored, error)

@@ -125,7 +125,7 @@ func TestRelay_UnsendableEntriesBlockNoOther(t *testing.T) {
 	})
 }
 
-// The task of every created execution is sent at least once, despite a crash or an outage (orchestrator/E6).
+// A submission succeeds while the queue is down, and the relay sends its task afterwards (orchestrator/E6).
 func TestRelay_SendsAfterQueueOutage(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.FailSends(errors.New("no queue today"))

@@ -127,7 +127,7 @@ func TestReplay_RacingWithParentCancelRunsNothing(t *testing.T) {
 	}
 }
 
-// A parent's cancel succeeds only after the claim of every child records it (orchestrator/E8).
+// A parent's cancel reaches every child's claim, even if no child's execution can be updated (orchestrator/E8).
 func TestCancel_MarksEveryClaimBeforeAnyChildExecution(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		children := env.CreateFanOut(execution.MaxChildren)

@@ -16,7 +16,7 @@ import (
 // Resolution is the result of Resolve.
 type Resolution struct {
 	execution.Stored
-	Claim claim.Claim // as the resolve left it
+	Claim claim.Claim // the claim after the resolve
 	NoRun error       // why the remaining steps cannot run, or nil
 }
 
@@ -32,7 +32,7 @@ func (o *Orchestrator) Resolve(ctx context.Context, id string, req claim.Resolve
 type resolving struct {
 	*Orchestrator
 	request claim.ResolveRequest
-	claim   claim.Claim // as the resolve leaves it
+	claim   claim.Claim // the claim after the resolve
 	noRun   error       // why the remaining steps cannot run
 
 	completed bool // the failed run's claim is now COMPLETED, so the execution must complete too

@@ -75,7 +75,8 @@ func TestResolve_InterruptedAfterTheClaimWrite(t *testing.T) {
 	}
 }
 
-// A resolve writes the claim (claim/C15) and then the execution. An interrupted one can be finished (orchestrator/E7).
+// A resolve writes the claim (claim/C15) and then the execution (orchestrator/E7). It succeeds even if the response
+// to either write is lost.
 func TestResolve_LostResponseOfEitherWrite(t *testing.T) {
 	for _, operation := range []string{"replace", "batch"} {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -88,7 +89,8 @@ func TestResolve_LostResponseOfEitherWrite(t *testing.T) {
 	}
 }
 
-// A replay starts between a resolve's write to the claim and its write to the execution (orchestrator/E7).
+// A replay starts between a resolve's write to the claim and its write to the execution. The resolve must still
+// complete the execution, and appear in its history (orchestrator/E7).
 func TestResolve_AllOvertakenByAReplayIsReportedAndRecorded(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Create("82f3")
@@ -198,7 +200,8 @@ func TestResolve_RecordsTheStepIfNoRunCanStart(t *testing.T) {
 	}
 }
 
-// A dead letter's verdict predicts the result of its replay (deadletter/O4).
+// If Service Bus dead-letters a task whose non-idempotent call has started, the verdict is OutcomeUnknown, both
+// before and after the reconciler fails the execution (deadletter/O4).
 func TestVerdict_BrokerDeadLetterOfAStartedCall(t *testing.T) {
 	for _, reason := range []string{"MaxDeliveryCountExceeded", "TTLExpiredException"} {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -217,7 +220,8 @@ func TestVerdict_BrokerDeadLetterOfAStartedCall(t *testing.T) {
 	}
 }
 
-// A task does not continue on a changed handler (claim/C11), and its dead letter's verdict says so (deadletter/O4).
+// A task that failed because its handler changed (claim/C11) has the verdict HandlerChanged (deadletter/O4), and
+// the API accepts its replay.
 func TestVerdict_HandlerChanged(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Create("82f3")

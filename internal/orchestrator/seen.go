@@ -10,10 +10,10 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Limits of seen.
+// These limit how much the type "seen" holds in memory.
 const (
-	maxSeen    = 1000 // executions
-	maxMoments = 8    // per execution; the newest are retained
+	maxSeen    = 1000 // the most executions
+	maxMoments = 8    // the most timeline entries per execution; the newest are retained
 )
 
 // seen remembers two things for timelines: events that changed nothing, and workers' reports that a takeover
@@ -39,7 +39,7 @@ func (s *seen) record(event message.Event, decision execution.Decision, status e
 	}
 }
 
-// add appends a moment. A fenced write is retained once per fencing token.
+// add appends a timeline entry for an execution. It retains only one report of a rejected write per fencing token.
 func (s *seen) add(id string, m diagram.Moment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

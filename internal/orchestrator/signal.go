@@ -29,8 +29,8 @@ type SignalRequest struct {
 	Check func(e *wire.Expected, name string, value []byte) error
 }
 
-// Signal commits a signal as an outbox entry, and succeeds once the claim shows it (E10). The receipt is
-// Repeated if an earlier request with the same name and key committed it, even if the execution has finished since.
+// Signal stores a signal in the outbox, and succeeds once it is also in the claim (E10). r.Repeated is set if an
+// earlier request with the same name and key has stored the signal, even if the execution has finished since.
 func (o *Orchestrator) Signal(ctx context.Context, id string, req SignalRequest) (r wire.SignalReceipt, err error) {
 	s, err := journal.NewSignal(req.Name, req.Value, req.Key, req.By)
 	if errors.Is(err, journal.ErrSignalTooLarge) {
@@ -56,7 +56,7 @@ func (o *Orchestrator) Signal(ctx context.Context, id string, req SignalRequest)
 	return r, Rejection{Incomplete, fmt.Sprintf("signal %q may still take effect, but Cosmos DB has not confirmed that the workflow has it: %s", s.Name, advice)}
 }
 
-// signalling is one request for a signal.
+// signalling holds the state of one call of Signal.
 type signalling struct {
 	*Orchestrator
 	id     string
@@ -100,7 +100,9 @@ func (op *signalling) run(ctx context.Context, load loader) error {
 			return op.deliver(ctx, current, pending)
 		}
 		note, refusal := execution.Signal(Extended(e, c), op.signal, time.Now().UTC())
-		if refusal == nil || e.Status == execution.Failed { // the claim may show that a replay would not help
+		// Check the claim too. For a FAILED execution, the claim's refusal takes precedence, because it may show
+		// that even a replay would not let the workflow accept the signal.
+		if refusal == nil || e.Status == execution.Failed {
 			refusal = cmp.Or(c.AcceptsSignal(claimFacts(e), op.signal), refusal)
 		}
 		if refusal != nil {
@@ -123,8 +125,9 @@ func (op *signalling) run(ctx context.Context, load loader) error {
 	return fmt.Errorf("signal %s: gave up after %d write conflicts: %w", op.id, maxConflicts, message.ErrTransient)
 }
 
-// find returns the outbox entry of an earlier request, or the zero value, and the claim, or nil. A
-// signal moves from the outbox to the claim, so it reads them in that order.
+// find looks for the same signal from an earlier request. It returns that request's outbox entry (zero if there is
+// none) and the claim (nil if there is none). A signal moves from the outbox to the claim, so find reads them in
+// that order.
 func (op *signalling) find(ctx context.Context, entry execution.Entry) (pending execution.Entry, c *claim.Claim, err error) {
 	if op.hasKey || op.written {
 		if pending, err = op.Store.LoadEntry(ctx, entry); ignoreNotFound(err) != nil {

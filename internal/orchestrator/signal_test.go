@@ -23,7 +23,7 @@ func wantSignals(env *apitest.Env, signals, wakeUps int) {
 	}
 }
 
-// A signal's outbox entry is deleted only after the message that wakes the workflow is sent (orchestrator/E10).
+// Every signal is stored in the claim, but only the awaited one causes a wake-up message (orchestrator/E10).
 func TestSignal_WakesAWaitingWorkflow(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
@@ -89,7 +89,7 @@ func TestSignal_UndeliverableEntryLeavesTheOutbox(t *testing.T) {
 	})
 }
 
-// After an error, the relay or a repeated request stores the signal, and only once (orchestrator/E10).
+// A signal is stored once, even if the response to the write of its outbox entry is lost (orchestrator/E10).
 func TestSignal_LostResponseSignalsOnce(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)

@@ -81,12 +81,12 @@ func (o *Orchestrator) logUndispatched(ctx context.Context, e execution.Executio
 	o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
 }
 
-// existing responds to a submission from the stored execution (O1). If that is this
-// call's own write, whose response was lost, the relay sends its task.
+// existing handles a submission whose create has failed, by reading the execution with its ID (O1). That may be
+// this call's own write, whose response was lost. The relay then sends its task.
 func (o *Orchestrator) existing(ctx context.Context, e execution.Execution, cause error) (execution.Stored, bool, error) {
 	stored, err := o.Store.Load(ctx, e.ExecutionID)
 	switch {
-	case errors.Is(err, message.ErrNotFound): // not applied, or not at this replica yet
+	case errors.Is(err, message.ErrNotFound): // the create was not applied, or has not reached this replica yet
 		return execution.Stored{Execution: e}, false, errors.Join(cause, message.ErrTransient)
 	case err != nil:
 		return execution.Stored{Execution: e}, false, errors.Join(cause, err)

@@ -20,7 +20,9 @@ type counter struct {
 
 type counts struct {
 	Committed int64 `json:"committed"`
-	Sent      int64 `json:"sent"` // at least this many commits are completely sent; too low a value costs only a query
+	// Sent is a lower limit on the number of commits whose messages have all been sent. Too low a value only
+	// causes an unnecessary query.
+	Sent int64 `json:"sent"`
 }
 
 // readCounter returns zero counts if the partition has no counter. It reads in a transactional

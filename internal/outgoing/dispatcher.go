@@ -30,10 +30,10 @@ const (
 	minRelayAge   = 2 * time.Second  // _ts has whole seconds
 )
 
-// MaxOperations is the limit of a transactional batch.
+// MaxOperations is the most operations that a transactional batch may have.
 const MaxOperations = 100
 
-// scope names the instrumentation.
+// scope is the OpenTelemetry instrumentation scope.
 const scope = "oneeffect/outbox"
 
 // Config configures a [Dispatcher]. Package outbox documents the optional fields.
@@ -100,8 +100,8 @@ func New(c Config) (*Dispatcher, error) {
 	return d, errors.Join(b.Err, err)
 }
 
-// Dispatch sends and deletes the entries of one committed batch, in the background. It waits for
-// that briefly, and not at all for a failing entity. Whatever is not sent remains for [Dispatcher.Run].
+// Dispatch sends and deletes the entries of one committed batch, in the background. It waits briefly for the sends,
+// but not for those to a failing queue or topic. Entries that are not sent remain for [Dispatcher.Run].
 func (d *Dispatcher) Dispatch(ctx context.Context, entries []Entry, turn *Turn) {
 	if turn != nil {
 		turn.dispatch(ctx, entries)
@@ -131,11 +131,12 @@ func (d *Dispatcher) inBackground(ctx context.Context, entries []Entry, send fun
 	return true
 }
 
-// sendStreams sends the streams concurrently, and returns the entries that were sent.
+// sendStreams groups the entries into streams that must stay in order, and sends the streams concurrently. It
+// returns the entries that were sent.
 func (d *Dispatcher) sendStreams(ctx context.Context, entries []Entry) []Entry {
 	streams := slices.DeleteFunc(splitStreams(entries), func(stream []Entry) bool { return slices.ContainsFunc(stream, Entry.leftToRelay) })
 	_ = concurrency.ForEach(len(streams), MaxOperations, func(i int) error {
-		streams[i], _ = d.sendInOrder(ctx, streams[i]) // send reports its errors
+		streams[i], _ = d.sendInOrder(ctx, streams[i]) // Dispatcher.send has already reported any error
 		return nil
 	})
 	return slices.Concat(streams...)
@@ -147,7 +148,7 @@ func (d *Dispatcher) finishOrWarn(ctx context.Context, sent []Entry, commits int
 	}
 }
 
-// send makes one attempt, and records a rejection in the entry.
+// send makes one attempt to send an entry's message. If Service Bus rejects it, send records that in the entry.
 func (d *Dispatcher) send(ctx context.Context, e Entry) error {
 	m, err := e.Decode()
 	if err != nil {

@@ -12,15 +12,19 @@
 //	senders.go       one link per entity, and a pause for an entity that fails
 //	trace.go         the span of a send
 //
-// A stream is the entries with the same entity and SessionID, either of one batch or of all ordered
-// commits to one partition. Its order needs no lock: two processes that send it cause only duplicates.
+// A stream is a sequence of entries that must be sent in order. They have the same entity and SessionID,
+// and come from one batch, or from all ordered commits to one partition. A stream needs no lock: if two
+// processes send it at once, they cause only duplicates.
 //
 //	Q1  An entry is sent only after Service Bus has acknowledged the earlier entries of its
 //	    stream. A failed or rejected entry stops no other stream.
 //	Q2  An ordered commit has a higher number than every commit to its partition that was
 //	    applied before it started. No clock is involved.
-//	Q3  Earlier entries are read with a session token of the primary replica. That read is
-//	    skipped only if all earlier commits are known to be sent.
-//	Q4  The entry of an ordered commit is never due for a relay of release 0.3.0.
-//	Q5  A batch still recognises its own lost request after a later commit has sent its entries.
+//	Q3  The entries of earlier commits are read with a session token from the primary
+//	    replica, so that none is missed. That read is skipped only if all earlier commits are
+//	    known to be sent.
+//	Q4  A relay of release 0.3.0, which ignores the order, never finds the entry of an
+//	    ordered commit due.
+//	Q5  A batch that is repeated after a lost response recognises that it was applied, even
+//	    if a later commit has sent its entries meanwhile.
 package outgoing

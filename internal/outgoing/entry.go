@@ -16,7 +16,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 )
 
-// Field is the top-level field that only an entry has.
+// Field is the top-level JSON field that distinguishes an outbox entry from the user's documents.
 const Field = "oneeffectOutbox"
 
 // IDPrefix starts the id of every entry.

@@ -54,9 +54,9 @@ type entity struct {
 	// attaching lets one goroutine attach. In the SDK, concurrent first sends can each create a
 	// link, and all but the last leak.
 	attaching   chan struct{}
-	link        *link // may be nil
+	link        *link // nil while no link is attached
 	users       int
-	failures    int // consecutive
+	failures    int // the number of consecutive failures
 	pausedUntil time.Time
 }
 
@@ -90,8 +90,8 @@ func (s *senders) reachable(ctx context.Context, name string) bool {
 	return s.use(ctx, name, func(context.Context, *entity, *link) error { return nil }) == nil
 }
 
-// use calls do with an entity's link. After any error the link is replaced, because the SDK would keep using a
-// link that has closed with a condition that it considers fatal.
+// use passes an entity's link to the callback. After any error the link is replaced, because the SDK would keep
+// using a link that has closed with a condition that it considers fatal.
 func (s *senders) use(ctx context.Context, name string, do func(context.Context, *entity, *link) error) error {
 	e, evicted := s.enter(name)
 	s.release(evicted)
@@ -113,8 +113,8 @@ func (s *senders) use(ctx context.Context, name string, do func(context.Context,
 	return err
 }
 
-// enter registers a send to the entity, or returns a nil entity if nothing may be sent to it now. The caller
-// must release evicted.
+// enter registers a send to the entity, or returns a nil entity if nothing may be sent to it now. If it removes
+// another entity to make room, it returns that entity's link, which the caller must release.
 func (s *senders) enter(name string) (e *entity, evicted *link) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -217,7 +217,7 @@ func (s *senders) retire(e *entity, l *link) {
 	defer s.mu.Unlock()
 	if e.link == l {
 		e.link = nil
-		l.holders-- // the caller still holds it
+		l.holders-- // drop the entity's reference; the caller still has its own
 	}
 }
 

@@ -124,8 +124,8 @@ func (s source) Page(ctx context.Context, entity, cursor string) (entries []Entr
 	return entries, next, err
 }
 
-// Reserve reports whether this relay should send e. Of entries that must be sent in order (a stream), it accepts
-// only one, without a write. Send then finds and reserves the stream's first entry.
+// Reserve reports whether this relay should send e. For entries that must be sent in order (a stream), it writes
+// nothing, and returns true only for the first that it sees. Send then finds and reserves the start of that stream.
 func (s source) Reserve(ctx context.Context, e Entry) bool {
 	switch {
 	case s.senders.paused(e.Entity):

@@ -80,7 +80,7 @@ func (d *Dispatcher) sendInOrder(ctx context.Context, stream []Entry) (sent []En
 type selection struct {
 	partitionKey string
 	token        string   // the session token from readCounter
-	first, last  int64    // commit numbers
+	first, last  int64    // the range of commit numbers to select
 	streams      []string // nil selects all
 	limit        int      // the most rows to return; 0 is no limit
 }

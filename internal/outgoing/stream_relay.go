@@ -37,8 +37,8 @@ func (v *visited) add(e Entry) bool {
 	return !known
 }
 
-// relayStream sends the stream of a due entry from its start, about a page at a time. The first
-// entry of each page holds the reservation for the whole stream.
+// relayStream sends all entries for the entity and session of the given entry, in order and about a page at a time.
+// It reserves only the first entry of each page, which keeps other relays away from all of them.
 func (s source) relayStream(ctx context.Context, due Entry) error {
 	now, token, err := s.readCounter(ctx, due.PartitionKey)
 	if err != nil {
@@ -46,7 +46,8 @@ func (s source) relayStream(ctx context.Context, due Entry) error {
 	}
 	page := selection{
 		partitionKey: due.PartitionKey, token: token, streams: []string{due.Position.Stream},
-		first: min(due.Position.Commit, 1), last: max(due.Position.Commit, now.Committed), // the session token covers no later commit
+		// Stop at the commits that the counter showed, because the session token does not cover later ones.
+		first: min(due.Position.Commit, 1), last: max(due.Position.Commit, now.Committed),
 	}
 	commits, err := selectRows[int64](ctx, s.Dispatcher, "VALUE "+storedCommit, page)
 	if err != nil {

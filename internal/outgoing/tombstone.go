@@ -32,8 +32,8 @@ type tombstone struct {
 	CreatedAt    int64  `json:"createdAt"` // negated, so that one indexed path separates tombstones from unsent entries
 }
 
-// IsTombstone reports whether a document is an entry whose message has been sent, or the
-// counter, which has no message either.
+// IsTombstone reports whether a document is an entry whose message has been sent. It is also true for a partition's
+// commit counter, which has no message to send either.
 func IsTombstone(document []byte) bool {
 	var e Entry
 	return json.Unmarshal(document, &e) == nil && (e.CreatedAt < 0 || e.ID == counterID)

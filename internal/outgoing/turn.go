@@ -21,7 +21,7 @@ type partition struct {
 	last       atomic.Pointer[sending]
 }
 
-// sending is the background work of a commit.
+// sending tracks the background sends of one commit's messages.
 type sending struct {
 	done chan struct{}
 	sent int64 // how many commits are known to be completely sent; valid once done is closed
@@ -51,12 +51,14 @@ type Turn struct {
 	Repeated bool
 
 	unlock       func()
-	timeout      *time.Timer // calls unlock
+	timeout      *time.Timer // calls unlock after maxTurn
 	d            *Dispatcher
 	partitionKey string
-	previous     *sending // the sends of this process's previous commit, which the counts in before include; may be nil
-	before       counts
-	token        string
+	// previous tracks the sends of this process's previous commit, and may be nil. The counts in the field
+	// "before" include that commit.
+	previous *sending
+	before   counts
+	token    string
 }
 
 // TakeTurn reads the partition's counter, and gives a position to each of a batch's entries. The
@@ -130,8 +132,8 @@ func (t *Turn) send(ctx context.Context, own []Entry) (commits int64) {
 	return commits
 }
 
-// earlier returns the unsent entries of earlier commits (Q3). If the partition has many, it returns only those
-// that share a stream with this commit's own entries, and all is false.
+// earlier returns the unsent entries of earlier commits (Q3). If the partition has many, it returns only those for
+// the same entities and sessions as this commit's entries. The result "all" is then false.
 func (t *Turn) earlier(ctx context.Context, own []Entry) (entries []Entry, all bool, err error) {
 	sent := t.before.Sent
 	if t.previous != nil {
@@ -146,7 +148,7 @@ func (t *Turn) earlier(ctx context.Context, own []Entry) (entries []Entry, all b
 		return nil, true, nil
 	}
 	if !slices.ContainsFunc(own, func(e Entry) bool { return t.d.senders.reachable(ctx, e.Entity) }) {
-		return nil, false, errSkipped // an outage costs no queries
+		return nil, false, errSkipped // nothing can be sent during an outage, so save the query
 	}
 	s := selection{partitionKey: t.partitionKey, token: t.token, first: 1, last: t.before.Committed, limit: pageSize}
 	if entries, err = t.d.selectEntries(ctx, s); err == nil {
