@@ -9,10 +9,12 @@ import (
 	"oneeffect/emulator/servicebus/broker"
 )
 
-// backlog follows the messages in the Service Bus emulator, as its [broker.Journal]. The SDK
-// cannot do that for an entity with sessions: to peek there, it needs a lock that the worker holds.
+// backlog tracks the messages in the Service Bus emulator, by implementing [broker.Journal]. Peeking with the SDK
+// would not work for an entity with sessions, because that needs a session lock that the worker holds.
 type backlog struct {
-	operations sync.RWMutex // each broker operation holds the read lock, so that the method "of" never sees half of one
+	// Each broker operation holds the read lock of operations, so that backlog.of never sees a half-finished
+	// operation.
+	operations sync.RWMutex
 
 	mu       sync.Mutex
 	messages map[string]map[int64]broker.Stored // by entity path and sequence number

@@ -87,7 +87,8 @@ func (o *observation) whyAppliedTwice(first, second request) string {
 	return "the downstream ignores the key: it counted an effect for each of two equal requests. Check in which header or field it expects the key, or declare the handler AtMostOnce."
 }
 
-// sentKey returns the key of a step's request, or else the headers that contain the step's key.
+// sentKey returns the idempotency key of a request. If it has none under a known name, sentKey returns the values
+// of the headers that contain the step's key.
 func (o *observation) sentKey(r request) string {
 	var values []string
 	for name := range r.Header {

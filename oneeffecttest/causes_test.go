@@ -56,7 +56,9 @@ func TestCrashTest_NamesNoWrongCause(t *testing.T) {
 	ownHeader := func(_ *Scenario, api *FakeAPI) { api.KeyHeader = "X-Token" }
 	for name, test := range map[string]struct {
 		crashTest
-		cause    string // the only cause that the reports may name, and at least one must; empty: they name none
+		// cause is the likely cause that at least one report must name. No report may name another. If cause is
+		// empty, no report may name any.
+		cause    string
 		observed string
 	}{
 		"API without keys": {handles(idempotent, post, func(_ *Scenario, api *FakeAPI) { api.IgnoreKeys = true }),

@@ -13,8 +13,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// withClock calls f with a new event hub, in virtual time unless realTime is set. It returns
-// a finding if goroutines outlive f in virtual time.
+// withClock calls f with a new control.Hub, which has the emulators' clock, event log and fault rules. It uses
+// virtual time unless realTime is set. In virtual time, it also reports goroutines that outlive f.
 func withClock(t *testing.T, realTime bool, f func(*testing.T, *control.Hub)) (leak *finding) {
 	t.Helper()
 	if realTime {

@@ -51,7 +51,7 @@ func freeReads(s *Scenario, api *FakeAPI) {
 	s.Downstream = mux
 }
 
-// onRepeat is a downstream that responds with status to a key that it knows.
+// onRepeat changes a scenario's downstream so that it responds to a repeated key with the given status.
 func onRepeat(status int) change {
 	return func(s *Scenario, _ *FakeAPI) {
 		keys := map[string]bool{}

@@ -130,7 +130,7 @@ type crashTest struct {
 	realTime bool
 }
 
-// observation is the record of one run.
+// observation records everything that happened in one run of a scenario.
 type observation struct {
 	scenario Scenario
 	fault    fault
@@ -162,7 +162,7 @@ type observation struct {
 
 func (c crashTest) run(t *testing.T) {
 	t.Helper()
-	// The clean run is not a subtest, so that -run can select a single fault.
+	// The run without faults is not a subtest, so that it also runs if -run selects a single fault.
 	clean, passed := c.trial(t, fault{}, nil)
 	if !passed {
 		return
@@ -175,11 +175,14 @@ func (c crashTest) run(t *testing.T) {
 	}
 }
 
-// trial runs and judges the scenario with one fault. clean is nil for the run without faults.
+// trial runs the scenario with one fault, and checks the result. The argument "clean" is the result of the run
+// without faults, or nil during that run.
 func (c crashTest) trial(t *testing.T, f fault, clean *observation) (o *observation, passed bool) {
 	t.Helper()
 	o = c.perform(t, f, clean)
-	if f.yearEnd && o.judge(clean) != nil { // run again, to tell an expired key from one that is ignored
+	// The late retry has failed. Run again with a prompt retry, to learn whether the key had expired or the
+	// downstream ignores it.
+	if f.yearEnd && o.judge(clean) != nil {
 		o.deduplicates = c.withLostResponse(t, f, clean).effects <= clean.effects
 	}
 	shown, found := o, o.judge(clean)
@@ -227,7 +230,8 @@ func (c crashTest) perform(t *testing.T, f fault, clean *observation) (o *observ
 		serial := scenario.Config.Concurrency == 1
 		scenario.Config.Concurrency = 1 // makes the order of operations repeatable
 		if f.twin && scenario.Type == "" {
-			scenario.Config.Consumer += "twin" // a second task is wanted: the same messages then get other task IDs
+			// Under another consumer name, the same messages get other task IDs, and so act as a second task.
+			scenario.Config.Consumer += "twin"
 		}
 		s := start(t, hub, c.realTime, Options{
 			Register: scenario.Register, Config: scenario.Config, Downstream: scenario.Downstream, Timeout: scenario.Timeout,

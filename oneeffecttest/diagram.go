@@ -33,7 +33,7 @@ func draw(o *observation, f fault) string {
 		switch {
 		case !strings.HasPrefix(e.Client, "worker-") && !isProducer(e.Client):
 			continue
-		// An outage fires its rule many times. Draw only the first.
+		// During an outage, the same fault is injected many times. Draw only the first.
 		case e.Kind == "rule-reached" && len(d.Arrows) > 0 && d.Arrows[len(d.Arrows)-1].Mark == diagram.Fault:
 			continue
 		case e.Kind == "delivered":

@@ -19,7 +19,7 @@ import (
 	"oneeffect/internal/outgoing"
 )
 
-// documents follows the commits of the Cosmos DB emulator.
+// documents tracks the documents that are written to the Cosmos DB emulator.
 type documents struct {
 	claimsContainer string
 
@@ -87,8 +87,8 @@ func (d *documents) outboxes() (empty bool, queued int) {
 	return len(d.entries) == 0, d.queued
 }
 
-// writesTo counts the writes of the given containers apart from outbox entries, and the events
-// that any projection has applied.
+// writesTo returns the number of writes to the given containers, not counting outbox entries. It also returns how
+// many events all projections have applied.
 func (d *documents) writesTo(containers []string) (writes, applied int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -62,7 +62,7 @@ type request struct {
 	responseHeader http.Header
 }
 
-// downstream records the workers' requests and subjects them to the hub's fault rules.
+// downstream records the workers' HTTP requests, and injects the test's faults into them.
 type downstream struct {
 	life     context.Context
 	hub      *control.Hub
@@ -85,11 +85,11 @@ type downstream struct {
 	outsideStep error  // describes the first request that a workflow function sent outside a step
 }
 
-// breakage refines what the sender sees of a dropped connection. By default it is a reset.
+// breakage describes how a dropped connection appears to the handler. The zero value is a connection reset.
 type breakage struct {
 	eof          bool // the connection ends, as when the server closes one that it took for idle
 	inBody       bool // the connection ends within the body of the response
-	repeatStatus int  // the response to the first repeat of the request
+	repeatStatus int  // the HTTP status that the first repeat of the request gets
 }
 
 func newDownstream(life context.Context, hub *control.Hub, handler http.Handler, realTime bool) *downstream {
@@ -191,7 +191,8 @@ func (d *downstream) sent() (requests []request, outsideStep error) {
 	return slices.Clone(d.requests), d.outsideStep
 }
 
-// deliver sends at most one reply to request i, and none if a rule silences it.
+// deliver passes request i to the downstream, and sends the result to the channel. It sends nothing if an injected
+// fault suppresses the response.
 func (d *downstream) deliver(worker string, r *http.Request, i int, replies chan<- reply) {
 	if d.crashTest {
 		// Delay the request slightly. A handler that does not wait for it then returns first, and parallel requests

@@ -37,7 +37,8 @@ func (o *observation) strayEffect() *finding {
 	return nil
 }
 
-// hedged reports whether the requests that an idempotent call has abandoned are repeats of one that succeeded.
+// hedged reports whether an idempotent call has abandoned requests, and all of them are duplicates of a request
+// that succeeded. That is harmless.
 func (o *observation) hedged(e ending) bool {
 	sent := o.sentBy(e)
 	abandoned := slices.DeleteFunc(slices.Clone(sent), func(r request) bool { return r.Status != 0 || !r.writes() })
@@ -75,11 +76,14 @@ func (o *observation) intervention() *finding {
 	return nil
 }
 
-// misjudged reports whether a handler is to blame for a "not applied" that the HTTP client had to correct. It is
-// not if it only passed on the meaning of its last response, even if an SDK had retried before that.
+// misjudged reports whether the handler is to blame for an outcome that the HTTP client had to correct from "not
+// applied" to unknown. A handler that only passed on the meaning of its last response is not to blame, even if an
+// SDK had retried before that.
 func (o *observation) misjudged(e ending, last request) bool {
 	unanswered := last.Status == 0 || o.fault.breakage.inBody
-	if e.outcome.Retry != handler.Final { // an idempotent call is retried in any case
+	// If the handler asks for a retry, only an at-most-once step can be wrong: an idempotent call is retried
+	// anyway.
+	if e.outcome.Retry != handler.Final {
 		return !e.step.Idempotent && unanswered && e.outcome.After > 0
 	}
 	return unanswered || last.Status >= 500 || slices.ContainsFunc(o.applied(e), func(r request) bool { return r.request() != last.request() })

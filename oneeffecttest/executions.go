@@ -69,7 +69,7 @@ func waitsAt(c claim.Claim, name string) bool {
 	return w != nil && (w.Name == journal.StoredName(name) || w.Awaits(name))
 }
 
-// waitUntil waits until an execution has finished, or its claim satisfies reached.
+// waitUntil waits until an execution has finished, or the callback returns true for its claim.
 func (s *System) waitUntil(id string, reached func(claim.Claim) bool) (r Result) {
 	s.t.Helper()
 	if s.onExistingQueue() {

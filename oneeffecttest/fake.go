@@ -35,8 +35,8 @@ type FakeAPI struct {
 	byKey   map[string]resource
 }
 
-// readHeader marks a read that a step may repeat. The method
-// is not enough, because a handler's one effect may be a GET.
+// readHeader marks a request that FakeAPI must not count as an effect. The HTTP method cannot show that, because a
+// handler may cause its effect with a GET.
 const readHeader = "Oneeffecttest-Read"
 
 type resource struct {
@@ -84,7 +84,7 @@ func (f *FakeAPI) key(header http.Header) string {
 	return header.Get(cmp.Or(f.KeyHeader, "Idempotency-Key"))
 }
 
-// forgetsKeyOf reports whether the key of a request is honoured at first, but has expired after d.
+// forgetsKeyOf reports whether the FakeAPI deduplicates c by its key, but no longer does so once d has passed.
 func (f *FakeAPI) forgetsKeyOf(c Call, d time.Duration) bool {
 	return f.key(c.Header) != "" && !f.IgnoreKeys && f.KeyWindow > 0 && d >= f.KeyWindow
 }

@@ -29,13 +29,13 @@ type fault struct {
 	label    string // marks the fault in the diagram
 	rule     control.Rule
 	breakage breakage
-	read     bool // the rule hits a request that only reads
+	read     bool // the fault is injected into a request that only reads
 	twin     bool // run the same payload under another task ID
 	yearEnd  bool // the run starts just before the date changes
 
 	prepare func(*System)
 	reorder func([]Message)
-	react   func(s *System, inProgress []Message) // runs once the rule has fired
+	react   func(s *System, inProgress []Message) // runs once the fault has been injected
 	then    func(*System, Scenario) *finding      // runs once the work has finished
 	judge   func(o, clean *observation) *finding  // replaces the usual checks
 
@@ -45,7 +45,7 @@ type fault struct {
 // status returns the error status that the fault injects, or 0.
 func (f fault) status() int { return cmp.Or(f.rule.Status, f.breakage.repeatStatus) }
 
-// faults returns the cases for the operations of the run without faults.
+// faults returns the faults to inject, for each operation that the run without faults has made.
 func faults(clean *observation) (all []fault) {
 	seen, position := map[string]int{}, 0
 	for _, e := range clean.events {
@@ -105,7 +105,7 @@ func inject(name, label, when, do string, react func(*System, []Message)) fault 
 
 var lostResponse = inject("lost_response", "loses the response", "after", "drop", nil)
 
-// callFaults returns the cases that only a downstream request has.
+// callFaults returns the faults to inject into request r that apply only to HTTP calls, such as error statuses.
 func callFaults(clean *observation, r request) []fault {
 	answer := func(status int, when string) fault {
 		f := inject(fmt.Sprint(status, "_", when), fmt.Sprint("gets ", status), when, "answer", nil)
@@ -191,7 +191,7 @@ func operation(e control.Event) (m control.Match, ok bool) {
 // another.
 func (s *System) crash([]Message) {
 	s.hub.Isolate(victim)
-	if s.realTime { // skip the wait for the lock and the lease
+	if s.realTime { // move the emulators' clock instead of waiting for the lock and the lease
 		s.jump(constraints.Timing{Lock: s.options.Config.LockDuration}.Derive(nil).Takeover() + 2*constraints.ClockResolution)
 	}
 	s.startWorker()

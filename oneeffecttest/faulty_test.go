@@ -20,7 +20,7 @@ import (
 
 var atMostOnce = oneeffect.AtMostOnce()
 
-// handles returns the crash test of a handler of one call.
+// handles returns a crash test for a handler that consists of the single step fn.
 func handles(idempotency oneeffect.Idempotency, fn handlerFunc, changes ...change) crashTest {
 	return scenarioOf(func(w *oneeffect.Worker) { oneeffect.Handle(w, "t", idempotency, fn) }, all(changes...))
 }
@@ -250,7 +250,7 @@ func projects(eventKey func(string) string, newApply func() func(state, event st
 	}}
 }
 
-// uses returns the crash test of a correct handler inside a middleware.
+// uses returns a crash test for a correct handler that runs inside the given middleware.
 func uses(middleware func(*oneeffect.Worker) oneeffect.Middleware) crashTest {
 	return scenarioOf(func(w *oneeffect.Worker) {
 		w.Use(middleware(w))

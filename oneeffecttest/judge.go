@@ -14,7 +14,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// judge returns what is wrong with a run, or nil. clean is nil when o is itself the run without faults.
+// judge returns what is wrong with a run, or nil. The argument "clean" is the run without faults, or nil if o is
+// that run.
 func (o *observation) judge(clean *observation) *finding {
 	switch {
 	case clean == nil:
@@ -62,7 +63,8 @@ func (o *observation) changedRequest() *finding {
 	}
 }
 
-// judgeLateRetry checks only the step that was retried: a task may rightly give up after so long.
+// judgeLateRetry checks a run in which a step was retried at the end of its key window. It checks only that step,
+// because a task may rightly give up after so long.
 func (o *observation) judgeLateRetry(clean *observation, step *invocation) *finding {
 	got, want := o.effectsOf(step), clean.effectsOf(step)
 	if changed := o.changedRequest(); changed != nil || got <= want {
@@ -166,8 +168,9 @@ func sameEnd(c, was claim.Claim) bool {
 	return c.Failure != nil && was.Failure != nil && c.Failure.Reason == was.Failure.Reason && c.Failure.Outcome == was.Failure.Outcome && at.Name == wasAt.Name
 }
 
-// compensatedByFault reports whether a workflow has wrongly started its compensations: it runs none without
-// faults, or the outcome of one of its steps is unknown. was is its claim in the run without faults.
+// compensatedByFault reports whether a workflow has wrongly started its compensations. That is wrong if it runs
+// none without faults, or if a step's outcome is unknown. The argument "was" is its claim in the run without
+// faults.
 func compensatedByFault(c, was claim.Claim) bool {
 	if c.Workflow == nil || c.Workflow.Undoing == "" {
 		return false

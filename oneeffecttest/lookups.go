@@ -18,8 +18,8 @@ const whyFalseMatch = "the lookup reports an effect that its task has not had. S
 
 const whyEarlierRound = "the lookup finds the effect of an earlier round, because Task.ID stays the same. Also send, and search by, a value of the round's payload."
 
-// checkLookups calls the lookup of every applied step while the downstream fails, and for a task
-// that has never run.
+// checkLookups checks that no lookup reports an effect without proof. It calls the lookup of every applied step
+// while the downstream fails, and again for a task that has never run.
 func (s *System) checkLookups(scenario Scenario) *finding {
 	steps := &s.downstream.steps
 	for _, e := range steps.ended() {
@@ -57,7 +57,8 @@ func (s *System) checkLookups(scenario Scenario) *finding {
 	return nil
 }
 
-// lookUpBeforeCalls runs each step's lookup before its call, and sends a finding if that reports an effect.
+// lookUpBeforeCalls runs each step's lookup before the step's call. A lookup that finds an effect then is wrong,
+// and is reported on the channel.
 func (s *System) lookUpBeforeCalls(found chan *finding, caller string) {
 	s.downstream.steps.setBeforeCall(func(ctx context.Context, v *invocation) {
 		if v.step.Lookup == nil {
@@ -75,7 +76,7 @@ func (s *System) lookUpBeforeCalls(found chan *finding, caller string) {
 	})
 }
 
-// roundLookupCase returns the case for a workflow that has a lookup after Continue.
+// roundLookupCase returns the subtest that checks that a lookup after Continue does not find an earlier round's effect.
 func roundLookupCase() fault {
 	found := make(chan *finding, 1)
 	return fault{

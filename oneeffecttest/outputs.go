@@ -81,7 +81,7 @@ func (s *System) Sent(queueOrTopic string) (messages []Message) {
 	return messages
 }
 
-// countSent counts the messages of every output.
+// countSent counts the messages in all queues that workflows and projections have sent to.
 func (s *System) countSent() (n int) {
 	s.t.Helper()
 	for _, name := range s.outputs.list() {

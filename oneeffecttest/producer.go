@@ -112,7 +112,7 @@ type producerFault struct {
 	outage bool
 }
 
-// producerFaults returns the cases for the operations of the run without faults.
+// producerFaults returns the faults to inject, for each operation that the run without faults has made.
 func producerFaults(events []control.Event) (all []producerFault) {
 	seen := map[string]int{}
 	for _, e := range events {
@@ -142,7 +142,8 @@ func producerFaults(events []control.Event) (all []producerFault) {
 	return append(all, producerFault{fault: down, outage: true, crash: true})
 }
 
-// trial runs and judges the scenario with one fault. clean is nil for the run without faults.
+// trial runs the scenario with one fault, and checks the result. The argument "clean" is the result of the run
+// without faults, or nil during that run.
 func (p producerTest) trial(t *testing.T, f producerFault, clean *production) (first *production, passed bool) {
 	t.Helper()
 	var found *finding
@@ -292,7 +293,9 @@ func (r *producerRun) requestWith(f producerFault) error {
 	} else {
 		reached, cancel := context.WithTimeout(r.ctx, r.scenario.Recovery)
 		defer cancel()
-		_, _ = r.hub.WaitReached(reached, ruleName) // if a background operation does not recur, crash after the timeout
+		// Wait until the fault is injected. Continue after a timeout, because a background operation of the run
+		// without faults may not occur in this run.
+		_, _ = r.hub.WaitReached(reached, ruleName)
 	}
 	if !f.crash {
 		r.must(r.hub.Disarm(ruleName))

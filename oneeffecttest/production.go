@@ -9,7 +9,7 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// production is what a producer's requests have led to so far.
+// production records the documents, messages and effects that a producer's requests have caused so far.
 type production struct {
 	err      error          // the error of the last request
 	stored   int            // writes of the producer's own documents
@@ -67,16 +67,16 @@ const (
 	whyNewID    = "a repeat is stored or sent under a new id. Take the document's id from the request, create the document in the batch of the message, " +
 		"and treat a conflict as a success. The worker's key must be the same for every copy of the message."
 	whySplit = "the request makes several writes, and its repeat stops at the first one that exists. Put them in one batch."
-	// onceOnly is advice that fixes repeated writes and repeated messages together, so that following it for one
-	// cannot leave the other unnoticed.
+	// onceOnly is the advice for both repeated writes and repeated messages. It fixes both, so that a user who sees
+	// only one of the two problems does not keep the other.
 	onceOnly = "Put the writes and messages in one batch that also creates a document whose id comes from the request, " +
 		"and treat a conflict on that document, and no other, as a success. "
 	whyRewritten = "a repeat applies a write again, or skips one. " + onceOnly + "If the difference is intended, as with an audit record, set ProducerScenario.Normalize."
 	whyResent    = "a repeat sends a message under a new id, or skips one. " + onceOnly + "If the queue's consumer expects a new id for each repeat, list it in AuditQueues instead of Queues."
 )
 
-// judge returns what is wrong after the first request, or nil. clean is nil when p is itself the
-// run without faults.
+// judge returns what is wrong after the first request, or nil. The argument "clean" is the run without faults, or
+// nil if p is that run.
 func (p *production) judge(clean *production) *finding {
 	switch {
 	case clean == nil && p.err != nil:

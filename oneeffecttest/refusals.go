@@ -15,7 +15,7 @@ import (
 // maxRefusals is how many of a step's writes a dry run refuses, so that a handler's own retry loop ends.
 const maxRefusals = 5
 
-// beforeEachStep returns a case that runs check before the first call of every step, when the
+// beforeEachStep returns a subtest that calls the check function before the first call of every step, when the
 // step's effect does not exist yet.
 func beforeEachStep(name string, check func(context.Context, *System, *invocation) *finding) fault {
 	var mu sync.Mutex
@@ -90,7 +90,9 @@ func (s *System) checkRefusals(ctx context.Context, v *invocation, clean *observ
 			continue
 		}
 		if s.repeatGets(ctx, v, status) {
-			return nil // repeatGets has applied the step, so no further status can be tested
+			// The downstream itself responds to a repeat with this status, so the success is correct. repeatGets has
+			// now applied the step, so no further status can be tested.
+			return nil
 		}
 		return &finding{fmt.Sprintf("%s reported a success although its request got a %d and had no effect", v.name(), status), whySuccess(status)}
 	}
@@ -129,7 +131,7 @@ func (s *System) checkPoll(ctx context.Context, v *invocation, clean *observatio
 			case polls.Add(1) == 1:
 				return errorStatus(status)
 			default:
-				stop() // the step has rightly asked again
+				stop() // the step has polled again after the error, which is correct
 			}
 			return nil
 		})

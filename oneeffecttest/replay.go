@@ -47,7 +47,8 @@ func (s *System) replay(c claim.Claim, scenario Scenario) bool {
 		maps.Copy(properties, m.Properties)
 		m.Properties = properties
 		target := s.entities[0]
-		if retries := scenario.Config.RetryQueue; target.subscription != "" && retries != "" { // as taskctl does
+		// Like taskctl, replay a subscription's message to its retry queue.
+		if retries := scenario.Config.RetryQueue; target.subscription != "" && retries != "" {
 			target = entity{name: retries}
 		}
 		s.send(target.name, m.toSDK())

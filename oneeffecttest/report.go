@@ -10,7 +10,7 @@ import (
 	"oneeffect/internal/handler"
 )
 
-// finding is what is wrong with a run.
+// finding describes a problem that a run of the crash test has revealed.
 type finding struct {
 	problem string // what was observed
 	cause   string // the cause and its fix; empty unless the run has evidence for it

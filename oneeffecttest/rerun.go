@@ -80,8 +80,8 @@ func (x *exchange) keeping(read func(message.StepResult) error) func(message.Ste
 	}
 }
 
-// answer gives the recorded reply to request e of a function, and returns its next event. change,
-// if set, is applied to the value.
+// answer resumes a workflow function with the recorded reply to its request e, and returns its next event. If the
+// callback "change" is not nil, it alters the reply's value first.
 func (x *exchange) answer(function *workflow.Run, e workflow.Event, change func([]byte) []byte) workflow.Event {
 	if i := slices.IndexFunc(e.Any, func(s handler.Signal) bool { return s.Name == x.reply.Signal }); i >= 0 {
 		e.Read = e.Any[i].Read
@@ -96,7 +96,7 @@ func (x *exchange) answer(function *workflow.Run, e workflow.Event, change func(
 	return function.Resume(x.reply)
 }
 
-// record returns a function that runs f and records its path.
+// record wraps the workflow function f, so that its requests and their replies are recorded.
 func (p *paths) record(f handler.Workflow) handler.Workflow {
 	return func(ask handler.Ask, c handler.Call) (handler.Outcome, error) {
 		run := &path{function: f, call: c}
@@ -126,7 +126,8 @@ func (p *paths) begin(run *path, e workflow.Event) *exchange {
 	defer p.mu.Unlock()
 	x := &exchange{event: describe(e)}
 	run.exchanges = append(run.exchanges, x)
-	if e.Kind == handler.AskContinue { // Continue gets no reply, so answer would not store the run
+	// paths.answer stores a run when it gets a reply. Continue gets none, so store the run here.
+	if e.Kind == handler.AskContinue {
 		p.keep(run)
 	}
 	return x
@@ -189,7 +190,8 @@ func (run *path) rerun() error {
 	return nil
 }
 
-// steps runs the function for c against the recorded replies, and returns what it requests. It calls no step.
+// steps runs the workflow function with input c against the recorded replies, and returns the steps that it
+// requests. It calls none of them.
 func (run *path) steps(c handler.Call, change func([]byte) []byte) (steps []handler.Step) {
 	var goroutines sync.WaitGroup
 	defer goroutines.Wait()
@@ -260,8 +262,8 @@ func (s *System) rerunWorkflows() error {
 	return nil
 }
 
-// checkWorkflows returns the first rule that a workflow function has broken, or nil. With
-// rerun, it stops the services.
+// checkWorkflows returns the first rule that a workflow function has broken, or nil. If rerun is set, it also stops
+// the services and runs the functions again, to check that they are deterministic.
 func (s *System) checkWorkflows(rerun bool) *finding {
 	if _, err := s.downstream.sent(); err != nil { // a rerun would repeat the request
 		return &finding{err.Error(), whyOutsideStep}

@@ -26,8 +26,8 @@ func renews(idempotency oneeffect.Idempotency, call handlerFunc, opts ...oneeffe
 	})
 }
 
-// looksUpBy returns a crash test of the workflow from renews. Its calls and lookups identify the effect by the
-// string that reference returns.
+// looksUpBy returns a crash test of a workflow with two rounds. Its calls and lookups identify the effect by the
+// result of the reference function.
 func looksUpBy(reference func(task) string) crashTest {
 	return scenarioOf(nil, func(s *Scenario, api *FakeAPI) {
 		s.Register = renews(oneeffect.AtMostOnce(),

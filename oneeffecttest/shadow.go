@@ -31,12 +31,12 @@ type shadows struct {
 }
 
 type shadow struct {
-	path     // the replies that it has received
+	path     // the replies that this run has received
 	run      *workflow.Run
 	requests []workflow.Event
 }
 
-// capturedValueCase returns the case for a scenario with a Go workflow.
+// capturedValueCase returns the subtest that detects a Go workflow whose steps share a value through a variable.
 func capturedValueCase(clean *observation) fault {
 	var writers []string
 	for _, r := range clean.requests {
@@ -57,7 +57,8 @@ func capturedValueCase(clean *observation) fault {
 	}
 }
 
-// attach wraps f, so that each step it requests is replaced by the same step of its shadow run. s may be nil.
+// attach wraps the workflow function f. Each step that f requests is replaced by the same step of its shadow: a
+// second run of f that is never restarted. s may be nil.
 func (s *shadows) attach(f handler.Workflow) handler.Workflow {
 	if s == nil {
 		return f
@@ -106,7 +107,8 @@ func (s *shadows) of(f handler.Workflow, c handler.Call) *shadow {
 	return sh
 }
 
-// compared wraps the Call of the shadow's i-th step, so that it first compares its requests with a fresh run's.
+// compared wraps the Call of step i of a run that is never restarted (sh). The wrapper first checks that a
+// restarted run would send the same requests.
 func (s *shadows) compared(sh *shadow, i int, step handler.Step) handler.Func {
 	if !slices.Contains(s.writers, step.Name) {
 		return step.Call
@@ -129,7 +131,7 @@ func (s *shadows) compare(ctx context.Context, c handler.Call, a, b handler.Func
 	requests := func(f handler.Func) string {
 		_, sent := s.steps.dryRun(ctx, f, c, func(c Call) *reply {
 			if c.writes() {
-				return errorStatus(http.StatusBadRequest) // no SDK retries it
+				return errorStatus(http.StatusBadRequest) // a status that no SDK retries
 			}
 			return nil
 		})
@@ -157,7 +159,7 @@ func (s *shadows) report(step, kept, lost string) {
 	}
 }
 
-// close ends the shadows, once the workers have stopped. s may be nil.
+// close ends the goroutines of the shadow runs. Call it after the workers have stopped. s may be nil.
 func (s *shadows) close() {
 	if s == nil {
 		return

@@ -54,7 +54,8 @@ func (s *System) messageTypeOf(key string) string {
 	return (*types)[0]
 }
 
-// sendDueSignal sends the scenario's next signal, or sets the alarm for it.
+// sendDueSignal sends the scenario's next signal if it is due. When a workflow starts to wait for that signal, it
+// sets s.alarm to the time at which the signal is due.
 func (s *System) sendDueSignal() {
 	s.t.Helper()
 	if len(s.signals) == 0 {

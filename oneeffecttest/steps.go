@@ -22,7 +22,7 @@ const (
 	roleCall  role = iota
 	roleQuery      // a poll or health check
 	roleLookup
-	roleDryRun // made by the crash test, not by a worker
+	roleDryRun // the crash test itself runs the function, without a worker
 )
 
 // invocation is one run of a step's function.
@@ -52,7 +52,7 @@ type round struct {
 
 func roundOf(c handler.Call) round { return round{c.Task, c.Round} }
 
-// ending is what the call or lookup of a step has returned.
+// ending records the outcome that a step's call or lookup has returned.
 type ending struct {
 	*invocation
 	outcome   handler.Outcome
@@ -88,7 +88,7 @@ func (s *invocations) instrument(h *handler.Handler, worker string, inGo bool) {
 	}
 }
 
-// watch returns the step of template, with functions that report their invocations.
+// watch returns template.step with its functions wrapped, so that every invocation is recorded.
 func (s *invocations) watch(template invocation) handler.Step {
 	as := func(r role, f handler.Func) handler.Func {
 		if f == nil {
@@ -104,7 +104,9 @@ func (s *invocations) watch(template invocation) handler.Step {
 	step.Call, step.Poll, step.Lookup = as(roleCall, step.Call), as(roleQuery, step.Poll), as(roleLookup, step.Lookup)
 	if probe := step.Probe; probe != nil {
 		step.Probe = func(ctx context.Context, after message.FailureClass) (err error) {
-			if after == "" { // a test's downstream need not serve the health check until a breaker opens
+			// Skip the health check before a worker's first call, so that a test's downstream needs to serve it only
+			// after a circuit breaker has opened.
+			if after == "" {
 				return message.ErrNoProbe
 			}
 			as(roleQuery, func(ctx context.Context, _ handler.Call) handler.Outcome {
@@ -220,7 +222,8 @@ func callWorkflow(f handler.Workflow, c handler.Call, ask handler.Ask) (handler.
 	return f(ask, c)
 }
 
-// callMiddleware calls call. Its stack frame lets calledBy recognise a middleware, and the steps that it surrounds.
+// callMiddleware only runs its argument. Its stack frame lets calledBy recognise code that runs in a middleware,
+// including the steps that the middleware surrounds.
 func callMiddleware(call func() handler.Outcome) handler.Outcome { return call() }
 
 func markMiddleware(middleware []handler.Middleware) (marked []handler.Middleware) {

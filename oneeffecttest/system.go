@@ -85,10 +85,10 @@ type System struct {
 
 	signals   []Signal  // a crash test's signals that are not sent yet
 	recipient string    // the task that gets signals[0] when alarm is reached
-	endless   bool      // the last await gave up after maxRounds
+	endless   bool      // System.await gave up because a workflow continued maxRounds times
 	alarm     time.Time // when the next signal is due or Advance ends; no time is skipped beyond it
 	paths     paths
-	shadows   *shadows // nil except in the case workflow/captured_values
+	shadows   *shadows // nil except in the subtest workflow/captured_values
 	purity    *purity  // nil except in a crash test's run without faults
 }
 

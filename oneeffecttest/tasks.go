@@ -23,7 +23,7 @@ const (
 		"If tasks with equal payloads are meant to have one effect, set Scenario.SharedKey."
 )
 
-// taskCases returns the cases that involve a second task.
+// taskCases returns the crash test's subtests that involve a second task.
 func taskCases(clean *observation) (all []fault) {
 	if len(clean.claims) == 0 {
 		return nil
@@ -45,7 +45,7 @@ func taskCases(clean *observation) (all []fault) {
 	return all
 }
 
-// judgeNothing is the judge of a case that makes its own checks.
+// judgeNothing turns off the usual checks, for a test case that makes its own.
 func judgeNothing(_, _ *observation) *finding { return nil }
 
 // judgeTwin compares the keys of two tasks that differ only in their IDs.
@@ -60,8 +60,8 @@ func judgeTwin(twin, clean *observation) *finding {
 				return &finding{fmt.Sprintf("two tasks sent the same key %q with %s", key, r.endpoint()), whySharedKey}
 			}
 		}
-		// Detect a truncated key. Task IDs on an existing queue are random, so there half of an ID is still unique
-		// enough.
+		// Detect a key that is a truncated task ID. On an existing queue, task IDs are random, so a key with at least half
+		// of the ID is accepted.
 		if id := r.by.input.Task; key != id && strings.HasPrefix(id, key) && (id == twinID || len(key) < len(id)/2) {
 			return &finding{fmt.Sprintf("task %s sent the key %q", id, key), "the key is truncated, so tasks whose IDs start alike share it. Send all of Task.IdempotencyKey, or a hash of it."}
 		}
@@ -131,14 +131,17 @@ func requestID(c Call) string {
 func ownsKey(r request, key string, earlier []request) bool {
 	input := r.by.input
 	payload := leaves(input.Payload)
-	unique := []string{input.OriginalKey, Call{URL: &url.URL{}, Body: string(input.Payload)}.key()} // the producer's keys
+	// Collect the values that are unique to a task, starting with the keys that the message's producer has
+	// chosen.
+	unique := []string{input.OriginalKey, Call{URL: &url.URL{}, Body: string(input.Payload)}.key()}
 	for _, e := range earlier {
 		unique = append(unique, leaves([]byte(e.response))...) // the ID of an earlier effect
 	}
 	if !r.by.step.Idempotent { // an at-most-once step gets no key, so it may use a payload value
 		unique = append(unique, payload...)
 	}
-	// A body field may only be named like a key, while the real key is in a header or the URL.
+	// A field of the body may have a name like an idempotency key without being one. Accept that if the step's real key
+	// is in a header or the URL.
 	lookalike := strings.Contains(r.Body, key) && findKey(url.Values(r.Header)) == "" && input.Key != "" && key != input.Key &&
 		strings.Contains(fmt.Sprint(r.Header, r.URL), input.Key)
 	return lookalike || slices.ContainsFunc(unique, func(value string) bool {

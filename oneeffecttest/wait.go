@@ -58,7 +58,8 @@ func (s *System) await(done func() bool) bool {
 			s.pause(time.Millisecond) // let the services finish their current work before the checks below
 			s.sendDueSignal()
 			idle, counts = s.idleFor()
-			counts = counts && s.alarm.IsZero() // with an alarm, the wait ends without the timeout
+			// Waiting for s.alarm does not count against the timeout, because that wait is sure to end.
+			counts = counts && s.alarm.IsZero()
 		}
 		if s.documents.divergence() != nil {
 			return false
@@ -89,12 +90,13 @@ func (s *System) await(done func() bool) bool {
 	}
 }
 
-// keepsContinuing reports whether a running workflow has ended maxRounds since the earlier claims were read.
+// keepsContinuing reports whether a running workflow has called Continue maxRounds times since the earlier claims
+// were read.
 func keepsContinuing(c claim.Claim, earlier []claim.Claim) bool {
 	return inProgress(c) && c.Rounds.Ended > 0 && c.Rounds.Ended-findClaim(earlier, c.ID).Rounds.Ended >= maxRounds
 }
 
-// pass lets the services run like pause, and sends the crash test's signals that become due meanwhile.
+// pass is like System.pause, but also sends the crash test's signals that become due meanwhile.
 func (s *System) pass(d time.Duration) {
 	s.t.Helper()
 	if s.realTime {
@@ -107,7 +109,7 @@ func (s *System) pass(d time.Duration) {
 	}
 }
 
-// jump moves the emulators' clock in real time, and sends a signal that is due meanwhile.
+// jump advances the emulators' clock by d, in a real-time test. It also sends a signal that becomes due meanwhile.
 func (s *System) jump(d time.Duration) {
 	s.t.Helper()
 	s.sendDueSignal()
@@ -119,7 +121,8 @@ func (s *System) jump(d time.Duration) {
 	s.hub.Jump(d)
 }
 
-// awaitChange waits for an event that may end an await, for at most limit or until s.alarm.
+// awaitChange waits for an emulator event after which System.await should check again. It also returns after the
+// time limit, or at s.alarm.
 func (s *System) awaitChange(last uint64, idleUntil time.Time, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.beforeAlarm(limit))
 	defer cancel()

@@ -48,7 +48,7 @@ func register(fn func(*flow) (string, error)) func(*oneeffect.Worker) {
 	return func(w *oneeffect.Worker) { oneeffect.HandleWorkflow(w, "t", fn) }
 }
 
-// sleeps returns a workflow whose result is the time that its steps saw pass.
+// sleeps returns a workflow that sleeps for d. Its result is the time between the steps before and after the sleep.
 func sleeps(d time.Duration) func(*oneeffect.Worker) {
 	now := func(context.Context, task) (time.Time, error) { return time.Now(), nil }
 	return register(func(wf *flow) (string, error) {
@@ -375,7 +375,7 @@ func TestWait_TimesOutOnAPausedTaskDuringASleep(t *testing.T) {
 	}
 }
 
-// chooses returns a workflow that runs the step which choose names, and then sleeps for d.
+// chooses returns a workflow that runs one step and then sleeps for d. The callback supplies the step's name.
 func chooses(d time.Duration, choose func() any) func(*oneeffect.Worker) {
 	return register(func(wf *flow) (string, error) {
 		_, err := oneeffect.RunStep(wf, fmt.Sprint("step-", choose()), idempotent, post)

@@ -21,8 +21,8 @@ func (a *attempts) watch(ctx context.Context) context.Context {
 	})
 }
 
-// lost reports whether a request of the call may have been applied without a response that
-// shows it. A transport that does not use net/http leaves every count at zero.
+// lost reports whether one of the call's requests may have been applied although no response confirms that. With a
+// transport that does not use net/http, all of a's counters stay zero.
 func (a *attempts) lost(err error) bool {
 	status, answered := outgoing.Status(err), a.answered.Load()
 	switch {

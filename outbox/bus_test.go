@@ -117,7 +117,7 @@ func TestBlockedSend_StopsNeitherTheRelayNorClose(t *testing.T) {
 			defer close(done)
 			ctx, cancel := context.WithTimeout(w.ctx, time.Minute)
 			defer cancel()
-			_ = w.box.Run(ctx) // the entries show whether it has worked
+			_ = w.box.Run(ctx) // the test checks the remaining entries instead of this error
 			w.box.Close()
 		}()
 		select {

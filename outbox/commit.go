@@ -19,8 +19,9 @@ const (
 	maxBatchSize  = 2 << 20
 )
 
-// repeatWindow limits how long a batch is repeated if only its entry's tombstone keeps it from being applied
-// twice. It is half the tombstone's life, which leaves the other half for a delayed request to arrive.
+// repeatWindow limits how long Commit resends a batch that must not be applied twice. Such a batch is protected
+// only by the tombstone of its outbox entry, with which a repeat conflicts. The limit is half the tombstone's
+// lifetime, which leaves the other half for a delayed request to arrive.
 const repeatWindow = outgoing.TombstoneAge / 2
 
 // Commit writes the batch's items and messages in one transaction, and then sends the messages.
@@ -77,7 +78,7 @@ func (b *Batch) commit(ctx context.Context) error {
 		err = b.execute(ctx)
 	case b.lost && (len(b.entries) == 0 || !time.Now().Before(deadline)):
 		err = b.findEntry(ctx)
-	default: // the SDK's own retries must stop in time too
+	default: // use a deadline, so that the SDK's own retries also stop within repeatWindow
 		limited, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
 		err = b.execute(limited)
@@ -133,7 +134,8 @@ func (b *Batch) newRequest(ctx context.Context) (request azcosmos.TransactionalB
 		if err != nil {
 			return request, err
 		}
-		b.turn = turn // assigned only on success: with a nil turn, the entries would be sent out of order
+		// After an error, b.turn keeps its previous value. If it became nil, the entries would be sent out of order.
+		b.turn = turn
 	}
 	request, size := b.box.container.NewTransactionalBatch(azcosmos.NewPartitionKeyString(b.partitionKey)), b.size
 	for _, e := range b.entries {
@@ -200,7 +202,9 @@ func (b *Batch) rolledBack(index, status int) error {
 		}
 		return fmt.Errorf("store the message for %q: %d %s", b.entries[index].Entity, status, http.StatusText(status))
 	}
-	b.lost = b.lost || b.mayBeRelayed() // the SDK may have resent the batch unnoticed, after Run deleted its entries
+	// The SDK may have resent an applied batch unnoticed. If Run had already sent and deleted its entries,
+	// the repeat would fail on this operation instead of on an entry.
+	b.lost = b.lost || b.mayBeRelayed()
 	if index == len(b.entries)+len(b.operations) {
 		return fmt.Errorf("%w: %d %s: commit again", errCounter, status, http.StatusText(status))
 	}

@@ -288,7 +288,7 @@ type transportFunc func(*http.Request) (*http.Response, error)
 
 func (f transportFunc) Do(r *http.Request) (*http.Response, error) { return f(r) }
 
-// intercept replaces w.box with one whose batches go to do.
+// intercept replaces w.box with an outbox whose batch requests go to the given function instead of Cosmos DB.
 func (w *world) intercept(do transportFunc) {
 	o := w.CosmosOptions("shop")
 	key, err := azcosmos.NewKeyCredential(o.Key)

@@ -66,7 +66,7 @@ func TestCommit_SendsASessionInOrder(t *testing.T) {
 		w.fault("servicebus", "send", control.Rule{Do: "answer", Condition: "amqp:not-allowed", Nth: 2})
 		w.Must(inSessions(w.box, numbered("b", 20)...).Commit(w.ctx))
 		w.Go(w.box.Run)
-		time.Sleep(29 * time.Second) // the rejected message is not due, and those after it are
+		time.Sleep(29 * time.Second) // the rejected message's retry is not due yet, so the later ones must wait
 		w.expectSession("b", "b0")
 		time.Sleep(time.Minute)
 		w.expectSession("b", numbered("b", 20)...)
@@ -192,14 +192,15 @@ func TestOrdered_RepeatIsRecognisedAfterALaterCommit(t *testing.T) {
 		w.expectSession("a", "a0", "a1")
 		w.Must(b.Commit(w.ctx))
 
-		// The repeat must not count as another sent commit, which would hide b0.
+		// The repeated Commit must not raise the count of sent commits. Otherwise the commit of b1 would take b0 as sent.
 		w.Must(inSessions(w.cutOff(ordered), "b0").Commit(w.ctx))
 		w.Must(inSessions(other, "b1").Commit(w.ctx))
 		w.expectSession("b", "b0", "b1")
 	})
 }
 
-// An ordered commit has a higher number than every commit that was applied before it started (outgoing/Q2).
+// A rejected batch that is committed again gets a new number, so its message follows that of a commit which was
+// applied in between (outgoing/Q2).
 func TestOrdered_RejectedBatchIsNumberedAgain(t *testing.T) {
 	run(t, func(w *world) {
 		b := inSessions(w.open("shop", ordered), "a1")
@@ -218,7 +219,8 @@ func TestOrdered_RejectedBatchIsNumberedAgain(t *testing.T) {
 	})
 }
 
-// In the first round, both commits try to create the counter.
+// A slow commit delays the next one by at most a second, and still succeeds. For session "a", both commits also try
+// to create the partition's counter.
 func TestOrdered_SlowCommitIsPassedAndStillSucceeds(t *testing.T) {
 	run(t, func(w *world) {
 		box := w.open("shop", ordered)

@@ -107,7 +107,7 @@ func (w *world) leave(entity string, n int) {
 	w.Disarm(rule)
 }
 
-// fault arms a rule for one operation of the client "shop".
+// fault makes the emulators inject a fault into one kind of operation of the client "shop".
 func (w *world) fault(service, operation string, r control.Rule) string {
 	r.Match.Service, r.Match.Operation, r.Match.Client = service, operation, "shop"
 	return w.Arm(r)
@@ -157,7 +157,7 @@ func (w *world) expect(queue string, messages, entries int) {
 	}
 }
 
-// requests counts the Cosmos DB requests of "shop" during do, by operation.
+// requests runs the given function, and counts the Cosmos DB requests of the client "shop" by operation.
 func (w *world) requests(do func()) map[string]int {
 	counts, from := map[string]int{}, w.Hub.Last()
 	do()
