@@ -14,21 +14,26 @@ import (
 // It must have no effect of its own. The call's timeout includes it.
 //
 // next runs the call, and returns nil or a [*CallError]; it also reports a panic that way.
-// It runs at most once, and not after the middleware has returned. Its context is cancelled
-// with the worker's, even if it is not derived from it.
+// It runs at most once, and not after the middleware has returned. The call is cancelled
+// with the worker's context, even if the context passed to next is not derived from that.
 //
 // Once next has been called, the worker waits for it and records its outcome, even if the
 // middleware then outlasts the timeout. It ignores the middleware's result, and only logs its panic.
 //
-// If the middleware does not call next, the call is not made. After [RetryAfter] the task waits,
-// even an [AtMostOnce] one. [Permanent] fails it as InvalidPayload, without compensations,
-// except before a poll or a lookup. Any other result, including nil and a panic, spends a try, and so
-// do the timeout and a cancelled context for next. An [AtMostOnce] call has those tries too: 8, or
-// as set by [WithAttempts]. A stopping worker spends none, and leaves the task to another.
+// If the middleware does not call next, the call is not made. The middleware's result then decides:
 //
-// Before a lookup, such a result spends one of its five runs. [RetryAfter] spends none until the
-// task's deadline. While an idempotent call's key is valid, its lookup runs only once: the task
-// then fails, and a replay is safe.
+//   - After [RetryAfter], the task waits, even if it is [AtMostOnce].
+//   - [Permanent] fails the task as InvalidPayload, without compensations. It does not fail the
+//     task if the skipped call was a poll or a lookup.
+//   - Any other result, including nil and a panic, spends a try. Reaching the timeout, or passing
+//     a cancelled context to next, also spends a try. Even an [AtMostOnce] call has these tries:
+//     8, or as set by [WithAttempts].
+//
+// A stopping worker spends no try, and leaves the task to another worker.
+//
+// A lookup may run five times, and a lookup that the middleware skips counts as one of them. After
+// [RetryAfter] it does not count, until the task's deadline. While an idempotent call's key is
+// valid, its lookup runs only once: the task then fails, and a replay is safe.
 type Middleware func(ctx context.Context, call Call, next func(context.Context) error) error
 
 // Call describes what a [Middleware] surrounds.

@@ -58,7 +58,7 @@ func (c atMostOnceCall) run(t *testing.T) {
 					} else {
 						sys.Wait(sys.Submit("t", 1))
 					}
-					time.Sleep(30 * time.Second) // an abandoned middleware returns
+					time.Sleep(30 * time.Second) // gives an abandoned middleware time to return
 					result := sys.Results()[0]
 					if got := fmt.Sprint(result.Reason, " ", result.Effect, " ", calls.Load()); got != c.want {
 						t.Errorf("reason, effect and calls = %q, want %q: %+v", got, c.want, result)
@@ -69,7 +69,7 @@ func (c atMostOnceCall) run(t *testing.T) {
 	}
 }
 
-// before runs f instead of next, for one kind of call and up to the given attempt.
+// before returns a middleware that runs f for calls of the given kind, during the first attempts. Other calls pass through.
 func before(kind oneeffect.CallKind, attempts int, f func(context.Context, next) error) oneeffect.Middleware {
 	return func(ctx context.Context, c oneeffect.Call, next next) error {
 		if c.Kind == kind && c.Attempt <= attempts {
@@ -85,7 +85,7 @@ func returning(err error) func(context.Context, next) error {
 
 func TestUse_FailureIsNotBlamedOnTheCall(t *testing.T) {
 	const call, lookup = oneeffect.KindCall, oneeffect.KindLookup
-	const pastCleanup = 45 * time.Second // the timeout and the wait for a cancelled handler
+	const pastCleanup = 45 * time.Second // exceeds the timeout plus the wait for a cancelled handler
 	use := func(m ...oneeffect.Middleware) []oneeffect.Middleware { return m }
 	once := []oneeffect.Option{oneeffect.WithAttempts(1)}
 	fails, postpones := returning(errors.New("no quota")), returning(oneeffect.RetryAfter(time.Second, nil))

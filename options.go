@@ -97,16 +97,18 @@ func WithBackoff(first, limit time.Duration) Option {
 const maxDeadline = message.TaskLifetime - 24*time.Hour
 
 // WithDeadline sets how long a task may wait for its downstream without spending tries, from
-// 1 second to 20 days. A task that must still wait then fails as DeadlinePassed, at the end of its
-// backoff, or at once if a Retry-After ends later. The deadline
-// cancels no call, stops no late task whose downstream works, and extends no key window.
+// 1 second to 20 days. A task that must still wait after its deadline fails as DeadlinePassed.
+// It fails at the end of its backoff, or at once if a Retry-After ends after the deadline.
+// The deadline does not cancel a running call, stop a late task whose downstream works, or
+// extend a key window.
 //
-// It counts from when an execution was due or replayed, and replaces the default of 24 hours.
+// The deadline counts from when an execution was due or replayed, and is 24 hours by default.
 // On an existing queue it counts from when the message was first enqueued, or from the first
-// attempt of a replay; without it, such a task waits for 21 days.
+// attempt of a replay, and is 21 days by default.
 //
-// After 24 hours the reconciler may resend a task that is held back, with no second effect. A
-// short d does not shorten the wait for a previous version of the handler below 24 hours.
+// After 24 hours, the reconciler may resend a task that is still held back; that causes no second
+// effect. A task that needs a previous version of its handler waits at least 24 hours for it,
+// even if d is shorter.
 func WithDeadline(d time.Duration) Option {
 	return func(o *options) {
 		o.task.deadline = d

@@ -12,7 +12,7 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// sendsNumbers sends the next n numbers to a session for the event n.
+// sendsNumbers registers a projection whose event is a number n. It sends n consecutively numbered messages to the session.
 func sendsNumbers(ordered bool, session *string) func(*oneeffect.Worker) {
 	p := totals
 	p.Ordered = ordered

@@ -23,7 +23,7 @@ type Outgoing struct {
 	Message *azservicebus.Message
 }
 
-// ProjectAndSend is [Project] for a function that also returns messages. They commit in the batch
+// ProjectAndSend is like [Project], but for a function that also returns messages. They commit in the batch
 // of the state and the receipt, as the entries of package outbox, and [Worker.Run] then sends each
 // at least once. Those of one event reach a session in order; see also [Projection.Ordered].
 // A duplicate or stale event sends nothing.
@@ -34,7 +34,7 @@ type Outgoing struct {
 // An event may send 98 messages of up to 255 KiB each, or 97 with Ordered. If one is invalid,
 // nothing is written and the event is dead-lettered.
 //
-// While an entity or the role Azure Service Bus Data Sender is
+// While the destination queue or topic, or the role Azure Service Bus Data Sender, is
 // missing, the messages stay in the container, and the worker logs an error.
 func ProjectAndSend[S, E any](w *Worker, p Projection[E], apply func(state S, event E) (S, []Outgoing, error)) *States[S] {
 	if apply == nil {

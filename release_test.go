@@ -62,7 +62,7 @@ func inPlace(t *testing.T, handler string, sessions bool, test func(*inPlaceWorl
 	})
 }
 
-// start starts a worker whose requests get the status.
+// start starts a worker whose downstream requests all get the given HTTP status.
 func (w *inPlaceWorld) start(status int) (stop func()) {
 	w.workers++
 	var at process.Settings
@@ -129,7 +129,7 @@ func (w *inPlaceWorld) finished() int {
 	return dead + completed
 }
 
-// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+// Invariant worker/W3: a worker may release a waiting message, to leave its task to a worker that can run it.
 func TestInPlace_BrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) {
 	const tasks = 30
 	for handler := range inPlaceHandlers {
@@ -173,7 +173,7 @@ func TestInPlace_BrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) {
 	}
 }
 
-// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+// Invariant worker/W3: a worker may release a waiting message, to leave its task to a worker that can run it.
 func TestInPlace_RestartedBrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) {
 	for _, handler := range []string{"idempotent", "health check"} {
 		for _, restarts := range []int{2, 4} {
@@ -198,7 +198,7 @@ func TestInPlace_RestartedBrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) {
 	}
 }
 
-// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+// Invariant worker/W3: a worker may release a waiting message, to leave its task to a worker that can run it.
 func TestInPlace_NewWorkerGetsTheBacklogOfABrokenOne(t *testing.T) {
 	const tasks = 40
 	// Workflows are left out, because their claims record a backoff that the new worker must wait for.

@@ -189,7 +189,7 @@ func TestResolve_AllCompletesWithoutACall(t *testing.T) {
 	})
 }
 
-// Invariant claim/C15: a resolve stores the result of the failed step, and repeating it never resolves another step.
+// If a resolve omits a value that a later step needs, a second resolve that names the step can add it (claim/C15).
 func TestResolve_MissingValueCanBeAdded(t *testing.T) {
 	withLostCharge(t, false, func(o *order) {
 		o.resolve(client.ResolveOptions{ResultRef: "ch_1"}, client.Running, "ship", "mail")
@@ -205,7 +205,7 @@ func TestResolve_MissingValueCanBeAdded(t *testing.T) {
 	})
 }
 
-// Invariant claim/C15: a resolve stores the result of the failed step, and repeating it never resolves another step.
+// If a resolve gives a value of the wrong JSON type, a second resolve that names the step can correct it (claim/C15).
 func TestResolve_MistypedValueOfAGoListIsCorrected(t *testing.T) {
 	withLostCharge(t, false, func(o *order) {
 		o.resolve(client.ResolveOptions{ResultRef: "ch_1", Value: json.RawMessage(`5`)}, client.Running, "ship", "mail")

@@ -74,7 +74,7 @@ func (w *relayWorld) produce(id, body string) {
 	w.Must(sender.Close(w.Context()))
 }
 
-// fault arms a rule for the newest worker. where is a service, an operation and an entity.
+// fault injects a fault into the newest worker's requests. The parameter where has the form "SERVICE OPERATION [ENTITY]".
 func (w *relayWorld) fault(where string, r control.Rule) string {
 	_, _ = fmt.Sscan(where, &r.Match.Service, &r.Match.Operation, &r.Match.Entity) // the entity may be absent
 	r.Match.Client = w.id()

@@ -34,15 +34,17 @@ var ErrSignalRejected = errors.New("signal rejected")
 // orchestrator's tasks, use package client.
 //
 // It returns nil once the task's claim has the signal and a waiting workflow has been woken, or if the
-// claim already has that IdempotencyKey, even after the task has finished. A signal that precedes its
-// message waits for it for 387 days. After any error but [ErrSignalRejected], repeat the call with the
-// same IdempotencyKey.
+// claim already has that IdempotencyKey, even after the task has finished. If the task's message has
+// not arrived yet, the signal waits up to 387 days for it. After any error but [ErrSignalRejected],
+// repeat the call with the same IdempotencyKey.
 //
-// Pass a Value of the type that the workflow reads. During the wait, one with other JSON types is rejected.
-// The workflow ignores any other value that it cannot decode, and its task then shows a warning.
+// Pass a Value of the type that the workflow reads. If the workflow is already waiting, a Value with
+// the wrong JSON types is rejected. The workflow ignores any other value that it cannot decode, and its
+// task then shows a warning.
 //
-// Signal is safe for concurrent use once the handlers are registered, and needs none. While [Worker.Run]
-// is running it shares the worker's connections. Otherwise it connects for each call.
+// Signal is safe for concurrent use once the handlers are registered. It also works on a Worker without
+// handlers. While [Worker.Run] is running, Signal shares the worker's connections. Otherwise it connects
+// for each call.
 func (w *Worker) Signal(ctx context.Context, s Signal) error {
 	value, err := json.Marshal(s.Value)
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// startUnrecorded starts a task whose own type, "order 7", no worker records.
+// startUnrecorded starts a task whose message has the Subject "order 7". It prevents workers from recording that
+// message type, so a signal's sender cannot compute the claim's id from it.
 func (r *renewals) startUnrecorded(body string) {
 	r.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Key: "~scopes"}, Do: "answer", Status: 403})
 	sender, err := r.bus.NewSender("in", nil)

@@ -25,7 +25,7 @@ type renewal struct {
 	Note  string `json:"note,omitzero"`
 }
 
-// renewals runs a workflow on the queue "in". A message's id is its key, and its type is "t".
+// renewals is a fixture that runs a workflow on the queue "in". A message's MessageId is its key, and its type is "t".
 type renewals struct {
 	relayWorld
 	queue    string // the queue that new workers read

@@ -25,7 +25,7 @@ func TestTask_AttemptCountsEveryAcquisition(t *testing.T) {
 		if _, ok := task.Message(); ok {
 			t.Error("an execution has a message")
 		}
-		if calls < 35 { // more than the claim's history retains
+		if calls < 35 { // more attempts than the claim's history retains
 			return 0, oneeffect.RetryAfter(time.Second, nil)
 		}
 		task.Logger().InfoContext(ctx, "mine")

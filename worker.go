@@ -21,7 +21,7 @@ import (
 type Worker struct {
 	cfg                                  Config
 	calls                                *httpcall.Client
-	client                               *http.Client // sends its requests through calls
+	client                               *http.Client // uses the field calls as its transport
 	handlers                             []*registration
 	projections                          []standalone.Projection
 	middleware                           []handler.Middleware

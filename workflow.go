@@ -113,8 +113,8 @@ func (wf *Workflow[P]) Compensate(name string, idempotency Idempotency, fn func(
 //
 //	return result, wf.Continue(next)
 //
-// The task, its key and its unconsumed signals stay. The journal is emptied, so the limits start again,
-// and a step may have its name again, under a new idempotency key. The steps of earlier rounds can no
+// The task keeps its key and its unconsumed signals. The journal is emptied, so the limits start again.
+// Step names can be reused, and get new idempotency keys. The steps of earlier rounds can no
 // longer be compensated. A round without a wait is followed by a pause of one second.
 // It requires database format 4.
 func (wf *Workflow[P]) Continue(payload P) error {
@@ -130,8 +130,8 @@ func (wf *Workflow[P]) Continue(payload P) error {
 
 // Patched reports whether the task takes the new branch of a change to the workflow function.
 // It is false for a task that passed this point before the call was added, or that older code
-// has continued on the old branch. Once no such task runs, remove the old branch, and in a later
-// release the call.
+// has continued on the old branch. Once no such task runs, remove the old branch. Remove the
+// call of Patched in a later release.
 func (wf *Workflow[P]) Patched(name string) bool {
 	return wf.ask(handler.Request{Kind: handler.AskPatched, Step: handler.Step{Name: name}}).Patched
 }

@@ -60,9 +60,10 @@ func OnSignal[S any](name string, value *S) SignalCase {
 // maxSignalCases limits the signals of one wait, because the claim stores an example for each.
 const maxSignalCases = 16
 
-// WaitForAny is [WaitForSignal] for up to 16 names. It consumes the oldest unconsumed signal that has
-// one of them, stores its value and returns its name. The others stay for later waits. name identifies
-// the wait in the journal. It requires database format 4.
+// WaitForAny is like [WaitForSignal], for up to 16 signal names. It consumes the oldest unconsumed
+// signal that matches one of the cases, stores its value and returns the signal's name. Other signals
+// stay for later waits. The parameter name identifies the wait in the journal. WaitForAny requires
+// database format 4.
 func (wf *Workflow[P]) WaitForAny(name string, timeout time.Duration, cases ...SignalCase) (signal string, err error) {
 	signals, err := signalsOf(cases)
 	if err != nil {

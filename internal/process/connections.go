@@ -59,7 +59,7 @@ func dial(o servicebus.Options, d Deps) (*servicebus.Client, error) {
 // BrokerOptions returns the address and credentials for Service Bus.
 func (s *Settings) BrokerOptions() (servicebus.Options, error) { return s.BrokerOptionsWith(Deps{}) }
 
-// BrokerOptionsWith is BrokerOptions with the credential and transports of d.
+// BrokerOptionsWith is like BrokerOptions, but with the credential and transports of d.
 func (s *Settings) BrokerOptionsWith(d Deps) (servicebus.Options, error) {
 	o := servicebus.Options{ApplicationID: s.ID, ConnectionString: s.ConnectionString, WebSockets: s.WebSockets, Credits: s.Credits, NewConn: d.Dial, Management: d.Management}
 	if s.ConnectionString == "" {

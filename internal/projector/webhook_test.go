@@ -233,7 +233,8 @@ func TestWebhook_RequiresValidSignature(t *testing.T) {
 	})
 }
 
-// Invariant projector/P5: a webhook is accepted only if its whole body and a recent timestamp are validly signed.
+// A webhook with an invalid or oversized body, or a wrong method or path, gets a 4xx without any request to
+// Cosmos DB (projector/P5).
 func TestWebhook_RejectsUnreadableRequest(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.requests()
@@ -302,7 +303,7 @@ func TestWebhook_SanitizesDeliveryID(t *testing.T) {
 	})
 }
 
-// Invariant projector/P3: an event with an unknown result is retried, and its webhook gets a 503.
+// A webhook above the concurrency limit gets a 503 with Retry-After, so that its sender retries (projector/P3).
 func TestWebhook_LimitsConcurrency(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		rule, err := w.Hub.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "read"}, Do: "hold"})

@@ -166,7 +166,7 @@ func TestDigest_IgnoresJSONFormatting(t *testing.T) {
 	}
 }
 
-// Invariant receipt/R1: an event has one receipt, which is stored under its key and never changes.
+// Different event keys must give different, valid document IDs, so that each event has its own receipt (receipt/R1).
 func TestID_IsUniqueAndValid(t *testing.T) {
 	seen := map[string]string{}
 	for _, key := range []string{"item", "inventory:a/b:1", "inventory:a:1", "inventory:a:1 ", "INVENTORY:A:1", "r:", "../item", "#?"} {

@@ -38,7 +38,7 @@ type Event struct {
 	Entity  string // the partition key of the item that it changes
 	Version int64  // the entity's version after the event, or Unversioned
 	Digest  string // sha256:… over its canonical content
-	Digits  string // message.Digits of the content, if Digest rounds a number
+	Digits  string // distinguishes numbers that Digest rounds to the same value; see message.Digits
 	Delta   int64  // optional: the amount it adds, recorded so that a stale event can be corrected
 	Effect  Effect
 	Formers []Former // older identities under which the event may already have a receipt

@@ -46,6 +46,6 @@ type Store interface {
 	// Apply writes a receipt and replaces the item, or returns message.ErrConflict if the
 	// item's ETag has changed.
 	Apply(ctx context.Context, entity string, r Receipt, next Item, unchanged ETag) (ETag, error)
-	// Reject writes a stale receipt and leaves the item unchanged.
+	// Reject writes the receipt of an event whose version is outdated, and leaves the item unchanged.
 	Reject(ctx context.Context, entity string, r Receipt) error
 }

@@ -43,7 +43,7 @@ func inRealTime(t *testing.T) (w *world, block, release func()) {
 	return w, func() { blocked.Store(true) }, release
 }
 
-// blockedAt is inRealTime with a connection that blocks at the frames that blocks selects.
+// blockedAt is like inRealTime, but with a connection that blocks at the frames that blocks selects.
 func blockedAt(t *testing.T, blocks func(frame []byte) bool) (w *world, release func()) {
 	t.Parallel()
 	w = &world{t: t, Fixture: fixture.New(t, fixture.Options{NoDatabase: true, ServiceBus: emulator.Config{Namespace: broker.Config{

@@ -137,7 +137,7 @@ func (s *Sender) Resubmit(ctx context.Context, d delivery.Dead) error {
 	return err
 }
 
-// Resubmit is Sender.Resubmit for a queue. It keeps to the credit budget, and retries while it is throttled. Cancelling
+// Resubmit is like Sender.Resubmit, but for a queue. It keeps to the credit budget, and retries while it is throttled. Cancelling
 // ctx stops only the retries: a started attempt always finishes, so that it is known whether the message was sent.
 func (c *Client) Resubmit(ctx context.Context, queue string, d delivery.Dead) error {
 	s, err := c.Sender(queue)

@@ -17,7 +17,7 @@ type pooledSender struct {
 	users int
 }
 
-// SendTo is [Sender.SendMessage] for an entity that a user's code names, of which there may be any
+// SendTo is like [Sender.SendMessage], but for an entity that a user's code names, of which there may be any
 // number. It closes the least recently used senders, but none that [Client.Sender] has returned.
 func (c *Client) SendTo(ctx context.Context, entity string, m *azservicebus.Message) error {
 	d, err := c.useDestination(entity)

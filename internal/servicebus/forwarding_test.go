@@ -49,7 +49,8 @@ func TestForwarding_DeadLetterToolsNameIt(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
+// If the queue requires sessions and the receiver does not allow them, the reported remedy must name that setting
+// (servicebus/S8).
 func TestReceiver_DoesNotBlameRightsForSessions(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()

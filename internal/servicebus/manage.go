@@ -185,7 +185,7 @@ func (m *Manager) DeleteQueue(ctx context.Context, name string) error {
 	return translateManagement("delete queue "+name, err)
 }
 
-// translateRead is translateManagement for a read. The SDK reports a missing entity as a nil response.
+// translateRead is like translateManagement, but for a read. The SDK reports a missing entity as a nil response.
 func translateRead[Response any](op string, response *Response, err error) error {
 	if err == nil && response == nil {
 		return fmt.Errorf("%s: %w", op, message.ErrNotFound)

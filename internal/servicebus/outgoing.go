@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// SendMessage is Send for a user's message, which it does not modify. The error wraps
+// SendMessage is like Send, but for a user's message, which it does not modify. The error wraps
 // delivery.ErrTooLarge if the message exceeds a limit, and ErrUnauthorized if a role is missing.
 func (s *Sender) SendMessage(ctx context.Context, m *azservicebus.Message) error {
 	ctx = s.client.extract(ctx, m.ApplicationProperties) // a message may continue a trace of its own

@@ -92,7 +92,7 @@ func (r *sdkReceiver) ping(ctx context.Context) error {
 	return nil
 }
 
-// attachForCommand is ping with a timeout, repeated while it is throttled.
+// attachForCommand is like ping, but with a timeout, repeated while it is throttled.
 func attachForCommand(ctx context.Context, sdk *sdkReceiver) error {
 	return untilAdmitted(ctx, func() (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, browseTimeout)

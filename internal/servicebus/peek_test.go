@@ -80,7 +80,7 @@ func TestPing_DoesNotFallBackAfterOtherErrors(t *testing.T) {
 	}
 }
 
-// Invariant servicebus/S14: a peek or a removal of dead letters continues on a new link if its link fails.
+// A peek without a response is repeated on a new link (servicebus/S14). It must still succeed if every response is slow.
 func TestPeek_WaitsForASlowResponse(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.deadLetter("OutcomeUnknown", "a")

@@ -65,7 +65,8 @@ func TestSession_IsHandedBackByAFreeSlot(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S14: a session whose lock cannot be renewed is accepted again.
+// After a failed renewal, a session is not released and accepted again (servicebus/S14) if its handler finishes well
+// within the current lock.
 func TestSession_IsNotReleasedWhileItsLockSuffices(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.detachRenewal(condBusy, 1, lock*3/5).want(t, "a", "a1", "a2")

@@ -45,8 +45,8 @@ type Receiver struct {
 	// AnyBody passes empty bodies, AMQP values and sequences to the handler.
 	AnyBody bool
 
-	// Gate, if set, is called before each receive. It blocks while the handler can run
-	// nothing, until ctx is cancelled, and reports whether the handler can run something.
+	// Gate, if set, is called before each receive. It blocks until the handler can run a task or ctx is
+	// cancelled, and returns true in the first case.
 	Gate func(ctx context.Context) (open bool)
 	// Yield, if set, is called after each settlement. It reports whether other receivers should get the next messages.
 	Yield func() bool
@@ -87,7 +87,7 @@ func (r *Receiver) Run(ctx context.Context, handle Handle) error {
 	return r.RunWith(ctx, func(context.Context, time.Duration) Handle { return handle })
 }
 
-// RunWith is Run for a handler that depends on the lock duration. It calls newHandler
+// RunWith is like Run, but for a handler that depends on the lock duration. It calls newHandler
 // once, when the first message has revealed that duration.
 func (r *Receiver) RunWith(ctx context.Context, newHandler NewHandler) error {
 	if err := r.check(); err != nil {

@@ -20,12 +20,12 @@ type use int
 
 const (
 	useAttach  use = iota // a peek, or the attach of a sender
-	useSend               // a transfer
+	useSend               // the send of a message or batch
 	useReceive            // a wait for messages
 	useAccept             // a wait for a session
 	useRenew              // a lock renewal on a separate management link
 	useSettle             // a settlement on a separate management link
-	useShared             // a renewal or settlement through the receiving link, which is kept if the call fails
+	useShared             // a renewal or settlement on the receiver that gets messages; a failure does not replace it
 )
 
 // patience returns how long a call may outlast its context before it is abandoned. A receive or accept is abandoned

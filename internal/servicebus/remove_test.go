@@ -50,7 +50,7 @@ func TestRemove_ReportsADeliveryThatWasLost(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S14: a peek or a removal of dead letters continues on a new link if its link fails.
+// After a link failure (servicebus/S14), Remove returns ErrRemovalUnconfirmed only if it cannot peek to see what remains.
 func TestRemove_SaysWhetherItKnowsWhatRemains(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.deadLetter("OutcomeUnknown", "a")

@@ -40,7 +40,7 @@ func (s *Sender) Send(ctx context.Context, m message.Message) error {
 	return s.SendLater(ctx, m, time.Time{})
 }
 
-// SendLater is Send for a message that is enqueued at the given broker time; zero means now.
+// SendLater is like Send, but for a message that is enqueued at the given broker time; zero means now.
 func (s *Sender) SendLater(ctx context.Context, m message.Message, at time.Time) error {
 	out := &azservicebus.AMQPAnnotatedMessage{
 		Properties: &azservicebus.AMQPAnnotatedMessageProperties{

@@ -233,7 +233,8 @@ func TestSession_RequirementIsDetected(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+// Only a session's first message may be used to estimate the lock duration. A later message may have been enqueued
+// after the session was locked, which would make the lock look shorter (servicebus/S11).
 func TestSession_LockIsNotUnderestimated(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var mu sync.Mutex
@@ -263,7 +264,7 @@ func TestSession_LockIsNotUnderestimated(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+// If Service Bus times out every accept at once, the receiver must make at most one accept a second (servicebus/S11).
 func TestSession_AcceptThatTimesOutAtOnceIsNotRepeatedAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.sessions(1)

@@ -221,7 +221,7 @@ func TestTrace_ZeroSettlementFailsSpan(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S10: each send, delivery and settlement has its own span.
+// A private dead-letter description must appear neither in the delivery's span (servicebus/S10) nor in the log.
 func TestTrace_OmitsPrivateDescription(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		spans := w.traced()

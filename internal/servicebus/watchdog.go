@@ -161,7 +161,7 @@ func (w *Watchdog) closeInBackground(ctx context.Context, sdk closer) {
 	}()
 }
 
-// callFor is callWithin for a call that has a result.
+// callFor is like callWithin, but for a call that has a result.
 func callFor[T any](ctx context.Context, w *Watchdog, patience time.Duration, call func() (T, error)) (T, error) {
 	var result, none T
 	err := w.callWithin(ctx, patience, func() (err error) {

@@ -43,7 +43,7 @@ func TestWatchdog_AbandonsACallAndThenItsConnection(t *testing.T) {
 	}
 }
 
-// Invariant servicebus/S13: a blocked SDK call is abandoned, and its connection is replaced if it stays blocked.
+// If an abandoned call returns in time, its connection is not replaced (servicebus/S13).
 func TestWatchdog_KeepsTheConnectionOfASlowCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, release := NewWatchdog(), make(chan struct{})
@@ -68,7 +68,7 @@ func TestWatchdog_DoesNotReportARejectionAfterGivingUp(t *testing.T) {
 	}
 }
 
-// Invariant servicebus/S13: a blocked SDK call is abandoned, and its connection is replaced if it stays blocked.
+// Invariant servicebus/S13: the number of abandoned calls is limited.
 func TestWatchdog_LimitsAbandonedCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, release := NewWatchdog(), make(chan struct{})

@@ -40,7 +40,7 @@ func inBubble(t *testing.T, test func(t *testing.T, w *world)) {
 	inBubbleOn(t, "", test)
 }
 
-// inBubbleOn is inBubble with a broker that persists its messages in dir.
+// inBubbleOn is like inBubble, but with a broker that persists its messages in dir.
 func inBubbleOn(t *testing.T, dir string, test func(t *testing.T, w *world)) {
 	t.Helper()
 	w := &world{config: emulator.Config{Data: dir, Namespace: broker.Config{

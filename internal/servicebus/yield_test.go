@@ -112,8 +112,8 @@ func TestRelease_SpendsOneDeliveryIfItIsThrottled(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S15: without a retry queue, a waiting message is given back by an AMQP release. That does not
-// raise its delivery count, unless the release fails.
+// Invariant servicebus/S15: a message that waits locked for a retry is released before its idle link is replaced,
+// unless the message is about to expire.
 func TestRelease_LeavesAnIdleLinkUnlessTheMessageWouldExpire(t *testing.T) {
 	for ttl, want := range map[time.Duration]int32{5 * time.Minute: 1, 24 * time.Hour: 2} {
 		inBubble(t, func(t *testing.T, w *world) {

@@ -5,18 +5,18 @@
 //
 // A claim's id depends on the consumer, the message's first type and its key. It
 // does not depend on the handler, the delivery or the rest of the envelope. A message
-// without a key is dead-lettered. A message's age counts from its first enqueue, and
-// one that may have outlived its claim runs only on an operator's assertion.
+// without a key is dead-lettered. A message's age counts from its first enqueue. If the
+// message is so old that its claim may have expired, it runs only on an operator's assertion.
 //
 // A scheduled retry, a replay or a wake-up copies the producer's whole message, with these differences:
 //
-//   - The MessageId is new. oneeffect-original-id has the original as text, and
-//     oneeffect-original-id-type its type if it was no string.
-//   - The enqueue time is new. oneeffect-original-enqueued-at has the first.
+//   - The MessageId is new. The property oneeffect-original-id has the original id as text.
+//     If that id was not a string, oneeffect-original-id-type has its AMQP type.
+//   - The enqueue time is new. oneeffect-original-enqueued-at has the original time.
 //   - The time to live is the queue's default. A retry has the original's expiry in
 //     oneeffect-expires-at.
 //   - The trace context is that of the send, if tracing is on.
-//   - A wake-up, which a signal sends, has oneeffect-wake-up, and so have its retries.
+//   - A wake-up and its retries have the property oneeffect-wake-up.
 //
 // Release 0.2.0 read some keys and bodies differently. A worker also looks for claims and receipts
 // under the id that 0.2.0 derived, even without -type-from. An unfinished run keeps the payload as

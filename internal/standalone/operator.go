@@ -74,7 +74,7 @@ type Records interface {
 	// ReserveRepair stores the digest of a dead letter's new body, unless a digest is already stored for that
 	// dead letter. It returns the stored digest.
 	ReserveRepair(ctx context.Context, deadLetter, digest string) (string, error)
-	// Late searches for the claims of a consumer that have a status and may be overdue.
+	// Late searches for a consumer's claims that have the given status and may be overdue.
 	Late(ctx context.Context, consumer string, status claim.Status) (claim.Candidates, error)
 	// Waiting searches for about limit claims of a consumer whose wait for a signal has not ended.
 	Waiting(ctx context.Context, consumer string, limit int) (claim.Candidates, error)

@@ -49,7 +49,7 @@ func (o *Operator) SignalKey(ctx context.Context, setup registry.Setup, to Addre
 	return receipt, o.wake(ctx, &target.Claim)
 }
 
-// SignalRegistered is SignalKey with the setup that the source's workers have registered.
+// SignalRegistered is like SignalKey, but with the setup that the source's workers have registered.
 func (o *Operator) SignalRegistered(ctx context.Context, to Address, r SignalRequest) (wire.SignalReceipt, error) {
 	setup, found := o.WorkflowSetup()
 	if !found {

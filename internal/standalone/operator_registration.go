@@ -23,7 +23,7 @@ func (o *Operator) checkTarget() error {
 	return nil
 }
 
-// warnOfTarget warns if replays go to a retry queue that no registration confirms.
+// warnOfTarget warns if replays go to a retry queue that no registered worker is known to read.
 func (o *Operator) warnOfTarget() {
 	if o.Source.Queue == "" && len(o.Fleet.Of(o.Source.Entity())) == 0 {
 		o.warn("no worker of %s is registered, so nothing confirms that one reads queue %q: replays stay there until a worker or projector runs with -retry-queue %[2]s", o.Source.Entity(), o.Target())

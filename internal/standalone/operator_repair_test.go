@@ -15,7 +15,7 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// firstRepairer returns a function that repairs the first dead letter, and returns why it could not.
+// firstRepairer returns a function that replays the first dead letter with a new body, and returns any rejection.
 func (s *shop) firstRepairer() func(body string, dryRun bool) error {
 	page, _, err := s.op.Page(s.Context(), deadletter.Filter{}, "", 1)
 	s.Must(err)

@@ -109,7 +109,7 @@ func (o *Operator) Get(ctx context.Context, id string) (deadletter.Message, erro
 	return named[0], nil
 }
 
-// Each visits every selected dead letter, and holds one page at a time. An error of visit stops it.
+// Each calls visit for every selected dead letter, and stops at visit's first error. It keeps one page in memory at a time.
 func (o *Operator) Each(ctx context.Context, s Selection, visit func(deadletter.Message) error) error {
 	r, err := o.read(ctx, s)
 	if err != nil {
@@ -307,11 +307,11 @@ func (r *reader) candidate(q entityQueue, d delivery.Dead) (bool, error) {
 	allowed, onlyErr := r.only[q.prefix].Has(d)
 	claimID, recorded := d.Properties[delivery.PropertyClaim].(string)
 	named := len(r.IDs) == 0 || numbered || recorded && r.claims[claimID] || len(r.claims) > 0 && !recorded
-	// Passing the filter's own type skips the type check. judge checks the type, which only the claim has.
+	// Passing the filter's own type skips the type check. Only the claim has the type, so reader.judge checks it later.
 	return !d.Foreign && named && (r.Only == nil || allowed) && r.Filter.Matches(d, r.Filter.Type), cmp.Or(err, onlyErr)
 }
 
-// judge reads the claims of candidates, and returns those that are selected.
+// judge reads the claims and receipts of a page of dead letters, and returns the dead letters that match the selection.
 func (r *reader) judge(ctx context.Context, q entityQueue, page []delivery.Dead) ([]deadletter.Message, error) {
 	if r.searchErr == nil {
 		searchCtx, cancel := context.WithTimeout(ctx, searchTimeout)

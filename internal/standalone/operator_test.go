@@ -57,7 +57,7 @@ func (c *carrier) counts() map[string]int {
 	return maps.Clone(c.calls)
 }
 
-// shop is a worker on an existing queue, and its operator.
+// shop is the test fixture: a worker on an existing queue, and an Operator for that queue.
 type shop struct {
 	*fixture.Fixture
 	t       *testing.T
@@ -229,7 +229,7 @@ func TestOperator_RemovesNothingFromARecreatedQueue(t *testing.T) {
 	inShop(t, false, func(t *testing.T, s *shop) {
 		s.send("orders", order("a"))
 		s.wantProgress(deadletter.Progress{Total: 1, Done: 1})(s.op.Replay(t.Context(), standalone.Action{Report: func(standalone.Result, deadletter.Progress) {
-			s.RestartServiceBus(s.options.ServiceBus) // between the replay and its removal
+			s.RestartServiceBus(s.options.ServiceBus) // restart after the replay is sent, before its dead letter is removed
 			s.send("orders", order("b"))
 		}}, fixed))
 		if m, err := s.op.Get(t.Context(), "1"); err != nil || m.Key() != "b" {

@@ -36,7 +36,7 @@ func (o *Operator) Overdue(ctx context.Context) ([]Overdue, error) {
 	return append(unfinished, failed...), err
 }
 
-// OverdueWith returns the overdue claims that have a status, the longest overdue first. It warns if
+// OverdueWith returns the overdue claims with the given status, the longest overdue first. It warns if
 // the list may be incomplete, or may contain tasks that still have a message.
 func (o *Operator) OverdueWith(ctx context.Context, status claim.Status) ([]Overdue, error) {
 	late, err := o.Records.Late(ctx, o.ConsumerName(), status)

@@ -29,7 +29,7 @@ type Projection struct {
 	Container        string
 	PartitionKeyPath string
 	CreateContainer  bool
-	OwnKey           bool // Event sets the key, so the message needs none
+	OwnKey           bool // the Event function sets the key, so the message needs none
 	Sends            bool // its events have outgoing messages
 	// Event decodes a payload. It sets Entity, Version and Effect.
 	Event func(payload jsontext.Value) (receipt.Event, error)
@@ -59,8 +59,8 @@ func (p Projection) validate() error {
 	return nil
 }
 
-// event builds the event of a payload. key is ignored if the projection has its own. If only the
-// partition key is invalid, it returns the error and an event of invalidEntity.
+// event builds the receipt.Event for a payload. key is ignored if the projection computes its own keys. If only the
+// partition key is invalid, it returns both the error and an event whose Entity is invalidEntity.
 func (p Projection) event(payload jsontext.Value, messageType, key string) (receipt.Event, error) {
 	e, err := guard(func() (receipt.Event, error) { return p.Event(payload) })
 	if err != nil {

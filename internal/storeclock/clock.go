@@ -14,8 +14,8 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-// Clock follows the Date headers of one account. Its zero value starts with the local time.
-// It is safe for concurrent use.
+// Clock estimates the time of a Cosmos DB account from the Date headers of its responses. The zero Clock starts with
+// the local time. It is safe for concurrent use.
 type Clock struct {
 	offset atomic.Int64 // nanoseconds by which Cosmos DB is ahead
 }
@@ -24,7 +24,8 @@ type Clock struct {
 func (c *Clock) Now() time.Time { return time.Now().Add(time.Duration(c.offset.Load())) }
 
 // SecondsAgo and TextAgo are values for query parameters. Query replaces each with the time that long before @now.
-// Cosmos DB can use an index to compare a field with a parameter, which is not documented for @now minus a duration.
+// The subtraction is not left to the query, because Cosmos DB is documented to use an index for a comparison with a
+// parameter, but not for one with "@now minus a duration".
 type (
 	SecondsAgo time.Duration // in Unix seconds, like _ts
 	TextAgo    time.Duration // in UTC and RFC 3339, which compares correctly to within a second

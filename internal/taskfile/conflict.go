@@ -21,8 +21,8 @@ type conflicts struct {
 	recent, older map[uint64]firstRow
 }
 
-// firstRow is the line of a key's first row, and a hash of its values. The hash is short to save memory: if a
-// collision hides a conflict, the API still rejects one of the rows.
+// firstRow holds the line number of the first row with a given key, and a hash of that row's values. The hash is short
+// to save memory: if a collision hides a conflict, the API still rejects one of the rows.
 type firstRow struct{ line, values uint32 }
 
 func newConflicts(limit int) *conflicts {

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// binaryFormats are the signatures of files that are mistaken for a table.
+// binaryFormats has the leading bytes of binary file formats that a user may pass in place of a CSV file.
 var binaryFormats = map[string]string{
 	"PK\x03\x04":       "a spreadsheet or a zip archive: save it as CSV",
 	"\xd0\xcf\x11\xe0": "a spreadsheet: save it as CSV",
@@ -51,7 +51,8 @@ func decode(file io.Reader, name string, ends *lineEnds) (*bufio.Reader, error) 
 		if err != nil {
 			return nil, err
 		}
-		// Decoding a file that has since been saved as UTF-8 would change its values, and so its keys.
+		// If the file is valid UTF-8, ignore the named encoding. Decoding it again would change the rows' values, and
+		// with them the keys that are derived from those values.
 		if utf8.Valid(all) && utf8.RuneCount(all) < len(all) {
 			charset = encoding.Nop
 		}

@@ -14,7 +14,7 @@ import (
 	"unicode/utf8"
 )
 
-// table is CSV text and its dialect.
+// table is CSV text together with its dialect: its separator, padding and quoting.
 type table struct {
 	text       []byte
 	start      int64 // the offset of the header
@@ -40,8 +40,8 @@ func (o Options) readPreamble(text []byte) (start int64, separators string, err 
 	return int64(len(match[0])), separators, nil
 }
 
-// detect finds the dialect. The separator is the one that splits the header or, if several
-// do, the one that splits every row into as many values.
+// detect finds the CSV dialect. It chooses the separator that splits the header. If several do, it chooses the
+// separator that gives every row as many values as the header.
 func detect(base table, separators string) (table, error) {
 	var all, splitting, even []table
 	for _, separator := range separators {

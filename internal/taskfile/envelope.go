@@ -13,8 +13,8 @@ import (
 // maxNesting limits how deep inside an object a list is searched for.
 const maxNesting = 3
 
-// listWarning returns a warning if a payload may contain the tasks instead of being one. It is no
-// error, because nothing distinguishes an API's list of orders from an order with its items.
+// listWarning returns a warning if a payload may be a list of tasks rather than one task. This is not an error,
+// because an API's list of orders looks just like one order with its items.
 func listWarning(payload []byte) string {
 	const format = "warning: the object is one task, although %s. If each %s is a task, %s, but first check that this task has not done their work. --accept-lines 1- hides this warning"
 	if !bytes.ContainsRune(payload, '[') && !bytes.Contains(payload, []byte(`"0"`)) {

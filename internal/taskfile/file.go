@@ -35,7 +35,7 @@ type Options struct {
 	Encoding  string   // --encoding: the encoding of a file that is not Unicode
 	Columns   []string // --columns: the names for a CSV file without a header
 	Skip      Lines    // --skip-lines: read as if they were empty
-	Accept    Lines    // --accept-lines: read as they are, although they are doubtful
+	Accept    Lines    // --accept-lines: submit these even if they look like a total or header
 }
 
 // Row is one task of a file.
@@ -124,7 +124,7 @@ func Open(ctx context.Context, file io.Reader, o Options) (*File, error) {
 	return f, nil
 }
 
-// Rows returns the rows, once. An error concerns the whole file, and ends the sequence.
+// Rows returns the file's rows, which can be iterated only once. An error concerns the whole file, and ends the sequence.
 func (f *File) Rows() iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		if err := f.rows(func(r Row) bool { return yield(r, nil) }); err != nil {
@@ -175,7 +175,7 @@ func (f *File) checkWhole() error {
 func isJSONDocument(text []byte) bool {
 	d := jsontext.NewDecoder(bytes.NewReader(text), lenient...)
 	if d.PeekKind() == '[' {
-		_, _ = d.ReadToken() // the bracket
+		_, _ = d.ReadToken() // skip the bracket
 		_, err := d.ReadToken()
 		return err == nil
 	}

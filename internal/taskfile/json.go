@@ -59,7 +59,7 @@ func (o Options) jsonRows(text []byte, from int64, yield func(Row) bool) error {
 	}
 	isArray := d.PeekKind() == '['
 	if isArray {
-		_, _ = d.ReadToken() // the bracket
+		_, _ = d.ReadToken() // skip the bracket
 	}
 	for !isArray || d.PeekKind() != ']' {
 		value, err := d.ReadValue()
@@ -133,7 +133,7 @@ func (o Options) fill(row *Row, text []byte) {
 	switch {
 	case !isPayload || o.Accept.has(row.Line) || row.KeyColumn != "":
 	case row.List != nil && row.List.IsPage:
-		// Both suggestions keep the enclosing object, from which the keys of the object and of its elements are derived.
+		// The error does not suggest removing the enclosing object, because the tasks' keys are derived from it.
 		row.Err = fmt.Errorf(`it looks like one page of a list: put it in a file of its own to submit each element of "value" or, if the object is one task, pass --accept-lines %d`, row.Line)
 	case jsontext.Value(text).Kind() == '{':
 		row.Warning = listWarning(text)

@@ -30,7 +30,7 @@ var (
 
 var errNoWrapper = errors.New("not an object around a list")
 
-// readWrapper reads text that consists of one wrapper. After an error, w is what was read so far.
+// readWrapper parses text that is one object of the form {"value":[…]}. After an error, w has what was read so far.
 func readWrapper(text []byte) (w wrapper, err error) {
 	d := jsontext.NewDecoder(bytes.NewReader(text), lenient...)
 	if err := w.readObject(d); err != nil {
@@ -74,7 +74,7 @@ func (w *wrapper) readObject(d *jsontext.Decoder) error {
 }
 
 func (w *wrapper) readArray(d *jsontext.Decoder) error {
-	_, _ = d.ReadToken() // the bracket
+	_, _ = d.ReadToken() // skip the bracket
 	w.start = d.InputOffset() - 1
 	for d.PeekKind() != ']' {
 		if element, err := d.ReadValue(); err != nil {
@@ -85,7 +85,7 @@ func (w *wrapper) readArray(d *jsontext.Decoder) error {
 			w.others++
 		}
 	}
-	_, _ = d.ReadToken() // the bracket
+	_, _ = d.ReadToken() // skip the bracket
 	w.end = d.InputOffset()
 	return nil
 }
@@ -160,8 +160,9 @@ func (o Options) list(whole Row) *List {
 	return &l
 }
 
-// Elements returns a row for each key under which an element may have been submitted: the key derived from its values,
-// and its key column. The first element also gets a row for each other field, in case an earlier --key-column named it.
+// Elements returns a row for each key under which an element of the list may have been submitted before: the key
+// that is derived from its values, and the key in its key column. The first element also gets a row for each of its
+// other fields, in case an earlier submit passed that field as --key-column.
 func (l *List) Elements() (rows []Row) {
 	_ = Options{Type: l.Whole.Submission.Type}.jsonRows(l.array, 0, func(r Row) bool { // the array is valid
 		if r.List != nil {

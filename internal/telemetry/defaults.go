@@ -7,7 +7,7 @@ import (
 	notrace "go.opentelemetry.io/otel/trace/noop"
 )
 
-// WithDefaults returns p with a no-op provider for every signal that has none.
+// WithDefaults returns p with each missing provider replaced by a no-op provider.
 func (p Providers) WithDefaults() Providers {
 	if p.Traces == nil {
 		p.Traces = sparing{TracerProvider: notrace.NewTracerProvider(), off: true}

@@ -17,7 +17,7 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 )
 
-// startExporters replaces the provider of each requested signal.
+// startExporters creates an exporting provider for each requested OpenTelemetry signal: traces, metrics or logs.
 func (p *Providers) startExporters(ctx context.Context, o Options, requested []export) error {
 	who, err := describe(ctx, o)
 	if err != nil {
@@ -55,7 +55,7 @@ func describe(ctx context.Context, o Options) (*resource.Resource, error) {
 			attrs = append(attrs, kv)
 		}
 	}
-	// The environment comes last and therefore wins.
+	// WithFromEnv comes last, so that environment variables override the other attributes.
 	who, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithHost(), resource.WithAttributes(attrs...), resource.WithFromEnv())
 	if err != nil {
 		return nil, fmt.Errorf("parse OTEL_RESOURCE_ATTRIBUTES (form: key=value,key=value): %w", err)

@@ -75,7 +75,7 @@ func (f *fallback) add(l consoleLine) {
 	}
 }
 
-// confirm exports the queued records, and writes their lines unless that succeeds.
+// confirm exports the queued log records. If that fails, it writes their lines to the console.
 func (f *fallback) confirm() {
 	f.confirming <- struct{}{}
 	defer func() { <-f.confirming }()
@@ -131,7 +131,7 @@ func (f *fallback) stop() {
 	f.store()
 }
 
-// deferred is a console handler whose lines go through a fallback.
+// deferred is a console handler that passes its lines to a fallback, which prints them only if their export fails.
 type deferred struct {
 	slog.Handler
 	fallback *fallback

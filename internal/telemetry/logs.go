@@ -42,8 +42,8 @@ func (h correlated) WithAttrs(attrs []slog.Attr) slog.Handler {
 }
 func (h correlated) WithGroup(name string) slog.Handler { return correlated{h.Handler.WithGroup(name)} }
 
-// exported wraps the OpenTelemetry handler. It uses the level of the console handler (as), and converts
-// errors to strings.
+// exported wraps the OpenTelemetry log handler. It applies the console handler's log level, and converts errors
+// to strings.
 type exported struct {
 	as slog.Handler
 	slog.Handler

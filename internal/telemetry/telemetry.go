@@ -108,14 +108,14 @@ func Start(ctx context.Context, o Options) (Providers, error) {
 	return p, nil
 }
 
-// The signals, as the variables spell them.
+// The OpenTelemetry signals, as they are spelled in the names of the OTEL_ variables.
 const (
 	traces  = "TRACES"
 	metrics = "METRICS"
 	logs    = "LOGS"
 )
 
-// export is a signal that the variables turn on.
+// export names an OpenTelemetry signal, such as traces, and the exporter that the environment selects for it.
 type export struct{ signal, exporter string }
 
 // WarnOfMissingExporters logs each signal that the variables turn on and this build cannot export.

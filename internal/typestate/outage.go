@@ -6,9 +6,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A trial is a call that tests whether an outage has ended. These are its ranks, the most likely to succeed first.
-// A trial delays the next trials of its own and of every later rank, so neither a broken worker nor a poison task
-// delays a more promising one.
+// A trial is a call that tests whether an outage has ended. These constants rank trials, from the most likely to
+// succeed to the least. A trial postpones further trials of the same and of less promising ranks only. So neither a
+// broken worker nor a task that always fails can delay a more promising trial.
 const (
 	Untried     = iota // the worker knows of the outage only from other workers
 	OwnFailure         // the worker's own calls have failed
@@ -30,7 +30,7 @@ type Outage struct {
 
 	// Consumer distinguishes sources of the same name in two namespaces. It is empty for the task queue.
 	Consumer string `json:"consumer,omitzero"`
-	// Only names the process that stored the outage, as long as no other process has joined it. That process
+	// Only names the process that stored the outage, as long as no other process shares the outage. That process
 	// uses its in-memory state instead of this record.
 	Only string `json:"only,omitzero"`
 	// Trials has the earliest time of the next call that tests the downstream, for each rank such as Untried.

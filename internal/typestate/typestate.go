@@ -47,7 +47,7 @@ type Report struct {
 	State     string               `json:"state"`
 	Cause     message.FailureClass `json:"cause,omitzero"` // in state Deferring: the cause of a breaker that another worker opened
 	Since     time.Time            `json:"since,omitzero"`
-	ExpiresAt time.Time            `json:"expiresAt"`   // the report is ignored afterwards: its worker has gone
+	ExpiresAt time.Time            `json:"expiresAt"`   // after this time, the worker is assumed gone and the report is ignored
 	At        time.Time            `json:"at,omitzero"` // when it was stored, by the clock of Cosmos DB; zero from a worker of 0.3.0 or earlier
 
 	Adopted bool `json:"-"` // set by Breakers: the worker's own calls have not failed

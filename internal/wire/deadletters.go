@@ -144,7 +144,7 @@ type Eligibility struct {
 	TooEarly bool `json:"tooEarly,omitzero"`
 	// Correction is set if the task may have failed because an operator resolved an earlier step with a wrong value.
 	Correction Correction `json:"correction,omitzero"`
-	// Compensation has, as fields, what the text in Why states about a workflow's compensations.
+	// Compensation is the state of a workflow's compensations, which Why also describes in words.
 	Compensation Compensation `json:"compensation,omitzero"`
 }
 

@@ -17,7 +17,7 @@ type Expected struct {
 	CaseSensitive bool `json:"caseSensitive,omitzero"`
 	// Nullable reports that the handler reads null as nil.
 	Nullable bool `json:"nullable,omitzero"`
-	// Others describes the further signals of a WaitForAny.
+	// Others describes the remaining signals, if the workflow waits for several with WaitForAny.
 	Others []ExpectedSignal `json:"others,omitempty"`
 }
 
@@ -54,8 +54,8 @@ func CheckSignalFields(e *Expected, name string, value []byte) error {
 	return signalMisfit(e, name, value, shape.Example.Check)
 }
 
-// CheckValueHeader requests that the API reject a signal instead of warning of its value. Unlike a
-// parameter, a header is ignored by earlier releases, which know no expected values.
+// CheckValueHeader asks the API to reject a signal with an unexpected value, instead of accepting it with a warning.
+// It is a header because earlier releases ignore an unknown header, but not an unknown parameter.
 const CheckValueHeader = "Check-Value"
 
 // The values of CheckValueHeader.

@@ -23,7 +23,7 @@ type CancellationPage struct {
 	Next    *Cancellation  `json:"next,omitzero"`
 }
 
-// CancelResult is the outcome for one execution, as it was before the cancel.
+// CancelResult is the outcome of cancelling one execution. It shows the execution as it was before the cancel.
 type CancelResult struct {
 	Execution Summary `json:"execution"`
 	Result    string  `json:"result"` // done, skipped or failed

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Sent identifies a call to its downstream. An empty field was not recorded.
+// Sent records where a call went and which idempotency key it carried. An empty field was not recorded.
 type Sent struct {
 	// Key is the idempotency key as the downstream received it. A non-idempotent call usually has none.
 	Key string `json:"key,omitzero"`

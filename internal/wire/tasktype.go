@@ -23,7 +23,7 @@ type Breaker struct {
 	State     string    `json:"state"` // open or throttled
 	Cause     string    `json:"cause,omitzero"`
 	Since     time.Time `json:"since,omitzero"`
-	ExpiresAt time.Time `json:"expiresAt"`        // the report is ignored afterwards: its worker has gone
+	ExpiresAt time.Time `json:"expiresAt"`        // after this time, the worker is assumed gone and the report is ignored
 	Adopted   bool      `json:"adopted,omitzero"` // another worker opened the breaker; this one's own calls have not failed
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Workflow is what a workflow, or a YAML handler with when or compensate, has done.
+// Workflow is the progress of a workflow, or of a YAML handler that uses "when" or "compensate".
 type Workflow struct {
 	Entries      []WorkflowEntry `json:"entries"` // in order
 	Pending      PendingEntry    `json:"pending,omitzero"`
@@ -88,6 +88,6 @@ type SignalReceipt struct {
 	AcceptedAt  time.Time `json:"acceptedAt"`
 	Repeated    bool      `json:"repeated"` // an earlier request with this key was accepted
 
-	// Warning is set if no present wait would read the signal, or the value does not fit it.
+	// Warning is set if the workflow's current wait would not read the signal, or expects another kind of value.
 	Warning string `json:"warning,omitzero"`
 }

@@ -34,7 +34,7 @@ type Permit interface {
 	// Start is called just before each request that Before has allowed, and may block briefly.
 	// If it returns false, the request is skipped, at no cost in attempts.
 	Start(ctx context.Context) bool
-	// Postpone sets Yield and Wake in s, the settlement that retries the delivery. It may be called after Done.
+	// Postpone sets the fields Yield and Wake of s, the settlement that retries the delivery. It may be called after Done.
 	Postpone(ctx context.Context, s delivery.Settlement) delivery.Settlement
 	// Observe receives the outcome of each call. If it returns true for a failed
 	// idempotent call, the call is retried at no cost in attempts.
@@ -49,8 +49,8 @@ type Permit interface {
 func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitted bool) {
 	expired := a.untilNotAfter() < 0
 	if a.handler == nil {
-		// Leave the task to a worker that has its handler. A message that the reconciler has resent is not retried,
-		// so it continues to the claim instead, which may hold a result whose event was lost.
+		// Leave the task to a worker that has its handler. The exception is a message that the reconciler has
+		// resent, which is never retried. For that message, read the claim: it may hold a result whose event was lost.
 		if !expired && !a.redundant() && a.Peers != nil {
 			if having, live, _ := a.Peers(ctx, a.task.Type, time.Time{}); having > 0 {
 				return a.handOn(ctx, hopLimit(live)), false

@@ -7,7 +7,7 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// deadline returns when the task stops making retries that spend no try, such as those during an outage.
+// deadline returns when the task stops waiting for its downstream, such as during an outage.
 // c is nil before the claim is acquired.
 func (a *attempt) deadline(c *claim.Claim) time.Time {
 	return a.deadlineFor(claim.WaitRetrying, c)

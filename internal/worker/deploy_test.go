@@ -13,8 +13,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// deploy declares the handler's steps from a list of "name" or "name:plan" words. An empty list declares a single
-// idempotent call, and "-" a single non-idempotent call.
+// deploy declares the handler's steps from a space-separated list of "name" or "name:version". A name that starts
+// with "-" is non-idempotent. The list "" declares a single idempotent call, and "-" a single non-idempotent call.
 func (b *env) deploy(list string) {
 	var names, plans []string
 	for step := range strings.FieldsSeq(list) {
@@ -135,7 +135,7 @@ func TestDeploy_ExpiredKeyIsNotReused(t *testing.T) {
 	}
 }
 
-// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+// A task without a handler records that in its claim once, and waits until a worker has the handler (worker/W3).
 func TestDeploy_MissingHandlerIsRecorded(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		handlers, from := b.Handlers, b.hub.Last()

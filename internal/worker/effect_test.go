@@ -67,7 +67,8 @@ func TestEffect_AttemptOfAnOlderWorkerMayHaveApplied(t *testing.T) {
 	})
 }
 
-// Invariant claim/C13: the effect is "none" or "partial" only if no call of the pending step can have been applied.
+// If every call is throttled, none can have been applied. The task then retries beyond the key window, and fails at
+// its deadline with the effect "none" (claim/C13).
 func TestEffect_RefusalsOutlastTheKeyWindow(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.declared.KeyWindow = 30 * time.Minute
@@ -159,7 +160,7 @@ func TestRecords_CostNoWriteAndStayOutOfTheLog(t *testing.T) {
 	})
 }
 
-// Invariant claim/C2: a completed claim is never acquired again, and its result never changes.
+// A result is stored byte for byte, including the spelling of numbers and the order of fields (claim/C2).
 func TestResults_AreStoredExactly(t *testing.T) {
 	for _, value := range []string{`{"z":10.50,"a":"\"1.0"}`, `[9007199254740993]`, `1E2`, `-0`, `0.1234567890123456789`, strings.Repeat("[", 200) + strings.Repeat("]", 200)} {
 		withEnv(t, func(t *testing.T, b *env) {
@@ -181,13 +182,12 @@ func TestPayloads_DifferByTheirLastDigit(t *testing.T) {
 		one.Payload, other.Payload = jsontext.Value(`0.12345678901234567891`), jsontext.Value(`0.12345678901234567892`)
 		b.drain(one)
 		b.wantEnd(other, message.IdempotencyKeyReused, journal.EffectApplied, 1)
-		b.edit(func(c *claim.Claim) { c.Digits = "" }) // as a version 1 worker wrote it
+		b.edit(func(c *claim.Claim) { c.Digits = "" }) // as a worker of database format 1 wrote it
 		b.wantEnd(one, "", journal.EffectApplied, 1)
 	})
 }
 
-// Invariant claim/C1: a claim has at most one holder with a valid lease.
-// Invariant claim/C2: a completed claim is never acquired again, and its result never changes.
+// Concurrent duplicates of a completed task make no call (claim/C1, claim/C2), and do not wait for each other.
 func TestDuplicates_SettleTogether(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.Publish = nil

@@ -23,7 +23,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// env is a worker on the real claim store, with a scripted handler and a recorded topic.
+// env is the test fixture: a worker with the real claim store and a scripted handler. It records the published events.
 type env struct {
 	*Worker
 	t       *testing.T

@@ -147,7 +147,7 @@ func TestExpiry_StopsNoTaskThatMayHaveAnEffect(t *testing.T) {
 	}
 }
 
-// Invariant worker/W9: on an existing queue, no task starts after its message has expired.
+// A task that may have had an effect continues after its message expires (worker/W9), but still waits during a pause.
 func TestExpiry_DoesNotBypassAPause(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.script(timedOut)
@@ -174,7 +174,7 @@ func TestExpiry_UsesBrokerTime(t *testing.T) {
 	}
 }
 
-// Invariant worker/W9: on an existing queue, no task starts after its message has expired.
+// A message's expiry stops a task only on an existing queue (worker/W9). An orchestrator's task still runs.
 func TestExpiry_DoesNotApplyToAnExecution(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		if s := b.deliverUntil(time.Now()); s.Action != delivery.Complete || len(b.calls) != 1 {

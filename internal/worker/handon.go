@@ -10,8 +10,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// hopLimit returns how often in a row workers without the handler retry a task at once (a hop) before they back off.
-// A limit is needed because the worker with the handler may have crashed or be postponing the type, and every hop
+// hopLimit returns how many times in a row workers that lack a task's handler pass the task on before they back off.
+// A limit is needed because the worker with the handler may have crashed or be postponing the type, and each retry
 // spends Service Bus credits. Any worker may receive the retry, most often an idle one, so the limit grows with
 // the number of live workers.
 func hopLimit(live int) int {
@@ -33,8 +33,8 @@ func (a *attempt) handOn(ctx context.Context, maxHops int) delivery.Settlement {
 	return s
 }
 
-// handOnMessage is handOn for a message of an existing queue, which cannot be decoded without its
-// handler. It returns the dead letter if no live worker can get the message.
+// handOnMessage leaves a message of an existing queue to a worker that has its handler. Without the handler, this
+// worker cannot even decode it. The message is dead-lettered if no live worker with the handler can get it.
 func (w *Worker) handOnMessage(ctx context.Context, d delivery.Delivery, e *DecodeError) delivery.Settlement {
 	s := e.DeadLetter
 	a := &attempt{Worker: w, delivery: d}

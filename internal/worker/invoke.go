@@ -130,7 +130,7 @@ func (a *attempt) runHandler(ctx context.Context, f handler.Func, c handler.Call
 	o = a.recovered(ctx, "the handler", f, c)
 }
 
-// finishes runs f in a goroutine, and waits for it until CleanupTimeout after ctx is cancelled.
+// finishes runs f in a goroutine, and reports whether f returned. Once ctx is cancelled, it waits at most CleanupTimeout.
 func (a *attempt) finishes(ctx context.Context, f func()) bool {
 	done := make(chan struct{})
 	a.calls.Go(func() {

@@ -30,9 +30,8 @@ func inBothWays(t *testing.T, test func(t *testing.T, b *env)) {
 	}
 }
 
-// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
-// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
-// Invariant claim/C8: attempts are counted when they start, so even a task that kills its worker eventually fails.
+// A handler's panic is an unknown outcome. A non-idempotent task is dead-lettered (worker/W1). An idempotent task is
+// retried (worker/W2), and the failure is counted (claim/C8).
 func TestPanic_EndsOnlyItsCall(t *testing.T) {
 	for _, test := range []struct {
 		keyed bool
@@ -112,7 +111,7 @@ func TestInvoke_AbandonsStuckHandler(t *testing.T) {
 	}
 }
 
-// Invariant claim/C2: a completed claim is never acquired again, and its result never changes.
+// A result that is too large to store is replaced by its digest. A redelivery publishes the same digest (claim/C2).
 func TestResults_OversizedValueBecomesDigest(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.respond = func(context.Context, message.Call) message.Outcome {

@@ -106,8 +106,9 @@ func TestLeftover_IsDroppedAfterAFailureOnlyIfTheDueMessageReportsIt(t *testing.
 	withFlow(t, "~s a", func(_ *testing.T, f *flowEnv) {
 		f.receive("timer")
 		f.outcomes["a"] = refusal
-		// A duplicate fails the task. It may have lost its lock, and its redelivery may have been dropped during
-		// the sleep. So the timer's message must be dead-lettered too.
+		// Here a duplicate message fails the task. That duplicate may never reach the dead-letter queue: its lock may
+		// have been lost, and its redelivery dropped during the sleep. So the message that was scheduled for the
+		// end of the sleep must be dead-lettered too.
 		f.retry("duplicate")
 		f.receive("timer")
 		f.expect("dead-letter, DownstreamRejected none: a")

@@ -22,8 +22,8 @@ type request struct {
 	input       handler.Call
 	deliveryCtx context.Context // cancelled at the end of the grace period
 
-	// outcome starts as nil. It becomes either running, when f starts, or the reason why the request was not
-	// made. In the second case, f can never start.
+	// outcome is nil at first. It is set to the placeholder "running" when f starts, or else to the reason why
+	// the request was not made. In the second case, f can no longer start.
 	outcome atomic.Pointer[journal.Observation]
 	decided chan struct{} // closed when outcome is final
 }
@@ -80,8 +80,8 @@ func (r *request) enter(ctx context.Context, middleware []handler.Middleware) {
 	}, r.input)
 }
 
-// pass runs the remaining middleware under given, the context that the previous middleware passed to next.
-// The deadline and cancellation of outer still apply.
+// pass runs the remaining middleware with the context that the previous middleware passed to next. The deadline and
+// cancellation of the outer context still apply.
 func (r *request) pass(outer, given context.Context, middleware []handler.Middleware) {
 	if why := r.mustNotStart(); why != "" {
 		r.prevent(skipped(why))

@@ -24,8 +24,8 @@ var (
 	publishBackoff = backoff.Policy{Min: time.Second, Max: time.Second, Early: 0.25, Late: 0.25}
 )
 
-// publishAndSettle publishes the claim's final state, if it has one, and chooses the
-// settlement. err is that of acquiring or writing the claim.
+// publishAndSettle publishes the claim's final state, if it has one, and chooses the settlement. err is the error,
+// if any, from acquiring or writing the claim.
 func (a *attempt) publishAndSettle(ctx context.Context, state claim.State, err error) delivery.Settlement {
 	if a.handler == nil && (err != nil || state.Kind == claim.Busy) {
 		return a.postponeUnknownType(ctx, err)
@@ -119,8 +119,8 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 	case state.Kind != claim.Busy:
 		return delivery.Settlement{} // a bug: the receiver logs it and lets the lock expire
 	case a.redundant() && state.Reason != claim.WaitHandlerChanged:
-		// Drop the resent message. After a handler change it is retried instead, because it may take several
-		// deliveries to reach a worker that still has the previous handler.
+		// Drop a message that the reconciler has resent. After a handler change it is retried instead, because it
+		// may take several deliveries to reach a worker that still has the previous handler.
 		return delivery.Done()
 	case state.Reason != "": // the task waits for another worker
 		return a.retryWith(outageBackoff)
@@ -157,9 +157,9 @@ func (a *attempt) postpone(ctx context.Context, p backoff.Policy, reason, descri
 	return s
 }
 
-// redundant reports whether the message was resent by the reconciler, has just arrived and
-// could not run. It is not retried: the original is probably still scheduled, and otherwise
-// the reconciler resends it again (W3).
+// redundant reports whether this is a fresh resend by the reconciler that could not run. Such a message is not
+// retried. The task's original message is probably still scheduled, and otherwise the reconciler resends the
+// task again (worker/W3).
 func (a *attempt) redundant() bool {
 	d := &a.delivery
 	return a.task.Resent && a.lease == nil && d.OriginalID == d.MessageID && d.Count == 1 && d.Retries == 0

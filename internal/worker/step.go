@@ -15,7 +15,7 @@ import (
 	"oneeffect/internal/observe"
 )
 
-// run runs the handler's workflow or its list of steps, and returns the first decision other than Continue.
+// run runs the handler's workflow or its list of steps, and returns the first decision other than journal.Continue.
 func (a *attempt) run(ctx context.Context) (d journal.Decision) {
 	if a.handler.Workflow != nil {
 		return a.runWorkflow(ctx)
@@ -39,9 +39,8 @@ type position struct {
 	workflow    bool              // runStep does not store the result: the workflow's next write does
 }
 
-// runStep advances one step as far as this attempt can. If it returns Continue, the step's
-// result is stored. The result of the last step is stored by record, in the write that
-// completes the claim.
+// runStep advances one step as far as this attempt can. If it returns journal.Continue, the step's result is stored.
+// The last step's result is stored later by attempt.record, in the write that completes the claim.
 func (a *attempt) runStep(ctx context.Context, step handler.Step, at position) journal.Decision {
 	var o journal.Observation
 	before := a.lease.Claim().Journal

@@ -68,7 +68,7 @@ func (b *env) writes(after uint64) int {
 	return n
 }
 
-// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+// The steps run in order, each with its own idempotency key (worker/W2) and with the results of the earlier steps.
 func TestSteps_RunInOrderWithOwnKeys(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("customer", "account", "mail")

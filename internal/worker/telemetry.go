@@ -53,7 +53,7 @@ func NewCounters(meter metric.Meter) (Counters, error) {
 	return c, b.Err
 }
 
-// Renewed counts a lease renewal, for claim.Manager.
+// Renewed counts a lease renewal. claim.Manager calls it.
 func (c Counters) Renewed(ctx context.Context, _ string, err error) {
 	outcome := "renewed"
 	if err != nil {
@@ -62,7 +62,7 @@ func (c Counters) Renewed(ctx context.Context, _ string, err error) {
 	observe.Count(ctx, c.renewals, keyOutcome.String(outcome))
 }
 
-// Fenced counts a write that found a newer holder, for claim.Manager.
+// Fenced counts a write that was rejected because another worker had taken over the claim. claim.Manager calls it.
 func (c Counters) Fenced(ctx context.Context) {
 	observe.Count(ctx, c.claims, keyOutcome.String("fenced"))
 }

@@ -31,7 +31,7 @@ type Worker struct {
 	Format func(ctx context.Context, wanted int) (int, error)
 	// StoreMessage stores the message of a workflow that waits for a signal on an existing queue.
 	StoreMessage func(ctx context.Context, id string, encoded []byte, retention time.Duration) error
-	// IndexKey adds the claim of such a workflow to the key index, where the sender of a signal finds it (claim/C30).
+	// IndexKey records a workflow's claim id under its message key, where the sender of a signal finds it (claim/C30).
 	IndexKey func(ctx context.Context, consumer, key string, entry claim.KeyEntry, retention time.Duration) error
 	// Peers returns how many live workers of the same queue or subscription have a handler for taskType, and how
 	// many are live in total. The counts are no older than since, and include a worker that may be restarting.
@@ -90,7 +90,9 @@ func (w *Worker) Wait(ctx context.Context) error {
 type Task struct {
 	message.Task
 	Fingerprint string // identifies the payload
-	Digits      string // replaces message.Digits(Payload) if Fingerprint was computed from the unquoted payload
+	// Digits distinguishes payloads whose numbers Fingerprint rounds to the same value (see message.Digits). It is
+	// set only if the payload is JSON inside a JSON string, and Fingerprint was computed from the inner JSON.
+	Digits string
 
 	Source claim.Source
 

@@ -39,8 +39,8 @@ type flow struct {
 // proceed is the decision that lets the function continue.
 var proceed = journal.Decision{Action: journal.Continue}
 
-// startWorkflow runs the function until its first request. The function has no effects of
-// its own, so that needs no claim.
+// startWorkflow runs the workflow function until it first requests something, such as a step or a wait. That needs
+// no claim, because the function has no effects outside its steps.
 func (a *attempt) startWorkflow() *flow {
 	c := handler.Call{Task: a.task.ExecutionID, Type: a.task.Type, Payload: a.payload(), Round: 1}
 	if a.lease != nil {
@@ -54,7 +54,8 @@ func (a *attempt) startWorkflow() *flow {
 	return f
 }
 
-// firstStep returns the plan to store in a new claim. It names the function's first request, if that is a valid step.
+// firstStep returns the description of the handler to store in a new claim. The description names the workflow's
+// first step, if the function begins with a valid step.
 func (f *flow) firstStep() claim.Handler {
 	step := storable(f.event.Step)
 	if f.event.Kind != handler.AskStep || f.invalid(step) != "" {
@@ -63,7 +64,8 @@ func (f *flow) firstStep() claim.Handler {
 	return claim.Handler{Plan: journal.NextStep(step, 0), Key: f.keyWindow(step), Timeout: step.Timeout}
 }
 
-// runWorkflow serves the function's requests, and returns the first decision other than Continue.
+// runWorkflow carries out the steps and waits that the workflow function requests. It returns the first decision
+// other than journal.Continue.
 func (a *attempt) runWorkflow(ctx context.Context) journal.Decision {
 	for {
 		if d := a.runRound(ctx); d.Action != journal.Continue {
@@ -72,8 +74,8 @@ func (a *attempt) runWorkflow(ctx context.Context) journal.Decision {
 	}
 }
 
-// runRound runs one round of the workflow. If the function differs from the journal, it tries the other branches of
-// the function's patches. It returns proceed if the next round is to run at once.
+// runRound runs one round of the workflow. If the function's steps differ from the journal, runRound runs it again with
+// other results for its calls of Patched. It returns the decision proceed if the next round is to run at once.
 func (a *attempt) runRound(ctx context.Context) journal.Decision {
 	d := a.runFunction(ctx, nil)
 	first := a.flow
@@ -90,7 +92,8 @@ func (a *attempt) runRound(ctx context.Context) journal.Decision {
 
 // runFunction runs the workflow function once from the top. Patched returns false for the names in declined.
 func (a *attempt) runFunction(ctx context.Context, declined []string) journal.Decision {
-	// acquire started the function with the first round's payload. Restart it if it was used, or for a later round.
+	// attempt.acquire has already started the workflow function, with the first round's payload. Start it again
+	// if that run has been used, or if the task is in a later round.
 	if a.flow.served || a.lease.Claim().Rounds.Ended > 0 {
 		a.flow.function.Leave()
 		a.flow = a.startWorkflow()
@@ -264,7 +267,7 @@ func (f *flow) append(e journal.Entry) {
 
 func (f *flow) entries() []journal.Entry { return f.lease.Claim().Workflow.Entries }
 
-// atEnd reports whether the function has passed every entry, and nothing is pending.
+// atEnd reports whether the workflow function has replayed every journal entry, and no step or wait is pending.
 func (f *flow) atEnd() bool {
 	current := f.lease.Claim()
 	_, pending := current.PendingStep()

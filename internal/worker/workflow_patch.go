@@ -11,8 +11,8 @@ import (
 // from before the patch may have continued the task on the old branch. That worker, which may be of any release,
 // records nothing about the patch. So the function takes whichever branches match the recorded steps (worker/W10).
 
-// patched reports whether the task takes the new branch of a change: it does unless it
-// passed this point before the change existed.
+// patched implements Workflow.Patched. It returns true, for the new branch, unless the task passed this point before
+// the call of Patched was added.
 func (f *flow) patched(name string) bool {
 	current := f.lease.Claim()
 	for _, e := range current.Workflow.Entries[f.at:] {
@@ -30,9 +30,9 @@ func (f *flow) patched(name string) bool {
 // maxOpenPatches limits the patches whose branches are tried in every combination.
 const maxOpenPatches = 8
 
-// otherBranches yields the sets of patches whose old branch to try after the function has differed from the journal.
-// It first yields every combination of the newest maxOpenPatches patches that returned true. It then yields each
-// older patch, both alone and together with all newer ones.
+// otherBranches is used when the workflow function does not match the journal. It yields sets of patch names for which
+// Patched should return false in the next try. First come all combinations of the newest maxOpenPatches patches that
+// returned true. Then comes each older patch, both alone and together with all newer ones.
 func (f *flow) otherBranches() iter.Seq[[]string] {
 	var taken []string // the newest first
 	for _, e := range slices.Backward(f.entries()) {

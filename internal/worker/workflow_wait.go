@@ -86,7 +86,7 @@ func timerOf(r handler.Request) journal.Timer {
 	return w
 }
 
-// readRecorded passes the signal of the entry that was just matched to the function.
+// readRecorded passes a signal that the journal already records to the workflow function.
 func (f *flow) readRecorded(r handler.Request, w journal.Timer, name string) journal.Decision {
 	if !w.Awaits(name) {
 		return f.unlisted(w, name)
@@ -147,7 +147,7 @@ func (f *flow) checkWait(ctx context.Context, w journal.Timer, now time.Time) jo
 	return proceed
 }
 
-// suspend releases the claim until the wait's end. The message's scheduled retry is the timer.
+// suspend releases the claim until the wait ends. A scheduled retry of the message then resumes the workflow.
 func (f *flow) suspend(ctx context.Context, w journal.Timer, now time.Time) journal.Decision {
 	if why := f.tooLate(); why != "" {
 		return journal.Decision{Action: journal.Wait, Pause: journal.Pause{NothingApplied: true, Description: why}}

@@ -79,7 +79,8 @@ func (a *attempt) untilNextPoll(state claim.State) time.Duration {
 		return state.Wait
 	case a.delivery.InPlace:
 		return min(state.Wait, pollInPlace)
-	// The wait probably began with a locked message. Only the claim's holder could store the message, so keep polling.
+	// The wait probably began before the subscription had a retry queue, so no message was stored for a wake-up.
+	// Only a worker that holds the claim could store it now, so keep polling.
 	case state.Wait <= maxSleepInPlace && len(a.delivery.Body) <= maxMovedBody:
 		return min(state.Wait, pollMoved)
 	}

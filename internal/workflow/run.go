@@ -24,10 +24,10 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Patience is how long a function may run between two requests.
+// Patience is how long a workflow function may run between two requests to its worker, such as steps or waits.
 const Patience = 30 * time.Second
 
-// Event is a request of the function, or its end.
+// Event is what a workflow function did next: it requested something, such as a step or a wait, or it ended.
 type Event struct {
 	handler.Request // its Kind is AskStop if the function misused the API, and zero if it returned
 
@@ -48,7 +48,7 @@ type Run struct {
 	skipped   string // the request that a deferred function made during a panic
 }
 
-// Start runs f until its first request. goroutines tracks it until its deferred calls have returned.
+// Start runs f until its first request. The wait group counts f's goroutine until its deferred calls have returned.
 func Start(goroutines *sync.WaitGroup, f handler.Workflow, c handler.Call) (*Run, Event) {
 	r := &Run{events: make(chan Event), replies: make(chan handler.Reply), left: make(chan struct{}), broken: make(chan Event, 1)}
 	goroutines.Go(func() { r.execute(f, c) })

@@ -16,8 +16,8 @@ func step(ask handler.Ask, name string) handler.Reply {
 	return ask(handler.Request{Kind: handler.AskStep, Step: handler.Step{Name: name}})
 }
 
-// serve answers the requests of f until one is named "last", and then leaves it. It returns
-// their names and the last event. Virtual time detects a goroutine that stays behind.
+// serve runs the workflow function f, and ends it when it requests a step named "last". It returns the names of the
+// requests and the last event. synctest fails the test if f's goroutine is leaked.
 func serve(t *testing.T, f func(handler.Ask) error) (requested string, end Event) {
 	t.Helper()
 	synctest.Test(t, func(*testing.T) {

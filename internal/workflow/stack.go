@@ -18,8 +18,8 @@ func goroutineID() string {
 // traceHeader matches the start of "goroutine 7 [running]:".
 var traceHeader = regexp.MustCompile(`^goroutine \d+ `)
 
-// ownsCaller reports whether the caller is on the goroutine of r's function. Without goroutine ids,
-// it still rejects steps and other goroutines, but not the function of another workflow.
+// ownsCaller reports whether the caller is on the goroutine of r's workflow function. If goroutine ids are unavailable,
+// it still returns false inside a step or an unrelated goroutine, but cannot recognise another workflow's function.
 func (r *Run) ownsCaller(inFunction bool) bool {
 	if r.goroutine == "" {
 		return inFunction
@@ -61,7 +61,7 @@ var unwinders = func() []string {
 	return slices.DeleteFunc(unwinding, func(name string) bool { return slices.Contains(returning, name) })
 }()
 
-// callersOfDeferred returns the callers of a deferred function, in a goroutine whose last call is end.
+// callersOfDeferred returns the functions that are on the stack of a deferred call, after its goroutine has called end().
 func callersOfDeferred(end func()) []string {
 	names := make(chan []string)
 	go reportDeferred(names, end)

@@ -7,7 +7,7 @@ import (
 	"oneeffect/internal/handler"
 )
 
-// Invariant worker/W6: a stopping worker starts no call, and releases the claim between steps.
+// Invariant worker/W6: a stopping worker starts no call.
 func TestCall_BarredAfterItsWaitSendsNothing(t *testing.T) {
 	h, urls := fixedResponse(t, `request: {url: "https://a.example"}`, env("", ""), 201, `{}`)
 	call := task(`{}`)

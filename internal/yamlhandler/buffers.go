@@ -23,8 +23,8 @@ var errNoMemory = errors.New("other calls were using the memory for large bodies
 // and a timeout would make its outcome unknown.
 type bufferLimits struct {
 	requests *semaphore.Weighted
-	units    chan struct{} // reserved as a response arrives, so a slow one reserves little
-	overflow chan struct{} // lets one response finish when partial ones have reserved all units
+	units    chan struct{} // a semaphore for memory, which a response acquires bit by bit as it arrives
+	overflow chan struct{} // lets one response finish when partly read responses hold all the memory
 }
 
 func newBufferLimits() *bufferLimits {

@@ -93,7 +93,7 @@ func (h *caller) step() handler.Step {
 // exchange is the state of one call, poll, lookup or health check.
 type exchange struct {
 	handler.Call
-	secrets secrets // the declared ones, and the token that was sent
+	secrets secrets // the request's declared secrets, and the access token that was sent
 	buffers *reservation
 	token   string // the access token that was sent, if any
 	status  int    // the response's status, or 0

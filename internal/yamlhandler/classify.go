@@ -16,7 +16,8 @@ import (
 )
 
 // receive reads a response, and applies response.throttled and response.unauthorized, which may change its status.
-// It also returns the condition that matched or could not be evaluated. in may be nil if evaluated is false.
+// It also returns the condition that matched or could not be evaluated. The parameter evaluated means that jq
+// expressions will read the body; if it is false, their input (in) may be nil.
 func (h *caller) receive(ctx context.Context, x *exchange, raw *http.Response, name, pointer string, in input, evaluated bool) (r *response, c *condition, err error) {
 	r = readResponse(raw, pointer, x.buffers, evaluated)
 	r.description = name + ": " + httpcall.StatusText(r.Status)

@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/jq"
 )
 
-// condition is a declared test of a response.
+// condition is a jq expression from handlers.yaml that tests a response, such as response.success.
 type condition struct {
 	name         string // as in handlers.yaml, such as response.success
 	verdict      verdict
@@ -60,7 +60,7 @@ const (
 )
 
 // test evaluates the condition, which may be nil, and reports whether a match can be trusted on this response
-// (see [response.requires]). in must include the response.
+// (see [response.requires]). The jq input must already include the response.
 func (c *condition) test(ctx context.Context, r *response, in input) (match, error) {
 	if c == nil {
 		return unmatched, nil
@@ -84,7 +84,7 @@ func (c *condition) test(ctx context.Context, r *response, in input) (match, err
 	return unproven, nil
 }
 
-// proves reports whether the alternative is true, and tests the part of the response that required names.
+// proves reports whether the alternative is true and also tests the required part of the response, such as its status.
 func (a alternative) proves(ctx context.Context, required proof, r *response, in input) bool {
 	switch {
 	case !a.holdsWith(ctx, in, nil):

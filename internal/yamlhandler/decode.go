@@ -57,9 +57,8 @@ func (k keyPaths) add(n *yaml.Node, path string) {
 	}
 }
 
-// explain rewrites a decoder error in terms of the file, without Go types or YAML tags.
-// It drops the value that the decoder quotes, which may be a secret. expected is set
-// for a value of the wrong type.
+// explain rewrites a YAML decoder's error in terms of the file, without Go types or YAML tags. It drops the value
+// that the decoder quotes, which may be a secret. The second result is set only for a value of the wrong type.
 func explain(problem, path string) (text, expected string) {
 	if rest, ok := strings.CutPrefix(problem, "cannot construct "); ok && strings.Contains(rest, " into ") {
 		tag, _, _ := strings.Cut(rest, " ")

@@ -8,14 +8,16 @@
 // # Secrets
 //
 // Credentials are masked in logs, spans and claims. Errors also mask variables that are used in
-// a header, or whose name has KEY, TOKEN, SECRET, PASSWORD or WEBHOOK. An echo shorter than four
-// characters, or eight in a result, is not masked.
+// a header, or whose name has KEY, TOKEN, SECRET, PASSWORD or WEBHOOK. A secret that a response
+// repeats is not masked if it is shorter than four characters or, in a result, eight.
 //
-// A variable in a URL is shown by its name in logs, errors and taskctl handlers. A span keeps
-// its host, and a result keeps its value, unless a word of the variable's name ends in HOOK,
-// TOKEN, SECRET, PASSWORD or API_KEY. A result also shows by name a variable in a body that is
-// named like an API key, token, secret or password. The parts of a result that a later step may
-// read keep such values. A step that is changed to read a hidden value fails without a call.
+// Logs, errors and "taskctl handlers" show the name of a URL's variable instead of its value.
+// Spans still show the URL's host, and stored results the variable's value, unless a word of the
+// variable's name ends in HOOK, TOKEN, SECRET, PASSWORD or API_KEY. A variable in a request body
+// is replaced by its name in results if it is named like an API key, token, secret or password.
+//
+// These variables are not replaced in the parts of a result that a later step may read. If a step
+// is changed so that it reads a value that has already been replaced, it fails without a call.
 //
 // The claim stores a poll URL with names in place of secret variables, and of those from the
 // request's query or headers. If such a value changes while the operation runs, polls use the
@@ -41,10 +43,12 @@
 //	D5  All errors in a handlers file are reported at once, each with its line.
 //	D6  Time and load never decide that a payload is invalid. A call that cannot be built
 //	    in time is retried.
-//	D7  A condition that tests neither the status nor a header makes no success of a 401, 407,
-//	    408, 425, 429 or 5xx, nor of another error unless it recognises the body. It proves
-//	    "not applied" by no 408, 5xx or empty 2xx. On an error status, poll.failed must name
-//	    that status or its range, and an error of the poll request never counts.
+//	D7  A gateway may have written a response, so a condition that tests neither the status nor a
+//	    header has limited effect. It cannot turn a 401, 407, 408, 425, 429 or 5xx into a success.
+//	    It turns any other error into a success only if it recognises the body. It cannot prove "not
+//	    applied" from a 408, a 5xx or an empty 2xx. On an error status, poll.failed counts only if
+//	    it names that status or its range. An error of the poll request itself never counts as a
+//	    failed operation.
 //	D8  A response that matches response.throttled or response.unauthorized has the outcome
 //	    of a 429 or 401, for calls, polls, lookups and health checks.
 //	D9  A non-idempotent call does not start with an OAuth2 token that this worker is replacing

@@ -42,7 +42,7 @@ type callEntry struct {
 	Name        string           `yaml:"name"` // the name of a step or compensation
 	Request     requestEntry     `yaml:"request"`
 	Idempotency idempotencyEntry `yaml:"idempotency"`
-	Auth        yaml.Node        `yaml:"auth"` // text or an Auth
+	Auth        yaml.Node        `yaml:"auth"` // a string, or a mapping with the fields of Auth
 	TLS         TLS              `yaml:"tls"`
 	Response    responseEntry    `yaml:"response"`
 	Result      string           `yaml:"result"`

@@ -111,8 +111,8 @@ var (
 	likelyVariable = regexp.MustCompile(`^env:[A-Z][A-Z0-9_]*$`)
 )
 
-// checkReferences reports env:NAME and file:PATH in values other than that of auth, where
-// they are literal text. It never quotes a value, which may be a secret.
+// checkReferences reports env:NAME and file:PATH outside the auth field. Only auth resolves these forms; anywhere else
+// they are literal text. The report never quotes a value, which may be a secret.
 func (p *parser) checkReferences(n *yaml.Node, parent string) {
 	written := func(n *yaml.Node) string { return p.source(scalar{n.Value, position{n.Line, n.Column}}) }
 	for i, child := range n.Content {

@@ -30,7 +30,7 @@ const (
 // Scheme is a way to deduplicate other than by one header or body field.
 type Scheme string
 
-// The schemes.
+// The values of Scheme.
 const (
 	Repeatability Scheme = "repeatability" // OASIS Repeatable Requests 1.0
 	Natural       Scheme = "natural"       // the request itself is safe to repeat, and no key is added
@@ -109,8 +109,8 @@ func (p *parser) idempotent(item *yaml.Node, e idempotencyEntry, d *Request) {
 	}
 }
 
-// mentionsKey finds the headers that use .key, which digest includes. It matches text instead of parsing the
-// expression, and must stay that way, because claims store those digests.
+// mentionsKey matches a header value that uses .key. parser.digest includes such headers in its hash. Do not replace
+// this text match by parsing the expression: claims store the hash, so it must not change.
 var mentionsKey = regexp.MustCompile(`\B\.(\[?")?key\b`)
 
 // digest hashes what identifies a request to the downstream. It uses the templates

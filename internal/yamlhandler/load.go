@@ -51,7 +51,7 @@ type Loaded struct {
 	callers []*caller
 }
 
-// LoadFile is Load for the file at path.
+// LoadFile is like Load, but for the file at path.
 func LoadFile(path string, o Options) (Loaded, error) {
 	file, err := os.Open(path)
 	if err != nil {

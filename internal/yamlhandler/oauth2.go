@@ -61,7 +61,7 @@ type cachedToken struct {
 	refreshAt, expiresAt time.Time
 }
 
-// oauth2Source shares one token among the handlers of a file: some servers revoke a
+// oauth2Source returns the token cache for a client. The handlers of a file share it, because some servers revoke a
 // client's token when they issue the next.
 func (o Options) oauth2Source(c OAuth2, t TLS, transport http.RoundTripper) *oauth2Source {
 	same := c

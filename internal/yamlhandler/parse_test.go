@@ -227,7 +227,7 @@ func TestReadHandlers_ErrorDoesNotQuoteASecret(t *testing.T) {
 	}
 }
 
-// Invariant yamlhandler/D5: all errors in a handlers file are reported at once, each with its line.
+// A header such as Host cannot carry the idempotency key. The error must name the line (yamlhandler/D5).
 func TestReadHandlers_RejectsAReservedHeaderForTheKey(t *testing.T) {
 	for _, header := range []string{"Host", "content-length", "Authorization", "Transfer-Encoding"} {
 		text := "- type: t\n  request: { url: \"http://h/\" }\n  idempotency: { honoured: true, header: " + header + " }\n"

@@ -66,7 +66,7 @@ func enter(decoder *jsontext.Decoder, name string) bool {
 	return false
 }
 
-// findInStream is find for a body of any size. The decoder buffers each token, and the
+// findInStream is like find, but for a body of any size. The decoder buffers each token, and the
 // whole value at the pointer, so it must not see a long one.
 func findInStream(r io.Reader, pointer string) string {
 	s := &shortener{source: r}
@@ -74,8 +74,8 @@ func findInStream(r io.Reader, pointer string) string {
 	return search(s.decoder, pointer)
 }
 
-// shortener drops the end of every JSON string that is too long to be a reference, and
-// fails when its decoder has buffered too much of anything else.
+// shortener is a reader that limits a JSON decoder's memory. It truncates every string that is too long to be a
+// result's reference, and fails if the decoder has buffered too much of any other value.
 type shortener struct {
 	source  io.Reader
 	decoder *jsontext.Decoder

@@ -11,14 +11,14 @@ type verdict int
 
 const (
 	callApplied     verdict = iota // response.success
-	notApplied                     // the other conditions of response
+	notApplied                     // any other condition under response, such as response.rejected
 	effectFound                    // lookup.found
 	operationDone                  // poll.done
 	operationFailed                // poll.failed
 )
 
-// proof is the part of a response that a condition must test for its match to be trusted. A condition that
-// compares .status with the response's exact status meets every requirement except impossible.
+// proof is the part of a response that a condition must test for its match to be trusted. A condition that compares
+// .status with the response's exact status satisfies every value of proof except the one named impossible.
 type proof int
 
 const (
@@ -30,8 +30,9 @@ const (
 	impossible
 )
 
-// requires returns what a condition must test before this response is trusted to show v (yamlhandler/D7). Conditions
-// are written for the API's own responses, but a gateway writes errors too, before or after the effect and in any format.
+// requires returns which part of this response a condition must test before its verdict v is trusted (yamlhandler/D7).
+// Conditions are written for the API's own responses. But a gateway also writes errors, in any format, and both
+// before and after the effect.
 func (r *response) requires(v verdict) proof {
 	body := bytes.TrimSpace(r.Body)
 	empty := len(body) == 0 || string(body) == "null"

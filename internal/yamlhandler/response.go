@@ -16,17 +16,17 @@ import (
 
 // Limits of a response body, after decompression.
 const (
-	maxStored    = 64 << 10 // stored as the result's value
-	maxEvaluated = 4 << 20  // visible to expressions
-	maxDigested  = 8 << 20  // read after the result was found, to digest the body
-	maxSearched  = 64 << 20 // streamed in search of the result
+	maxStored    = 64 << 10 // the largest body that is stored as the result's value
+	maxEvaluated = 4 << 20  // the largest body that expressions can read
+	maxDigested  = 8 << 20  // how much is read to hash the body, once the result is found
+	maxSearched  = 64 << 20 // how much is searched for the result
 )
 
-// response is an HTTP response whose body has been read, with the value found at the step's result pointer.
+// response is an HTTP response whose body has been read.
 type response struct {
 	httpcall.Response
 	err    error  // why Body is incomplete
-	found  string // the value at the result pointer
+	found  string // the part of the body that the JSON pointer in the step's "result" field selects
 	digest string // the hash of a body that is too large to retain
 
 	description string     // the request and the status that it received
@@ -40,8 +40,8 @@ func (limit bodyTooLarge) Error() string {
 	return fmt.Sprintf("the body is larger than %d bytes", int(limit))
 }
 
-// readResponse decodes a body and searches it for the result pointer. evaluated means that expressions will read the
-// body: it is then retained up to maxEvaluated, and memory is reserved for that.
+// readResponse decodes a body, and searches it for the value at a JSON pointer. The parameter evaluated means that jq
+// expressions will read the body: it is then retained up to maxEvaluated, and memory is reserved for that.
 func readResponse(raw *http.Response, pointer string, buffers *reservation, evaluated bool) *response {
 	limit, reserve := maxStored, (func(io.Reader) io.Reader)(nil)
 	if evaluated {

@@ -41,7 +41,8 @@ func linkSteps(earlier []Request, later *Request, exprs []*jq.Expr) {
 	}
 }
 
-// expect adds to the example of the step's value the fields that a later step's expressions name.
+// expect records which fields of this step's result a later step's expressions read. They form the example that an
+// operator sees when resolving this step.
 func (d *Request) expect(exprs []*jq.Expr, later secrets) {
 	for _, e := range exprs {
 		for _, path := range e.Paths("steps", d.Step, "value") {
@@ -87,7 +88,7 @@ func (s secrets) redactRef(ref string) string {
 	return httpcall.ReplaceSecrets(ref, all, httpcall.MinMaskedInResult)
 }
 
-// redactValue is redactRef for a result's value. It returns nil if no valid JSON remains.
+// redactValue is like redactRef, but for a result's value. It returns nil if no valid JSON remains.
 func (s secrets) redactValue(value jsontext.Value) jsontext.Value {
 	named, text := s.namedInResults(), string(value)
 	if len(s.readers) == 0 {
@@ -143,9 +144,9 @@ type resultInput struct {
 	reads reader
 }
 
-// hiddenInput describes a part of a stored result that the step reads, and that has a
-// variable's name instead of its value. It returns "" unless the handler has changed since
-// that result was stored.
+// hiddenInput returns an error text if the step reads a part of an earlier result in which a secret was replaced by
+// its variable's name. That happens only if the handler has changed since the result was stored. Otherwise it
+// returns "".
 func (d Request) hiddenInput(c handler.Call) string {
 	for _, in := range d.inputs {
 		result := c.Results[in.step]

@@ -30,8 +30,9 @@ type urlPart struct {
 	inResults bool // the value is also replaced in results, by the text in shown
 }
 
-// hideURL records the variables of a declared URL. source is the URL as written, and u is
-// its value. A URL that only the worker requests, such as a token's, is not in any result.
+// hideURL records the variables of a declared URL, so that their values can be hidden. source is the URL as written,
+// and u is the URL after substitution. inResults is false for a URL that cannot appear in a result, such as that
+// of a token endpoint.
 func (p *parser) hideURL(source string, u *url.URL, inResults bool) {
 	s := &p.secrets
 	// If several URLs share a host, the last one decides how the host is shown. The call's own URL comes last.
@@ -140,9 +141,9 @@ func (s secrets) shownHost(u *url.URL) string {
 // valid name that never resolves, so a worker that does not know it only fails to poll.
 type hostAlias struct{ host, alias string }
 
-// concealOperation returns a poll URL on a declared origin, with the names of secret
-// variables in place of their values. Other values stay, because a deployment may change
-// a setting while the operation runs.
+// concealOperation prepares a poll URL, whose origin the handler declares, for storing in the claim. It replaces the
+// values of secret variables by their names. Other variables keep their values, because a deployment may change them
+// while the operation runs.
 func (s secrets) concealOperation(u *url.URL) string {
 	rest := strings.TrimPrefix(u.String(), u.Scheme+"://"+u.Host)
 	for _, r := range s.storedForms() {

@@ -18,7 +18,7 @@ import (
 // Finding is the result of Verify.
 type Finding string
 
-// The findings.
+// The values of Finding.
 const (
 	Deduplicates Finding = "deduplicates"
 	Duplicates   Finding = "does not deduplicate"
@@ -122,8 +122,8 @@ func compareTrials(trials []Trial, inRequest func(id string) bool) (Finding, str
 	return Deduplicates, fmt.Sprintf("all %d successful responses named the same resource", successes)
 }
 
-// contains reports whether an id is a whole value in the request. A very short one
-// counts only as a path's end or a JSON string, since it may equal a number by chance.
+// contains reports whether id appears as a whole value in the request. A very short id counts only at the end of the
+// path or as a JSON string, since it may equal a number by chance.
 func (r Rendered) contains(id string) bool {
 	if len(id) < 3 {
 		return strings.HasSuffix(r.URL, "/"+id) || strings.Contains(r.Body, `:"`+id+`"`)

@@ -11,13 +11,13 @@ import (
 	"oneeffect/internal/message"
 )
 
-// isWorkflow reports whether the handler must run as a workflow, because a step has when or compensate.
+// isWorkflow reports whether the handler must run as a workflow, because a step has a "when" or "compensate" field.
 func (d Declared) isWorkflow() bool {
 	return slices.ContainsFunc(d.Requests, func(r Request) bool { return r.when != nil || r.Compensates != "" })
 }
 
-// workflow asks for each step whose condition holds, and registers its compensation once it
-// is applied. The task's result is that of the last step that ran. steps[i] sends d.Requests[i].
+// workflow returns a workflow function that runs each step whose condition is true, and then registers the step's
+// compensation. The task's result is that of the last step that ran. steps[i] sends d.Requests[i].
 func (d Declared) workflow(steps []handler.Step) handler.Workflow {
 	return func(ask handler.Ask, c handler.Call) (handler.Outcome, error) {
 		var last message.StepResult
@@ -66,7 +66,7 @@ func withResults(s handler.Step, results map[string]message.StepResult) handler.
 	return s
 }
 
-// describe sets the fields of step that depend on the position of its request, i, such as the names of later steps.
+// describe sets the fields of step that depend on its position i in d.Requests, such as the names of the later steps.
 func (d Declared) describe(step *handler.Step, i int) {
 	r, later := &d.Requests[i], slices.DeleteFunc(slices.Clone(d.Requests[i+1:]), func(r Request) bool { return r.Compensates != "" })
 	if step.Listed, step.Compensates = true, r.Compensates != ""; step.Compensates {
@@ -76,7 +76,8 @@ func (d Declared) describe(step *handler.Step, i int) {
 	for _, l := range later {
 		step.Later = append(step.Later, l.Step)
 	}
-	// If the value cannot be stored, the task must stop: a condition would take it for null.
+	// If a later step's "when" reads this step's value and the value cannot be stored, the task must stop.
+	// The condition would otherwise see null.
 	step.NeedsValue = slices.ContainsFunc(later, func(l Request) bool { return l.when != nil && l.when.Reads("steps", r.Step, "value") })
 	if r.when != nil && !r.when.MayRead("steps") {
 		step.Skips = func(c handler.Call) bool {

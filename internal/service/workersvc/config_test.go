@@ -262,7 +262,8 @@ func TestHandlers_StepResultsMustFitInAClaim(t *testing.T) {
 	}
 }
 
-// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+// A handler's declared idempotency and key window must agree with those of its steps. Otherwise a non-idempotent
+// call could be repeated (worker/W1).
 func TestHandlers_DeclarationMustMatchItsSteps(t *testing.T) {
 	keyed := message.Step{Name: "mail", Keyed: true, KeyWindow: 24 * time.Hour, Timeout: time.Second}
 	keyless := message.Step{Name: "letter", Timeout: time.Second}

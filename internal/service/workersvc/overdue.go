@@ -20,8 +20,8 @@ import (
 
 const (
 	overdueInterval = 5 * time.Minute
-	// overdueReserved is how long one worker's search stops the others from searching. It is a little shorter than
-	// overdueInterval, so that the same worker usually searches next.
+	// overdueReserved is how long one worker's search for overdue claims stops the other workers from searching.
+	// It is a little shorter than overdueInterval, so that the same worker usually searches next.
 	overdueReserved = overdueInterval - 10*time.Second
 	overdueTimeout  = 4 * time.Minute
 )

@@ -203,7 +203,7 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 // Run handles messages until ctx is cancelled, then drains and closes the connections.
 func (s *Service) Run(ctx context.Context) error { return s.Serve(ctx, nil) }
 
-// Serve is Run with a callback for the end of the startup checks. started receives the
+// Serve is like Run, but with a callback for the end of the startup checks. started receives the
 // address of the health probes, or nil if Config.Probes is empty.
 func (s *Service) Serve(ctx context.Context, started func(probes net.Addr)) (err error) {
 	defer func() { err = errors.Join(err, s.close(ctx)) }()

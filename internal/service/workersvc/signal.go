@@ -27,7 +27,7 @@ func (s *Service) Signal(ctx context.Context, to standalone.Address, r standalon
 	return s.cfg.operator(s.conns).SignalKey(ctx, s.setup(), to, r)
 }
 
-// Signal is Service.Signal for a process that runs no worker, and may have no handlers. It connects for this call.
+// Signal is like Service.Signal, but for a process that runs no worker, and may have no handlers. It connects for this call.
 // Such a process receives no messages that would reveal wrong settings, so Signal checks its settings against those
 // that the workers have registered.
 func Signal(ctx context.Context, cfg Config, deps process.Deps, to standalone.Address, r standalone.SignalRequest) (none wire.SignalReceipt, _ error) {
