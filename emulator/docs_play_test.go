@@ -53,7 +53,7 @@ type playing struct {
 	t     *testing.T
 	hub   *control.Hub
 	doors map[string]http.Handler
-	held  map[string]context.CancelFunc // by hold rule name; cancelling simulates a client disconnect
+	held  map[string]context.CancelFunc // the held operations, by rule name; cancelling one simulates a client disconnect
 }
 
 // play sends a curl command's request. If the request creates a fault rule, play also checks that the rule

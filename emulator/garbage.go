@@ -10,8 +10,8 @@ import (
 // Limits on uncollected garbage. Go's default, GOGC=100, doubles the memory of a process that holds a million
 // messages. A fixed memory limit would instead cause continuous collection once the messages alone reached it.
 const (
-	garbageLeast = 64 << 20  // bytes always allowed, or a small heap would be collected every few messages
-	garbageFree  = 192 << 20 // GOGC=100 applies up to this live heap; above it, this many bytes are allowed
+	garbageLeast = 64 << 20  // garbage that is always allowed; otherwise a small heap would be collected every few messages
+	garbageFree  = 192 << 20 // garbage allowed once the live heap exceeds this size; below it, GOGC=100 applies
 	garbageShare = 10        // lowest GOGC, for very large heaps
 )
 

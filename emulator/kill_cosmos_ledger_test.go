@@ -35,7 +35,8 @@ func systemOf(text string) (s system) {
 	return s
 }
 
-// change is a write to an item. Its mark is unique, so the audit can detect whether it was applied.
+// change is a write to an item. Unless it is a delete, it stores a unique number, its mark, from which the test can
+// tell after a restart whether the write was applied.
 type change struct {
 	*item
 	what string // create, replace, patch, delete

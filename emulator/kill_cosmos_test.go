@@ -68,8 +68,8 @@ func (b *book) load(v *victim, round int) (all []func(context.Context) error, en
 	return append(all, func(ctx context.Context) error { return b.makeAndDrop(ctx, client, round) }), client.Close
 }
 
-// writer writes to one logical partition. It records each request in the book before sending it, and then the
-// response. If the emulator is killed in between, the outcome is unknown.
+// writer writes to one logical partition. It records each request before sending it, and records the response when
+// it arrives. If the emulator is killed in between, the outcome is unknown.
 type writer struct {
 	*book
 	items *azcosmos.ContainerClient
@@ -88,8 +88,8 @@ func (w *writer) write(ctx context.Context) error {
 	}
 }
 
-// enough is the target number of items per partition. Without a limit, each audit would take longer than the
-// last.
+// enough is the target number of items per partition. Without a limit, checking all items would take longer after
+// each restart.
 const enough = 30
 
 func (w *writer) one(ctx context.Context) error {

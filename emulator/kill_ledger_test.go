@@ -27,7 +27,7 @@ type fate struct {
 	id        string
 	sent      known
 	scheduled bool
-	gone      known // completed or cancelled
+	gone      known // whether the message was completed or cancelled
 	dead      known
 	deferred  known
 	count     uint32 // acknowledged abandons and deferrals
@@ -43,7 +43,7 @@ type ledger struct {
 
 	mu      sync.Mutex
 	work    map[string]*fate
-	batches [][]*fate        // batches sent since the last audit
+	batches [][]*fate        // batches sent since ledger.audit last checked the stored messages
 	news    map[string]known // IDs sent to the topic "news"
 	once    map[string]known // IDs sent twice to the queue "once"
 	older   []string         // some IDs sent to the queue "once" before the last kill
@@ -51,9 +51,9 @@ type ledger struct {
 	asked   int              // last session state sent
 	settled int              // number of acknowledged settlements
 	markers int
-	there   int // number of messages in "work" at the last audit
+	there   int // number of messages that ledger.audit last found in the queue "work"
 
-	renewed, resolved int // locks renewed after a restart; messages with a missing response
+	renewed, resolved int // how many locks were renewed after a restart, and how many messages lacked a response
 }
 
 func newLedger(t *testing.T) *ledger {
@@ -87,7 +87,7 @@ func (l *ledger) begin(id string) *fate {
 	return m
 }
 
-// answered calls enter with the mutex held.
+// answered calls the function with l's mutex held.
 func (l *ledger) answered(enter func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -114,7 +114,8 @@ func (l *ledger) nextState() int {
 	return l.asked
 }
 
-// received validates and records a delivery. It proves that the send succeeded, even if it was not acknowledged.
+// received validates and records a delivery. A delivery proves that the message's send succeeded, even if the send
+// was not acknowledged.
 func (l *ledger) received(r *azservicebus.ReceivedMessage) *fate {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -139,7 +140,8 @@ func (l *ledger) received(r *azservicebus.ReceivedMessage) *fate {
 // lock is unrecorded if the emulator was killed while its message was in transit to a client.
 func (l *ledger) late() bool { return time.Since(l.begun) > 4*time.Minute }
 
-// crowded reports whether senders should stop. Without a limit, each audit would take longer than the last.
+// crowded reports whether senders should stop. Without a limit, checking all messages would take longer after each
+// restart.
 func (l *ledger) crowded() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -10,14 +10,14 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
-// The functions in this file generate load until the emulator is killed. Each records an operation in the ledger
-// before sending it, and then the response. If the kill comes in between, the outcome is unknown.
+// The functions in this file generate load until the emulator is killed. Each records an operation before sending
+// it, and records the response when it arrives. If the kill comes in between, the outcome is unknown.
 
 func newMessage(id string) *azservicebus.Message {
 	return &azservicebus.Message{MessageID: &id, Body: []byte("the body of " + id)}
 }
 
-// sendTo returns a load that sends single messages to a queue.
+// sendTo returns a function that generates load by sending single messages to a queue.
 func sendTo(queue string) func(ctx context.Context, c *azservicebus.Client, l *ledger, id func() string) error {
 	return func(ctx context.Context, c *azservicebus.Client, l *ledger, id func() string) error {
 		s, err := c.NewSender(queue, nil)
@@ -145,7 +145,7 @@ func keepState(ctx context.Context, c *azservicebus.Client, l *ledger, _ func() 
 	}
 }
 
-// consumeHeld settles messages with lock tokens from before the last kill, then continues like consume.
+// consumeHeld settles messages with lock tokens from before the last kill, then receives and settles new messages.
 func consumeHeld(ctx context.Context, c *azservicebus.Client, l *ledger, id func() string) error {
 	r, err := c.NewReceiverForQueue("work", nil)
 	if err != nil {

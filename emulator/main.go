@@ -105,7 +105,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return e.serve(ctx, listeners, stdout)
 }
 
-// profile writes a CPU profile to path until finish is called. It does nothing if path is empty.
+// profile writes a CPU profile to path until the returned function is called. It does nothing if path is empty.
 func profile(path string) (finish func(), err error) {
 	if path == "" {
 		return func() {}, nil
@@ -252,8 +252,8 @@ func readConfig(path string) (servicebus.Config, error) {
 	return host.ReadConfig(path)
 }
 
-// serve serves every listener until life is cancelled, a listener fails or a disk write fails. It returns after
-// all handlers have finished.
+// serve serves every listener until the context is cancelled, a listener fails or a disk write fails. It returns
+// after all handlers have finished.
 func (e *emulators) serve(life context.Context, listeners []*listener, stdout io.Writer) error {
 	ctx, end := context.WithCancelCause(life)
 	defer end(nil)
@@ -282,7 +282,7 @@ func (e *emulators) serve(life context.Context, listeners []*listener, stdout io
 	return context.Cause(ctx)
 }
 
-// close shuts down the services that assemble created.
+// close shuts down the emulated services.
 func (e *emulators) close() {
 	e.hub.Close()
 	_ = errors.Join(e.broker.Close(), e.store.Close(), e.world.Close()) // the process is exiting

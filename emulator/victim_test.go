@@ -212,8 +212,8 @@ func loadAndKill(t *testing.T, v *victim, s survivor, round int) {
 // fills is a number of 10 kB writes that exceeds the file size limit of fillDisk.
 const fills = 1_000
 
-// fillDisk runs the emulator with a file size limit of 1 to 2 MB and calls fill. It checks that the emulator
-// exits with status 1 and an error that explains the fix, and returns the data directory.
+// fillDisk runs the emulator with a file size limit of 1 to 2 MB, which the callback must exceed. It checks that the
+// emulator exits with status 1 and an error that explains the fix, and returns the data directory.
 func fillDisk(t *testing.T, says string, fill func(v *victim)) (data string) {
 	t.Helper()
 	data = t.TempDir()

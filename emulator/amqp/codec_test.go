@@ -181,8 +181,8 @@ func TestDecode_RejectsMalformedInput(t *testing.T) {
 	}
 }
 
-// The decoder never panics, and reports invalid input as a *DecodeError (amqp/A1). The input that a peer may send has
-// limits (amqp/A7).
+// The decoder limits how deeply values may be nested (amqp/A7). It returns an error for deeper input, instead of
+// panicking (amqp/A1).
 func TestDecode_LimitsNesting(t *testing.T) {
 	nest := func(n int) []byte {
 		var v any = List{true}

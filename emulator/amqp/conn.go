@@ -38,8 +38,8 @@ type Conn struct {
 	spare     []byte              // buffer that replaces out during a write; nil while both are in use
 	busy      bool                // the writer or the reader is writing to the network
 	writing   int                 // size in bytes of the write in progress
-	reading   bool                // the reader is handling buffered frames, so nudge batches responses
-	owed      bool                // nudge has postponed waking the writer
+	reading   bool                // the reader is handling buffered frames, so Conn.nudge postpones waking the writer
+	owed      bool                // Conn.nudge has postponed waking the writer, so queued frames still need a flush
 	maxFrame  int                 // largest frame we may send
 	heartbeat time.Duration       // longest we may go without sending a frame; 0 for no limit
 	sessions  map[uint16]*session // by channel number, which is the same in both directions

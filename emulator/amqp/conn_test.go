@@ -59,7 +59,7 @@ func TestHandshake_RejectsOtherProtocols(t *testing.T) {
 				p := rawPeer(t, s)
 				p.write([]byte(header))
 				p.bytes(headerSASLWire)
-				p.ended() // the mechanisms are not sent
+				p.ended() // the server disconnects without offering its SASL mechanisms
 				if err := s.wait(); !errors.Is(err, ErrMalformed) {
 					t.Errorf("Serve: %v", err)
 				}
@@ -252,8 +252,8 @@ func TestConn_CutSendsNoCloseFrame(t *testing.T) {
 	})
 }
 
-// Closed is the last call that the handler receives (amqp/A3). When Serve returns, its goroutines have exited and the
-// connection is closed (amqp/A8).
+// After the peer disconnects, the handler gets one Detached call per link and one Closed call (amqp/A3), and Serve
+// returns without leaking a goroutine (amqp/A8).
 func TestServe_CleansUpAfterDisconnect(t *testing.T) {
 	// synctest fails the test if a goroutine leaks.
 	for _, stage := range []string{"connected", "opened", "sending", "receiving"} {

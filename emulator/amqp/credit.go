@@ -57,7 +57,7 @@ func (l *Link) Drained() error {
 		return l.late()
 	case !l.draining:
 		return nil
-	case l.queued > 0: // the flow frame must follow the queued messages; emit sends it
+	case l.queued > 0: // the flow frame must follow the queued messages, so session.emit sends it later
 		l.drain = true
 		return nil
 	}

@@ -57,7 +57,7 @@ func (d *decoder) code() (Code, error) {
 	return Code(b[0]), nil
 }
 
-// size reads a size or count of 1 or 4 bytes, depending on constructor c. The caller must check the result
+// size reads a size or count of 1 or 4 bytes, depending on the AMQP type code c. The caller must check the result
 // against the remaining input.
 func (d *decoder) size(c Code) (int, error) {
 	if layout := c >> 4; layout == 0xa || layout == 0xc || layout == 0xe {
@@ -78,7 +78,7 @@ func (d *decoder) size(c Code) (int, error) {
 	return int(n), nil
 }
 
-// value decodes one value with its constructor.
+// value decodes one value, starting with its constructor (the AMQP type code).
 func (d *decoder) value(depth int) (any, error) {
 	c, err := d.code()
 	if err != nil {
@@ -101,7 +101,7 @@ func (d *decoder) value(depth int) (any, error) {
 	return Described{Descriptor: descriptor, Value: v}, nil
 }
 
-// data decodes a value whose constructor c has already been read.
+// data decodes a value whose constructor c (its AMQP type code) has already been read.
 func (d *decoder) data(c Code, depth int) (any, error) {
 	switch c >> 4 {
 	case 0x4:
@@ -228,8 +228,8 @@ func ascii(b []byte) bool {
 	return true
 }
 
-// enter reads the size and count of a compound value and restricts the decoder to its bytes. Pass outer to
-// leave to lift the restriction.
+// enter reads the size and count of a compound value and restricts the decoder to its bytes. To lift the
+// restriction, call d.leave with the returned outer offset.
 func (d *decoder) enter(c Code) (count, outer int, err error) {
 	size, err := d.size(c)
 	if err != nil {

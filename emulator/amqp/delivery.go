@@ -194,7 +194,7 @@ func (s *session) onDisposition(p *Disposition) *Error {
 		}
 	}
 	c.mu.Unlock()
-	state, settled := p.State, p.Settled // the next frame reuses p
+	state, settled := p.State, p.Settled // copied, because decoding the next frame overwrites p
 	for _, d := range told {
 		c.h.Disposition(d, state, settled)
 	}

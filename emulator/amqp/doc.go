@@ -12,14 +12,15 @@
 //	    failure is a *DecodeError.
 //	A2  The bare message passes through byte for byte. Sections alias the encoded message, and unmodified values
 //	    in a map section keep their original encoding.
-//	A3  Only the reader goroutine calls the handler, except that the writer also calls Credit. Closed is the
-//	    last call. The package holds no lock during a call, so a handler may call back into it.
+//	A3  Only the reader goroutine calls the handler, except that the writer goroutine also calls Handler.Credit.
+//	    Handler.Closed is the last call. The package holds no lock while it calls the handler, so the handler may
+//	    call back into the package.
 //	A4  Methods of Conn, Link and Delivery are safe for concurrent use, never wait for the peer and never call
 //	    the handler. The handler may therefore call them while holding its own locks.
 //	A5  No frame is sent for a link after its session closes, or for a session after its connection closes. A
 //	    late call returns an error instead.
-//	A6  The handler is notified of a detach, end or close before the peer receives the response, so the links'
-//	    resources are already released.
+//	A6  When the peer sends a detach, end or close frame, the handler is notified before the peer receives the
+//	    response. By the time of the response, the links' resources are therefore released.
 //	A7  Frames, windows, sessions, links and the write queue all have limits.
 //	A8  When Serve returns, all its goroutines have exited and the net.Conn is closed.
 //

@@ -151,7 +151,7 @@ func appendBinary(dst, v []byte) []byte {
 	return append(appendSize(append(dst, byte(c)), c, len(v)), v...)
 }
 
-// appendSize appends a size or count as 1 or 4 bytes, depending on constructor c.
+// appendSize appends a size or count as 1 or 4 bytes, depending on the AMQP type code c.
 func appendSize(dst []byte, c Code, n int) []byte {
 	if c>>4&1 == 0 {
 		return append(dst, byte(n))
@@ -159,8 +159,9 @@ func appendSize(dst []byte, c Code, n int) []byte {
 	return binary.BigEndian.AppendUint32(dst, uint32(n))
 }
 
-// begin appends the 8-bit header of a list, map or array, with placeholders for the size and count. Pass mark
-// to end, which fills them in and switches to the 32-bit header if they do not fit.
+// begin appends the 8-bit header of a list, map or array, with placeholders for the size and count. After
+// appending the elements, call the function end with the returned mark. It fills in the placeholders, and switches
+// to the 32-bit header if the numbers do not fit.
 func begin(dst []byte, c Code) (out []byte, mark int) {
 	return append(dst, byte(c), 0, 0), len(dst)
 }
@@ -284,7 +285,7 @@ func zeroWidthFits(c Code, v any) bool {
 	return false
 }
 
-// bits returns the bit pattern of a scalar of up to 8 bytes, and whether constructor c can encode it.
+// bits returns the bit pattern of a scalar of up to 8 bytes, and whether the AMQP type code c can encode it.
 func bits(c Code, v any) (n uint64, ok bool) {
 	switch v := v.(type) {
 	case bool:

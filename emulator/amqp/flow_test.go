@@ -280,7 +280,7 @@ func TestCredit_SetCreditChangesWindow(t *testing.T) {
 		}
 		for i := range uint32(4) {
 			p.send(0, &Transfer{DeliveryID: Some(i), DeliveryTag: []byte{1}}, nil)
-			next[*Disposition](p) // next fails if a flow frame arrives instead
+			next[*Disposition](p) // fails the test if a flow frame arrives instead
 		}
 		if err := link.SetCredit(2); err != nil {
 			t.Fatal(err)

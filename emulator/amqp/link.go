@@ -25,7 +25,7 @@ type Link struct {
 	// Outgoing links only:
 	queued   uint32 // messages accepted by Send that are not yet completely in the write queue
 	draining bool   // the peer has requested a drain and is waiting for Drained
-	drain    bool   // Drained was called; the drain completes when queued reaches 0
+	drain    bool   // Drained was called; the drain completes when Link.queued reaches 0
 	starved  bool   // the link is listed in Conn.starved
 
 	// Incoming links only:
@@ -275,9 +275,9 @@ func (s *session) onDetach(p *Detach) *Error {
 		return nil
 	}
 	if before == attaching {
-		// An attach must precede the detach. Without a source or target, it does not accept the link.
+		// AMQP requires us to respond to the attach before we detach. A response without a source or target rejects the link.
 		reply := l.reply()
-		_ = c.queue(s.channel, &reply) // encoding cannot fail: the peer sent the same name
+		_ = c.queue(s.channel, &reply) // encoding cannot fail: the link's name was decoded from the peer's frame
 	}
 	if before == attaching || before == attached {
 		_ = c.queue(s.channel, &Detach{Handle: p.Handle, Closed: p.Closed}) // encoding cannot fail

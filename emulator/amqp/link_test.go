@@ -211,7 +211,7 @@ func TestDetach_BeforeAccept(t *testing.T) {
 	})
 }
 
-// The handler is notified when a link is detached or its session ends (amqp/A6).
+// When the server itself detaches a link, the client gets the error and Handler.Detached is still called (amqp/A6).
 func TestDetach_ForcedByServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		detached := make(chan *Link, 2)
@@ -244,7 +244,7 @@ func TestDetach_ForcedByServer(t *testing.T) {
 	})
 }
 
-// The handler is notified when a link is detached or its session ends (amqp/A6).
+// When a client ends a session, Handler.Detached is called for its links before the client gets the response (amqp/A6).
 func TestSession_EndDetachesLinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := 0

@@ -105,7 +105,7 @@ func (d *decoder) section() (SectionKind, error) {
 	return kind, d.skip(1)
 }
 
-// holds reports whether a section of kind k may contain a value with constructor c.
+// holds reports whether a section of kind k may contain a value with the AMQP type code c.
 func (k SectionKind) holds(c Code) bool {
 	switch k {
 	case KindHeader, KindProperties, KindSequence:

@@ -295,8 +295,8 @@ func TestReader_ReassemblesSplitFrames(t *testing.T) {
 	})
 }
 
-// Connections, links and deliveries are safe for concurrent use (amqp/A4). When Serve returns, its goroutines have
-// exited and the connection is closed (amqp/A8).
+// A connection can be closed in any way while other goroutines send and settle on it (amqp/A4). Serve then returns
+// without leaking a goroutine (amqp/A8).
 func TestServe_ShutdownDuringTraffic(t *testing.T) {
 	ends := map[string]func(*served, *Conn, *Link){
 		"the server's context": func(s *served, _ *Conn, _ *Link) { s.cut() },

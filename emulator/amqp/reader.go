@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// frameReader reads frames from the connection. A frame aliases the read buffer and is valid until discard.
+// frameReader reads frames from the connection. A frame aliases the read buffer, so it is valid only until it is
+// passed to frameReader.discard.
 type frameReader struct {
 	br  *bufio.Reader
 	max uint32
@@ -101,7 +102,7 @@ func (r *frameReader) header() (h [8]byte, err error) {
 	return h, nil
 }
 
-// next blocks until a complete frame is buffered. The caller must pass the frame to discard.
+// next blocks until a complete frame is buffered. The caller must release the frame with r.discard.
 func (r *frameReader) next(kind byte) (frame, error) {
 	head, err := r.br.Peek(4)
 	if err != nil {

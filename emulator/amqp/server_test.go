@@ -77,7 +77,7 @@ func (h *testHandler) Closed(c *Conn, err error) {
 type served struct {
 	conn net.Conn // the client's end of the pipe
 	cut  context.CancelFunc
-	err  error // the result of Serve, valid after wait
+	err  error // the result of Serve; read it only after the wait method has returned
 	wg   sync.WaitGroup
 }
 

@@ -47,7 +47,7 @@ func (c *Conn) write() {
 }
 
 // take empties the write queue and returns its contents, which the caller must write and pass to putBack. It
-// returns nil during another write, after which the queue is checked again. The caller holds mu.
+// returns nil while another write is in progress; the queue is checked again when that write ends. The caller holds mu.
 func (c *Conn) take() []byte {
 	if c.busy || len(c.out) == 0 {
 		return nil
@@ -59,7 +59,7 @@ func (c *Conn) take() []byte {
 	return buf
 }
 
-// putBack marks the write that take started as finished, and keeps buf for reuse. The caller holds mu.
+// putBack records that the buffer returned by c.take has been written, and keeps it for reuse. The caller holds mu.
 func (c *Conn) putBack(buf []byte) {
 	c.busy, c.writing = false, 0
 	if cap(buf) <= keepBuffer {
@@ -67,8 +67,8 @@ func (c *Conn) putBack(buf []byte) {
 	}
 }
 
-// heartbeatFrame returns an empty frame to write, as take does. It returns nil if other frames are queued or
-// being written, because they make the heartbeat unnecessary.
+// heartbeatFrame returns an empty frame, which the caller must write and pass to putBack. It returns nil if other
+// frames are queued or being written, because they make the heartbeat unnecessary.
 func (c *Conn) heartbeatFrame() []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()

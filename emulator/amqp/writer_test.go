@@ -129,7 +129,7 @@ func TestWriter_PartialWritesKeepOrder(t *testing.T) {
 						default: // the test already has the link
 						}
 					},
-					transfer: func(d *Delivery) { _ = d.Settle(Released{}) }, // unlike Accepted, never merged
+					transfer: func(d *Delivery) { _ = d.Settle(Released{}) }, // only Accepted outcomes share a disposition frame
 				}
 				s := &served{conn: &pipeEnd{Conn: near}}
 				s.wg.Go(func() {
@@ -184,8 +184,8 @@ func TestWriter_PartialWritesKeepOrder(t *testing.T) {
 	}
 }
 
-// received reads frames until the number of dispositions and the number of messages have both reached the
-// argument each. It returns their delivery ids and message numbers in order of arrival.
+// received reads frames until it has the given number of dispositions and the same number of messages. It returns
+// the dispositions' delivery ids and the messages' numbers, in order of arrival.
 func received(p *peer, each int) (answers []uint32, messages []int) {
 	p.t.Helper()
 	for len(answers) < each || len(messages) < each {
@@ -207,8 +207,8 @@ func received(p *peer, each int) (answers []uint32, messages []int) {
 	return answers, messages
 }
 
-// gated is a server-side connection that lets a test pause the reader's own write. Once shut is set, TryWrite
-// signals on begun and blocks until end is closed.
+// gated is a server-side connection that lets a test pause a write by the reader goroutine. Once the shut field is
+// set, TryWrite signals on the begun channel and blocks until the end channel is closed.
 type gated struct {
 	net.Conn
 	shut       atomic.Bool

@@ -68,7 +68,7 @@ func dialDocuments(ctx context.Context, s *measure.Server, name string) (*docume
 // id returns the ID of item i. It has the length of a UUID, like IDs in real applications.
 func id(i int) string { return fmt.Sprintf("00000000-0000-4000-8000-%012d", i) }
 
-// partition returns the partition key of item i. Each run of d.together consecutive items shares one.
+// partition returns the partition key of item i. Consecutive items share a key, in groups of d.together.
 func (d *documents) partition(i int) string { return fmt.Sprintf("partition-%09d", i/d.together) }
 
 // item returns the JSON of item i, which is about itemSize bytes once system properties are added.
@@ -77,8 +77,8 @@ func (d *documents) item(i int, kind string) []byte {
 		id(i), d.partition(i), kind, i%16, i%5, d.padding)
 }
 
-// each calls do for every i from 0 to n-1, and stops at the first error. The constant callers limits how many
-// calls run at once.
+// each calls the function for every i from 0 to n-1, and stops at the first error. The calls run concurrently, up
+// to the limit in the constant named callers.
 func each(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -15,7 +15,7 @@ import (
 // size.
 const sought = 10
 
-// grown is a container that is filled with size items.
+// grown is a container that the benchmark fills with a given number of items.
 type grown struct {
 	*documents
 	size int
@@ -94,8 +94,8 @@ const (
 	inBatch = 100
 )
 
-// fill creates the container's items, with one batch per logical partition. The last few have the kind
-// "outbox", which seek queries for.
+// fill creates the container's items, with one batch per logical partition. The last few items have the kind
+// "outbox", so that the query in grown.seek finds them.
 func (g *grown) fill(ctx context.Context) error {
 	g.made = g.size
 	return each(ctx, g.size/inBatch, func(ctx context.Context, p int) error {

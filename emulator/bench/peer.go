@@ -31,7 +31,7 @@ type peer struct {
 	links uint32 // number of links attached, which is also the next handle
 
 	received uint32 // number of transfer frames received
-	sent     uint32 // number sent, which is also the next delivery-id because each message is one frame
+	sent     uint32 // number of transfer frames sent; also the next delivery-id, as each message is one frame
 
 	credit  uint32 // remaining link-credit of the sender link
 	count   uint32 // delivery-count of the link attached last

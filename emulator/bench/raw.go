@@ -82,8 +82,8 @@ func (b *blaster) receive(n int) error {
 	return nil
 }
 
-// readAll waits for one frame, then handles frames until the read buffer is empty. It passes transfers to
-// take, which may be nil.
+// readAll waits for one frame, then handles frames until the read buffer is empty. It passes each transfer to the
+// callback, which may be nil.
 func (p *peer) readAll(take func(*amqp.Transfer) error) error {
 	for {
 		body, err := p.handle()

@@ -33,7 +33,8 @@ type rule struct{ Says, Off, Test string }
 // variable is the environment variable that tells a test subprocess which switch Break must turn off.
 const variable = "EMULATOR_BROKEN_RULE"
 
-// Break turns off the switch selected for this subprocess, if any. Tests call it for every hub that they create.
+// Break disables the emulator guarantee that was selected for this subprocess, if any. Tests call it for every
+// control.Hub that they create.
 func Break(t testing.TB, hub *control.Hub) {
 	t.Helper()
 	if name := os.Getenv(variable); name != "" {
@@ -43,8 +44,8 @@ func Break(t testing.TB, hub *control.Hub) {
 	}
 }
 
-// variantLimit is the timeout for one test with its rule disabled. wholeLimit is the timeout for all the tests
-// with every rule enabled. A timeout is a failure and never counts as catching a mutant.
+// variantLimit is the timeout for one test that runs with its guarantee disabled. wholeLimit is the timeout for all
+// the tests with every guarantee enabled. A timeout is a failure and never counts as catching a mutant.
 const (
 	variantLimit = time.Minute
 	wholeLimit   = 3 * time.Minute
@@ -123,8 +124,8 @@ func plain[R Rule](table []R) []rule {
 	return rules
 }
 
-// run runs the named tests of binary in a subprocess and returns its output. without names the switch to turn
-// off, or is empty.
+// run runs the named tests of a test binary in a subprocess and returns its output. The subprocess turns off the
+// switch named by the "without" argument, unless that is empty.
 func run(ctx context.Context, limit time.Duration, binary, without string, tests ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit+5*time.Second) // let -test.timeout fire first: it prints stacks
 	defer cancel()
@@ -139,8 +140,8 @@ func run(ctx context.Context, limit time.Duration, binary, without string, tests
 // said matches a message that a test logged, such as a failed assertion.
 var said = regexp.MustCompile(`(?m)^ +\w+_test\.go:\d+: (.*)$`)
 
-// verdict reports whether a failed assertion in test caught the mutant. how is the test's first message, or the
-// reason why the run does not count.
+// verdict reports whether the named test caught the mutant by failing an assertion. It also returns the test's
+// first message, or the reason why the run does not count.
 func verdict(out string, err error, test string) (how string, caught bool) {
 	words := said.FindStringSubmatch(out)
 	switch {

@@ -7,7 +7,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// A test passes its hub to Break, so that EveryVariantIsCaught can run it without one rule.
+// A test passes its control.Hub to Break, so that EveryVariantIsCaught can rerun the test with one emulator
+// guarantee disabled.
 func ExampleBreak() {
 	_ = func(t *testing.T) { // the body of a test
 		hub := control.New()

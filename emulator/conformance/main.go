@@ -57,7 +57,7 @@ type settings struct {
 	Verbose bool
 	Limit   time.Duration
 
-	inside string // path of the plan; set only in the child process
+	inside string // path of the file that lists what to run (see type plan); set only in the child process
 }
 
 func parse(args []string) (settings, error) {

@@ -38,7 +38,8 @@ func readPlan(path string) (plan, error) {
 	return p, nil
 }
 
-// prepare downloads and compiles the selected suites, writes the plan and returns its path.
+// prepare downloads and compiles the selected suites. It writes a file that tells the child process what to run,
+// and returns the file's path.
 func prepare(ctx context.Context, s settings, work string, stderr io.Writer) (string, error) {
 	tools := toolchain{stderr: stderr}
 	root, err := tools.output(ctx, "", "go", "list", "-m", "-f", "{{.Dir}}")

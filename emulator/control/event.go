@@ -64,14 +64,14 @@ const (
 	chunkSize  = 1024
 )
 
-// eventLog is a ring buffer of the newest events. Its chunks are allocated on demand, so an idle hub uses
+// eventLog is a ring buffer of the newest events. Its chunks are allocated on demand, so an idle emulator uses
 // little memory.
 type eventLog struct {
 	mu     sync.Mutex
 	chunks [eventsKept / chunkSize]*[chunkSize]Event
 	last   uint64
-	grown  chan struct{} // closed and replaced by the next event if waited is true
-	waited bool          // a reader has obtained grown
+	grown  chan struct{} // closed and replaced by the next event, if a reader is waiting
+	waited bool          // a reader has obtained the channel above
 }
 
 // Record appends an event to the log and sets its Seq and At.
@@ -100,7 +100,7 @@ func (h *Hub) Last() uint64 {
 	return h.log.last
 }
 
-// Events returns the retained events with a sequence number greater than after. If the first one's number exceeds
+// Events returns the retained events that follow the given sequence number. If the first one's number exceeds
 // after+1, earlier events were evicted.
 func (h *Hub) Events(after uint64) []Event {
 	h.log.mu.Lock()
@@ -108,7 +108,7 @@ func (h *Hub) Events(after uint64) []Event {
 	return h.log.page(after, eventsKept)
 }
 
-// page copies up to limit events with a sequence number greater than after. The caller holds l.mu.
+// page copies the events that follow the given sequence number, up to the limit. The caller holds l.mu.
 func (l *eventLog) page(after uint64, limit int) []Event {
 	if l.last > eventsKept {
 		after = max(after, l.last-eventsKept)
@@ -124,7 +124,7 @@ func (l *eventLog) page(after uint64, limit int) []Event {
 	return events
 }
 
-// next returns up to limit events with a sequence number greater than after. If there are none, it returns
+// next returns the events that follow the given sequence number, up to the limit. If there are none, it returns
 // a channel that is closed when the next event is recorded.
 func (l *eventLog) next(after uint64, limit int) (events []Event, grown <-chan struct{}) {
 	l.mu.Lock()
@@ -140,8 +140,8 @@ func (l *eventLog) next(after uint64, limit int) (events []Event, grown <-chan s
 // sequence number, such as Last.
 var ErrForgotten = errors.New("events were evicted from the log")
 
-// WaitEvent returns the first matching event with a sequence number greater than after, waiting if necessary. A nil
-// match accepts any event.
+// WaitEvent returns the first matching event that follows the given sequence number, waiting if necessary. A nil
+// match function accepts any event.
 func (h *Hub) WaitEvent(ctx context.Context, after uint64, match func(Event) bool) (Event, error) {
 	// Start with small pages, because the match is usually close. Double the size for a reader that is far
 	// behind.

@@ -24,7 +24,7 @@ type armed struct {
 	body []bodyMatch
 
 	disarmed       bool
-	random         *rand.Rand // nil without Probability
+	random         *rand.Rand // nil unless the rule sets Probability
 	matched, fired int
 	held           []*hold
 	reached        *Firing // the first firing since the last release
@@ -36,7 +36,7 @@ type armed struct {
 type hold struct {
 	firing   *Firing
 	ended    bool     // guarded by Hub.mu
-	decision Decision // written before released is closed
+	decision Decision // set before the released channel is closed
 	released chan struct{}
 }
 
@@ -155,7 +155,7 @@ func (h *Hub) peerGone(r *armed, held *hold, decision Decision) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if held.ended {
-		return // already released; that decision wins
+		return // the operation was already released, so the disconnect changes nothing
 	}
 	held.firing.PeerGone = true
 	if r.gone == nil {
@@ -259,7 +259,7 @@ func (h *Hub) find(name string) *armed {
 	return h.rules[i]
 }
 
-// Disarm removes a fault rule and releases its held operations with "go".
+// Disarm removes a fault rule and lets the operations that it holds proceed.
 func (h *Hub) Disarm(name string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -303,7 +303,8 @@ func (h *Hub) WaitReached(ctx context.Context, name string) (Firing, error) {
 	return firing, nil
 }
 
-// WaitPeerGone waits until a client disconnects whose operation the rule has held since its last release.
+// WaitPeerGone waits until a client disconnects while the named fault rule holds its operation. An earlier
+// disconnect counts too, if it happened after the rule's last release.
 func (h *Hub) WaitPeerGone(ctx context.Context, name string) error {
 	_, err := h.waitRule(ctx, name, func(r *armed) *Firing { return r.gone })
 	if err != nil {

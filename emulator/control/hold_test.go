@@ -66,8 +66,8 @@ var claimWrite = Op{
 	Body: []byte(`{"id":"82f3","status":"COMPLETED","fence":1}`),
 }
 
-// An operation that a fault rule holds blocks only its own caller (control/H1). The hub works inside a synctest bubble
-// (control/H8).
+// An operation that a fault rule holds blocks only its own caller (control/H1). The test also shows that a Hub works
+// inside a synctest bubble (control/H8).
 func TestHold_BlocksOnlyItsCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := New()
@@ -125,7 +125,7 @@ func TestRelease_SetsDecision(t *testing.T) {
 	}
 }
 
-// A held operation is discarded if its client disconnects, unless the fault rule sets Late (control/H2).
+// An operation that a fault rule holds is discarded if its client disconnects (control/H2).
 func TestHold_DroppedWhenClientDisconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := New()
@@ -177,7 +177,7 @@ func TestHold_LateAppliedAfterDisconnect(t *testing.T) {
 
 // A disconnect discards an operation only while the operation is still held (control/H2).
 func TestRelease_WinsOverLaterDisconnect(t *testing.T) {
-	for range 50 { // both select cases in wait are ready and Go picks one at random, so repeat
+	for range 50 { // both select cases in Hub.wait are ready and Go picks one at random, so repeat
 		h := New()
 		name := mustArm(t, h, Rule{Do: "hold"})
 		peer, die := context.WithCancel(t.Context())
@@ -219,7 +219,7 @@ func TestDelay_ContinuesToNextRule(t *testing.T) {
 	})
 }
 
-// A held operation is discarded if its client disconnects, unless the fault rule sets Late (control/H2).
+// A delayed operation is discarded if its client disconnects, unless the fault rule sets Late (control/H2).
 func TestDelay_DroppedOnDisconnectUnlessLate(t *testing.T) {
 	for _, test := range []struct {
 		name string
@@ -373,8 +373,8 @@ func TestIsolate_BlocksRequestsAndResponses(t *testing.T) {
 	})
 }
 
-// If the fault rule sets Late, a held operation is applied even after its client has gone (control/H2). An isolated
-// client's requests and responses are blocked (control/H5).
+// Isolating a client (control/H5) does not discard an operation that a fault rule with Late already holds. The
+// operation is still applied when it is released (control/H2).
 func TestIsolate_LateHoldAppliedOnRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := New()

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// do sends one request to the hub's handler and returns the response.
+// do sends one request to the control API and returns the response.
 func do(t *testing.T, h *Hub, method, target, body string) *httptest.ResponseRecorder {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -49,7 +49,8 @@ func wantContains(t *testing.T, got string, wanted ...string) {
 	}
 }
 
-// A wait for a fault rule succeeds whether the rule fires before or during the wait (control/H3).
+// Over HTTP, a client can add a fault rule, wait until it fires (control/H3), release the held operation and delete
+// the rule.
 func TestHTTP_ArmsWatchesAndReleasesRule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := New()
@@ -104,7 +105,7 @@ func TestHTTP_ReportsAllBodyErrors(t *testing.T) {
 	want(t, h, 413, "POST", "/control/rules", `{"name":"`+strings.Repeat("x", bodyLimit)+`"}`)
 }
 
-// Invalid input is rejected with all its validation errors (control/H7).
+// An invalid query parameter or an unknown route is rejected with an error that names it (control/H7).
 func TestHTTP_RejectsInvalidQueryAndRoute(t *testing.T) {
 	h := New()
 	mustArm(t, h, Rule{Name: "r", Do: "hold"})
@@ -121,7 +122,7 @@ func TestHTTP_RejectsInvalidQueryAndRoute(t *testing.T) {
 	wantContains(t, want(t, h, 404, "PATCH", "/control/rules", ""), "no route for PATCH /control/rules")
 }
 
-// Events are numbered consecutively, in the order in which they were recorded (control/H6).
+// GET /control/events waits for an event, and returns the events as consecutively numbered JSON lines (control/H6).
 func TestHTTP_LongPollsEventsAsJSONLines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := New()
@@ -234,7 +235,7 @@ func TestLag_SetAndRemove(t *testing.T) {
 	see(nil, nil, `[]`)
 }
 
-// Invalid input is rejected with all its validation errors (control/H7).
+// An invalid replica lag is rejected with the reason, and is not stored (control/H7).
 func TestLag_RejectsInvalidValues(t *testing.T) {
 	h := New()
 	for body, says := range map[string]string{

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// ErrClosed is returned by the Wait methods after the hub is closed.
+// ErrClosed is returned by the Wait methods after the Hub is closed.
 var ErrClosed = errors.New("the hub is closed")
 
 // Hub contains the clock, rules, switches and event log shared by the emulators. Create one with New. It is safe
@@ -27,7 +27,7 @@ type Hub struct {
 	closed    chan struct{}
 }
 
-// New returns a hub with no clock offset, rules or isolated clients, and with every switch on. With
+// New returns a Hub with no clock offset, rules or isolated clients, and with every switch on. With
 // testing/synctest, call it inside the bubble.
 func New() *Hub {
 	h := &Hub{
@@ -67,7 +67,7 @@ func (h *Hub) Jumped() <-chan struct{} {
 // Offset returns the sum of all clock jumps.
 func (h *Hub) Offset() time.Duration { return time.Duration(h.offset.Load()) }
 
-// Close drops all held operations and makes all waits return ErrClosed. A closed hub still evaluates rules, but
+// Close drops all held operations and makes all waits return ErrClosed. A closed Hub still evaluates rules, but
 // drops operations instead of holding them.
 func (h *Hub) Close() {
 	h.mu.Lock()

@@ -68,7 +68,7 @@ func TestSwitch_OffGloballyOrPerEntity(t *testing.T) {
 	}
 }
 
-// Invalid input is rejected with all its validation errors (control/H7).
+// An invalid switch name is rejected with the reason (control/H7).
 func TestSwitch_RejectsInvalidName(t *testing.T) {
 	for name, want := range map[string]string{
 		"cosmos.etags":                 "unknown name; valid switches are cosmos.absent, ",

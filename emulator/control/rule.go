@@ -2,7 +2,7 @@ package control
 
 import "time"
 
-// Op describes a client operation for rule matching.
+// Op describes a client operation for matching against fault rules.
 type Op struct {
 	Service   string // "servicebus", "cosmos" or "downstream"
 	Operation string // such as "send" or "create"; docs/reference/emulator.md lists them
@@ -79,7 +79,7 @@ func (k Kind) String() string {
 	return "unknown"
 }
 
-// Decision is the result of evaluating the rules for an operation. The zero value means proceed.
+// Decision is the result of evaluating the fault rules for an operation. The zero value means proceed.
 type Decision struct {
 	Kind        Kind
 	Status      int    // HTTP status of an Answer
@@ -101,14 +101,14 @@ type Rule struct {
 	When  string `json:"when,omitempty"` // "before" (default) or "after" the operation is applied
 	Do    string `json:"do"`             // "hold", "drop", "delay", "answer", "detach", "end", "close", "reset", "lose-lock" or "silence"
 
-	Delay       Duration `json:"delay,omitzero"`        // for "delay"
-	Status      int      `json:"status,omitempty"`      // for "answer" over HTTP
-	Condition   string   `json:"condition,omitempty"`   // for "answer" over AMQP, "detach", "end" and "close"
-	Description string   `json:"description,omitempty"` // for "answer", "detach", "end" and "close"
-	RetryAfter  Duration `json:"retryAfter,omitzero"`   // for "answer" over HTTP
+	Delay       Duration `json:"delay,omitzero"`        // used if Do is "delay"
+	Status      int      `json:"status,omitempty"`      // HTTP status, used if Do is "answer"
+	Condition   string   `json:"condition,omitempty"`   // AMQP error condition, used if Do is "answer", "detach", "end" or "close"
+	Description string   `json:"description,omitempty"` // error text, used if Do is "answer", "detach", "end" or "close"
+	RetryAfter  Duration `json:"retryAfter,omitzero"`   // used over HTTP if Do is "answer"
 
-	// Gateway makes a downstream's "answer" come from a gateway in front of the API, and selects its body: "json",
-	// "json-error", "html" or "empty".
+	// Gateway makes the response that an "answer" rule injects into the downstream look as if it came from a gateway in
+	// front of the API. The value selects the body: "json", "json-error", "html" or "empty".
 	Gateway string `json:"gateway,omitempty"`
 
 	// Late continues a "hold" or "delay" after the client disconnects, and then applies the operation. It simulates a
@@ -151,13 +151,13 @@ type Release struct {
 	RetryAfter  Duration `json:"retryAfter,omitzero"`
 }
 
-// Firing records an operation on which a rule fired.
+// Firing records an operation on which a fault rule fired.
 type Firing struct {
 	Op       Op
 	PeerGone bool // the client disconnected during the hold or delay
 }
 
-// RuleState is an armed rule and its counters.
+// RuleState is an active fault rule and its counters.
 type RuleState struct {
 	Rule     Rule `json:"rule"`
 	Matched  int  `json:"matched"`  // operations that matched

@@ -187,7 +187,7 @@ func TestArm_ReportsAllErrors(t *testing.T) {
 	}
 }
 
-// Invalid input is rejected with all its validation errors (control/H7).
+// Each kind of invalid fault rule is rejected with the reason (control/H7).
 func TestArm_RejectsInvalidRule(t *testing.T) {
 	for _, test := range []struct {
 		name string

@@ -35,7 +35,8 @@ func includes(w *work, whole, part value) bool {
 	return true
 }
 
-// containsMany returns ARRAY_CONTAINS_ANY if one is true, and ARRAY_CONTAINS_ALL otherwise.
+// containsMany returns the implementation of ARRAY_CONTAINS_ANY if its argument is true, and of ARRAY_CONTAINS_ALL
+// otherwise.
 func containsMany(one bool) func(*work, []value) value {
 	return func(w *work, a []value) value {
 		for _, sought := range a[1:] {

@@ -171,8 +171,8 @@ func (s *Server) batchOf(c *call) ([]operation, *failure) {
 	return c.batch, nil
 }
 
-// applyAll applies the operations to a new overlay and stops at the first failure. failed is the index of
-// that operation, or -1.
+// applyAll applies the operations to a new overlay, which buffers their writes until commit. It stops at the first
+// operation that fails and returns its index, or -1 if none failed.
 func (s *Server) applyAll(k *container, key partitionKey, operations []operation) (o *overlay, outcomes []outcome, failed int) {
 	o = s.overlay(k, key, "batch")
 	outcomes = make([]outcome, len(operations))

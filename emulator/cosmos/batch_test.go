@@ -18,7 +18,7 @@ func codes(response azcosmos.TransactionalBatchResponse) []int {
 	return list
 }
 
-// A transactional batch is atomic and isolated (cosmos/V2).
+// A transactional batch that succeeds applies all of its operations (cosmos/V2).
 func TestBatch_AppliesAllOperations(t *testing.T) {
 	w := newWorld(t)
 	c := w.container("inventory", "/sku")
@@ -49,7 +49,7 @@ func TestBatch_AppliesAllOperations(t *testing.T) {
 	wantStatus(t, err, http.StatusNotFound)
 }
 
-// A transactional batch is atomic and isolated (cosmos/V2).
+// If one operation of a transactional batch fails, none is applied (cosmos/V2).
 func TestBatch_RollsBackOnFailure(t *testing.T) {
 	stale := azcore.ETag(`"stale"`)
 	for name, test := range map[string]struct {

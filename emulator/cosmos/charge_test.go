@@ -11,8 +11,8 @@ import (
 	"oneeffect/emulator/cosmos"
 )
 
-// chargeWorld creates two containers: bare has no index, as in Azure's published RU figures, and indexed has
-// one on some paths.
+// chargeWorld creates two containers. The first has no index, as in Azure's published RU figures. The second indexes
+// some paths.
 func chargeWorld(t *testing.T, o cosmos.Options) (w *world, bare, indexed *azcosmos.ContainerClient) {
 	t.Helper()
 	w = newWorldWith(t, o)

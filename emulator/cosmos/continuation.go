@@ -17,7 +17,7 @@ import (
 type continuation struct {
 	bound   string // hash of the container, query, parameters and partition key
 	more    bool   // false after the last page
-	ordinal uint64 // ordinal of the last item examined, or with ORDER BY the last one returned
+	ordinal uint64 // creation number of the last item examined or, with ORDER BY, of the last item returned
 	keys    []value
 	taken   int       // number of results returned so far
 	within  *keyRange // hash range being read, which stays valid after a split; nil means all

@@ -6,8 +6,8 @@
 // unique keys, transactional batch, bulk, hierarchical partition keys, the latest-version change feed, queries and
 // query plans. 64-bit integers are stored exactly. Other numbers become doubles, so 10.50 is returned as 10.5.
 //
-// Rejected by name: stored procedures, triggers, UDFs, computed properties, users, permissions, attachments, direct
-// mode, the all-versions change feed, and spatial, full-text and vector queries.
+// Rejected with an error that names the feature: stored procedures, triggers, UDFs, computed properties, users,
+// permissions, attachments, direct mode, the all-versions change feed, and spatial, full-text and vector queries.
 //
 // Limits: 2 MB per item or batch, 100 operations per batch, 10 per patch, 1,023 bytes per ID, 2,048 per partition
 // key, 128 JSON levels, 4 MB per page, and 512 KB and 10 JOINs per query.
@@ -45,17 +45,17 @@
 //	V1  A precondition (If-Match, a patch condition or ID uniqueness) is checked under the same lock as the
 //	    write. Among concurrent writers with the same ETag, exactly one succeeds.
 //	V2  A transactional batch is atomic and isolated.
-//	V3  A request held by a rule before it is applied is discarded if its client disconnects, unless the rule
-//	    sets Late.
-//	V4  The Date header and _ts both use the hub's clock, so their difference in one response is the item's age
-//	    regardless of other clocks.
+//	V3  If a fault rule holds a request before it is applied, and the client disconnects, the request is discarded
+//	    unless the rule sets Late.
+//	V4  The Date header and _ts both use the emulator's clock, so their difference in one response is the item's
+//	    age regardless of other clocks.
 //	V5  Requests that are not signed with the account key are rejected.
 //	V6  Azure's limits apply: 2 MB per item or batch, 100 operations per batch, 10 per patch and 1023 bytes per
 //	    ID.
 //	V7  Queries that Azure's gateway cannot serve are rejected. An unsupported feature gets a 400 response that
 //	    names it.
-//	V8  A held request blocks no other request. The store's lock is never held while evaluating a rule, reading
-//	    a body or writing a response.
+//	V8  A request that a fault rule holds blocks no other request. The store's lock is never held while evaluating
+//	    a rule, reading a body or writing a response.
 //	V9  A persistent account sends no response, even for a read or an error, until the state behind it is on
 //	    disk. That state survives any process exit, batches stay atomic, and no ETag, LSN or _rid is reused.
 package cosmos

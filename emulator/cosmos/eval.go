@@ -134,7 +134,7 @@ func isUndefined(v value) bool {
 	return yes
 }
 
-// step returns of[key], an object property or an array element, or undefined if there is none.
+// step returns the object property or array element with the given key, or undefined if there is none.
 func step(of, key value) value {
 	switch of := of.(type) {
 	case *object:
@@ -153,7 +153,7 @@ func step(of, key value) value {
 	return undefined{}
 }
 
-// negate, both and either implement NOT, AND and OR in three-valued logic. Any value that is not a boolean
+// The next three functions implement NOT, AND and OR in three-valued logic. Any value that is not a boolean
 // counts as undefined, so a filter on a missing property, or on one of another type, selects nothing.
 
 func negate(v value) value {

@@ -11,7 +11,7 @@ import (
 // message.
 type failure struct {
 	status    int
-	substatus int // 0: none
+	substatus int // 0 if the response has no substatus
 	message   string
 }
 
@@ -20,8 +20,8 @@ func (f *failure) Error() string { return f.message }
 // Azure's substatus codes, sent in the x-ms-substatus header.
 const (
 	partitionKeyMismatch  = 1001
-	readSessionNotReached = 1002 // with 404
-	rangeGone             = 1002 // with 410
+	readSessionNotReached = 1002 // sent with status 404
+	rangeGone             = 1002 // sent with status 410
 	ownerMissing          = 1003
 	crossPartitionQuery   = 1004
 	conditionNotMet       = 1110

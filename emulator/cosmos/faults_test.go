@@ -28,7 +28,7 @@ var faults []byte
 type fault struct {
 	Name    string
 	Rule    json.RawMessage // request body for /control/rules
-	Does    string          // the SDK call to make: a key of the map operations
+	Does    string          // name of the SDK call to make, from the operations map below
 	Release json.RawMessage // request body that releases the held request, if any
 	Leaves  bool            // the client disconnects while its request is held
 

@@ -18,7 +18,7 @@ func (w *world) feed(etag string, more ...string) (ids []string, next string, go
 	return w.feedOf("claims", append([]string{"If-None-Match", etag}, more...)...)
 }
 
-// feedOf reads one page of a container's change feed. more holds extra headers as name, value pairs.
+// feedOf reads one page of a container's change feed. Further arguments are extra headers, as name, value pairs.
 func (w *world) feedOf(container string, more ...string) (ids []string, next string, got answer) {
 	w.t.Helper()
 	headers := with(map[string]string{"A-IM": "Incremental Feed", "x-ms-documentdb-partitionkeyrangeid": "0"}, more...)

@@ -8,7 +8,7 @@ type held struct {
 	inOrder    *sequence[*document]            // all items in creation order
 	changed    *sequence[*document]            // all items in change feed order
 	indexes    map[string]*index               // by property path
-	swept      uint64                          // ordinal of the last item that sweep examined
+	swept      uint64                          // ordinal of the last item that container.sweep checked for expiry
 }
 
 // itemName identifies an item within its container.

@@ -95,8 +95,8 @@ type run struct{ low, high indexKey }
 
 func (r run) holds(k indexKey) bool { return r.low.compare(k) <= 0 && k.compare(r.high) <= 0 }
 
-// bound is a condition on one property path, derived from a WHERE clause. Every item that matches the clause
-// has its index key in one of the ranges in runs. Other items may too, so the clause is still evaluated.
+// bound is a condition on one property path, derived from a WHERE clause. Every item that matches the clause has
+// an index key within one of the bound's key ranges. So may other items, so the clause is still evaluated.
 type bound struct {
 	path []string
 	runs []run

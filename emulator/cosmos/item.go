@@ -32,8 +32,8 @@ type outcome struct {
 	failure       *failure
 }
 
-// apply runs one operation against the overlay. The caller holds the store's lock until after commit, so the
-// preconditions checked here still hold when the write commits.
+// apply runs one operation and buffers its write in the overlay. The caller holds the store's lock until after
+// commit, so the preconditions checked here still hold when the write commits.
 func (o *overlay) apply(op operation) outcome {
 	if op.patch != nil && op.failure == nil && len(op.patch.operations) > maxPatchOperations && !o.store.off("cosmos.patch-limit") {
 		op.failure = badRequest("The number of patch operations, %d, exceeds the maximum of %d.", len(op.patch.operations), maxPatchOperations)

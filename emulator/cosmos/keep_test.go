@@ -185,7 +185,7 @@ func TestPersistence_RespondsOnlyAfterSync(t *testing.T) {
 	})
 }
 
-// No response is sent until the state that it reports is on disk (cosmos/V9).
+// If the disk fails, the client gets no response, because the state behind it is not on disk (cosmos/V9).
 func TestPersistence_DiskFailureAbortsResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, p := onPaper(t)
@@ -213,8 +213,8 @@ func TestPersistence_DiskFailureAbortsResponse(t *testing.T) {
 	})
 }
 
-// A disconnect discards only a request that has not been applied yet (cosmos/V3). The state of a persistent account
-// survives any exit of the process (cosmos/V9).
+// A write whose connection is dropped before it is applied is discarded (cosmos/V3). If only its response is dropped,
+// the write survives a restart (cosmos/V9).
 func TestPersistence_KeepsWriteWithDroppedResponse(t *testing.T) {
 	w, p := onPaper(t)
 	for when, want := range map[string]int{"before": http.StatusNotFound, "after": 0} {
@@ -240,7 +240,7 @@ func TestPersistence_ExpiredItemStaysDeleted(t *testing.T) {
 		for _, id := range []string{"seen", "unseen"} {
 			must2(c.CreateItem(t.Context(), pk(id), []byte(`{"id":"`+id+`"}`), nil))(t)
 		}
-		w.hub.Jump(time.Hour) // a restart undoes the jump
+		w.hub.Jump(time.Hour) // advances the emulator's clock; a restart sets it back
 		_, err := c.ReadItem(t.Context(), pk("seen"), "seen", nil)
 		wantStatus(t, err, http.StatusNotFound)
 		w = reopened(t, p.after(len(p.pieces)))

@@ -17,8 +17,8 @@ func evalLike(e like, r row) value {
 // likePart is one element of a LIKE pattern.
 type likePart struct {
 	many bool            // the element is %
-	is   func(rune) bool // matches one character; nil if many is set
-	cost int             // extra work budget that a call of is consumes
+	is   func(rune) bool // matches one character; nil if the element is %
+	cost int             // extra cost of matching one character, charged to the query's work budget
 }
 
 func likePattern(pattern, escape string) []likePart {

@@ -16,7 +16,7 @@ type loading struct {
 	buckets   map[string]*container
 }
 
-// restored rebuilds a store from the records in kept.
+// restored rebuilds a store from its persisted records.
 func restored(kept keeper, off func(rule string) bool) (*store, error) {
 	l := &loading{
 		store:     newStore(kept, off),

@@ -12,7 +12,7 @@ import (
 // may panic on any other input.
 type stored []byte
 
-// at returns the value at a property path. It is equivalent to follow on the parsed item.
+// at returns the value at a property path. The result is the same as looking the path up in the parsed item.
 func (t stored) at(path []string) value {
 	for _, name := range path {
 		if t = t.member(name); t == nil {
@@ -32,7 +32,7 @@ func (t stored) member(name string) stored {
 	return nil
 }
 
-// only parses the named properties of t into an object and skips all others.
+// only returns an object with just the named properties of t. It does not parse the others.
 func (t stored) only(names []string) *object {
 	o := &object{members: make([]member, 0, len(names))}
 	for named, text := range t.members {
@@ -65,7 +65,7 @@ func (t stored) members(yield func(named, text stored) bool) {
 	}
 }
 
-// spells reports whether the JSON string quoted decodes to text.
+// spells reports whether a quoted JSON string decodes to the given text.
 func spells(quoted stored, text string) bool {
 	if bytes.IndexByte(quoted, '\\') < 0 {
 		return string(quoted[1:len(quoted)-1]) == text
@@ -125,7 +125,7 @@ func (t stored) value() value {
 }
 
 // needs returns the top-level properties that the query reads, so that the rest of each item need not be
-// parsed. known is false if the query may need the whole item, for example for a JOIN, a subquery or SELECT
+// parsed. It returns false if the query may need the whole item, for example for a JOIN, a subquery or SELECT
 // DISTINCT *. A plain SELECT * adds no properties, because it returns the stored text.
 func (s *selection) needs() (names []string, known bool) {
 	whole := s.star && (s.distinct || s.offset >= 0 || len(s.groupBy) > 0)

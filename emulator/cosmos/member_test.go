@@ -73,7 +73,8 @@ func TestStoredJSON_LookupMatchesParsedItem(t *testing.T) {
 	}
 }
 
-// needs must list every property that a query reads. "all" means that the whole item has to be parsed.
+// selection.needs must list every property that a query reads. In the table, "all" means that the whole item has to
+// be parsed.
 func TestQuery_ListsNeededProperties(t *testing.T) {
 	for text, want := range map[string]string{
 		"SELECT * FROM c": "",

@@ -82,7 +82,7 @@ func validThroughput(content *object) *failure {
 	return nil
 }
 
-// addOffer creates the offer of the database or container whose _rid is owner. The caller holds the store's lock.
+// addOffer creates the offer of the database or container with the given _rid. The caller holds the store's lock.
 func (s *store) addOffer(content *object, owner, link string, now int64) {
 	o := &offer{serial: s.nextSerial(), owner: owner}
 	// Clients address an offer by its lower-cased _rid, so generate one without upper case to avoid

@@ -32,10 +32,10 @@ type evaluation struct {
 	examined int
 	units    float64
 	needs    []string // the item properties that the query reads
-	partial  bool     // parse only the properties in needs, not the whole item
+	partial  bool     // parse only the properties listed above, not the whole item
 }
 
-// page evaluates the query over a snapshot of items, and returns one page. The argument at is where to resume.
+// page evaluates the query over a snapshot of items, and returns the page that starts at the given continuation.
 func (s *selection) page(all items, size int, at continuation, now time.Time) (page, *failure) {
 	if len(s.from) == 0 {
 		all = nothing // without FROM, a query has one row whatever the container holds
@@ -63,7 +63,7 @@ func (s *selection) skips() bool {
 	return len(s.aggregates) > 0 || len(s.groupBy) > 0 || s.distinct || s.offset >= 0 || !s.plain()
 }
 
-// nothing yields the single empty item that a query without FROM is evaluated over.
+// nothing is the input of a query without FROM. It yields a single empty item.
 func nothing(after uint64) iter.Seq[*document] {
 	return func(yield func(*document) bool) {
 		if after == 0 {
@@ -77,7 +77,8 @@ func (s *selection) plain() bool {
 	return len(s.from) == 0 || len(s.from) == 1 && !s.from[0].iterate && s.from[0].query == nil
 }
 
-// over adds an item to the page's charge and yields its rows that match the filter.
+// over evaluates FROM, JOIN and WHERE over item d and yields the matching rows. It also adds the cost of reading d
+// to the page's request charge.
 func (s *evaluation) over(d *document) iter.Seq[row] {
 	s.examined++
 	s.units += readUnits * bySize(len(d.text))

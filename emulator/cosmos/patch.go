@@ -12,7 +12,7 @@ const maxPatchOperations = 10
 
 // patchDocument is a partial document update. Its operations are applied in order and atomically.
 type patchDocument struct {
-	condition  *selection // nil: none
+	condition  *selection // nil if the patch is unconditional
 	operations []patchOperation
 }
 
@@ -196,7 +196,7 @@ func (op patchOperation) apply(root value) (value, error) {
 }
 
 // change returns a copy of v that is modified at path. It copies only the objects and arrays along the path.
-// last receives the target's parent and name, and returns a modified copy of that parent.
+// The callback makes the modification: it receives the target's parent and name, and returns a new parent.
 func change(v value, path []string, last func(parent value, name string) (value, error)) (value, error) {
 	if len(path) == 1 {
 		return last(v, path[0])
@@ -250,7 +250,7 @@ func valueAt(v value, path []string) (value, error) {
 	return v, nil
 }
 
-// elementIndex parses an array index between 0 and last.
+// elementIndex parses an array index, which must be between 0 and the given last index.
 func elementIndex(text string, last int) (int, error) {
 	i, err := strconv.ParseUint(text, 10, 31)
 	if err != nil || text != strconv.FormatUint(i, 10) {

@@ -112,7 +112,7 @@ func TestPatch_LimitsOperationCount(t *testing.T) {
 	wantStatus(t, patch(11), http.StatusBadRequest)
 }
 
-// A write's precondition is checked atomically with the write (cosmos/V1).
+// A patch is applied only if its condition is true for the stored item (cosmos/V1). An invalid condition gets a 400.
 func TestPatch_ChecksCondition(t *testing.T) {
 	for condition, want := range map[string]int{
 		"from c where c.stock >= 5":                          0,

@@ -16,7 +16,7 @@ type plain struct {
 	at   int
 }
 
-// mostPlain is the maximum number of properties per object that plain handles, because its check for
+// mostPlain is the maximum number of properties per object that the fast parser handles, because its check for
 // duplicate names is quadratic.
 const mostPlain = 32
 

@@ -24,8 +24,8 @@ func (s *selection) spans() bool {
 	return len(s.orderBy) > 0 || len(s.aggregates) > 0 || len(s.groupBy) > 0 || s.distinct || s.top >= 0 || s.offset >= 0
 }
 
-// gateway returns the gateway's error for a query that it cannot serve, or nil. confined means that the query
-// targets one partition, and enabled that the request allows cross-partition queries.
+// gateway returns the gateway's error for a query that it cannot serve, or nil. The arguments state whether the
+// query is confined to one partition, and whether the request has enabled cross-partition queries.
 func (s *selection) gateway(confined, enabled bool) *failure {
 	switch {
 	case confined:
@@ -70,8 +70,8 @@ func (s *selection) demandedKey(key keyDefinition) partitionKey {
 	return found
 }
 
-// demands calls demand for each expression that the filter requires to equal a literal. If it requires two
-// different values for one path, no item matches, so the caller may use either.
+// demands invokes the callback for each expression that the filter requires to equal a literal. If the filter
+// requires two different values for one path, no item matches, so the caller may use either value.
 func demands(where expression, demand func(e expression, v value)) {
 	switch e := where.(type) {
 	case infix:

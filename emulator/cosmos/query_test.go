@@ -10,8 +10,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-// fill creates items in the partitions "1", "2", …, alternating between them. The argument each is the number
-// of items per partition.
+// fill creates the given number of items in each of the partitions "1", "2", …, alternating between the partitions.
 func fill(t *testing.T, c *azcosmos.ContainerClient, partitions, each int) {
 	t.Helper()
 	for i := range each {
@@ -243,7 +242,7 @@ func TestQuery_OrderByRequiresIndex(t *testing.T) {
 	}
 }
 
-// An unsupported query gets a 400 response that names the cause (cosmos/V7).
+// An invalid or unsupported query gets a 400 response that names the cause (cosmos/V7).
 func TestQuery_ErrorsNameTheCause(t *testing.T) {
 	w := newWorld(t)
 	c := w.container("items", "/pk")

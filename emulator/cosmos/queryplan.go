@@ -338,7 +338,7 @@ func commas[T any](list []T, text func(T) string) string {
 	return strings.Join(texts, ", ")
 }
 
-// understood rejects a query that needs a feature missing from features, the client's
+// understood rejects a query that needs a feature which the client does not support. Its argument is the client's
 // x-ms-cosmos-supported-query-features header.
 func (s *selection) understood(features string) *failure {
 	known := map[string]bool{}

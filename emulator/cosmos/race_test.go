@@ -13,8 +13,8 @@ import (
 	"oneeffect/emulator/cosmos"
 )
 
-// round runs racers attempts concurrently and counts their results by HTTP error status. It counts a success
-// under 0, and an error without a status under -1.
+// round runs the given number of attempts concurrently and counts their results by HTTP error status. It counts a
+// success under 0, and an error without a status under -1.
 func round(racers int, attempt func(i int) error) map[int]int {
 	var mu sync.Mutex
 	ended := map[int]int{}

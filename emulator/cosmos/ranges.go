@@ -131,8 +131,8 @@ func (all items) in(r *keyRange) items {
 	return func(after uint64) iter.Seq[*document] { return r.only(all(after)) }
 }
 
-// honours reports whether a session token for the range id applies to r, which it does if id is r or one of
-// its ancestors. Every token applies to a nil range.
+// honours reports whether a session token that names the given range ID applies to r. It does if the ID is that of
+// r, or of a range that r was split from. Every token applies to a nil range.
 func (r *keyRange) honours(id string) bool {
 	n, err := strconv.Atoi(id)
 	return r == nil || err == nil && (n == r.ID || slices.Contains(r.Parents, n))

@@ -13,7 +13,7 @@ import (
 	"oneeffect/emulator/cosmos"
 )
 
-// createNumbered creates the items from..to-1 and returns their session tokens.
+// createNumbered creates one item for each number in [from, to), and returns the session tokens of the writes.
 func createNumbered(t *testing.T, c *azcosmos.ContainerClient, from, to int) (sessions []string) {
 	t.Helper()
 	for i := from; i < to; i++ {

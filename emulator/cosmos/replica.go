@@ -30,14 +30,14 @@ type commit struct {
 	changes []changed
 }
 
-// changed is a write to one item. now is the new version, or nil if the item was deleted.
+// changed is a write to one item. It holds the item's new version, or nil if the item was deleted.
 type changed struct {
 	partition, id string
 	now           *document
 }
 
-// mostBehind limits the commits by which a replica can lag. Older commits are applied even if they are not
-// due.
+// mostBehind is the maximum number of commits by which a replica can lag. Older commits are applied at once,
+// whatever lag is configured.
 const mostBehind = 1 << 16
 
 // lagOf returns the container's configured lag, or nil. It discards the replica if the lag has changed.
@@ -73,7 +73,8 @@ func (r *replica) follow(c commit) {
 	r.catchUp(c.at)
 }
 
-// catchUp applies the queued commits that are due at now, by age or by count.
+// catchUp applies the queued commits that are further behind than the configured lag, which is either a duration or
+// a number of commits.
 func (r *replica) catchUp(now time.Time) {
 	most := mostBehind
 	if r.lag.Commits > 0 {

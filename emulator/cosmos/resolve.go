@@ -40,7 +40,8 @@ func (p *parser) resolve(s *selection, outer []string) error {
 	return p.resolveGroups(s)
 }
 
-// resolveFrom validates the FROM clause and returns outer followed by the aliases that the clause defines.
+// resolveFrom validates the FROM clause. It returns the aliases of the enclosing queries, followed by the aliases
+// that the clause defines.
 func (p *parser) resolveFrom(s *selection, outer []string) (bound []string, err error) {
 	bound = outer
 	for _, src := range s.from {

@@ -68,8 +68,8 @@ func same(t *testing.T, when string, got, want map[string]string) {
 	}
 }
 
-// historyContainers are the container definitions that step uses. They cover TTL, hierarchical partition keys
-// and unique keys.
+// historyContainers are the container definitions that the random requests use. They cover TTL, hierarchical
+// partition keys and unique keys.
 var historyContainers = map[string]string{
 	"plain": `"partitionKey":{"kind":"Hash","paths":["/of"],"version":2},"defaultTtl":-1`,
 	"tree":  `"partitionKey":{"kind":"MultiHash","paths":["/of","/in/at"],"version":2},"uniqueKeyPolicy":{"uniqueKeys":[{"paths":["/n"]}]}`,
@@ -153,7 +153,7 @@ func TestPersistence_ConsistentAfterAnyCrash(t *testing.T) {
 	})
 }
 
-// The state of a persistent account survives any exit of the process (cosmos/V9).
+// An account that is closed and reopened from its directory has the same state as before (cosmos/V9).
 func TestPersistence_ReopensDirectory(t *testing.T) {
 	folder := t.TempDir()
 	var before map[string]string
@@ -221,7 +221,7 @@ func TestPersistence_NeverReusesETagLSNOrRID(t *testing.T) {
 	}
 }
 
-// The state of a persistent account survives any exit of the process (cosmos/V9).
+// Continuation tokens, session tokens and ETags remain valid after a restart (cosmos/V9).
 func TestPersistence_TokensAndETagsSurviveRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, p := onPaper(t)

@@ -23,7 +23,7 @@ func (w *world) arm(r control.Rule) string {
 	return must2(w.hub.Arm(r))(w.t)
 }
 
-// A request that a fault rule holds is discarded if its client disconnects, unless the rule sets Late (cosmos/V3).
+// A request that a fault rule holds is discarded if its client disconnects (cosmos/V3).
 func TestFaultRule_HoldDiscardsOnDisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -55,7 +55,7 @@ func TestFaultRule_HoldDiscardsOnDisconnect(t *testing.T) {
 	})
 }
 
-// A request that a fault rule holds is discarded if its client disconnects, unless the rule sets Late (cosmos/V3).
+// If the fault rule sets Late, a held request is applied even after its client has disconnected (cosmos/V3).
 func TestFaultRule_LateHoldAppliesAfterDisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -248,7 +248,8 @@ func TestIsolation_BlocksWritesAndResponses(t *testing.T) {
 	})
 }
 
-// A request that a fault rule holds is discarded if its client disconnects, unless the rule sets Late (cosmos/V3).
+// If the fault rule sets Late, a held write is applied even after its client is cut off from the network (cosmos/V3).
+// The client gets no response.
 func TestIsolation_AppliesLateWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -145,7 +145,7 @@ func TestBatch_RollsBackAtEveryPosition(t *testing.T) {
 	}
 }
 
-// watch starts the given number of goroutines, each of which calls look three times.
+// watch starts the given number of goroutines, each of which calls the function three times.
 func watch(watchers int, look func()) *sync.WaitGroup {
 	var watching sync.WaitGroup
 	for range watchers {
@@ -158,7 +158,7 @@ func watch(watchers int, look func()) *sync.WaitGroup {
 	return &watching
 }
 
-// A transactional batch is atomic and isolated (cosmos/V2).
+// A concurrent reader never sees a partly applied transactional batch (cosmos/V2).
 func TestBatch_IsolatedFromReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -187,7 +187,7 @@ func TestBatch_IsolatedFromReaders(t *testing.T) {
 	})
 }
 
-// A transactional batch is atomic and isolated (cosmos/V2).
+// Every operation of a transactional batch (cosmos/V2) treats an expired item as missing.
 func TestTTL_BatchIgnoresExpiredItem(t *testing.T) {
 	for name, test := range map[string]struct {
 		add  func(b *azcosmos.TransactionalBatch)

@@ -71,7 +71,7 @@ func writes() map[string]write {
 	return all
 }
 
-// A write's precondition is checked atomically with the write (cosmos/V1).
+// Every kind of write fails with 412 and changes nothing if its If-Match header has a stale ETag (cosmos/V1).
 func TestIfMatch_CheckedByEveryWrite(t *testing.T) {
 	for name, do := range writes() {
 		t.Run(name, func(t *testing.T) {
@@ -133,8 +133,8 @@ func TestETag_ChangesOnEveryWrite(t *testing.T) {
 	}
 }
 
-// raced runs several rounds of 100 concurrent writers. In each round exactly one must succeed. loses is the
-// HTTP status that the others must get.
+// raced runs several rounds of 100 concurrent writers. In each round exactly one must succeed, and the others must
+// get the given HTTP status.
 func raced(t *testing.T, loses int, prepare func(round int) func(i int) error) {
 	t.Helper()
 	const racers = 100

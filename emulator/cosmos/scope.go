@@ -22,9 +22,9 @@ func (all items) ordinalOf(n int) uint64 {
 // indexAt is the minimum number of items for which a query uses an index. Fewer items are scanned.
 const indexAt = 64
 
-// scope returns the unexpired items that a query must examine: those in the logical partition key (or in any,
-// if key is nil) that satisfy the demanded bounds on indexed paths. The result depends only on the filter and
-// the indexing policy, not on whether an index was really used, so the request charge is deterministic.
+// scope returns the unexpired items that a query must examine. It narrows them down by the partition key, unless
+// that is nil, and by the filter's conditions on indexed paths. The result depends only on the filter and the
+// indexing policy, not on whether an index was really used, so the request charge is deterministic.
 //
 // The caller holds the store's lock, but may read the result after releasing it.
 func (c *container) scope(key partitionKey, now clock, demanded []bound) items {
@@ -60,8 +60,8 @@ func admitted(d *document, demanded []bound) bool {
 	return !slices.ContainsFunc(demanded, func(b bound) bool { return !b.admits(d) })
 }
 
-// cheapest returns the candidates from either a scan of base or one index, whichever costs less. The caller
-// must still filter them.
+// cheapest returns the items that may match a query. It finds them by scanning the given items or by using one index,
+// whichever costs less. The caller must still apply the query's filter.
 func (c *container) cheapest(base *sequence[*document], demanded []bound) items {
 	least := base.length
 	var by *index

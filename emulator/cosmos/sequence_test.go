@@ -19,7 +19,7 @@ func TestSequence_MatchesSortedSlice(t *testing.T) {
 	for step := range 60_000 {
 		n := random.IntN(10_000)
 		if step < 5_000 {
-			n = step // start with appends, as item ordinals do
+			n = step // start with ascending values, like the ordinals of new items
 		}
 		place, found := slices.BinarySearch(model, n)
 		switch drop := random.IntN(100) < 20+40*(step/30_000); { // more deletes in the second half

@@ -82,8 +82,8 @@ func (s *Server) ComputeGateway() http.Handler {
 	return &gateway
 }
 
-// Close cancels calls made through Transport and waits for them. All other calls must already have returned. Calls
-// held by a fault rule that sets Late return when the hub is closed.
+// Close cancels calls made through Transport and waits for them. All other calls must already have returned. A call
+// that is held by a fault rule with Late set ignores the cancellation, and returns when the control.Hub is closed.
 func (s *Server) Close() error {
 	s.transport.Close()
 	if s.store.kept == nil {
@@ -253,8 +253,8 @@ func (c *call) key() string {
 	return c.target.item
 }
 
-// vanishIfIsolated simulates a network partition. If the hub has isolated the client, it sends no response,
-// waits until the client gives up, and aborts the handler.
+// vanishIfIsolated simulates a network partition. If a test has isolated the client (control.Hub.Isolate), it sends
+// no response, waits until the client gives up, and aborts the handler.
 func (s *Server) vanishIfIsolated(c *call) {
 	if s.hub.Isolated(c.op.Client) {
 		vanish(c.request)
@@ -312,8 +312,8 @@ func (s *Server) dispatch(c *call) reply {
 	return s.serveOffers(c)
 }
 
-// methodFits checks the HTTP method of reads, creates and upserts, which target.operation assigns to any
-// method that it does not recognise.
+// methodFits reports whether a read, create or upsert uses the right HTTP method. The check is needed because
+// target.operation classifies a request with an unrecognised method as one of these operations.
 func methodFits(c *call) bool {
 	switch c.op.Operation {
 	case "read":

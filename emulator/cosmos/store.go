@@ -52,7 +52,7 @@ type container struct {
 	entity   string   // lower-case name, as used in fault rules
 	replica  *replica // nil unless a lag is set
 	kept     keeper   // same as store.kept
-	bucket   string   // name of the container's bucket in kept
+	bucket   string   // name of the container's bucket in the disk store
 
 	ranges []keyRange // physical partitions, sorted by position and ID; the slice is never modified in place
 

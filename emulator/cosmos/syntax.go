@@ -13,15 +13,15 @@ import (
 // selection is one parsed SELECT: a query or a subquery.
 type selection struct {
 	distinct bool
-	top      int // -1: none
+	top      int // -1 without TOP
 	star     bool
 	value    bool // SELECT VALUE: one unnamed expression
 	columns  []column
 	from     []source   // empty: a query without FROM, which has one row
-	where    expression // nil: none
+	where    expression // nil without WHERE
 	groupBy  []grouping
 	orderBy  []ordering
-	offset   int // -1: none
+	offset   int // -1 without OFFSET
 	limit    int
 
 	aggregates []*aggregate // the aggregate calls in columns, ordered by aggregate.index
@@ -40,8 +40,8 @@ type column struct {
 	at   span
 }
 
-// source is one input of FROM or JOIN. It binds alias to the item, to a property path or to each result of a
-// subquery. With IN (iterate), it binds alias to each element of that value instead.
+// source is one input of FROM or JOIN. Its alias stands for the item, for the value at a property path, or for each
+// result of a subquery. With IN, the alias stands for each element of that value instead.
 type source struct {
 	alias   string
 	path    expression // may refer to earlier aliases; nil for the item itself or a subquery

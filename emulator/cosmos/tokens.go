@@ -25,8 +25,10 @@ type parser struct {
 
 // level is the parser's state for the SELECT that it is currently parsing.
 type level struct {
-	nested      bool // this SELECT is a subquery
-	root        bool // its FROM names the container, as in the outermost query and a subquery that is its first source
+	nested bool // this SELECT is a subquery
+	// root is true if this SELECT's FROM names the container. That is so in the outermost query, and in a subquery that
+	// is the outermost query's first source.
+	root        bool
 	inSelect    bool
 	inAggregate bool
 	aggregates  []*aggregate

@@ -45,7 +45,7 @@ func TestTTL_ExpiresItems(t *testing.T) {
 				}
 				w.hub.Jump(test.lives - time.Second)
 				must2(c.ReadItem(t.Context(), pk("1"), "1", nil))(t)
-				time.Sleep(time.Second) // elapsed synctest time counts too, not only jumps
+				time.Sleep(time.Second) // a TTL counts time that passes normally, as well as jumps of the emulator's clock
 				_, err := c.ReadItem(t.Context(), pk("1"), "1", nil)
 				wantStatus(t, err, http.StatusNotFound)
 				all, _, err := query(t, c, "SELECT * FROM c", azcosmos.NewPartitionKey(), nil)

@@ -19,8 +19,8 @@ type cleaner struct {
 const haste = 4
 
 // clean performs one step of compaction if the log has too much obsolete data. It copies live records from the
-// oldest segment to l.front. It examines haste*written bytes, where written is the size of the next group. It
-// reports whether the segment can be deleted once that group is on disk.
+// oldest segment to l.front, to be written with the next group of records. The argument is that group's size, and
+// one step examines haste*written bytes. clean reports whether the segment can be deleted once the group is on disk.
 //
 // A record is copied only if the index still points to it, so deleted or overwritten values never reappear.
 func (l *log) clean(written int64) (released bool, err error) {
@@ -72,8 +72,8 @@ func (l *log) tidy() error {
 	return nil
 }
 
-// enter reads the next group of g and verifies its checksums. Copying corrupt records would give them a valid
-// checksum and hide the damage.
+// enter reads the next group of records from segment g and verifies its checksums. Otherwise compaction would copy
+// corrupt records, give them a valid checksum and hide the damage.
 func (c *cleaner) enter(g *segment) error {
 	var head [groupSize]byte
 	if _, err := g.file.ReadAt(head[:], c.offset); err != nil {

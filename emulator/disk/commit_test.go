@@ -169,8 +169,8 @@ func awaitKept(s *Store) {
 	}
 }
 
-// Only complete operations are persisted (disk/D2). After a write has failed, nothing more is acknowledged and no
-// caller blocks for ever (disk/D5).
+// If the store fails in the middle of an operation, none of that operation is persisted (disk/D2), and later callers
+// do not block (disk/D5).
 func TestFail_DiscardsPartialOperation(t *testing.T) {
 	folder := t.TempDir()
 	s := mustOpen(t, folder, small())

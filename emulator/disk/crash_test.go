@@ -81,7 +81,8 @@ func TestRecovery_CrashAtEveryFileOperation(t *testing.T) {
 	mustClose(t, s)
 }
 
-// change makes the store's content equal the argument after, in one operation, and waits until that is on disk.
+// change updates the store from the first given content to the second, in one operation, and waits until the update
+// is on disk.
 func change(s *Store, before, after content) {
 	s.Begin()
 	for bucket, keys := range before {
@@ -106,8 +107,9 @@ func change(s *Store, before, after content) {
 	kept(s)
 }
 
-// lastGroup writes several groups to one segment and reads the file as a killed process would leave it. It returns
-// the bytes before the last group of records, the last group, and the store's content without and with that group.
+// lastGroup writes several groups of records to one segment, and reads the file as a killed process would leave it.
+// It returns the file in two parts, split where the last group starts. It also returns the store's content without
+// and with that group.
 func lastGroup(t *testing.T) (before, last []byte, without, with content) {
 	t.Helper()
 	folder := t.TempDir()
@@ -126,7 +128,7 @@ func lastGroup(t *testing.T) (before, last []byte, without, with content) {
 	return before, last, without, with
 }
 
-// Only complete operations are persisted (disk/D2). Open rejects corrupt data, but an interrupted last write is not
+// If the last write was interrupted at any byte, Open discards that whole write (disk/D2) and does not report
 // corruption (disk/D4).
 func TestRecovery_TruncatesTornGroup(t *testing.T) {
 	before, last, without, with := lastGroup(t)

@@ -152,8 +152,8 @@ func (l *log) load(visit func(bucket string, key, value []byte) error) error {
 	})
 }
 
-// close closes all files. If whole is true, it first appends an empty group, which lets recovery distinguish
-// corruption of the last data from an interrupted write.
+// close closes all files. If its argument is true, it first appends an empty group of records, which lets recovery
+// distinguish corruption of the last data from an interrupted write.
 func (l *log) close(whole bool) error {
 	var errs []error
 	if whole {
@@ -165,8 +165,7 @@ func (l *log) close(whole bool) error {
 	return errors.Join(append(errs, l.lock.Close())...)
 }
 
-// window is a read-ahead buffer for load. It saves reads because consecutive keys are often adjacent in the
-// log.
+// window is a read-ahead buffer for log.load. It saves reads because consecutive keys are often adjacent in the log.
 type window struct {
 	segments []*segment
 	of       *segment

@@ -38,10 +38,10 @@ func (c content) equal(other content) bool {
 	return maps.EqualFunc(c, other, func(a, b map[string]string) bool { return maps.Equal(a, b) })
 }
 
-// large returns a medium with the normal segment size that skips fsync.
+// large returns a test disk that has the normal segment size and skips fsync.
 func large() medium { return newDevice().medium(segmentSize, 4<<10) }
 
-// small returns a medium with 4 KiB segments that skips fsync.
+// small returns a test disk that has 4 KiB segments and skips fsync.
 func small() medium { return newDevice().medium(4<<10, 512) }
 
 func mustOpen(t *testing.T, folder string, m medium) *Store {

@@ -120,7 +120,7 @@ func (g *segment) append(b []byte) error {
 	return err
 }
 
-// cut truncates the file to end bytes and flushes it.
+// cut truncates the file at the given offset and flushes it.
 func (g *segment) cut(end int64) error {
 	if end == g.taken {
 		return nil
@@ -132,7 +132,7 @@ func (g *segment) cut(end int64) error {
 	return nil
 }
 
-// groupHead encodes a group header into dst. The group's data is front followed by records.
+// groupHead encodes the header of a group of records into dst. The group's data is the last two arguments, joined.
 func (g *segment) groupHead(dst []byte, number uint64, front, records []byte) {
 	le := binary.LittleEndian
 	copy(dst, groupMagic)
@@ -186,7 +186,7 @@ func (g *segment) walk(content []byte, visit func(offset int64, records []byte) 
 	return end, next, nil
 }
 
-// later reports whether content contains a valid group header with a sequence number greater than number.
+// later reports whether content contains a valid group header with a higher sequence number than the given one.
 func (g *segment) later(content []byte, number uint64) bool {
 	for {
 		i := bytes.Index(content, []byte(groupMagic))

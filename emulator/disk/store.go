@@ -31,7 +31,7 @@ type Store struct {
 	gate sync.RWMutex // read-locked during an operation; write-locked to swap the pending group of records
 
 	mu       sync.Mutex
-	room     sync.Cond // signalled when pending has room or the store has failed
+	room     sync.Cond // signalled when the write buffer has room or the store has failed
 	pending  group
 	writing  *group   // the group of records being written, or nil
 	spare    []byte   // the previous group's buffer, kept for reuse
@@ -40,7 +40,7 @@ type Store struct {
 	written  int      // number of groups that those callbacks belong to
 	err      error    // the error that stopped writes
 
-	wake   chan struct{} // signals the commit goroutine that pending is not empty
+	wake   chan struct{} // signals the commit goroutine that there are records to write
 	tell   chan struct{} // signals the callback goroutine that a group of records is on disk
 	quit   chan struct{}
 	over   chan struct{} // closed when the commit goroutine has exited
@@ -142,8 +142,8 @@ func (s *Store) Drop(bucket string) {
 	}
 }
 
-// Kept calls answer once all operations finished so far are on disk. Callbacks run in order. If nothing is pending,
-// answer may run on the calling goroutine.
+// Kept runs the callback once all operations finished so far are on disk. Callbacks run in order. If nothing is
+// pending, the callback may run on the calling goroutine.
 func (s *Store) Kept(answer func()) {
 	s.mu.Lock()
 	idle := len(s.pending.records) == 0 && len(s.pending.answers) == 0
@@ -156,7 +156,7 @@ func (s *Store) Kept(answer func()) {
 	switch {
 	case s.err != nil:
 	case idle && s.writing != nil:
-		s.writing.answers = append(s.writing.answers, answer) // no finished operation is in a later group
+		s.writing.answers = append(s.writing.answers, answer) // only the write in progress remains to wait for
 	default:
 		s.pending.answers = append(s.pending.answers, answer)
 		signal(s.wake)

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// Load returns the latest value of each key, however often the store is reopened (disk/D3). The log stays within a few
-// times the size of the live data, plus a few segments (disk/D7).
+// Load returns the latest value of each key, however often the store is reopened (disk/D3) or compacted (disk/D7).
 //
 // The test runs thousands of random operations and compares the store with a map, both after simulated kills
 // and after closing and reopening it. Segments are small, so most of them are compacted along the way.

@@ -13,6 +13,6 @@
 //	D2  The protocol handler reads the connection from its first byte.
 //	D3  HTTP is always HTTP/1.1, even over TLS, so an aborting handler drops the connection rather than one
 //	    stream.
-//	D4  At most Connections connections are open at once. Others wait to be accepted.
+//	D4  The constant Connections limits how many connections are open at once. Others wait to be accepted.
 //	D5  When Serve returns, all its goroutines have exited and its connections are closed.
 package door

@@ -35,7 +35,7 @@ type Door struct {
 }
 
 // Serve accepts connections on l until ctx is cancelled, then closes l and waits for its goroutines. If the
-// listener fails, Serve immediately calls broke, which must cancel ctx so that Serve can return.
+// listener fails, Serve immediately passes the error to the callback, which must cancel ctx so that Serve can return.
 func (d *Door) Serve(ctx context.Context, l net.Listener, broke func(error)) {
 	var work sync.WaitGroup
 	defer work.Wait()

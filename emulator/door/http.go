@@ -12,11 +12,11 @@ import (
 // shutdownGrace is how long in-flight HTTP requests may continue during shutdown.
 const shutdownGrace = time.Second
 
-// serveHTTP serves the connections from requests until ctx is cancelled, then gives in-flight requests
+// serveHTTP serves the connections that were detected as HTTP until ctx is cancelled, then gives in-flight requests
 // shutdownGrace to finish. Requests have no overall timeout, because a long poll or a deliberately delayed call
 // may take minutes.
 //
-// work counts requests as well as connections, because http.Server stops tracking a connection once it is
+// The WaitGroup counts requests as well as connections, because http.Server stops tracking a connection once it is
 // hijacked for a WebSocket.
 func (d *Door) serveHTTP(ctx context.Context, requests *handover, work *sync.WaitGroup) {
 	server := &http.Server{

@@ -45,7 +45,7 @@ var openings = []struct {
 // longestOpening is the maximum number of bytes needed to detect a protocol.
 const longestOpening = len("OPTIONS ")
 
-// classify returns the protocol that starts with first, or reports that more bytes are needed to decide.
+// classify detects the protocol from a connection's first bytes, or reports that more bytes are needed to decide.
 func classify(first []byte) (spoken protocol, more bool) {
 	for _, o := range openings {
 		switch {
@@ -62,7 +62,7 @@ func classify(first []byte) (spoken protocol, more bool) {
 type conn struct {
 	net.Conn          // the socket, or a TLS connection over it
 	socket   net.Conn // the underlying socket
-	first    []byte   // bytes consumed by sniff that Read has not returned yet
+	first    []byte   // bytes that protocol detection consumed and Read has not returned yet
 	closed   func()   // frees the connection's place in the Connections limit; idempotent
 	trial    *trial   // created by the first TryRead or TryWrite
 }
@@ -129,7 +129,7 @@ const (
 func (d *Door) refuse(ctx context.Context, nc net.Conn) {
 	defer nc.Close()
 	first := make([]byte, longestOpening)
-	n, _ := nc.Read(first) // returns the bytes that sniff buffered, without blocking
+	n, _ := nc.Read(first) // does not block: it returns the bytes that protocol detection buffered
 	spoken := "HTTP/1.1"
 	if d.TLS != nil {
 		spoken = "TLS and " + spoken

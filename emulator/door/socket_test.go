@@ -14,7 +14,7 @@ import (
 	"oneeffect/emulator/door"
 )
 
-// onSockets serves d on a loopback TCP port until the test ends or shut is called.
+// onSockets serves d on a loopback TCP port until the test ends or world.shut is called.
 func onSockets(t *testing.T, d door.Door) *world {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -83,7 +83,7 @@ func TestSocket_AllProtocols(t *testing.T) {
 	w.shut()
 }
 
-// The protocol's handler reads the connection from its first byte, including the bytes used for detection (door/D2).
+// TryRead and TryWrite do not block, and TryRead first returns the bytes that protocol detection consumed (door/D2).
 func TestSocket_NonBlockingReadAndWrite(t *testing.T) {
 	for _, road := range roads {
 		t.Run(road, func(t *testing.T) {

@@ -34,8 +34,8 @@ func (c *conn) try() *trial {
 	return t
 }
 
-// do runs one read or write of p. how is RawConn.Read or RawConn.Write, and f is its callback. do does not
-// retain p.
+// do runs one read or write of p, and does not retain p. Its first argument is RawConn.Read or RawConn.Write, and f
+// is the callback to pass to that method.
 func (t *trial) do(how func(func(uintptr) bool) error, f func(uintptr) bool, p []byte) (int, error) {
 	t.p, t.n, t.err = p, 0, nil
 	err := how(f)

@@ -17,7 +17,7 @@ import (
 	"oneeffect/emulator/door"
 )
 
-// connect opens a WebSocket, with or without TLS as road specifies.
+// connect opens a WebSocket. The road argument is "plainly" or "over TLS".
 func (w *world) connect(road string, subprotocols ...string) *websocket.Conn {
 	w.t.Helper()
 	scheme := "ws"

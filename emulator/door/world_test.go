@@ -117,7 +117,7 @@ func inBubble(t *testing.T, test func(t *testing.T, w *world)) {
 	})
 }
 
-// start serves d on l until the test ends or shut is called.
+// start serves d on l until the test ends or world.shut is called.
 func start(t *testing.T, d door.Door, l *pipes) *world {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -137,8 +137,8 @@ func start(t *testing.T, d door.Door, l *pipes) *world {
 // roads names the two ways to connect: without and with TLS.
 var roads = []string{"plainly", "over TLS"}
 
-// come connects with or without TLS, as road specifies. cut closes the underlying connection, because sending
-// the TLS close_notify alert could block on an unbuffered pipe.
+// come connects to the server, "plainly" or "over TLS". The returned function closes the underlying connection
+// directly, because sending the TLS close_notify alert could block on an unbuffered pipe.
 func (w *world) come(road string) (c net.Conn, cut func()) {
 	w.t.Helper()
 	c = w.dial()
@@ -155,7 +155,7 @@ func (w *world) come(road string) (c net.Conn, cut func()) {
 	return c, cut
 }
 
-// client returns an HTTP client that connects with or without TLS, as road specifies.
+// client returns an HTTP client. The road argument selects whether it connects "plainly" or "over TLS".
 func (w *world) client(road string) *http.Client {
 	dial := func(context.Context, string, string) (net.Conn, error) {
 		c, _ := w.come(road)

@@ -12,7 +12,7 @@ import (
 )
 
 // The first call is applied, but its response is lost. The retry has the same key, so it has no effect: the
-// ledger shows two calls and one customer.
+// server records two calls and one customer.
 func Example() {
 	hub := control.New()
 	server := downstream.New(hub)

@@ -67,7 +67,7 @@ func TestGateway_RemovesTheHeadersOfTheAPI(t *testing.T) {
 	}
 }
 
-// A fault rule can make the gateway respond in JSON, in HTML or without a body (downstream/S8).
+// The body formats that a fault rule's "gateway" field accepts are exactly those of GatewayBodies (downstream/S8).
 func TestGateway_RulesAcceptExactlyItsBodies(t *testing.T) {
 	_, err := control.New().Arm(control.Rule{Match: control.Match{Service: "downstream"}, Do: "answer", Status: 502, Gateway: "xml"})
 	var names []string

@@ -74,8 +74,8 @@ func newLedger() *ledger {
 // call is a parsed request to the CRM or print shop.
 type call struct {
 	path, key, client, traceparent string
-	payload                        string // see normalForm
-	keyed                          bool   // the path honours Idempotency-Key and its switch is on
+	payload                        string // the body as canonical JSON; see normalForm
+	keyed                          bool   // the path honours Idempotency-Key, and no test has switched that off
 	fail                           int    // error status that the payload requests, or 0
 	at                             time.Time
 }
@@ -88,7 +88,7 @@ type outcome struct {
 	effects  int // total effects of the entry so far
 	problem  error
 	gateway  GatewayBody // if set, the gateway responds instead of the API
-	first    bool        // this call applied an effect and is in progress until settled is called
+	first    bool        // this call applied an effect, and counts as in progress until ledger.settled is called
 }
 
 var errFull = errors.New("the ledger is full; restart the emulator")
@@ -110,7 +110,8 @@ func (l *ledger) arrive(c call) bool {
 	return true
 }
 
-// decide applies the call's effect, if it should have one, and returns the outcome. Call arrive first.
+// decide applies the call's effect, if it should have one, and returns the outcome. The call must already have been
+// counted by l.arrive.
 func (l *ledger) decide(c call) outcome {
 	l.mu.Lock()
 	defer l.mu.Unlock()

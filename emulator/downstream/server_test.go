@@ -97,7 +97,7 @@ func TestIdempotencyKey_RejectedInProgressOrWithOtherPayload(t *testing.T) {
 	})
 }
 
-// The CRM rejects a call without a usable idempotency key (downstream/S2). A rejected call has no effect
+// An invalid request, such as one without a usable idempotency key (downstream/S2), is rejected and has no effect
 // (downstream/S4).
 func TestRequest_InvalidHasNoEffect(t *testing.T) {
 	long := "Idempotency-Key: " + strings.Repeat("k", keyLimit+1)
@@ -140,7 +140,7 @@ func TestRequest_InvalidHasNoEffect(t *testing.T) {
 	}
 }
 
-// The CRM rejects a call without a usable idempotency key (downstream/S2).
+// The CRM rejects a call that has two Idempotency-Key headers (downstream/S2).
 func TestIdempotencyKey_RejectsRepeatedHeader(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		r, err := http.NewRequestWithContext(t.Context(), "POST", "http://downstream/customers", strings.NewReader(`{}`))

@@ -11,7 +11,7 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// world is a downstream server and its hub, running in a synctest bubble.
+// world is the test fixture: a downstream server and the control.Hub that injects its faults, in a synctest bubble.
 type world struct {
 	t   *testing.T
 	hub *control.Hub
@@ -77,8 +77,8 @@ func (w world) mustSend(path, body string, headers ...string) answer {
 	return a
 }
 
-// sendTo sends a request in the background and delivers the response to answers. If the request fails, it
-// fails the test and delivers a zero answer.
+// sendTo sends a request in the background and delivers the response to the channel. If the request fails, it
+// fails the test and delivers a zero value.
 func (w world) sendTo(answers chan<- answer, path, body string, headers ...string) {
 	go func() {
 		a, err := w.send(w.t.Context(), path, body, headers...)

@@ -8,8 +8,8 @@ import (
 	"oneeffect/emulator/cosmos"
 )
 
-// Control serves the control API: the hub's routes, and one that splits a Cosmos DB container's
-// partitions.
+// Control serves the API through which tests control the emulators. It has the routes of control.Hub.Handler, and a
+// route that splits a Cosmos DB container's partitions.
 func Control(hub *control.Hub, account *cosmos.Server) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", hub.Handler())

@@ -10,7 +10,7 @@ import (
 // errHungUp is returned by the handler's reads and writes after the caller has disconnected.
 var errHungUp = errors.New("the caller disconnected")
 
-// requestBody wraps the caller's request body so that cut can revoke the handler's access to it.
+// requestBody wraps the caller's request body, so that the handler's access to it can be revoked.
 type requestBody struct {
 	from io.ReadCloser
 	turn chan struct{} // lock held during Read; a goroutine waiting on a mutex would stall synctest
@@ -122,7 +122,8 @@ func (s *stream) Read(p []byte) (int, error) {
 	}
 }
 
-// finish ends the write side. Read returns end after the buffered data. Only the first call has an effect.
+// finish ends the write side. Read returns the buffered data, and then the given error. Only the first call has an
+// effect.
 func (s *stream) finish(end error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

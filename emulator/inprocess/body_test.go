@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Bodies are streamed in both directions, with limited buffering (inprocess/T3).
+// A large response is streamed, and its handler blocks while the buffer is full (inprocess/T3).
 func TestResponse_StreamsWithLimitedBuffer(t *testing.T) {
 	const size = 5*streamSize + 123
 	written := 0
@@ -43,8 +43,8 @@ func TestResponse_StreamsWithLimitedBuffer(t *testing.T) {
 	})
 }
 
-// Cancelling a call makes it return at once, and cancels the handler's context (inprocess/T1). Bodies are streamed in
-// both directions, with limited buffering (inprocess/T3).
+// If the caller closes the body of a streamed response (inprocess/T3) or cancels the call, the handler's writes fail
+// and its context is cancelled (inprocess/T1).
 func TestResponse_DisconnectUnblocksHandler(t *testing.T) {
 	for _, test := range []struct {
 		name   string
@@ -80,7 +80,7 @@ func TestResponse_DisconnectUnblocksHandler(t *testing.T) {
 	}
 }
 
-// Bodies are streamed in both directions, with limited buffering (inprocess/T3).
+// The request body and the response body can be streamed at the same time (inprocess/T3).
 func TestRoundTrip_FullDuplex(t *testing.T) {
 	bubble(t, func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusOK)

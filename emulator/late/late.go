@@ -16,7 +16,7 @@ type Answers struct {
 	waiting []func()
 }
 
-// Kept calls answer, or queues it between Stop and Start.
+// Kept runs the callback at once or, between Stop and Start, queues it.
 func (a *Answers) Kept(answer func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -45,8 +45,8 @@ func (a *Answers) Start() {
 	a.waiting = nil
 }
 
-// Told runs do in a goroutine. The returned function waits until the synctest bubble is idle and reports whether do
-// has returned.
+// Told runs its argument in a goroutine. The returned function waits until the synctest bubble is idle and reports
+// whether that goroutine has finished.
 func Told(do func()) func() bool {
 	ended := make(chan struct{})
 	go func() {

@@ -92,7 +92,8 @@ func TestFault_InjectsAdminError(t *testing.T) {
 	})
 }
 
-// An isolated client's requests and responses are blocked (control/H5).
+// A request from a client that the test has cut off gets no response (control/H5), but its handler must return once
+// the client disconnects.
 //
 // net/http detects a client disconnect only after the request body has been read, so this test uses a real
 // socket.

@@ -95,7 +95,7 @@ func TestAdmin_EnforcesTopicAndSubscriptionLimits(t *testing.T) {
 	})
 }
 
-// The management API enforces Azure's limits (servicebus/M3).
+// The management API rejects names that are too long or have invalid characters (servicebus/M3).
 func TestAdmin_ValidatesNames(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createTopic(a, "topic", "sub")
@@ -171,7 +171,7 @@ func TestAdmin_UpdateRetainsShortConfiguredDurations(t *testing.T) {
 func TestTier_LimitsEntityAndMessageSize(t *testing.T) {
 	type q = admin.QueueProperties
 	for _, row := range []struct {
-		tier, says string // says is the expected error; empty for success
+		tier, says string // the tier, and the expected error text or "" for success
 		given      q
 		size       int32
 		message    int64
@@ -205,7 +205,7 @@ func TestTier_LimitsEntityAndMessageSize(t *testing.T) {
 	}
 }
 
-// The namespace's tier determines the size limits of messages and entities (servicebus/M5).
+// The management API reports the namespace's tier (servicebus/M5).
 func TestTier_ReportedInNamespaceInfo(t *testing.T) {
 	for tier, want := range map[string]admin.NamespaceProperties{
 		servicebus.Standard: {SKU: "Standard", Name: "sbemulatorns"},
@@ -221,7 +221,7 @@ func TestTier_ReportedInNamespaceInfo(t *testing.T) {
 	}
 }
 
-// The namespace's tier determines the size limits of messages and entities (servicebus/M5).
+// The namespace's tier also limits the message size of entities that come from the configuration (servicebus/M5).
 func TestTier_LimitsMessageSizeOfConfiguredEntities(t *testing.T) {
 	const kilobyte = 1 << 10
 	for tier, most := range map[string]int{servicebus.Standard: 256, servicebus.AnyTier: 256, servicebus.Premium: 1024} {

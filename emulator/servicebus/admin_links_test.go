@@ -7,8 +7,8 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-// Updating an entity detaches its links and releases their resources before the response is sent (servicebus/D4). A
-// change to a subscription's rules applies from the next message, and detaches no links (servicebus/M10).
+// Updating or deleting an entity detaches only the affected links (servicebus/D4). Changing a subscription's
+// rules detaches no links (servicebus/M10).
 func TestUpdate_DetachesOnlyLinksOfChangedEntity(t *testing.T) {
 	type ends struct{ toTopic, toFirst, toSecond bool }
 	for name, row := range map[string]struct {

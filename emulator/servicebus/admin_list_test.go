@@ -33,7 +33,7 @@ func namesOf[T any](items []T, name func(T) string) []string {
 	return names
 }
 
-// Lists are sorted by name and paginated, with a link to the next page (servicebus/M7).
+// Lists are sorted by name and paginated (servicebus/M7).
 func TestAdmin_ListsArePagedAndSorted(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		for _, name := range []string{"d", "B", "a", "E", "c"} {

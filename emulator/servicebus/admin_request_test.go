@@ -89,7 +89,7 @@ func TestAdmin_ResponseFieldsFollowAPIVersion(t *testing.T) {
 	})
 }
 
-// Lists are sorted by name and paginated, with a link to the next page (servicebus/M7).
+// A full page of a list links to the next page (servicebus/M7).
 func TestAdmin_ListLinksToNextPage(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		for _, name := range []string{"a", "b", "c"} {
@@ -160,7 +160,7 @@ func TestAdmin_ValidatesToken(t *testing.T) {
 		w.createQueue(a, "q", nil)
 		later := w.hub.Now().Add(time.Hour)
 		for name, row := range map[string]struct {
-			token, says string // says is the expected error; empty for a valid token
+			token, says string // the token, and the expected error text or "" if it is valid
 		}{
 			"none":                       {"", "MissingToken"},
 			"a web token":                {"good", ""},

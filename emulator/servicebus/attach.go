@@ -18,7 +18,7 @@ type attachment struct {
 	code  string // Azure's "Code" for this type of link in a forced-detach error
 	kind  string // the class name in Azure's idle-timeout error
 
-	used atomic.Int64 // time of last use, in nanoseconds since at
+	used atomic.Int64 // time of last use, in nanoseconds since the link's creation
 	at   time.Time    // creation time
 }
 
@@ -117,8 +117,8 @@ func (c *connection) attachEntity(l *amqp.Link, address string) {
 }
 
 // accept accepts a link and registers it to be detached when its entity changes, its token expires or it is
-// idle. It looks the entity up again after joining the audience, so no deletion is missed: the lookup catches an
-// earlier one and the audience catches a later one.
+// idle. After registering the link, it looks the entity up again so that no deletion is missed: the lookup detects
+// an earlier deletion, and a later deletion detaches the registered link.
 func (c *connection) accept(l *amqp.Link, a *attachment, entity broker.Entity, how amqp.Acceptance) error {
 	c.enroll(a)
 	if entity != nil {
@@ -147,7 +147,7 @@ func (c *connection) gone(l *amqp.Link, entity broker.Entity) *amqp.Error {
 	return nil
 }
 
-// enroll adds a link to those that watch checks for idleness and token expiry.
+// enroll registers a link, so that connection.watch detaches it when it is idle or its token expires.
 func (c *connection) enroll(a *attachment) {
 	c.mu.Lock()
 	c.links[a.link] = a
@@ -173,13 +173,13 @@ func (c *connection) touchNamed(name string) {
 	}
 }
 
-// strike unregisters a link from the audience and from the idle and token checks.
+// strike unregisters a link, so that it is no longer watched for entity changes, idleness or token expiry.
 func (c *connection) strike(l *amqp.Link) {
 	c.server.audience.leave(l)
 	c.mu.Lock()
 	if a := c.links[l]; a != nil && a.path != "" {
 		c.open--
-		c.linkless = time.Now() // read only once c.open is 0
+		c.linkless = time.Now() // used only if this was the connection's last link to an entity
 	}
 	delete(c.links, l)
 	c.mu.Unlock()

@@ -118,7 +118,7 @@ func (a *audience) wait(g *group) {
 	}
 }
 
-// forget removes a finished group and unblocks the settle calls that wait for it.
+// forget removes a group of links whose goroutine has finished, and unblocks the audience.settle calls that wait for it.
 func (a *audience) forget(g *group) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

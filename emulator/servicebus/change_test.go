@@ -10,7 +10,7 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-// Updating an entity detaches its links and releases their resources before the response is sent (servicebus/D4).
+// Updating or deleting an entity detaches its links, but an update that changes nothing does not (servicebus/D4).
 func TestUpdate_DetachesLinks(t *testing.T) {
 	for _, row := range []struct {
 		name   string
@@ -73,7 +73,7 @@ func (w *world) wantDetached(err error, code, text string) {
 	}
 }
 
-// Updating an entity detaches its links and releases their resources before the response is sent (servicebus/D4).
+// Updating a queue releases its session locks, so a detached receiver can lock its session again (servicebus/D4).
 func TestUpdate_ReleasesSessionBeforeDetach(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.sendSteps("a/1")

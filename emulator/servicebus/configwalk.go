@@ -28,8 +28,7 @@ const (
 	officialMaxDelivery   = 10
 )
 
-// span holds the limits of a duration. The fields least and most are the official emulator's limits. The
-// field never is Azure's maximum.
+// span holds three limits of a duration: the official emulator's minimum and maximum, and Azure's maximum.
 type span struct{ least, most, never time.Duration }
 
 var (
@@ -200,7 +199,7 @@ func (w *walk) unique(n node, taken map[string]string, name string) {
 	taken[key] = n.path
 }
 
-// receiving points to the destinations of the properties that queues and subscriptions share.
+// receiving holds pointers to the configuration fields that queues and subscriptions have in common.
 type receiving struct {
 	lock              *time.Duration
 	maxDelivery       *int
@@ -223,7 +222,7 @@ func (w *walk) receiving(r receiving) members {
 	}
 }
 
-// detecting adds the properties of duplicate detection, which queues and topics share.
+// detecting adds to p the readers of the duplicate detection properties, which queues and topics have in common.
 func (w *walk) detecting(p members, detect *bool, window *time.Duration) {
 	p["RequiresDuplicateDetection"] = func(n node) { *detect = w.boolean(n) }
 	p["DuplicateDetectionHistoryTimeWindow"] = func(n node) { *window = w.within(n, duplicateWindows) }

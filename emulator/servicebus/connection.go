@@ -39,7 +39,7 @@ type connection struct {
 
 	requests atomic.Int64 // number of requests awaiting a reply
 
-	attention chan struct{} // wakes watch to recompute its next deadline
+	attention chan struct{} // wakes the connection.watch goroutine to recompute its next deadline
 
 	mu        sync.Mutex
 	tokens    map[string]grant           // by resource path, without the host
@@ -81,7 +81,8 @@ func (s *Server) serve(ctx context.Context, nc net.Conn) error {
 	})
 }
 
-// Open identifies the client and starts watch, which drops the connection immediately if the client is isolated.
+// Open identifies the client and starts the goroutine that watches the connection. That goroutine drops the
+// connection immediately if a test has isolated the client.
 func (c *connection) Open(conn *amqp.Conn) *amqp.Error {
 	c.amqp = conn
 	agent, _ := annotation(conn.Peer.Properties, "user-agent")
@@ -194,7 +195,7 @@ func (c *connection) attachReplier(l *amqp.Link, a *attachment, entity broker.En
 		return // do not register it: Detached will not be called to remove it
 	}
 	c.mu.Lock()
-	c.repliers[address] = p // registered before the next frame, which may be a request, is read
+	c.repliers[address] = p // register it now, because the next frame may be a request that needs it
 	c.mu.Unlock()
 }
 

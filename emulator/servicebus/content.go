@@ -90,7 +90,7 @@ func (c *content) put(b before) {
 	}
 }
 
-// parseMessage decodes a message from a sender. The result aliases raw.
+// parseMessage decodes a message from a sender. The result shares memory with the given bytes.
 func parseMessage(hub *control.Hub, raw []byte) (*broker.Message, error) {
 	sections, err := amqp.SplitMessage(raw)
 	if err != nil {

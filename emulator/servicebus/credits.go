@@ -15,7 +15,7 @@ import (
 // Operation costs follow https://learn.microsoft.com/azure/service-bus-messaging/service-bus-throttling.
 const StandardCredits = 1000
 
-const managementCredits = 10 // to create, read, update or delete an entity or a rule
+const managementCredits = 10 // the cost of creating, reading, updating or deleting an entity or a rule
 
 // errThrottled is the error for a throttled request, in Azure's wording.
 var errThrottled error = &refusedRequest{http.StatusTooManyRequests,

@@ -54,8 +54,8 @@ func TestDefer_ReceivesOnlyBySequenceNumber(t *testing.T) {
 	})
 }
 
-// Only abandoning, deferring and lock expiry increment the delivery count (broker/B3). A deferred message stays
-// deferred if it is abandoned or its lock expires (broker/B13).
+// A deferred message stays deferred if it is abandoned, is deferred again or loses its lock (broker/B13). Each of
+// these increments its delivery count, but dead-lettering does not (broker/B3).
 func TestDefer_SettlementAndLockExpiry(t *testing.T) {
 	for _, row := range []struct {
 		name     string
@@ -113,7 +113,7 @@ func TestDefer_DeadLettersAtMaxDeliveryCount(t *testing.T) {
 	})
 }
 
-// An ordinary message expires after its time to live (broker/B9). A deferred message does not expire (broker/B13).
+// Unlike an ordinary message (broker/B9), a deferred message does not expire (broker/B13).
 func TestDefer_IgnoresTTL(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver(w.client("worker-1"), "tasks")
@@ -126,7 +126,7 @@ func TestDefer_IgnoresTTL(t *testing.T) {
 	})
 }
 
-// A deferred message can be received only by its sequence number (broker/B13).
+// In ReceiveAndDelete mode, receiving a deferred message by its sequence number removes it (broker/B13).
 func TestDefer_ReceiveAndDelete(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
@@ -141,8 +141,7 @@ func TestDefer_ReceiveAndDelete(t *testing.T) {
 	})
 }
 
-// Only the receiver that has locked a session can use it (broker/B11). A deferred message can be received only by its
-// sequence number (broker/B13).
+// A session's deferred message (broker/B13) can be received only while the session is locked (broker/B11).
 func TestDefer_RequiresSessionLock(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.sendSteps("a/1", "a/2")

@@ -40,7 +40,7 @@ const (
 	standardKilobytes = 256
 	premiumKilobytes  = 1024
 	maxKilobytes      = 102_400
-	maxNested         = 50 // characters in the name of a subscription or a rule
+	maxNested         = 50 // maximum characters in the name of a subscription or a rule
 )
 
 // sizes lists the valid MaxSizeInMegabytes values of each tier.

@@ -24,14 +24,14 @@
 //
 // Invariants:
 //
-//	D1  Attaching a link or making a request requires a valid token with the necessary claim.
+//	D1  Attaching a link or making a request requires a valid token with the necessary access right.
 //	D2  A link is detached when the last token that covers it expires. A connection without a valid token is
 //	    closed after 20 seconds.
 //	D3  An idle link is detached after ten minutes; $management requests associated with it count as activity. A
 //	    connection without entity links is closed after five minutes, or after one if it never had any.
-//	D4  Updating an entity detaches its links and releases their resources before the response is sent. An
-//	    update that changes nothing detaches nothing. An attach held by a rule uses the entity as it is on
-//	    release.
+//	D4  Updating an entity detaches its links and releases their resources before the response is sent. An update
+//	    that changes nothing detaches nothing. If a fault rule holds an attach, the attach sees the entity's state
+//	    at the time that the rule releases it.
 //	D5  Every fault in testdata/faults.json has the effect on a client that the file specifies.
 //
 // Invariants of the management API ([Server.Admin]):
@@ -40,23 +40,24 @@
 //	     Azure's defaults. Names are case-insensitive and case-preserving.
 //	M2   A missing entity gets Azure's not-found response for its type. Creating an entity with an existing name
 //	     is a conflict, regardless of type.
-//	M3   Azure's minimum and maximum values are enforced, and all violations are reported together. An entity
-//	     may retain a shorter duration set by the configuration.
+//	M3   Azure's minimum and maximum values are enforced, and all violations are reported together. If the
+//	     emulator's configuration gave an entity a duration below Azure's minimum, an update may retain it.
 //	M4   Sessions, duplicate detection and partitioning cannot be changed after creation.
 //	M5   The tier determines the size limits of messages and entities.
 //	M6   An invalid request is rejected with a specific error and changes nothing. A response contains only the
 //	     fields of the requested API version.
 //	M7   Lists are sorted by name and paginated, with a link to the next page.
-//	M8   Every request requires a valid token for the resource with the Manage claim.
-//	M9   Counts are current: overdue deadlines are processed first. Timestamps use the server's clock.
-//	M10  Rule changes apply from the next message and detach no links. A scheduled message uses the rules in
-//	     effect when it is due.
+//	M8   Every request requires a valid token for the resource with the Manage right.
+//	M9   Message counts are current, because overdue deadlines, such as expiries, are processed before counting.
+//	     Timestamps use the server's clock.
+//	M10  A change to a subscription's rules applies from the next message and detaches no links. A scheduled
+//	     message uses the rules in effect when it is due.
 //
 // A dead letter keeps its sequence number. Deferring a message counts as a delivery.
 //
 // These settings are stored and returned but have no effect: partitioning (except on size), batched operations,
 // express, ordering, and entity authorization rules (tokens are signed with namespace keys).
 //
-// The hub's fault rules are evaluated before and after every operation. An operation that a rule could hold runs in
-// its own goroutine, so it never blocks its link, its connection or the broker.
+// Fault rules (package control) are evaluated before and after every operation. An operation that a rule could hold
+// runs in its own goroutine, so it never blocks its link, its connection or the broker.
 package servicebus

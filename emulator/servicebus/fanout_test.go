@@ -127,7 +127,8 @@ func TestRule_ComparesDotNetTimes(t *testing.T) {
 	})
 }
 
-// An action modifies its own copy of the message, one statement at a time (rule/R8).
+// Each matching rule with an action delivers its own modified copy of the message (rule/R8). All other matching
+// rules of the subscription together deliver one unmodified copy.
 func TestRule_OneCopyPerActionAndOneForOtherMatches(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createTopic(a, "t", "copies", "plain")
@@ -180,7 +181,8 @@ func TestRule_UnmatchedMessageIsDiscarded(t *testing.T) {
 	})
 }
 
-// A rule that cannot be evaluated for a message yields an error, not a mismatch (rule/R7).
+// If a filter cannot be evaluated for a message (rule/R7), the subscription dead-letters the message or ignores it,
+// as configured.
 func TestRule_EvaluationErrorDeadLettersIfEnabled(t *testing.T) {
 	for kept, filter := range map[bool]string{true: "quantity / 0 = 1", false: "color - 1 = 0"} {
 		managed(t, func(t *testing.T, w *world, a *admin.Client) {
@@ -210,7 +212,8 @@ func TestRule_EvaluationErrorDeadLettersIfEnabled(t *testing.T) {
 	}
 }
 
-// A rule that cannot be evaluated for a message yields an error, not a mismatch (rule/R7).
+// An action that makes a message's properties too large is an evaluation error (rule/R7). The subscription
+// dead-letters the unmodified message.
 func TestRule_OversizedActionResultDeadLettersOriginal(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createTopic(a, "t", "plain")
@@ -231,7 +234,7 @@ func TestRule_OversizedActionResultDeadLettersOriginal(t *testing.T) {
 	})
 }
 
-// A change to a subscription's rules applies from the next message, and detaches no links (servicebus/M10).
+// A change to a subscription's rules applies from the next message (servicebus/M10).
 func TestRule_UpdateAppliesToNextMessage(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createTopic(a, "t")

@@ -13,7 +13,7 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// arm adds a fault rule that holds a Service Bus operation. change, if not nil, modifies the rule first.
+// arm adds a fault rule that holds a Service Bus operation. The optional callback modifies the rule first.
 func (w *world) arm(name, operation string, change func(*control.Rule)) {
 	w.t.Helper()
 	r := control.Rule{Name: name, Do: "hold", Match: control.Match{Service: "servicebus", Operation: operation}}
@@ -37,7 +37,7 @@ func (w *world) release(name, action string) {
 	w.must(w.hub.Release(name, control.Release{Action: action}))
 }
 
-// async runs call in a goroutine and returns a channel that receives its error.
+// async runs the function in a goroutine and returns a channel that receives its error.
 func async(call func() error) <-chan error {
 	done := make(chan error, 1)
 	go func() { done <- call() }()

@@ -34,7 +34,7 @@ type fault struct {
 	Again       uint32           // DeliveryCount of the redelivery; 0 if none is expected before the lock expires
 }
 
-// armers are the two ways to arm a rule.
+// armers are the two ways to activate a fault rule.
 var armers = map[string]func(w *world, rule []byte){
 	"from Go": func(w *world, rule []byte) {
 		var r control.Rule
@@ -140,9 +140,8 @@ func (w *world) connections(client string) (n int) {
 	return n
 }
 
-// An injected fault has its specified effect on a client (servicebus/D5).
-//
-// These faults are not in testdata/faults.json: a clock jump, an isolated client and a lost session lock.
+// This test covers the faults that testdata/faults.json (servicebus/D5) does not list: a clock jump, a client that is
+// cut off, and a lost session lock.
 func TestFault_ClockJumpIsolationAndLostSessionLock(t *testing.T) {
 	t.Run("the clock jumps over a lock", func(t *testing.T) {
 		inBubble(t, func(t *testing.T, w *world) {

@@ -140,7 +140,7 @@ func TestAutoDelete_IdleTopicAndSubscription(t *testing.T) {
 	})
 }
 
-// The management API enforces Azure's limits (servicebus/M3).
+// As in Azure, AutoDeleteOnIdle must be at least five minutes (servicebus/M3).
 func TestAutoDelete_MinimumIsFiveMinutes(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		_, err := a.CreateQueue(w.ctx, "q", &admin.CreateQueueOptions{Properties: &admin.QueueProperties{AutoDeleteOnIdle: new("PT4M59S")}})

@@ -131,7 +131,7 @@ func (codec) AppendContent(dst []byte, v any) ([]byte, error) {
 	return dst, nil
 }
 
-// Content decodes the output of AppendContent. The result aliases encoded.
+// Content decodes the output of AppendContent. The result shares memory with the argument.
 func (codec) Content(encoded []byte) (any, error) {
 	sections, err := amqp.SplitMessage(encoded)
 	if err != nil {

@@ -20,7 +20,8 @@ import (
 
 var kept = flag.Bool("kept", false, "run the tests of the dialect on a namespace that is kept in a folder")
 
-// paper is a fake journal that stores nothing. Between Stop and Start, it delays reporting writes as persisted.
+// paper is a fake broker.Journal, the interface through which the broker persists changes. It stores nothing.
+// Between Stop and Start, it delays reporting writes as persisted.
 type paper struct{ late.Answers }
 
 func (*paper) Load() (*broker.Snapshot, error) { return &broker.Snapshot{}, nil }
@@ -37,8 +38,8 @@ func onPaper(t *testing.T, test func(t *testing.T, w *world, p *paper)) {
 	inBubbleOf(t, c, func(t *testing.T, w *world) { test(t, w, p) })
 }
 
-// told starts call in a goroutine. The returned function waits until all goroutines are blocked, and reports
-// whether call has returned.
+// told runs its argument in a goroutine. The returned function waits until all goroutines are blocked, and reports
+// whether that goroutine has finished.
 func (w *world) told(call func() error) func() bool {
 	return late.Told(func() {
 		if err := call(); err != nil {
@@ -47,7 +48,7 @@ func (w *world) told(call func() error) func() bool {
 	})
 }
 
-// A restart restores only persisted operations, so a client must not see an operation earlier (broker/B16).
+// A client gets no response until its operation is persisted, because a restart would undo the operation (broker/B16).
 func TestJournal_ResponseWaitsForCommit(t *testing.T) {
 	onPaper(t, func(t *testing.T, w *world, p *paper) {
 		c := w.client("worker-1")
@@ -88,7 +89,7 @@ func TestJournal_ResponseWaitsForCommit(t *testing.T) {
 	})
 }
 
-// A restart restores only persisted operations, so a client must not see an operation earlier (broker/B16).
+// A message is not sent to its receiver until the delivery is persisted, because a restart would undo it (broker/B16).
 func TestJournal_DeliveryWaitsForCommit(t *testing.T) {
 	for name, mode := range map[string]azservicebus.ReceiveMode{"locked": azservicebus.ReceiveModePeekLock, "deleted": azservicebus.ReceiveModeReceiveAndDelete} {
 		t.Run(name, func(t *testing.T) {

@@ -18,7 +18,7 @@ func large(id string) *azservicebus.Message {
 	return m
 }
 
-// A batch is enqueued completely or not at all (broker/B6).
+// A full queue rejects sends until it has room again. A batch that fits only in part is rejected whole (broker/B6).
 func TestSend_RejectedWhileEntityIsFull(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
@@ -39,11 +39,11 @@ func TestSend_RejectedWhileEntityIsFull(t *testing.T) {
 	})
 }
 
-// An expired message is never delivered, unless it was locked before it expired (broker/B9).
+// A message expires after its own TTL or its queue's, whichever is shorter, but not while it is locked (broker/B9).
 func TestTTL_ShorterAppliesUnlessLocked(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
-		s, r := w.sender(c, "tasks"), w.receiver(c, "tasks") // TTL of one hour, then dead-lettered
+		s, r := w.sender(c, "tasks"), w.receiver(c, "tasks") // this queue dead-letters messages after a TTL of one hour
 		short, long := message("short"), message("long")
 		short.TimeToLive, long.TimeToLive = new(time.Minute), new(10*time.Hour)
 		held := message("held")

@@ -101,8 +101,8 @@ func (n *management) plan(r *request) (plan, error) {
 	return read.onEntity(n, body)
 }
 
-// reading holds the right that a $management operation requires, and its parser: onQueue if the operation is
-// invalid on a topic, otherwise onEntity.
+// reading holds the access right that a $management operation requires, and the operation's parser. The parser is in
+// onQueue if the operation is invalid on a topic, and in onEntity otherwise.
 type reading struct {
 	right    Rights
 	onEntity func(*management, amqp.Map) (plan, error)

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// A topic delivers a message to all matching subscriptions atomically (broker/B10).
+// Rules can be added, removed and listed over AMQP. They then select the messages that the topic delivers to the
+// subscription (broker/B10).
 func TestRule_AddRemoveAndListOverAMQP(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		p := w.plain()

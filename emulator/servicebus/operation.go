@@ -13,8 +13,8 @@ type operation struct {
 	// apply executes the operation and returns a function that sends the response, which is called once the
 	// result is persisted. apply is skipped if a "before" fault rule fails the operation.
 	apply func() (answer func())
-	// fleeting is set if the result lasts only as long as the connection, so the response need not wait for the
-	// journal.
+	// fleeting is set if the result lasts only as long as the connection, so the response need not wait for a disk
+	// write.
 	fleeting bool
 	// refuse sends the error that a fault rule injects. If it is nil, the link is detached with that error.
 	refuse func(control.Decision)

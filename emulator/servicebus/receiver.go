@@ -24,7 +24,7 @@ type receiver struct {
 	wake       chan struct{}
 
 	held      atomic.Int64 // deliveries held by fault rules; each reserves one link credit
-	unsent    atomic.Int64 // deliveries waiting for the journal; each reserves one link credit
+	unsent    atomic.Int64 // deliveries waiting to be persisted; each reserves one link credit
 	swallowed atomic.Int64 // deliveries that fault rules suppressed; each uses one link credit until the next flow
 
 	mu      sync.Mutex
@@ -194,8 +194,8 @@ func (r *receiver) pause() {
 }
 
 // room returns the link credit that pending deliveries have not reserved. It reads the pending counts before the
-// credit. A delivery sent between the two reads is then counted twice, which its wake-up corrects. The opposite
-// order could overestimate the credit.
+// credit, because the opposite order could overestimate the result. A delivery sent between the two reads is
+// subtracted twice. That is harmless, because the delivery wakes the receiver, which then calls room again.
 func (r *receiver) room() int {
 	spoken := r.held.Load() + r.unsent.Load() + r.swallowed.Load()
 	r.mu.Lock()
@@ -215,7 +215,7 @@ func (r *receiver) drained() {
 		r.begin(reservation)
 	}
 	if r.unsent.Load() > 0 {
-		return // deliver completes the drain once the last unsent delivery has been sent
+		return // r.deliver completes the drain after it has sent the remaining deliveries
 	}
 	r.connection.log("drain", r.link.Drained())
 }

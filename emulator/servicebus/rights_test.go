@@ -107,7 +107,7 @@ func (i identity) GetToken(context.Context, policy.TokenRequestOptions) (azcore.
 	return azcore.AccessToken{Token: string(i), ExpiresOn: time.Now().Add(time.Hour)}, nil
 }
 
-// Every link and request requires a valid token with the necessary right (servicebus/D1).
+// A JSON web token authorizes a client only if Config.TokenCheck accepts it (servicebus/D1).
 func TestAuth_JWTUsesTokenCheck(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		client := func(token string) *azservicebus.Client {
@@ -166,7 +166,7 @@ func TestAuth_TokenExpiryDetachesLink(t *testing.T) {
 	})
 }
 
-// A link is detached when the last token that covers it expires (servicebus/D2).
+// A link stays attached when its first token expires, if the client has sent a newer token (servicebus/D2).
 func TestAuth_RenewedTokenRetainsLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		p := w.plain()

@@ -77,8 +77,7 @@ func TestDeliveryCount_UnchangedInDeadLetterQueue(t *testing.T) {
 	})
 }
 
-// Dead-lettering does not increment the delivery count (broker/B3). A message is dead-lettered after MaxDelivery
-// deliveries (broker/B5).
+// A message keeps its delivery count when a receiver dead-letters it (broker/B3, broker/B5).
 func TestDeliveryCount_RetainedOnDeadLetter(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("tasks", "a")
@@ -92,8 +91,8 @@ func TestDeliveryCount_RetainedOnDeadLetter(t *testing.T) {
 	})
 }
 
-// A message is dead-lettered after MaxDelivery deliveries (broker/B5). An expired message is never delivered, unless it
-// was locked before it expired (broker/B9).
+// The broker sets a dead-letter reason and description when a message reaches MaxDelivery (broker/B5) or expires
+// (broker/B9).
 func TestDeadLetter_BrokerSetsReasonAndDescription(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
@@ -185,7 +184,7 @@ func TestLock_RejectsStaleSettlement(t *testing.T) {
 	})
 }
 
-// Only settlement or expiry releases a message's lock (broker/B1).
+// Closing a receiver's link does not release the locks of its messages (broker/B1).
 func TestLock_SurvivesLinkClose(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("tasks", "a")

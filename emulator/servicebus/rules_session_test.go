@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// One receiver at a time locks a session, and receives only that session's messages, in order (broker/B11).
+// A session's receiver does not get the messages of another session (broker/B11).
 func TestSession_ReceivesOnlyItsOwnMessages(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")

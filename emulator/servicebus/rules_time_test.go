@@ -25,7 +25,7 @@ func (w *world) peek(r *azservicebus.Receiver) []*azservicebus.ReceivedMessage {
 	return got
 }
 
-// An expired message is never delivered, unless it was locked before it expired (broker/B9).
+// An expired message is not delivered (broker/B9).
 func TestTTL_ExpiredMessageIsNotDelivered(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
@@ -42,7 +42,7 @@ func TestTTL_ExpiredMessageIsNotDelivered(t *testing.T) {
 	})
 }
 
-// An expired message is never delivered, unless it was locked before it expired (broker/B9).
+// A message expires (broker/B9) after its entity's TTL, even if its own TTL is longer or unset.
 func TestTTL_CappedByEntity(t *testing.T) {
 	c := servicebus.Config{Namespace: broker.Config{
 		Queues: []broker.QueueConfig{{Name: "short", TimeToLive: 10 * time.Minute}},
@@ -66,7 +66,7 @@ func TestTTL_CappedByEntity(t *testing.T) {
 	})
 }
 
-// An expired message is never delivered, unless it was locked before it expired (broker/B9).
+// A message does not expire while it is locked (broker/B9).
 func TestTTL_LockedMessageDoesNotExpire(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")
@@ -172,7 +172,7 @@ func TestSchedule_ActivationAssignsNewSequenceNumber(t *testing.T) {
 	})
 }
 
-// A scheduled message is invisible to receivers until it is due (broker/B8).
+// A scheduled message (broker/B8) that is cancelled before it is due is never delivered.
 func TestSchedule_CancelledMessageIsNotDelivered(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")

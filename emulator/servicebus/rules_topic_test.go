@@ -66,7 +66,7 @@ func (w *world) inSubscription(topic, name string) map[string]*azservicebus.Rece
 	return found
 }
 
-// A topic delivers a message to all matching subscriptions atomically (broker/B10).
+// A topic delivers a message to exactly the subscriptions whose rules match it (broker/B10).
 func TestRule_SubscriptionsReceiveOnlyMatches(t *testing.T) {
 	inBubbleOfPaints(t, func(t *testing.T, w *world) {
 		for name, want := range map[string][]string{
@@ -85,8 +85,7 @@ func TestRule_SubscriptionsReceiveOnlyMatches(t *testing.T) {
 	})
 }
 
-// A MessageID is enqueued only once within the duplicate detection window (broker/B7). A topic delivers a message to
-// all matching subscriptions atomically (broker/B10).
+// A topic drops a duplicate (broker/B7) before it copies messages to its subscriptions (broker/B10).
 func TestDuplicateDetection_PrecedesTopicFanOut(t *testing.T) {
 	c := servicebus.Config{Namespace: broker.Config{Topics: []broker.TopicConfig{{
 		Name: "news", DetectDuplicates: true, Subscriptions: []broker.SubscriptionConfig{{Name: "one"}, {Name: "two"}},
@@ -104,7 +103,7 @@ func TestDuplicateDetection_PrecedesTopicFanOut(t *testing.T) {
 	})
 }
 
-// A topic delivers a message to all matching subscriptions atomically (broker/B10).
+// Each subscription gets its own copy of a message (broker/B10), so a rule's action affects no other subscription.
 func TestRule_ActionChangesOnlyItsCopy(t *testing.T) {
 	inBubbleOfPaints(t, func(t *testing.T, w *world) {
 		if m := w.inSubscription("paints", "large")["blue"]; m == nil || m.ApplicationProperties["priority"] != "high" {

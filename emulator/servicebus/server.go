@@ -38,7 +38,7 @@ type Server struct {
 	life   context.Context // cancelling it closes every connection
 	end    context.CancelCauseFunc
 	work   sync.WaitGroup // connections and operations
-	mu     sync.Mutex     // prevents work.Add once closed is set
+	mu     sync.Mutex     // ensures that no goroutine is added to the WaitGroup after Close
 	closed bool
 }
 
@@ -121,7 +121,7 @@ func (s *Server) Dial(ctx context.Context) (net.Conn, error) {
 }
 
 // Close closes all connections and waits for the server's goroutines. Operations held by a fault rule are
-// dropped. If the rule has Late set, Close waits until it releases the operation or the hub is closed.
+// dropped. If the rule has Late set, Close instead waits until the operation is released or the control.Hub is closed.
 func (s *Server) Close() error {
 	s.mu.Lock()
 	s.closed = true

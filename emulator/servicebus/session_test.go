@@ -68,7 +68,7 @@ func TestSession_DeliversInOrderToOneReceiver(t *testing.T) {
 	})
 }
 
-// Only the receiver that has locked a session can use it (broker/B11).
+// A second receiver cannot lock a session until the first has released it (broker/B11).
 func TestSession_RejectsSecondReceiver(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.accept(w.client("worker-1"), "a")
@@ -79,7 +79,8 @@ func TestSession_RejectsSecondReceiver(t *testing.T) {
 	})
 }
 
-// When a session's lock expires, each message locked under it counts as a failed delivery (broker/B12).
+// When a session's lock expires, each message locked under it counts as a failed delivery. Closing the receiver or
+// losing its connection does not count (broker/B12).
 func TestSession_OnlyLockExpiryCountsDelivery(t *testing.T) {
 	for _, row := range []struct {
 		name string
@@ -116,7 +117,7 @@ func TestSession_OnlyLockExpiryCountsDelivery(t *testing.T) {
 	}
 }
 
-// When a session's lock expires, each message locked under it counts as a failed delivery (broker/B12).
+// Renewing a session's lock keeps it from expiring (broker/B12), so the session's messages stay locked.
 func TestSession_RenewExtendsLock(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.sendSteps("a/1")
@@ -136,8 +137,8 @@ func TestSession_RenewExtendsLock(t *testing.T) {
 	})
 }
 
-// A settlement or renewal with a stale lock token is rejected and changes nothing (broker/B2). When a session's lock
-// expires, each message locked under it counts as a failed delivery (broker/B12).
+// After a session's lock has expired, its old receiver cannot settle a message (broker/B2), and that message's
+// delivery counts as failed (broker/B12).
 func TestSession_RejectsSettlementAfterLockLoss(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.sendSteps("a/1")
@@ -239,7 +240,7 @@ func TestSession_RejectsMismatchedReceiver(t *testing.T) {
 	})
 }
 
-// A batch is enqueued completely or not at all (broker/B6).
+// A queue that requires sessions rejects a whole batch if one of its messages has no SessionID (broker/B6).
 func TestSession_MissingIDRejectsWholeBatch(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		s := w.sender(w.client("sender"), "steps")

@@ -11,8 +11,8 @@ import (
 	"oneeffect/emulator/servicebus/rule"
 )
 
-// subject is a decoded message that a subscription rule's filter reads and its action modifies. The message
-// method encodes the result.
+// subject is a decoded message that a subscription rule's filter reads and its action modifies. subject.message
+// encodes the result.
 type subject struct {
 	original    *broker.Message
 	content     *content

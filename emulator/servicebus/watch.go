@@ -37,7 +37,7 @@ func (c *connection) watch() {
 	}
 }
 
-// wakeWatch makes watch recompute its next deadline.
+// wakeWatch makes the connection.watch goroutine recompute its next deadline.
 func (c *connection) wakeWatch() {
 	select {
 	case c.attention <- struct{}{}:

@@ -46,7 +46,7 @@ func (p *plain) request(node string, value any, properties map[string]any) (int3
 func (p *plain) requestOn(replies *amqp.ReceiverOptions, node string, value any, properties map[string]any) (int32, string) {
 	p.w.t.Helper()
 	s := p.session()
-	defer func() { p.w.must(s.Close(p.w.ctx)) }() // End without Detach, as the SDK does
+	defer func() { p.w.must(s.Close(p.w.ctx)) }() // ends the AMQP session without detaching its links, as the SDK does
 	sender, err := s.NewSender(p.w.ctx, node, nil)
 	p.w.must(err)
 	r, err := s.NewReceiver(p.w.ctx, node, replies)

@@ -60,7 +60,8 @@ var usual = servicebus.Config{Namespace: broker.Config{
 	}},
 }}
 
-// inBubble runs a test in a new world. synctest fails it if a goroutine of the emulator or a client outlives it.
+// inBubble runs a test against a new emulator in a synctest bubble. The test fails if a goroutine of the emulator or
+// of a client is still running at the end.
 func inBubble(t *testing.T, test func(t *testing.T, w *world)) {
 	t.Helper()
 	inBubbleOf(t, usual, test)

@@ -32,14 +32,14 @@ type Consumer struct {
 
 	// The remaining fields are guarded by the queue's mutex.
 	credit int  // number of messages that may still be reserved
-	hungry bool // listed in Queue.hungry
+	hungry bool // the consumer is in Queue.hungry, the list of those waiting for messages
 	closed bool
 	inbox  []*entry
 	taken  []Reservation // the slice that Collect returns
 }
 
-// Consume returns a consumer with no credit. The queue signals wake, which must be buffered, whenever the consumer
-// should call Collect.
+// Consume returns a consumer with no credit. The queue signals on the wake channel, which must be buffered, whenever
+// the consumer should call Collect.
 func (q *Queue) Consume(client string, mode Mode, wake chan<- struct{}) *Consumer {
 	q.begin()
 	defer q.end()
@@ -53,9 +53,9 @@ type Reservation struct {
 	entry    *entry
 }
 
-// Collect sets the consumer's credit and returns up to that many reservations. Unused credit reserves later
-// messages, which are signalled on wake and returned by the next Collect. The slice is valid until that call. A
-// closed consumer returns nothing.
+// Collect sets the consumer's credit and returns up to that many reserved messages. If credit remains, the queue
+// reserves messages as they arrive and signals on the wake channel; the next Collect returns them. The slice is valid
+// until that call. A closed consumer returns nothing.
 func (c *Consumer) Collect(credit int) []Reservation {
 	q := c.queue
 	q.begin()

@@ -70,7 +70,7 @@ func TestConsumer_WokenByNewMessage(t *testing.T) {
 	})
 }
 
-// A topic delivers a message to all matching subscriptions atomically (broker/B10).
+// A topic delivers a copy of each message to every subscription (broker/B10).
 func TestTopic_CopiesToEverySubscription(t *testing.T) {
 	config := Config{Topics: []TopicConfig{{
 		Name: "Task-Events", TimeToLive: time.Minute, DetectDuplicates: true,
@@ -99,7 +99,7 @@ func TestTopic_CopiesToEverySubscription(t *testing.T) {
 	})
 }
 
-// A topic delivers a message to all matching subscriptions atomically (broker/B10).
+// If a topic lacks room for a copy in every subscription, no subscription gets the message (broker/B10).
 func TestTopic_RequiresQuotaForAllCopies(t *testing.T) {
 	config := Config{Topics: []TopicConfig{{Name: "events", MaxSize: 150, Subscriptions: []SubscriptionConfig{{Name: "one"}, {Name: "two"}}}}}
 	bubble(t, config, func(t *testing.T, r *rig) {

@@ -9,9 +9,9 @@ type deadline struct{ index int }
 // timed is an *entry or a *session.
 type timed interface{ due() *deadline }
 
-// deadlines is a min-heap of entries and sessions, ordered by deadline. Each node has fan children and
-// stores its time inline, so the times that are compared are adjacent in memory. This matters in a long
-// queue.
+// deadlines is a min-heap of messages and sessions, ordered by deadline. The constant fan is the number of children
+// per node. Each node stores its time inline, so the times that are compared are adjacent in memory. This matters
+// in a long queue.
 type deadlines []dated
 
 type dated struct {

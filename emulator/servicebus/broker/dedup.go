@@ -8,7 +8,7 @@ type history struct {
 	window time.Duration
 	seen   map[string]time.Time
 	order  []Sighting
-	first  int // index of the oldest remaining element of order
+	first  int // index of the oldest remaining element of the order slice
 }
 
 func newHistory(window time.Duration) history {

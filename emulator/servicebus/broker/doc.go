@@ -22,17 +22,18 @@
 //	B4   A message that becomes available again keeps its position in sequence number order.
 //	B5   A message is delivered at most MaxDelivery times, then dead-lettered with its delivery count.
 //	B6   A batch is enqueued atomically.
-//	B7   A MessageID becomes visible once within the duplicate detection window. A scheduled message is checked
-//	     when it is scheduled and again when it is due, and enters the history only then.
+//	B7   Within the duplicate detection window, only one message with a given MessageID becomes visible. A
+//	     scheduled message is checked when it is scheduled and again when it is due. Its MessageID is recorded for
+//	     duplicate detection only when it is due.
 //	B8   A scheduled message is invisible to consumers until it is due. It then gets a new sequence number and
 //	     enqueued time.
 //	B9   An expired message is never delivered, unless it was locked before it expired. Dead letters never
 //	     expire.
 //	B10  A topic delivers a message to its subscriptions atomically.
 //	B11  A session is locked by at most one consumer, which receives only that session's messages, in order.
-//	     Non-empty sessions are assigned in order to waiting consumers, never to one that has stopped waiting. A
-//	     queue that requires sessions rejects a message without one; if another entity passed it on, it is
-//	     dead-lettered.
+//	     Sessions that have messages are assigned in order to waiting consumers, never to a consumer that has
+//	     stopped waiting. A queue that requires sessions rejects a message without a SessionID. If such a message
+//	     arrives from a topic or by forwarding, the queue dead-letters it instead.
 //	B12  Closing a session's consumer unlocks the session without changing delivery counts. Expiry of a session
 //	     lock increments the count of every message locked under it.
 //	B13  A deferred message is received only by sequence number, with a new lock. Abandoning it or losing that

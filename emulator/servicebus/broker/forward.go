@@ -23,8 +23,8 @@ type passage struct {
 	changes map[string]any // application properties set since it was sent
 }
 
-// send adds a message to q.outbox, the list of messages that the timekeeper goroutine will forward.
-// Consumers cannot receive a message in that list.
+// send adds a message to q.outbox, the list of messages that the background timer goroutine will forward. Consumers
+// cannot receive a message in that list.
 func (q *Queue) send(e *entry) {
 	e.state = Forwarding
 	q.setDeadline(e, time.Time{})
@@ -41,15 +41,15 @@ func (q *Queue) divert() {
 	}
 }
 
-// forward sends every message that awaits forwarding to its destination. The timekeeper goroutine calls it
+// forward sends every message that awaits forwarding to its destination. The background timer goroutine calls it
 // without holding a lock. Two queues may forward to each other, so their mutexes must never be held together.
 func (q *Queue) forward() {
 	for q.forwardNext() {
 	}
 }
 
-// forwardNext forwards one message and reports whether there was one. The move is a single journal
-// operation, so a restart never finds the message in both queues.
+// forwardNext forwards one message and reports whether there was one. The move is persisted atomically, so a restart
+// never finds the message in both queues.
 func (q *Queue) forwardNext() bool {
 	q.namespace.enter()
 	defer q.namespace.leave()
@@ -156,8 +156,8 @@ func (q *Queue) keep(e *entry) {
 	q.serve()
 }
 
-// checkForwarding returns an error for each entity whose forwarding destination does not exist. It skips
-// the restored entities in known, because their destinations may have been deleted after they were created.
+// checkForwarding returns an error for each entity whose forwarding destination does not exist. It skips the given
+// entities, which were restored from disk, because their destinations may have been deleted since they were created.
 func (n *Namespace) checkForwarding(known map[string]bool) error {
 	n.mu.RLock()
 	defer n.mu.RUnlock()

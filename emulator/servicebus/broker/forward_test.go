@@ -134,7 +134,8 @@ func TestForward_DeadLetterStaysOnFailure(t *testing.T) {
 	})
 }
 
-// A forwarding entity sends each message to its destination once, in order (broker/B15).
+// Enabling forwarding also forwards the messages that the queue already has (broker/B15). A locked message follows
+// once it is released.
 func TestForward_EnablingMovesExistingMessages(t *testing.T) {
 	c := chain("a", "b")
 	c.Queues[0].ForwardTo = ""
@@ -152,9 +153,8 @@ func TestForward_EnablingMovesExistingMessages(t *testing.T) {
 	})
 }
 
-// A MessageID is enqueued only once within the duplicate detection window (broker/B7). An expired message is never
-// delivered, unless it was locked before it expired (broker/B9). A forwarding entity sends each message to its
-// destination once, in order (broker/B15).
+// A forwarded message (broker/B15) is subject to its destination's duplicate detection (broker/B7) and time to live
+// (broker/B9).
 func TestForward_AppliesDestinationSettings(t *testing.T) {
 	c := chain("a", "b")
 	c.Queues[1].DetectDuplicates, c.Queues[1].TimeToLive = true, time.Minute
@@ -170,7 +170,7 @@ func TestForward_AppliesDestinationSettings(t *testing.T) {
 	})
 }
 
-// A forwarding entity needs a valid destination for its messages (broker/B15).
+// Configuring forwarding (broker/B15) fails if the destination is missing or the forwarding queue requires sessions.
 func TestForward_RejectsInvalidConfig(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, r *rig) {
 		_, err := New(r.hub, Config{Queues: []QueueConfig{{Name: "a", ForwardTo: "nowhere"}}})
@@ -197,8 +197,7 @@ func TestSession_SubscriptionDeadLettersMissingID(t *testing.T) {
 	})
 }
 
-// Messages stay in sequence number order (broker/B4). A forwarding entity sends each message to its destination once,
-// in order (broker/B15).
+// Forwarded messages arrive at their destination in their original order (broker/B4, broker/B15).
 func TestForward_PreservesOrder(t *testing.T) {
 	bubble(t, chain("a", "b"), func(t *testing.T, r *rig) {
 		for i := range 1000 {

@@ -49,26 +49,26 @@ func (q *Queue) lastUse() time.Time {
 // idle reports whether the AutoDelete period has elapsed. discardIdle makes the final decision.
 func (q *Queue) idle() bool {
 	q.mu.Lock()
-	defer q.endInner() // also reschedules the timekeeper goroutine if the period has not elapsed
+	defer q.endInner() // also reschedules the background timer goroutine if the period has not elapsed
 	at := q.idleAt()
 	return !at.IsZero() && !at.After(q.hub.Now())
 }
 
-// use records activity that is not an operation on the queue itself, such as a rule change. The caller has
-// started a journal operation.
+// use resets the queue's idle time for AutoDelete. It is for activity that is not an operation on the queue itself,
+// such as a rule change. The caller has called Namespace.enter, so that changes are persisted atomically.
 func (q *Queue) use() {
 	q.used = q.beginInner()
 	q.endInner()
 }
 
-// wind registers a new queue's AutoDelete deadline with the timekeeper goroutine.
+// wind registers a new queue's AutoDelete deadline with the background timer goroutine.
 func (q *Queue) wind() {
 	q.mu.Lock()
 	q.endInner()
 }
 
 // reap deletes the queue, subscription or topic that q belongs to if it has been idle for its AutoDelete period. The
-// timekeeper goroutine calls it without holding a lock.
+// background timer goroutine calls it without holding a lock.
 func (n *Namespace) reap(q *Queue) {
 	if !q.idle() {
 		return
@@ -101,8 +101,8 @@ func (n *Namespace) reap(q *Queue) {
 	}
 }
 
-// discardIdle discards the queue if it is still idle, and reports whether it did. used is the last activity
-// of its dead-letter queues or subscriptions. A discarded queue rejects later sends.
+// discardIdle discards the queue if it is still idle, and reports whether it did. The argument is the time of the
+// last activity in its dead-letter queues or subscriptions. A discarded queue rejects later sends.
 func (q *Queue) discardIdle(used time.Time) bool {
 	now := q.beginInner()
 	defer q.endInner()

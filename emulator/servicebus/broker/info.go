@@ -36,7 +36,7 @@ type RuleList struct {
 	Rules        []Rule
 }
 
-// Queues returns up to top queues in name order, starting at offset skip.
+// Queues returns one page of the queues in name order. The arguments are the management API's $skip and $top.
 func (n *Namespace) Queues(skip, top int) []Info {
 	var found []*Queue
 	for _, e := range n.all() {
@@ -47,7 +47,7 @@ func (n *Namespace) Queues(skip, top int) []Info {
 	return page(found, skip, top, func(q *Queue) Info { return q.info(q.Path()) })
 }
 
-// Topics returns up to top topics in name order, starting at offset skip.
+// Topics returns one page of the topics in name order. The arguments are the management API's $skip and $top.
 func (n *Namespace) Topics(skip, top int) []Info {
 	var found []*Topic
 	for _, e := range n.all() {
@@ -58,7 +58,7 @@ func (n *Namespace) Topics(skip, top int) []Info {
 	return page(found, skip, top, (*Topic).info)
 }
 
-// Subscriptions returns up to top subscriptions of a topic in name order, starting at offset skip.
+// Subscriptions returns one page of a topic's subscriptions in name order, as selected by $skip and $top.
 func (n *Namespace) Subscriptions(topic string, skip, top int) ([]Info, error) {
 	t, err := n.topic(topic)
 	if err != nil {
@@ -118,7 +118,7 @@ func (n *Namespace) all() []Entity {
 	return entities
 }
 
-// page describes up to top elements of all, starting at offset skip. It skips the others because counting
+// page describes the entities that $skip and $top select. It does not describe the others, because counting
 // messages is expensive.
 func page[T any](all []T, skip, top int, describe func(T) Info) []Info {
 	all = all[min(skip, len(all)):]

@@ -18,8 +18,8 @@ type Journal interface {
 	End()
 	// Write records a change without blocking.
 	Write(Record)
-	// Kept calls answer once all operations finished so far are persisted. Callbacks run in order, and never run if
-	// persistence fails.
+	// Kept runs the callback once all operations finished so far are persisted. Callbacks run in order, and never run
+	// if persistence fails.
 	Kept(answer func())
 }
 
@@ -27,9 +27,9 @@ type Journal interface {
 type Change int
 
 const (
-	// Added means that Stored was added to the queue.
+	// Added means that the message in Record.Stored was added to the queue.
 	Added Change = iota
-	// Altered means that the mutable fields of Stored changed.
+	// Altered means that the mutable fields of the message in Record.Stored changed.
 	Altered
 	// Removed means that the message with this sequence number left the queue.
 	Removed
@@ -115,8 +115,8 @@ type SessionState struct {
 	At    time.Time
 }
 
-// Kept calls answer once all operations so far are persisted: immediately if there is no journal, and never if the
-// journal has failed. Send every response from such a callback, so that clients never observe state that a crash
+// Kept runs the callback once all operations so far are persisted: immediately if there is no Journal, and never if
+// the Journal has failed. Send every response from such a callback, so that clients never observe state that a crash
 // could undo.
 func (n *Namespace) Kept(answer func()) {
 	if n.journal == nil {
@@ -126,10 +126,11 @@ func (n *Namespace) Kept(answer func()) {
 	n.journal.Kept(answer)
 }
 
-// Lasting reports whether there is a journal.
+// Lasting reports whether the namespace is persisted, that is, whether it has a Journal.
 func (n *Namespace) Lasting() bool { return n.journal != nil }
 
-// enter starts a journal operation. Call it before locking any queue's mutex.
+// enter starts a journal operation: all changes until n.leave are persisted atomically. Call it before locking any
+// queue's mutex.
 func (n *Namespace) enter() {
 	if n.journal != nil {
 		n.journal.Begin()
@@ -142,7 +143,7 @@ func (n *Namespace) leave() {
 	}
 }
 
-// write reports a change to the journal. The caller holds the queue's mutex. A deleted queue writes
+// write passes a change to the Journal to be persisted. The caller holds the queue's mutex. A deleted queue writes
 // nothing, because a new queue may already have its name.
 func (q *Queue) write(r Record) {
 	if q.namespace.journal == nil || q.gone {
@@ -152,7 +153,7 @@ func (q *Queue) write(r Record) {
 	q.namespace.journal.Write(r)
 }
 
-// note reports an entry's current state to the journal.
+// note persists a message's current state, if the namespace has a Journal.
 func (q *Queue) note(change Change, e *entry) {
 	switch {
 	case q.namespace.journal == nil:
@@ -186,8 +187,8 @@ func (e *entry) stored() Stored {
 	return s
 }
 
-// describe writes the configuration of a queue or topic to the journal. The caller has started a journal operation
-// and holds n.changes.
+// describe persists the configuration of a queue or topic. The caller has called Namespace.enter and holds
+// n.changes.
 func (n *Namespace) describe(e Entity) {
 	if n.journal == nil {
 		return
@@ -215,7 +216,7 @@ func (q *Queue) writeDescription(d Description) {
 	q.write(Record{Change: Described, Entity: &d})
 }
 
-// describeSubscription is describe for a subscription.
+// describeSubscription is like Namespace.describe, but persists the configuration of a subscription.
 func (n *Namespace) describeSubscription(t *Topic, s *subscription) {
 	if n.journal == nil {
 		return
@@ -235,7 +236,7 @@ func (n *Namespace) describeSubscription(t *Topic, s *subscription) {
 	}})
 }
 
-// declare creates the entities in c. It updates those that were already restored from the journal.
+// declare creates the entities in c. It updates those that were already restored from disk.
 func (n *Namespace) declare(c Config) (errs []error) {
 	declared := make(map[string]bool)
 	// kept returns the restored entity at path, or nil if the entity must be created. It also returns nil

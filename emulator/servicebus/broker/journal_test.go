@@ -65,12 +65,9 @@ func (j *tape) since() []string {
 	return past
 }
 
-// A batch is enqueued completely or not at all (broker/B6). A topic delivers a message to all matching subscriptions
-// atomically (broker/B10). A forwarding entity sends each message to its destination once, in order (broker/B15). After
-// a restart, the namespace reflects the last persisted operation (broker/B16).
-//
-// A journal persists each operation (one line here) entirely or not at all, so no operation may leave a
-// message in two queues or in none.
+// Each step must persist all its changes as one atomic operation, shown here as one line. Otherwise a restart
+// (broker/B16) could find a message in two queues or in none. The steps include sending a batch (broker/B6),
+// delivering to a topic's subscriptions (broker/B10) and forwarding (broker/B15).
 func TestJournal_GroupsRecordsByOperation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := &tape{t: t}

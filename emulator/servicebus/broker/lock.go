@@ -84,7 +84,7 @@ func (q *Queue) fail(e *entry, now time.Time) {
 
 // giveBack returns a reserved or locked message to its original position, unless it has expired meanwhile.
 func (q *Queue) giveBack(e *entry, now time.Time) {
-	if e.state != Reserved { // the journal already stores a reserved message as available
+	if e.state != Reserved { // a reserved message is already persisted as available
 		defer q.note(Altered, e)
 	}
 	q.unlock(e)

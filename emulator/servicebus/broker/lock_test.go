@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Only abandoning, deferring and lock expiry increment the delivery count (broker/B3).
+// Abandoning and lock expiry increment the delivery count, and releasing does not (broker/B3).
 func TestDeliveryCount_CountsOnlyFailures(t *testing.T) {
 	for _, row := range []struct {
 		name string
@@ -34,7 +34,7 @@ func TestDeliveryCount_CountsOnlyFailures(t *testing.T) {
 	}
 }
 
-// Only settlement or expiry releases a message's lock (broker/B1).
+// An unsettled message stays locked until exactly its LockedUntil time (broker/B1).
 func TestLock_ExpiresAtExactDeadline(t *testing.T) {
 	bubble(t, tasks(nil), func(t *testing.T, r *rig) {
 		r.send("tasks", ids("a")...)
@@ -45,7 +45,8 @@ func TestLock_ExpiresAtExactDeadline(t *testing.T) {
 		time.Sleep(5*time.Minute - time.Nanosecond)
 		r.want(r.take("tasks", 1))
 		time.Sleep(time.Nanosecond)
-		// Settle at the exact expiry time. The result must not depend on whether the timekeeper goroutine has run.
+		// Settle at the exact expiry time. The result must not depend on whether the background goroutine that expires
+		// locks has run.
 		if err := r.settle("tasks", d, Complete); !errors.Is(err, ErrLockLost) {
 			t.Errorf("settle at the end of the lock: %v, want %v", err, ErrLockLost)
 		}
@@ -79,7 +80,7 @@ func TestLock_StaleTokenChangesNothing(t *testing.T) {
 	}
 }
 
-// A settlement or renewal with a stale lock token is rejected and changes nothing (broker/B2).
+// Settling a message makes its lock token stale, so a second settlement is rejected (broker/B2).
 func TestSettle_RejectsSecondSettlement(t *testing.T) {
 	bubble(t, tasks(nil), func(t *testing.T, r *rig) {
 		r.send("tasks", ids("a")...)
@@ -118,11 +119,11 @@ func TestLock_RenewalExtendsFromNow(t *testing.T) {
 	})
 }
 
-// Only settlement or expiry releases a message's lock (broker/B1).
+// Closing a consumer does not release the locks of its messages (broker/B1).
 func TestLock_SurvivesConsumerClose(t *testing.T) {
 	bubble(t, tasks(nil), func(t *testing.T, r *rig) {
 		r.send("tasks", ids("a")...)
-		d := r.take("tasks", 1)[0] // take closes its consumer
+		d := r.take("tasks", 1)[0] // r.take closes the consumer that it received with
 		r.want(r.take("tasks", 1))
 		r.mustSettle("tasks", d, Complete)
 	})
@@ -268,7 +269,7 @@ func TestLock_ExpiresOnClockJump(t *testing.T) {
 		d := r.take("tasks", 1)[0]
 		before := r.hub.Last()
 		r.hub.Jump(5 * time.Minute)
-		// No operation touches the queue, so the timekeeper goroutine must notice the expiry by itself.
+		// No operation touches the queue, so the background timer goroutine must notice the expiry by itself.
 		e, err := r.hub.WaitEvent(t.Context(), before, nil)
 		if err != nil || e.Kind != "lock-expired" || e.Key != "a" || e.Delivery != 1 || e.Client != "worker-1" {
 			t.Errorf("event %+v, %v", e, err)

@@ -174,8 +174,8 @@ func (n *Namespace) Delete(path string) error {
 	return nil
 }
 
-// drop deletes an entity with its subscriptions and dead-letter queues. The caller has started a journal operation
-// and holds n.changes.
+// drop deletes an entity with its subscriptions and dead-letter queues. The caller has called Namespace.enter and
+// holds n.changes.
 func (n *Namespace) drop(e Entity) {
 	switch e := e.(type) {
 	case *Topic:
@@ -277,8 +277,8 @@ func (n *Namespace) topicOf(q *Queue) *Topic {
 
 func newQuota(limit int64) *quota { return &quota{limit: cmp.Or(limit, MaxEntity)} }
 
-// reconfigure applies a new configuration and detaches the queue's links. Existing messages keep their deadlines. The
-// caller has started a journal operation, so the journal stores the new configuration and its effects atomically.
+// reconfigure applies a new configuration and detaches the queue's links. Existing messages keep their deadlines.
+// The caller has called Namespace.enter, so the new configuration and its effects are persisted atomically.
 func (q *Queue) reconfigure(c QueueConfig) {
 	q.source.catchUp()
 	now := q.beginInner()

@@ -31,7 +31,7 @@ type Entity interface {
 	Enqueue(client string, messages ...*Message) ([]int64, error)
 	// CancelScheduled atomically cancels scheduled messages by sequence number.
 	CancelScheduled(numbers ...int64) error
-	// Peek returns up to n messages in any state, starting at sequence number from, without locking them.
+	// Peek returns up to n messages in any state, starting at the given sequence number, without locking them.
 	Peek(from int64, n int) []*Delivery
 	// MaxMessage returns the entity's size limit for a message or batch, in bytes.
 	MaxMessage() int
@@ -40,8 +40,8 @@ type Entity interface {
 	Changed() <-chan struct{}
 }
 
-// New creates a namespace, restores its journal, creates or updates the entities in c, and starts the timekeeper
-// goroutine.
+// New creates a namespace, restores its persisted state, and creates or updates the entities in c. It then starts the
+// timekeeper, the goroutine that forwards messages and processes deadlines.
 func New(hub *control.Hub, c Config) (*Namespace, error) {
 	n := &Namespace{hub: hub, keeper: newTimekeeper(hub), entities: make(map[string]Entity), journal: c.Journal}
 	if n.journal != nil {
@@ -64,7 +64,8 @@ func New(hub *control.Hub, c Config) (*Namespace, error) {
 	return n, nil
 }
 
-// Close stops the timekeeper goroutine and waits for it. Messages no longer expire or activate in the background.
+// Close stops the background timer goroutine and waits for it. Messages no longer expire or activate in the
+// background.
 func (n *Namespace) Close() { n.keeper.stop() }
 
 // key normalises an entity path for lookup.
@@ -81,7 +82,7 @@ func (n *Namespace) Find(path string) (Entity, error) {
 	return e, nil
 }
 
-// check validates the configuration. Errors refer to the entity by the argument what.
+// check validates the configuration. Its argument names the entity in error messages.
 func (c QueueConfig) check(what string) error {
 	var errs []error
 	if c.Name == "" {

@@ -25,7 +25,7 @@ type Queue struct {
 
 	source       *Queue                                     // parent of a dead-letter queue; topic input queue of a subscription
 	deadLetters  *Queue                                     // nil for a dead-letter queue or a topic input queue
-	transferred  *Queue                                     // see TransferSuffix; nil if deadLetters is nil
+	transferred  *Queue                                     // the transfer dead-letter queue (see TransferSuffix); nil if deadLetters is nil
 	isDeadLetter bool                                       // delivery counts are frozen and messages do not expire
 	spread       func(p passage, m *Message, now time.Time) // topic input queue only: copies a message to the subscriptions
 
@@ -42,12 +42,12 @@ type Queue struct {
 	locks     map[Token]*entry
 	history   history
 	hungry    []*Consumer // consumers waiting for messages, in the order they got credit
-	announced time.Time   // the deadline registered with the timekeeper goroutine
-	outbox    []*entry    // messages that the timekeeper goroutine has yet to forward
+	announced time.Time   // when the background timer goroutine will next wake this queue
+	outbox    []*entry    // messages that the background timer goroutine has yet to forward
 
 	// Used only if the queue requires sessions.
 	sessions   map[string]*session
-	dirty      []*session   // sessions that the next serve must check
+	dirty      []*session   // sessions that have changed, for serveSessions to check
 	ready      []*session   // sessions that had messages and no lock holder when they were added
 	applicants []*Applicant // requests for the next available session, oldest first
 
@@ -106,9 +106,9 @@ func (q *Queue) LockDuration() time.Duration {
 // TakesSends reports whether clients may send to the queue. It is false for subscriptions and dead-letter queues.
 func (q *Queue) TakesSends() bool { return q.source == nil }
 
-// begin starts a client operation: it starts a journal operation, locks the queue, processes overdue
-// deadlines and returns the current time. end registers the next deadline with the timekeeper, unlocks the
-// queue and finishes the journal operation.
+// begin starts a client operation and returns the current time. It starts an atomic journal operation, locks the
+// queue and processes overdue deadlines. The caller must then call q.end, which schedules the queue's next deadline,
+// unlocks the queue and finishes the journal operation.
 //
 //	now := q.begin()
 //	defer q.end()
@@ -118,14 +118,14 @@ func (q *Queue) begin() time.Time {
 	return now
 }
 
-// look is like begin but does not count as activity for AutoDelete.
+// look is like q.begin, but does not count as activity for AutoDelete.
 func (q *Queue) look() time.Time {
 	q.namespace.enter()
 	q.source.catchUp()
 	return q.beginInner()
 }
 
-// catchUp processes the overdue deadlines of q's source queues and then of q. q may be nil.
+// catchUp processes the overdue deadlines of the queues that feed q (see Queue.source), and then q's own. q may be nil.
 func (q *Queue) catchUp() {
 	if q == nil {
 		return
@@ -135,8 +135,7 @@ func (q *Queue) catchUp() {
 	q.endInner()
 }
 
-// beginInner and endInner are like begin and end, for use inside a journal operation that is already
-// running.
+// beginInner and endInner are like q.begin and q.end, for a caller that has already called Namespace.enter.
 func (q *Queue) beginInner() time.Time {
 	q.mu.Lock()
 	now := q.hub.Now()
@@ -154,8 +153,8 @@ func (q *Queue) endInner() {
 	q.mu.Unlock()
 }
 
-// elapse is called by the timekeeper goroutine at the queue's registered deadline. It processes deadlines, forwards
-// messages and deletes the entity if it is idle.
+// elapse is called by the background timer goroutine at the queue's registered deadline. It processes deadlines,
+// forwards messages and deletes the entity if it is idle.
 func (q *Queue) elapse() {
 	q.namespace.enter()
 	q.mu.Lock()
@@ -170,7 +169,7 @@ func (q *Queue) announce() {
 	at := q.idleAt()
 	switch {
 	case len(q.outbox) > 0:
-		at = time.Unix(0, 0) // immediately
+		at = time.Unix(0, 0) // a time in the past, so that the messages are forwarded immediately
 	case len(q.deadlines) > 0 && (at.IsZero() || q.deadlines[0].at.Before(at)):
 		at = q.deadlines[0].at
 	case at.IsZero():
@@ -283,7 +282,7 @@ func (q *Queue) place(p passage, kind string, m *Message, now time.Time) *entry 
 	case !q.config.RequiresSession:
 	case m.InSession:
 		q.enter(e)
-	default: // only from a topic or by forwarding; examine rejects a direct send
+	default: // the message lacks a SessionID, so a topic or forwarding brought it: a direct send is rejected earlier
 		q.deadLetter(e, "Session ID is null.", "Session enabled entity doesn't allow a message whose session identifier is null.")
 	}
 	q.note(Added, e)
@@ -308,7 +307,7 @@ func (q *Queue) lifetime(m *Message) time.Duration {
 	return min(m.TimeToLive, q.config.TimeToLive)
 }
 
-// Peek returns up to n messages in any state, starting at sequence number from, without locking them.
+// Peek returns up to n messages in any state, starting at the given sequence number, without locking them.
 func (q *Queue) Peek(from int64, n int) []*Delivery {
 	q.begin()
 	defer q.end()
@@ -351,7 +350,7 @@ func (q *Queue) recordSession(kind string, s *session, client string) {
 	q.hub.Record(control.Event{Service: "servicebus", Kind: kind, Entity: q.entity, Client: client, Session: s.id, LockedUntil: &until})
 }
 
-// record logs an event about a message. The hub's mutex may be acquired while the queue's is held.
+// record adds an event about a message to the emulator's event log. It is safe to call with the queue's mutex held.
 func (q *Queue) record(kind, client string, e *entry) { q.hub.Record(q.event(kind, client, e)) }
 
 // event returns an event with the fields that identify a message filled in.

@@ -118,8 +118,8 @@ func (q *Queue) entryOf(s *Stored) *entry {
 	return e
 }
 
-// resume registers a restored entry with the session, lock table, deadline heap or outbox that its state
-// needs.
+// resume registers a restored message wherever its state requires: with its session, in the lock table, in the
+// deadline heap, or in the list of messages to forward.
 func (q *Queue) resume(e *entry, wasTaken bool) {
 	if q.config.RequiresSession && e.message.InSession {
 		e.session = q.session(e.message.SessionID)
@@ -150,7 +150,7 @@ func (q *Queue) resumeAvailable(e *entry, wasTaken bool) {
 	}
 }
 
-// keptPaths returns the normalised paths of the entities that were restored from the journal.
+// keptPaths returns the normalised paths of the entities that were restored from disk.
 func (n *Namespace) keptPaths() map[string]bool {
 	kept := make(map[string]bool)
 	for _, e := range n.all() {

@@ -30,7 +30,7 @@ func bubble(t *testing.T, c Config, test func(t *testing.T, r *rig)) {
 	})
 }
 
-// tasks configures the queue that most tests use. change, if not nil, adjusts it.
+// tasks returns the configuration of the queue that most tests use. The optional callback adjusts it.
 func tasks(change func(*QueueConfig)) Config {
 	q := QueueConfig{Name: "tasks", LockDuration: 5 * time.Minute, MaxDelivery: 3}
 	if change != nil {

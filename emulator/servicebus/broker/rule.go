@@ -16,6 +16,6 @@ type Rule struct {
 	Acts bool
 	// Description is opaque data that the protocol layer stores with the rule.
 	Description any
-	// Created is set by the engine.
+	// Created is the rule's creation time. The broker sets it.
 	Created time.Time
 }

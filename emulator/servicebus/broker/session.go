@@ -30,8 +30,8 @@ type session struct {
 	held        map[*entry]struct{} // messages locked under the session lock
 	expiry      deadline
 
-	dirty bool // in Queue.dirty
-	ready bool // in Queue.ready
+	dirty bool // the session is listed in Queue.dirty
+	ready bool // the session is listed in Queue.ready
 }
 
 func (s *session) due() *deadline { return &s.expiry }
@@ -80,7 +80,7 @@ func (q *Queue) offer(e *entry) {
 	q.mark(e.session)
 }
 
-// mark queues a session to be checked by the next serve.
+// mark records that a session has changed, so that the next call of serveSessions checks it.
 func (q *Queue) mark(s *session) {
 	if !s.dirty {
 		s.dirty = true
@@ -189,7 +189,7 @@ type Applicant struct {
 	mode     Mode
 	wake     chan<- struct{}
 	granted  chan struct{}
-	consumer *Consumer // guarded by the queue's mutex until granted is closed
+	consumer *Consumer // guarded by the queue's mutex until the granted channel is closed
 }
 
 // AwaitSession requests the next available session. Call Withdraw when you stop waiting.
@@ -369,8 +369,8 @@ func (q *Queue) SetSessionState(id string, state []byte) error {
 	return nil
 }
 
-// Sessions returns up to top session IDs in order, starting at offset skip. It selects sessions whose state was set
-// after since. If since is the maximum timestamp, it selects sessions that have messages or state.
+// Sessions returns one page of session IDs in order, as selected by skip and top. It lists the sessions whose state
+// was set after the given time. If that is the maximum timestamp, it lists the sessions that have messages or state.
 func (q *Queue) Sessions(since time.Time, skip, top int) []string {
 	q.begin()
 	defer q.end()

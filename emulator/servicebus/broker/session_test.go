@@ -47,8 +47,8 @@ func begin(c *Consumer, n int) (got []*Delivery) {
 	return got
 }
 
-// Messages stay in sequence number order (broker/B4). One receiver at a time locks a session, and receives only that
-// session's messages, in order (broker/B11).
+// A session's receiver gets only that session's messages, in order (broker/B11). A released message keeps its
+// position (broker/B4).
 func TestSession_DeliversInOrder(t *testing.T) {
 	bubble(t, steps(nil), func(t *testing.T, r *rig) {
 		r.send("tasks", of("a1", "b1", "a2", "b2", "a3")...)
@@ -93,7 +93,8 @@ func TestSession_NextGoesToLongestWaiter(t *testing.T) {
 	})
 }
 
-// Sessions are assigned in order, and only to receivers that are still waiting (broker/B11).
+// A receiver that is assigned a session just before it stops waiting can release the session to the next receiver
+// (broker/B11). No delivery is counted.
 func TestSession_LateGrantCanBeReleased(t *testing.T) {
 	bubble(t, steps(nil), func(t *testing.T, r *rig) {
 		a, err := r.queue("tasks").AwaitSession("worker-1", PeekLock, make(chan struct{}, 1))
@@ -110,8 +111,7 @@ func TestSession_LateGrantCanBeReleased(t *testing.T) {
 	})
 }
 
-// Only abandoning, deferring and lock expiry increment the delivery count (broker/B3). When a session's lock expires,
-// each message locked under it counts as a failed delivery (broker/B12).
+// When a session's lock expires, each message locked under it counts as a failed delivery (broker/B3, broker/B12).
 func TestSession_LockExpiryCountsLockedMessages(t *testing.T) {
 	bubble(t, steps(nil), func(t *testing.T, r *rig) {
 		r.send("tasks", of("a1", "a2", "a3")...)
@@ -142,7 +142,7 @@ func TestSession_LockExpiryCountsLockedMessages(t *testing.T) {
 	})
 }
 
-// When a session's lock expires, each message locked under it counts as a failed delivery (broker/B12).
+// A test can switch off the expiry of session locks (broker/B12). A message can then be completed an hour later.
 func TestSession_LockExpirySwitchedOff(t *testing.T) {
 	bubble(t, steps(nil), func(t *testing.T, r *rig) {
 		if err := r.hub.Switch("servicebus.lock-expiry", true); err != nil {
@@ -216,7 +216,7 @@ func TestSession_OperationsRequireLock(t *testing.T) {
 	})
 }
 
-// Only the receiver that has locked a session can use it (broker/B11).
+// Only the client that has locked a session can renew the lock (broker/B11).
 func TestSession_OnlyHolderRenewsLock(t *testing.T) {
 	bubble(t, steps(nil), func(t *testing.T, r *rig) {
 		r.accept("a")

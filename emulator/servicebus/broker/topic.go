@@ -104,7 +104,7 @@ func (t *Topic) place(q *Queue, p passage, m *Message, now time.Time) *entry {
 		if e.state == Available {
 			q.setDeadline(e, e.expires())
 		}
-		q.note(Added, e) // journal the shorter time to live
+		q.note(Added, e) // persist the shorter time to live
 	}
 	return e
 }

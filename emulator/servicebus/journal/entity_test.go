@@ -54,7 +54,7 @@ func wantFull(t *testing.T, description any, but ...string) {
 	}
 }
 
-// Load restores the state exactly as it was last written (journal/J3).
+// Every setting of a queue, topic and subscription is restored exactly as it was last written (journal/J3).
 func TestRestore_KeepsEveryEntityField(t *testing.T) {
 	q := broker.QueueConfig{
 		Name: "Queue", LockDuration: time.Second, MaxDelivery: 2, TimeToLive: 3 * time.Hour, DeadLetterExpired: true,

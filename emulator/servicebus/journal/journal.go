@@ -19,7 +19,7 @@ type Journal struct {
 	codec    Codec
 	declared map[string]string // checksum of each configured entity at the last start
 
-	buffers sync.Pool // of *[]byte, to encode values in
+	buffers sync.Pool // holds *[]byte buffers for encoding values
 
 	mu    sync.Mutex
 	given map[string]int64 // highest sequence number assigned, by queue
@@ -52,7 +52,7 @@ func (j *Journal) Begin() { j.store.Begin() }
 // End finishes the operation started by Begin.
 func (j *Journal) End() { j.store.End() }
 
-// Kept calls answer once all operations finished so far are on disk. Callbacks run in order.
+// Kept runs the callback once all operations finished so far are on disk. Callbacks run in order.
 func (j *Journal) Kept(answer func()) { j.store.Kept(answer) }
 
 // Failed returns a channel that is closed when the journal can no longer write. Err returns the cause.

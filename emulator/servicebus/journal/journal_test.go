@@ -30,7 +30,7 @@ func load(t *testing.T, folder string) *broker.Snapshot {
 	return past
 }
 
-// Load restores the state exactly as it was last written (journal/J3).
+// A queue's highest sequence number is restored (journal/J3), so no number is reused after a restart.
 //
 // Messages are settled in random order between restarts, so the one with the highest number is sometimes
 // the first to be removed.
@@ -65,7 +65,7 @@ func TestRestore_NeverReusesSequenceNumber(t *testing.T) {
 	})
 }
 
-// Load restores the duplicate detection history as it was last written (journal/J3).
+// The duplicate detection history survives restarts (journal/J3), and its expired entries are deleted from disk.
 //
 // The test sends messages for ten times the duplicate detection window.
 func TestDuplicateHistory_ExpiresOnDisk(t *testing.T) {

@@ -196,8 +196,7 @@ func TestRestore_ProcessesOverdueDeadlines(t *testing.T) {
 	})
 }
 
-// A forwarding entity sends each message to its destination once, in order (broker/B15). After a restart, the namespace
-// reflects the last persisted operation (broker/B16).
+// Forwarding resumes after a restart (broker/B16), and each message still arrives once, in order (broker/B15).
 func TestRestore_ResumesForwarding(t *testing.T) {
 	c := broker.Config{Queues: []broker.QueueConfig{{Name: "a", ForwardTo: "b"}, {Name: "b"}}}
 	bubble(t, c, func(t *testing.T, r *rig) {
@@ -238,7 +237,8 @@ func TestDelete_RecreatedQueueStartsEmpty(t *testing.T) {
 	})
 }
 
-// After a restart, the namespace reflects the last persisted operation (broker/B16).
+// A restart applies changes in the configuration on top of the persisted state (broker/B16). It rejects a change to
+// RequiresSession, which is fixed at creation.
 func TestRestore_AppliesChangedConfig(t *testing.T) {
 	bubble(t, everything(), func(t *testing.T, r *rig) {
 		r.send("tasks", message("kept"))

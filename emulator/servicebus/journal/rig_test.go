@@ -228,7 +228,7 @@ func (r *rig) picture(paths ...string) map[string]any {
 	return seen
 }
 
-// wantSame checks that two results of picture are equal.
+// wantSame checks that two snapshots taken by r.picture are equal.
 func (r *rig) wantSame(before, after map[string]any) {
 	r.t.Helper()
 	for name, was := range before {

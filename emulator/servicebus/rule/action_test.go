@@ -80,7 +80,7 @@ func TestAction_SetsSystemPropertiesAsStrings(t *testing.T) {
 	}
 }
 
-// A rule that cannot be evaluated for a message yields an error, not a mismatch (rule/R7).
+// An action that cannot be evaluated for a message returns an error that gives the cause (rule/R7).
 func TestAction_EvaluationErrors(t *testing.T) {
 	for expression, want := range map[string]string{
 		"SET a = 'grows' " + strings.Repeat("SET a=a+a ", 31): "a string of 81920 bytes is too large for a message",

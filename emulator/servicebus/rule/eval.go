@@ -182,8 +182,7 @@ func (n compareNode) eval(m Message) (any, error) {
 	return c <= 0, nil
 }
 
-// OR and AND short-circuit: if the left operand decides the result, an error in the right one is not
-// reported.
+// OR and AND short-circuit: if the left operand decides the result, an error in the right operand is not reported.
 
 func (n orNode) eval(m Message) (any, error) { return junction(m, n.left, n.right, true) }
 

@@ -98,7 +98,7 @@ func (l *lexer) take(n int) string {
 	return taken
 }
 
-// while consumes and returns the longest prefix whose characters all satisfy fits.
+// while consumes and returns the longest prefix whose characters all satisfy the given predicate.
 func (l *lexer) while(fits func(rune) bool) string {
 	n := slices.IndexFunc(l.rest, func(r rune) bool { return !fits(r) })
 	if n < 0 {

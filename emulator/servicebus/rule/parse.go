@@ -114,7 +114,7 @@ func (p *parser) value(n node, at int, operator string) error {
 func (p *parser) or() (node, error)  { return p.junction("OR", p.and) }
 func (p *parser) and() (node, error) { return p.junction("AND", p.not) }
 
-// junction parses operands joined by the keyword word, which is AND or OR.
+// junction parses operands joined by the given keyword, which is AND or OR.
 func (p *parser) junction(word string, operand func() (node, error)) (node, error) {
 	at := p.peek().at
 	left, err := operand()

@@ -71,7 +71,7 @@ func widen(v any) any {
 	return v
 }
 
-// number returns a widened value as a float, if it is a number.
+// number returns v as a float64 if it is a number. v must be a result of the function widen.
 func number(v any) (float64, bool) {
 	switch v := v.(type) {
 	case int64:
