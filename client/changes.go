@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	maxEventBytes = 1 << 20          // an event lists at most 100 executions
+	maxEventBytes = 1 << 20          // limit for one event of the stream, which lists at most 100 executions
 	idleTimeout   = 45 * time.Second // three missed heartbeats
 )
 
@@ -25,7 +25,7 @@ var reconnectBackoff = backoff.Policy{Min: time.Second, Max: 30 * time.Second}
 // Change reports that executions may have changed and should be read again, or that the stream has
 // connected or disconnected.
 type Change struct {
-	Connected    bool     // if false, changes are not reported until further notice: poll instead
+	Connected    bool     // false while the stream is disconnected; poll for changes until it reconnects
 	All          bool     // any execution may have changed
 	ExecutionIDs []string // the executions that changed, unless All is set
 }

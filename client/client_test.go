@@ -17,7 +17,7 @@ import (
 	"oneeffect/oneeffecttest"
 )
 
-// transport serves requests in process. Its field lose is the number of responses that it will drop next.
+// transport serves requests in process. To make it drop the next n responses, set its lose field to n.
 type transport struct {
 	api          http.Handler
 	lose, status int
@@ -211,7 +211,7 @@ func TestRetry_DefaultAndCustomPolicy(t *testing.T) {
 
 func TestChanges_ReconnectsAfterLastEvent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		events := map[string]string{ // by Last-Event-ID
+		events := map[string]string{ // the stream's content for each value of the Last-Event-ID header
 			"":  "id: 7\nevent: changed\ndata: [{\"executionId\":\"a\"}]\n\n",
 			"7": "id: 8\nevent: unknown\ndata: x\n\n",
 		}

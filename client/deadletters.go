@@ -18,7 +18,7 @@ type Filter = wire.Filter
 // BulkRequest acts on up to 1,000 dead letters. Reason is required unless DryRun is set.
 type BulkRequest = wire.BulkRequest
 
-// BulkResponse reports a bulk action. If Next is set, send it to continue.
+// BulkResponse reports the results of a bulk action. If Next is set, send Next as a new request to continue.
 type BulkResponse = wire.BulkResponse
 
 // BulkResult is the outcome for one dead letter.
@@ -41,7 +41,8 @@ func (c *Client) AllDeadLetters(ctx context.Context, from int64) iter.Seq2[DeadL
 	return c.deadLetters(ctx, fmt.Sprintf("from=%d&limit=100", from))
 }
 
-// DeadLettersWithKey is [Client.AllDeadLetters] for one idempotency key or execution id.
+// DeadLettersWithKey is like [Client.AllDeadLetters], but yields only the dead letters with the given
+// idempotency key or execution id.
 func (c *Client) DeadLettersWithKey(ctx context.Context, key string, from int64) iter.Seq2[DeadLetter, error] {
 	return c.deadLetters(ctx, fmt.Sprintf("from=%d&key=%s&limit=100", from, url.QueryEscape(key)))
 }

@@ -31,7 +31,7 @@ const (
 type Submission struct {
 	Type           string          `json:"type,omitzero"`
 	Payload        json.RawMessage `json:"payload,omitzero"`
-	Tasks          []Task          `json:"tasks,omitzero"` // a fan-out, instead of Type and Payload
+	Tasks          []Task          `json:"tasks,omitzero"` // the children of a fan-out; set instead of Type and Payload
 	ExecutionID    string          `json:"executionId,omitzero"`
 	IdempotencyKey string          `json:"idempotencyKey,omitzero"`
 	RunAt          time.Time       `json:"runAt,omitzero"`
@@ -69,8 +69,8 @@ type Execution struct {
 	FailedStep     string   `json:"failedStep,omitzero"`     // the step that a resolve applies to
 	RemainingSteps []string `json:"remainingSteps,omitzero"` // the steps that run after a resolve
 
-	Sent     []StepSent `json:"sent,omitzero"`     // the newest call of each step that may have been called, if recorded
-	Expected *Expected  `json:"expected,omitzero"` // the value that FailedStep or the awaited signal expects, if recorded
+	Sent     []StepSent `json:"sent,omitzero"`     // each step's latest call, if recorded; the downstream may have received it
+	Expected *Expected  `json:"expected,omitzero"` // an example of the value for a resolve or the awaited signal, if recorded
 
 	Response Response `json:"-"`
 }
@@ -106,13 +106,13 @@ type Attempt = wire.Attempt
 // Call is one downstream call.
 type Call = wire.Call
 
-// Sent identifies a call to its downstream: the idempotency key, and where it was sent.
+// Sent holds what an operator needs to find a call in the downstream: its idempotency key, and where it was sent.
 type Sent = wire.Sent
 
 // StepSent is the newest call of a step.
 type StepSent = wire.StepSent
 
-// Expected has an example of the value that a resolve or a signal should have.
+// Expected holds an example of the value to pass when resolving a step or sending a signal.
 type Expected = wire.Expected
 
 // ExpectedSignal is like Expected, for each additional signal that a WaitForAny waits for.
@@ -124,7 +124,7 @@ type ETag = wire.ETag
 // Eligibility reports whether a failed task can be replayed.
 type Eligibility = wire.Eligibility
 
-// Correction is a resolved step whose value a second resolve can replace.
+// Correction names a step that an operator has resolved, and whose result can still be replaced by resolving again.
 type Correction = wire.Correction
 
 // Compensation is the state of a failed workflow's compensations.
@@ -141,8 +141,8 @@ func (c *Client) Submit(ctx context.Context, s Submission) (Execution, error) {
 	return c.execution(ctx, request{path: "/v1/executions", body: s, header: header, retry: true})
 }
 
-// SubmitJSON is [Client.Submit] for an encoded request body, which only the orchestrator
-// validates. Without an idempotency key, the request is sent once.
+// SubmitJSON is like [Client.Submit], but takes an encoded request body and leaves its validation to the
+// orchestrator. Without an idempotency key, the request is not retried.
 func (c *Client) SubmitJSON(ctx context.Context, body json.RawMessage, idempotencyKey string) (Execution, error) {
 	return c.execution(ctx, request{path: "/v1/executions", body: body, header: optionalHeader("Idempotency-Key", idempotencyKey), retry: idempotencyKey != ""})
 }

@@ -20,8 +20,8 @@ type CancelOptions struct {
 // ReplayOptions describes a replay. Reason is required.
 type ReplayOptions struct {
 	Reason               string `json:"reason,omitzero"`
-	AssertNothingApplied bool   `json:"assertNothingApplied,omitzero"` // you checked the downstream after an unknown outcome
-	NewKey               bool   `json:"newKey,omitzero"`               // the downstream stored its rejection under the old key
+	AssertNothingApplied bool   `json:"assertNothingApplied,omitzero"` // you have confirmed in the downstream that the call had no effect
+	NewKey               bool   `json:"newKey,omitzero"`               // use a new idempotency key, if the downstream stored a rejection under the old one
 
 	// Payload, unless empty or null, is JSON that replaces the execution's payload. The claim must prove that
 	// nothing was applied: see Eligibility.RepairAllowed. Payload is a string so that ReplayOptions can be
@@ -90,7 +90,8 @@ func (c *Client) ResolveWith(ctx context.Context, id string, o ResolveOptions) (
 	return c.execution(ctx, request{path: executionPath(id) + "/resolve", body: o})
 }
 
-// ForceResolve is like [Client.ResolveWith], but accepts a Value that sets no field of Execution.Expected.
+// ForceResolve is like [Client.ResolveWith], but also accepts a Value that has none of the fields of the example
+// in Execution.Expected.
 func (c *Client) ForceResolve(ctx context.Context, id string, o ResolveOptions) (Execution, error) {
 	return c.execution(ctx, request{path: executionPath(id) + "/resolve", body: wire.Resolve{ResolveOptions: o, Force: true}})
 }

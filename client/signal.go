@@ -14,7 +14,7 @@ import (
 // Signal is a value for a workflow.
 type Signal struct {
 	Name  string // as passed to WaitForSignal
-	Value any    // encoded with encoding/json, in at most 16 KiB
+	Value any    // encoded with encoding/json; the JSON may have at most 16 KiB
 
 	// IdempotencyKey distinguishes this signal from others with the same name. Use, for example, the id
 	// of a webhook's event. Without a key, every call of [Client.Signal] sends a new signal.

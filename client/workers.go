@@ -9,7 +9,8 @@ import (
 // Workers lists the registered workers, and the work that none of them can run.
 type Workers = wire.Workers
 
-// Worker describes a worker or projector. It is either live, or was the last to run with its configuration.
+// Worker describes a worker or projector. One that has stopped is listed only if it was the last to run with its
+// configuration.
 type Worker = wire.Worker
 
 // WorkerProjection describes a projection that a worker runs.

@@ -78,7 +78,7 @@ func (g graph) read(name string) error {
 	return nil
 }
 
-// reaches reports whether from imports to indirectly, through at least one other package.
+// reaches reports whether the first package imports the second indirectly, through at least one other package.
 func (g graph) reaches(from, to string) bool {
 	seen := map[string]bool{}
 	var visit func(string) bool
@@ -122,7 +122,7 @@ func (g graph) alone(pkg string) bool {
 	return len(g[pkg]) == 0
 }
 
-// group is a titled box of the diagram. has selects its packages.
+// group is a titled box of the diagram. Its function field selects the packages in the box.
 type group struct {
 	title string
 	has   func(pkg string) bool

@@ -18,7 +18,7 @@ const (
 	gigabyte      = 1e9
 )
 
-// billInputs are the measured quantities, the templates and the example prices.
+// billInputs supplies what the cost estimate is computed from: benchmark results, Bicep templates and example prices.
 type billInputs struct {
 	t        *testing.T
 	recorded map[string]float64
@@ -33,7 +33,7 @@ func (in billInputs) text(name string) string {
 	return string(text)
 }
 
-// find returns the first group of a pattern in a file.
+// find matches a regular expression against a file, and returns the text of its first capture group.
 func (in billInputs) find(name, pattern string) string {
 	in.t.Helper()
 	found := regexp.MustCompile(pattern).FindStringSubmatch(in.text(name))
@@ -175,7 +175,8 @@ func (in billInputs) idleMonth(d billedDeployment) []billLine {
 	}
 }
 
-// steadyMonth returns how much more than an idle month it costs if the minimum number of replicas is always active.
+// steadyMonth returns the extra cost, on top of an idle month, of keeping the minimum number of replicas active
+// all month.
 func (in billInputs) steadyMonth(d billedDeployment) []billLine {
 	replicas, idle := in.minimumReplicas(d, "idle")
 	_, active := in.minimumReplicas(d, "active")

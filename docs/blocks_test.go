@@ -87,7 +87,7 @@ func (b block) check(name, code string) error {
 	return fmt.Errorf("no test checks blocks of this language on this page: add one to heldBy")
 }
 
-// make demo numbers its output like the 14 steps of the README's sequence diagram.
+// The README's sequence diagram must have 14 steps, because the output of "make demo" uses the same step numbers.
 func TestReadme_DiagramHasFourteenSteps(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(root, "README.md"))
 	if err != nil {
@@ -231,7 +231,8 @@ func literals(t *testing.T, folder string) (all []string) {
 
 var assignment = regexp.MustCompile(`^([A-Z][A-Z0-9_]*)=`)
 
-// command checks one command line. ours is false for a command that is not make, go or a binary in bin/.
+// command checks one command line. Its first result is false if the line runs something other than make, go or a
+// binary in bin/.
 func (r *repository) command(line string) (ours bool, err error) {
 	line, _, _ = strings.Cut(line, " #")
 	words := strings.Fields(line)

@@ -30,7 +30,7 @@ type carrier struct {
 // tree has the module's invariants and the tests that name them.
 type tree struct {
 	promises []promise
-	carriers map[string][]carrier // by package and number
+	carriers map[string][]carrier // the tests that name each invariant, keyed by package and invariant ID
 }
 
 var (
@@ -164,7 +164,7 @@ func TestInvariants_AreListedWithTheirTests(t *testing.T) {
 	}
 }
 
-// page renders the tables of the page: one per package, the product's packages first.
+// page renders the invariants as Markdown tables, one per package, with the product's packages first.
 func (all tree) page() string {
 	var b strings.Builder
 	var order []string

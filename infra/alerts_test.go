@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// incident is a failure that must fire an alert. provoke causes the failure, and returns a function that
-// repairs it as an operator would.
+// incident is a failure that must fire an alert. Its provoke function causes the failure, and returns a function
+// that repairs it as an operator would.
 type incident struct {
 	alert, name string
 	provoke     func(*site) (repair func())

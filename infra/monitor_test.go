@@ -59,7 +59,7 @@ type monitor struct {
 	rows []row
 }
 
-// provider returns the meter provider of a process, which exports every minute until stop is called.
+// provider returns the meter provider of a process. It exports every minute until the returned function is called.
 func (m *monitor) provider(service, instance string) (_ *sdkmetric.MeterProvider, stop func()) {
 	reader := sdkmetric.NewManualReader(sdkmetric.WithTemporalitySelector(sdkmetric.DeltaTemporalitySelector))
 	provider := sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))
@@ -128,7 +128,8 @@ func (m *monitor) next() (firing []string) {
 	return firing
 }
 
-// await fails the test unless, within limit, the alert is firing (if fires is true) or resolved (if it is false).
+// await waits until the alert is firing or, if the bool argument is false, resolved. It fails the test if that takes
+// longer than the limit.
 func (m *monitor) await(alert string, fires bool, limit time.Duration) {
 	m.t.Helper()
 	for start := time.Now(); slices.Contains(m.next(), alert) != fires; {

@@ -156,7 +156,7 @@ func (s *site) send(n int, subject string) {
 	}
 }
 
-// resend sends the message with a number. The first message has the number 1.
+// resend sends the worker the message with the given number. Messages are numbered from 1.
 func (s *site) resend(number int, subject string) {
 	if s.orders == nil {
 		var err error
@@ -190,7 +190,7 @@ func (s *site) takeRetry() {
 	s.Must(sender.CancelScheduledMessages(s.Context(), []int64{*retries[0].SequenceNumber}, nil))
 }
 
-// reject makes the matching HTTP requests fail with a status, until repair is called.
+// reject makes the matching HTTP requests fail with a status, until the returned function is called.
 func (s *site) reject(status int, m control.Match) (repair func()) {
 	rule := s.Arm(control.Rule{Match: m, Do: "answer", Status: status})
 	return func() { s.Disarm(rule) }
@@ -214,7 +214,7 @@ func (s *site) revokeWrites(client string) (repair func()) {
 	}
 }
 
-// deny makes Service Bus reject the matching operations, until repair is called.
+// deny makes Service Bus reject the matching operations, until the returned function is called.
 func (s *site) deny(m control.Match) (repair func()) {
 	m.Service = "servicebus"
 	rule := s.Arm(control.Rule{Match: m, Do: "answer", Condition: "amqp:unauthorized-access"})

@@ -41,7 +41,7 @@ type Event struct {
 	Key         string  `json:"key"`
 }
 
-// Events waits up to ten seconds for events with a sequence number greater than after. It returns no events on
+// Events waits up to ten seconds for the events that follow the given sequence number. It returns no events on
 // timeout.
 func (s *Server) Events(ctx context.Context, after uint64) ([]Event, error) {
 	text, err := s.Ask(ctx, http.MethodGet, fmt.Sprintf("/control/events?after=%d&wait=10s", after), "")

@@ -10,7 +10,7 @@ import (
 	"oneeffect/measure"
 )
 
-// A benchmark command runs the parts that its flags select. Each adds samples to the table.
+// A benchmark command runs the benchmarks (parts) that its flags select. Each adds samples to the result table.
 func Example() {
 	settings, err := measure.Parse(flag.NewFlagSet("bench", flag.ContinueOnError), []string{"-repeat=3"}, []string{"idle"}, io.Discard)
 	if err != nil {

@@ -91,7 +91,7 @@ func (t *Table) turns(r record) ([]float64, bool) {
 	return ratios(row, t.Find(r.Than))
 }
 
-// interval returns a confidence interval of at least 95% for the median, so the median is above low with at
+// interval returns a confidence interval of at least 95% for the median, so the median is above its lower end with at
 // least 97% confidence. As in the sign test, it runs from the k-th smallest sample to the k-th largest and
 // assumes no particular distribution. With fewer than six samples no interval reaches 95%, and it returns
 // their full range.

@@ -109,7 +109,7 @@ func TestInterval_MatchesSignTest(t *testing.T) {
 	for n, out := range map[int]int{1: 0, 2: 0, 5: 0, 6: 0, 8: 0, 9: 1, 11: 1, 12: 2, 15: 3, 20: 5, 25: 7} {
 		samples := make([]float64, n)
 		for i := range samples {
-			samples[i] = float64(n - i) // n … 1
+			samples[i] = float64(n - i) // the values n down to 1
 		}
 		if low, high := interval(samples); low != float64(1+out) || high != float64(n-out) {
 			t.Errorf("of 1 to %d: %v to %v, want %d to %d", n, low, high, 1+out, n-out)

@@ -61,7 +61,7 @@ func Interleave(ctx context.Context, jobs []Job) (took []time.Duration, err erro
 	return took, nil
 }
 
-// turn resumes the job for one slice, or until it finishes, and then pauses it. had is the elapsed time.
+// turn resumes the job for one time slice, or until it finishes, and then pauses it. It returns how long the job ran.
 func (j Job) turn(ended <-chan error) (had time.Duration, done bool, err error) {
 	began := time.Now()
 	if err := j.each((*Server).Resume); err != nil {

@@ -225,8 +225,8 @@ func loadAverage() (string, error) {
 	return first, nil
 }
 
-// profiled runs do and writes its CPU profile and the allocation profile to folder. If folder is "", it only
-// runs do.
+// profiled runs the function and writes its CPU profile and the allocation profile to the directory. If the directory
+// is "", it writes no profiles.
 func profiled(folder, name string, do func() error) (err error) {
 	if folder == "" {
 		return do()

@@ -15,13 +15,13 @@ import (
 type Settings struct {
 	Parts   []string
 	Repeat  int
-	Profile string // directory, "" for none
-	Samples string // file, "" for none
-	Guard   string // file, "" for none
+	Profile string // directory to write profiles to; "" for none
+	Samples string // file to write every sample to; "" for none
+	Guard   string // file of baselines that the results must not exceed; "" for none
 	Limit   time.Duration
 }
 
-// Part is a set of rows that are measured together.
+// Part is one benchmark: a set of result rows that are measured together.
 type Part struct {
 	Name    string
 	Measure func(context.Context) error

@@ -31,7 +31,7 @@ func Serve(ctx context.Context, name string, h http.Handler, stdout io.Writer) e
 	fmt.Fprintf(stdout, "%s %s\nready\n", name, listener.Addr())
 	web := &http.Server{Handler: h, ReadHeaderTimeout: 10 * time.Second}
 	ended := make(chan error, 1)
-	go func() { ended <- web.Serve(listener) }() // received below
+	go func() { ended <- web.Serve(listener) }()
 	select {
 	case err = <-ended:
 	case <-ctx.Done():

@@ -14,7 +14,7 @@ import (
 // Goal is a target for a row's median. The zero value means no target.
 type Goal struct {
 	value   float64
-	atLeast bool // otherwise at most
+	atLeast bool // the value is a minimum; otherwise it is a maximum
 	set     bool
 }
 
@@ -43,8 +43,8 @@ type Row struct {
 // Table contains result rows in creation order. The zero value is an empty table.
 type Table struct{ rows []*Row }
 
-// Row returns the named row, creating it if necessary. than names a baseline row whose samples are measured
-// alternately with this row's, or is "" for no comparison.
+// Row returns the named row, creating it if necessary. The last argument names a baseline row whose samples are
+// measured alternately with this row's, or is "" for no comparison.
 func (t *Table) Row(name, unit string, g Goal, than string) *Row {
 	if r := t.Find(name); r != nil {
 		return r

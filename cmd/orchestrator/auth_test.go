@@ -256,7 +256,7 @@ func TestAuth_ResponsesAreInOpenAPI(t *testing.T) {
 				{open, "evil.example", "", 421, "misdirected"},
 			} {
 				if (path == "/livez" || path == "/readyz") && test.server == protected {
-					continue // probes need no token
+					continue // health probes need no token
 				}
 				checked++
 				status, _, body := test.server.request(strings.ToUpper(method), strings.Replace(path, "{id}", "82f3", 1), test.host, test.token)

@@ -34,7 +34,7 @@ const webhookSecret = "known-to-everybody-loopback-only"
 type example struct {
 	line   string
 	status int
-	body   any // what the response must contain; nil: anything
+	body   any // JSON that the response must contain; nil accepts any body
 }
 
 // examplesOf reads the curl commands in a document's shell blocks. It joins continued
@@ -125,7 +125,7 @@ type system struct {
 	ctx        context.Context
 	bin        string
 	emulator   *measure.Server
-	documented map[string]string // from the documented addresses to the real ones
+	documented map[string]string // maps each address in the documents to the address that the test uses
 	variables  map[string]string // shell variables of the examples
 }
 

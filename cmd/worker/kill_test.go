@@ -23,8 +23,8 @@ var (
 	seed  = flag.Uint64("seed", 0, "seed for the times, workers and signals; 0: random")
 )
 
-// lettersKept is how many responses the demo downstream's ledger retains per idempotency key. Calls that
-// print a letter have no key, so this limit applies to all of them together.
+// lettersKept is how many responses per idempotency key the demo downstream retains in its ledger, which is its
+// record of calls. Calls that print a letter have no key, so this limit applies to all of them together.
 const lettersKept = 32
 
 // Workers are stopped at random times under load, half with SIGTERM and half with SIGKILL.
@@ -75,7 +75,7 @@ type load struct {
 	*site
 	keyed, keyless []string
 	traces         map[string]string // trace id of each non-idempotent task
-	open           map[string]bool   // messages of tasks that are in the queue, by MessageID
+	open           map[string]bool   // MessageIDs of the task messages that are still in the queue
 	final          map[string]string // claim status by task, once it is final
 	dead           map[string]string // dead-letter reason by task
 }
@@ -96,7 +96,7 @@ func newLoad(s *site, random *rand.Rand, keyed, keyless int) *load {
 			s.send(s.ctx, id, "customer.create")
 			continue
 		}
-		// Letters have no idempotency key, so the trace id identifies them in the ledger.
+		// A call that prints a letter has no idempotency key, so the test finds it in the downstream's records by trace id.
 		var traceID trace.TraceID
 		binary.BigEndian.PutUint64(traceID[:], uint64(n+1))
 		l.traces[id] = traceID.String()

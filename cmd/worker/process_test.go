@@ -37,7 +37,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// short has the flags that reduce the worker's durations to seconds. They still pass its configuration validation.
+// short lists worker flags that cut its timeouts and intervals to seconds. The values still pass the worker's
+// configuration validation.
 var short = []string{
 	"-lock=6s", "-lease=4s", "-renewal=1200ms", "-owner-margin=400ms", "-challenger-margin=1s", "-store-timeout=600ms",
 	"-busy-wait=1s", "-publish-timeout=1500ms", "-settle-timeout=1s", "-max-delivery=10", "-grace=10s", "-slots=4",
@@ -118,7 +119,7 @@ func (c *child) terminate() {
 	}
 }
 
-// site is a fixture that worker processes reach over loopback.
+// site runs the emulators on loopback ports, so that worker processes can connect to them.
 type site struct {
 	*fixture.Fixture
 	t     *testing.T
@@ -211,7 +212,7 @@ func (s *site) count(match func(control.Event) bool) (n int) {
 	return n
 }
 
-// onTasks matches an event of the task queue; an empty task matches any.
+// onTasks returns a matcher for the task queue's events of the given kind. If task is "", it matches every task.
 func onTasks(kind, task string) func(control.Event) bool {
 	return func(e control.Event) bool {
 		return e.Service == "servicebus" && e.Entity == message.Tasks && e.Kind == kind && (task == "" || e.CorrelationID == task)

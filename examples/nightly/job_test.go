@@ -13,8 +13,10 @@ import (
 // Virtual time starts in 2000, when Berlin changed its clocks on 26 March and 29 October.
 func TestNightly_RunsEachNightOnce(t *testing.T) {
 	for name, test := range map[string]struct {
-		now      time.Time
-		days     []string // the first night is overdue, the second's report is rejected, and the job stops before the last
+		now time.Time
+		// days lists four nights. The first is already overdue at the start, the API rejects the second night's report,
+		// and the job stops before the fourth.
+		days     []string
 		timesUTC []string
 	}{
 		"spring": {time.Date(2000, 3, 24, 12, 0, 0, 0, time.UTC), []string{"2000-03-24", "2000-03-25", "2000-03-26", "2000-03-27"}, []string{"24 12:00", "25 02:30", "26 01:30"}},

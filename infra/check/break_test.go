@@ -35,7 +35,8 @@ func copied(t *testing.T) *report {
 	return &report{root: root, cache: filepath.Join(source, ".local", "infra"), files: map[string]bool{}}
 }
 
-// exchange replaces the first occurrence of old in a file of the copy. It fails the test if there is none.
+// exchange replaces the first occurrence of a text in a file of the copied repository. It fails the test if the text
+// is missing.
 func (r *report) exchange(t *testing.T, name, old, new string) {
 	t.Helper()
 	path := filepath.Join(r.root, name)

@@ -88,7 +88,8 @@ func (c *cluster) await(ctx context.Context, path string) error {
 	return nil
 }
 
-// request treats a warning as an error, because Pod Security only warns about a pod template.
+// request sends a request to the API server. It treats a warning as an error, because Pod Security only warns about
+// a pod template that violates its standard.
 func (c *cluster) request(ctx context.Context, method, path, body string) error {
 	request, err := http.NewRequestWithContext(ctx, method, c.server+path, strings.NewReader(body))
 	if err != nil {

@@ -36,7 +36,7 @@ type container struct {
 	files     map[string]string // by absolute path
 	probes    []httpGet
 	host      string // the host name that other containers call, if it has one
-	port      string // the container port behind host
+	port      string // the container port that requests to that host name reach
 }
 
 // The fields of a container app and of a pod that decide how a program starts.

@@ -10,8 +10,8 @@ import (
 	"oneeffect/infra/check/arm"
 )
 
-// flip is an edit that changes a shared value in only one file. After the text anchor, the first
-// occurrence of old is replaced by new.
+// flip is an edit that makes one file disagree with the others about a shared value. It finds the anchor text in the
+// file, and replaces the next occurrence of the old text with the new text.
 type flip struct{ file, anchor, old, new string }
 
 const (

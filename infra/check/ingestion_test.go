@@ -21,7 +21,7 @@ var idleFor = flag.Duration("idle", 10*time.Second, "time for which the ingestio
 const (
 	recordedIngestion = "testdata/ingestion.json"
 	measuredTasks     = 20
-	probePeriod       = 10 * time.Second // of the liveness and readiness probes
+	probePeriod       = 10 * time.Second // interval of the liveness and readiness probes
 )
 
 // meter runs a deployment to count what Azure Monitor would bill for it.
@@ -107,7 +107,7 @@ func (m meter) perTask(lastSpan string) float64 {
 	return sum(bytes)
 }
 
-// watch is a measurement that starts with an idle period.
+// watch is a measurement of telemetry volume. It starts with a period in which the services are idle.
 type watch struct {
 	meter
 	idle       []otel.Record
@@ -151,8 +151,8 @@ func (w watch) busy() []otel.Record {
 	return slices.Concat(w.idle, slices.DeleteFunc(later, func(r otel.Record) bool { return events[seriesOf(r)] < measuredTasks }))
 }
 
-// perHour returns a service's billed bytes per hour: its idle logs and spans, plus its metric series in
-// records. A deployment exports metrics once a minute, so each series counts as 60 rows.
+// perHour returns a service's billed bytes per hour: its logs and spans while idle, plus the metric series in the
+// given records. A deployment exports metrics once a minute, so each series counts as 60 rows.
 func (w watch) perHour(service string, records []otel.Record) float64 {
 	bytes, series := map[string]float64{"log lines and spans": w.background[service]}, map[string]bool{}
 	for _, r := range records {
@@ -232,7 +232,7 @@ var recordedRows = sync.OnceValues(func() (rows []recordedRow, err error) {
 	return rows, err
 })
 
-// checkRow prints a measurement, and fails if it exceeds the baseline that is recorded under the name row.
+// checkRow prints a measurement, and fails if it exceeds the baseline that is recorded under the given name.
 func checkRow(t *testing.T, row string, measured float64) {
 	t.Helper()
 	rows, err := recordedRows()

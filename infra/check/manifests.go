@@ -45,7 +45,7 @@ func (r *report) manifests(ctx context.Context, _ io.Writer) error {
 	})
 }
 
-// render runs Kustomize on an overlay. It reads the tree and never the disk.
+// render runs Kustomize on an overlay. It reads the given in-memory files, and never the disk.
 func render(tree agree.Tree, overlay string) ([]byte, error) {
 	disk := filesys.MakeFsInMemory()
 	for name, content := range tree {

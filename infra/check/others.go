@@ -18,7 +18,8 @@ import (
 	"github.com/rhysd/actionlint"
 )
 
-// nothing resolves every base image to an empty configuration, so that linting contacts no registry.
+// nothing is a stub image resolver. It returns an empty configuration for every base image, so that linting contacts
+// no registry.
 type nothing struct{}
 
 func (nothing) ResolveImageConfig(_ context.Context, name string, _ sourceresolver.Opt) (string, digest.Digest, []byte, error) {

@@ -10,8 +10,8 @@ import (
 	"oneeffect/infra/check/arm"
 )
 
-// resourceFlips maps a pattern over "TYPE NAME" to pairs of old and new text. Each pair is
-// applied to the JSON of each matching resource in turn.
+// resourceFlips lists deliberate mistakes that the check must detect. Each key is a pattern for a resource's
+// "TYPE NAME". Its value holds pairs of old and new text, which are replaced in the resource's JSON one pair at a time.
 var resourceFlips = map[string][]string{
 	`/(namespaces|databaseAccounts) `: {`"disableLocalAuth":true`, `"disableLocalAuth":false`},
 	`/databaseAccounts `:              {`"Session"`, `"Eventual"`, `WriteLocations":false`, `WriteLocations":true`},

@@ -132,7 +132,8 @@ func strict(s schema) {
 	}
 }
 
-// reach adds a definition to found, with all that it refers to directly or indirectly.
+// reach collects the named definition in the map "found", with every definition that it refers to directly or
+// indirectly.
 func reach(all map[string]schema, name string, found map[string]schema) {
 	if _, done := found[name]; done {
 		return

@@ -29,9 +29,9 @@ import (
 	"oneeffect/infra/check/otel"
 )
 
-// replacements lists how the test's environment differs from a real deployment's. It maps the suffix of a
-// variable's name to the variables that replace that variable. In addition, start replaces 0.0.0.0:PORT by a
-// free loopback address, and moves mounted files to a temporary directory.
+// replacements lists how the test's environment differs from a real deployment's. Each key is the suffix of a deployed
+// variable's name, and its value holds the variables that the test sets instead. In addition, site.start replaces
+// 0.0.0.0:PORT by a free loopback address, and moves mounted files to a temporary directory.
 func (s *site) replacements() map[string]map[string]string {
 	collector := s.containers["collector"]
 	return map[string]map[string]string{

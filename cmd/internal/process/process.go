@@ -1,5 +1,5 @@
-// Package process provides the type that handlers in cmd/worker/own.go receive.
-// Those handlers import it by this path, so the path must not change.
+// Package process provides Environment, the parameter type of the function in cmd/worker/own.go.
+// Users' edited copies of that file import this path, so the path must not change.
 package process
 
 import "oneeffect/internal/process"

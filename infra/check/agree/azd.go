@@ -30,7 +30,7 @@ func inputs() map[string]string {
 	return env
 }
 
-// replacements lists the azd settings that the function inputs leaves unset. Each would override a default
+// replacements lists the azd settings that are left out of the environment above. Each would override a default
 // that Check has to compare.
 var replacements = []string{"ONEEFFECT_COLLECTOR_IMAGE", "ONEEFFECT_OWN_IMAGE", "ONEEFFECT_MOUNT_HANDLERS", "ONEEFFECT_COSMOS_ID", "ONEEFFECT_DESTINATIONS"}
 

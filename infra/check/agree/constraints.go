@@ -16,7 +16,8 @@ type set struct {
 
 type group map[string]any
 
-// constraints checks that every target satisfies internal/constraints, with none unchecked.
+// constraints checks each deployment target's settings against internal/constraints. Every constraint must be
+// satisfied, and none may be left unchecked.
 func (w *world) constraints() error {
 	for _, t := range w.targets {
 		settings, err := w.constraintSettings(t)
@@ -113,7 +114,7 @@ func entitySettings(file, name string, e entity) group {
 	return g
 }
 
-// with merges two groups. It drops zero durations, which mean that the service derives the value.
+// with merges two groups of settings. It drops zero durations, which mean that the service derives the value.
 func with(a, b group) group {
 	maps.Copy(a, b)
 	maps.DeleteFunc(a, func(_ string, value any) bool {
@@ -125,7 +126,7 @@ func with(a, b group) group {
 
 // timing returns the worker's durations as the fields of constraints.Timing.
 func (w *world) timing(worker *process, queue entity) group {
-	lock, _ := iso(queue["lockDuration"]) // the processes check reports an invalid duration
+	lock, _ := iso(queue["lockDuration"]) // world.processes reports an invalid duration
 	g := group{"lock": lock}
 	for _, flag := range []string{
 		"lease", "renewal", "owner-margin", "challenger-margin", "busy-wait", "store-timeout", "publish-timeout", "settle-timeout", "key-margin", "keep", "grace",

@@ -38,7 +38,7 @@ type target struct {
 type process struct {
 	target      *target
 	name        string
-	environment map[string]string // a reference to a secret or another resource is in <>
+	environment map[string]string // a reference to a secret or another resource appears in angle brackets
 	termination time.Duration
 	image       string
 	cooldowns   []time.Duration // the autoscaler's delays before it scales in

@@ -55,8 +55,8 @@ func Read(root string) (Tree, error) {
 	return tree, nil
 }
 
-// With returns a copy of the tree with one edit in the named file: after the text anchor, the first
-// occurrence of old is replaced by new. It fails if anchor or old is missing.
+// With returns a copy of the tree with one edit in the named file. It finds the anchor text, and replaces the next
+// occurrence of the old text with the new text. It fails if the anchor or the old text is missing.
 func (t Tree) With(name, anchor, old, new string) (Tree, error) {
 	before, after, found := strings.Cut(t[name], anchor)
 	if !found || !strings.Contains(after, old) {
@@ -85,7 +85,8 @@ type world struct {
 	problems  []Problem
 }
 
-// Check compares the tree and the code with the rendered overlays and the resources from Deploy.
+// Check returns every disagreement between the repository's files, the code's requirements, the rendered Kustomize
+// overlays and the Azure resources from Deploy.
 func Check(tree Tree, code Code, overlays map[string][]byte, resources []arm.Resource) ([]Problem, error) {
 	w := &world{tree: tree, code: code, resources: resources, overlays: map[string][]object{}}
 	for name, rendered := range overlays {
@@ -111,7 +112,8 @@ func (w *world) problem(file, format string, args ...any) {
 	w.problems = append(w.problems, Problem{file, fmt.Sprintf(format, args...)})
 }
 
-// same records a problem if two values differ. The value "is" comes from file, and "must" from elsewhere.
+// same records a problem if a value in a file differs from the required value. The parameter "elsewhere" names the
+// source of the required value.
 func (w *world) same(file, what, is, elsewhere, must string) {
 	if is != must {
 		w.problem(file, "%s is %q, but %q in %s", what, is, must, elsewhere)

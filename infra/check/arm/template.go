@@ -20,10 +20,10 @@ type Object = map[string]any
 // Resource is one resource that a deployment creates.
 type Resource struct {
 	Type string
-	Name string // with the names of its parents, separated by slashes
+	Name string // includes the names of its parents, separated by slashes
 	Body Object
 
-	// Serial names the loop that creates the resource, if that loop runs one at a time.
+	// Serial names the loop that creates the resource, if that loop creates its resources one at a time.
 	Serial string
 }
 
@@ -47,8 +47,8 @@ type scope struct {
 	module     string
 	template   Object
 	parameters Object
-	variables  Object // evaluated so far
-	modules    Object // expanded so far, by name
+	variables  Object // the variables evaluated so far
+	modules    Object // the modules expanded so far, by name
 	locals     Object // loop indexes and lambda variables
 }
 
@@ -100,7 +100,7 @@ func (s scope) checkParameters() {
 // violated returns the rule of a parameter's declaration that a value breaks, or "".
 func violated(d Object, value any) string {
 	if strings.HasPrefix(as[string](value), "<") {
-		return "" // a placeholder
+		return "" // a placeholder for a value that only Azure knows cannot be checked
 	}
 	types := map[string]string{"string": "string", "bool": "bool", "int": "float64", "array": "[]interface {}", "object": "map[string]interface {}"}
 	goType := types[strings.TrimPrefix(strings.ToLower(text(d["type"])), "secure")]
@@ -259,8 +259,8 @@ func as[T any](v any) T {
 	return t
 }
 
-// known is like as, but records an error if v is not a T. Use it where a placeholder would
-// change what is deployed.
+// known returns v as a T, and records an error if v is not a T. Use it where the value decides what is deployed, so
+// that a placeholder for an unknown value is not acceptable.
 func known[T any](s scope, v any) T {
 	t, ok := v.(T)
 	if !ok {

@@ -34,7 +34,7 @@ type Record struct {
 	Table     string // traces, requests, dependencies, exceptions, customMetrics or console
 	Role      string
 	Operation string
-	Name      string // of a span or metric, or the message of a log line
+	Name      string // the name of a span or metric, or the message of a log line
 	Target    string
 	Fields    map[string]string
 	Bytes     int

@@ -70,7 +70,7 @@ func (p programs) capture(ctx context.Context, stdout, stderr io.Writer) ([]enve
 // wait for its last requests on shutdown, so the wait comes before the collector is stopped.
 const patience = 15 * time.Second
 
-// complete waits until all expected telemetry has arrived, for at most patience.
+// complete waits until all expected telemetry has arrived, or until the timeout above elapses.
 func (in *Ingestion) complete(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -89,8 +89,8 @@ func (in *Ingestion) complete(ctx context.Context) {
 	}
 }
 
-// startCollector starts the collector, waits until it is ready, and returns its OTLP/gRPC address. stop sends
-// it SIGTERM and waits for it to exit.
+// startCollector starts the collector, waits until it is ready, and returns its OTLP/gRPC address. The returned
+// function sends it SIGTERM and waits for it to exit.
 func (p programs) startCollector(ctx context.Context, ingestion string, stderr io.Writer) (address string, stop func() error, err error) {
 	free, err := freeAddresses(ctx, 2)
 	if err != nil {
@@ -127,7 +127,8 @@ func (p programs) startCollector(ctx context.Context, ingestion string, stderr i
 // lastLines is how much of the collector's log is shown if it fails.
 const lastLines = 30
 
-// follow reads the collector's log until the collector exits. It closes ready at startup and prints errors.
+// follow reads the collector's log until the collector exits, and prints its errors. It closes the ready channel
+// once the collector has started.
 func follow(c *exec.Cmd, log io.Reader, ready chan<- struct{}, stderr io.Writer) error {
 	var once sync.Once
 	var last []string

@@ -115,8 +115,8 @@ func examine(all []envelope) findings {
 	return f
 }
 
-// spans checks that the task's trace has every span that the variable story lists. Each span must have the
-// fields that Application Insights needs for its application map and transaction view.
+// spans checks that the task's trace has every expected span (listed in the variable "story"). Each span must have
+// the fields that Application Insights needs for its application map and transaction view.
 func (f *findings) spans(inside []envelope, root envelope) {
 	times, known := map[span]int{}, map[string]bool{}
 	for _, e := range inside {

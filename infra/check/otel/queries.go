@@ -98,8 +98,9 @@ func (in *Ingestion) Missing(queries []string) (missing []string) {
 	return missing
 }
 
-// DeadLetters adds up the dead-letter counter for a reason, as the alerts do. final is true once the process
-// has exported again, so a cumulative value would have been counted twice.
+// DeadLetters adds up the exported rows of the dead-letter counter for a reason, as the alerts do. It also reports
+// whether the process has exported its metrics again since then. From that point on, a counter that is wrongly
+// exported as cumulative shows up as too large a sum.
 func (in *Ingestion) DeadLetters(reason string) (sum float64, final bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
