@@ -8,9 +8,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Policy is the same for every claim of a process.
+// Policy has the lease and retention settings that a process applies to all claims.
 type Policy struct {
-	Lease            time.Duration // whole seconds
+	Lease            time.Duration // the length of a lease, in whole seconds
 	OwnerMargin      time.Duration // the holder stops this long before its lease expires
 	ChallengerMargin time.Duration // another worker waits this long after the lease has expired before it takes over
 	MaxStarts        int           // the task fails after this many attempts that lost their lease (Claim.Starts)
@@ -55,9 +55,10 @@ func (k Kind) String() string {
 // state adds this constant to allow for an age that is too low.
 const clockResolution = time.Second
 
-// Acquire decides whether the caller may acquire the claim. current is the stored claim,
-// or nil if none exists. age is the time since its last write, measured by Cosmos DB.
-// If write is true, the state is valid only once next has conditionally replaced current.
+// Acquire decides whether the caller may acquire the claim. current is the stored claim, or nil if none exists.
+// age is the time since its last write, measured by Cosmos DB. If it returns write == true, the caller must
+// store the returned claim with a conditional write. The returned state is valid only once that write has
+// succeeded.
 func Acquire(current *Claim, age time.Duration, req Request, owner string, p Policy) (next Claim, s State, write bool) {
 	a := acquisition{req: req, owner: owner, now: req.Now(), age: age, policy: p}
 	if current != nil && current.Workflow != nil {
@@ -128,15 +129,15 @@ type acquisition struct {
 
 func (a *acquisition) tooOld() bool { return a.now.After(a.req.NotAfter) }
 
-// outranked reports whether the message belongs to an earlier run than c, and can be dropped (C24). Without a
-// reconciler to resend the task, this may be its only message. Such a message continues the claim's current run
-// instead, unless it is past its notAfter.
+// outranked reports whether the message belongs to an earlier run than the claim, and can be dropped (C24). On
+// an existing queue, no reconciler resends a task, so this message may be the task's only one. There it is not
+// dropped but continues the claim's current run, unless it is past its notAfter.
 func (a *acquisition) outranked(c *Claim) bool {
 	return a.req.Run < c.Run && (a.req.Source.HasReconciler || a.tooOld() && c.Status == StatusInProgress)
 }
 
-// create returns the first version of a task's claim. early is nil, or the placeholder claim that stores the
-// signals that arrived before the message (C29).
+// create returns the first version of a task's claim. If signals arrived before the task's message, the
+// parameter early is the placeholder claim that stores them (C29). Otherwise it is nil.
 func (a *acquisition) create(early *Claim) (Claim, State, bool) {
 	c := Claim{
 		ID: a.req.ID, Status: StatusInProgress, Run: a.req.Run, TaskType: a.req.TaskType,
@@ -155,7 +156,7 @@ func (a *acquisition) create(early *Claim) (Claim, State, bool) {
 	return a.start(a.adopt(c))
 }
 
-// replay decides on a later run of a failed claim.
+// replay decides what to do with a message that requests a new run of a failed claim.
 func (a *acquisition) replay(old Claim) (Claim, State, bool) {
 	if a.tooOld() {
 		return old, State{Kind: Rejected, Reason: message.TooOld, Claim: old}, false
@@ -221,7 +222,9 @@ func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
 	switch recorded := old.WaitingFor(); {
 	case old.Pending.CallStarted && !old.CanLookUp():
 		return a.fail(old, unknown(callStarted))
-	case overdue && why.Reason == WaitHandlerChanged && old.Pending.Accepted != nil: // a plain replay resumes polling
+	// The downstream has accepted a long-running operation. A replay needs no assertion, because it only resumes
+	// polling.
+	case overdue && why.Reason == WaitHandlerChanged && old.Pending.Accepted != nil:
 		return a.fail(old, old.handlerChanged(why))
 	case overdue && why.Reason == WaitHandlerChanged:
 		return a.fail(old, unknown(why.Description))
@@ -269,7 +272,7 @@ func (a *acquisition) fail(old Claim, f journal.Failure) (Claim, State, bool) {
 }
 
 // seize gives the claim a new owner and raises its fence, so that writes of earlier holders fail. It preserves
-// what is known about their calls. end is recorded as the end of the newest attempt, unless that attempt has one.
+// what is known about their calls. If the newest attempt has not recorded how it ended, it gets the given end.
 func seize(old Claim, owner, end string, p Policy) Claim {
 	next := old
 	next.endAttempt(end)
@@ -324,10 +327,10 @@ func (a *acquisition) adopt(c Claim) Claim {
 	return c
 }
 
-// declare records the key window and the call timeout for replays.
+// declare records the handler's key window and call timeout in the claim, where a later replay needs them.
 func (c *Claim) declare(key journal.KeyWindow, timeout time.Duration) {
 	c.KeySeconds, c.CallSeconds = int(max(key.Usable(), 0)/time.Second), max(c.CallSeconds, seconds(timeout))
 }
 
-// seconds rounds up.
+// seconds converts d to whole seconds, rounding up.
 func seconds(d time.Duration) int { return int((d + time.Second - 1) / time.Second) }

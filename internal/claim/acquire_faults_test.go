@@ -26,7 +26,8 @@ var acquisitions = []struct {
 	{"takeover", "replace", "replace 200", 2, true},
 }
 
-// prepared returns a request for which Acquire creates the claim or, if old is set, takes over an expired claim.
+// prepared returns a request for which Acquire creates the claim. If its argument is true, it first stores an
+// expired claim, which Acquire must take over instead.
 func (w *env) prepared(old bool) claim.Request {
 	w.t.Helper()
 	if !old {
@@ -135,7 +136,7 @@ func TestAcquire_RecognisesLateWrite(t *testing.T) {
 	}
 }
 
-// A caller that gives up holds nothing and blocks nothing (claim/C1, C9).
+// A caller that gives up on Acquire holds no lease, and does not block other workers (claim/C1, C9).
 func TestAcquire_HoldsNothingAfterGivingUp(t *testing.T) {
 	for _, g := range acquisitions {
 		t.Run(g.says, func(t *testing.T) {
@@ -151,7 +152,7 @@ func TestAcquire_HoldsNothingAfterGivingUp(t *testing.T) {
 				if got := taking(); !errors.Is(got.err, stopping) || got.lease != nil || got.state.Kind != 0 {
 					t.Fatalf("%s, lease %t, %v, want only the error", got.state.Kind, got.lease != nil, got.err)
 				}
-				// Another worker is faster than the late write.
+				// Another worker acquires the claim before the abandoned write reaches Cosmos DB.
 				lease := w.acquire(w.manager("worker-2"), req)
 				before := w.stored()
 				w.release(late, "go")
@@ -256,7 +257,7 @@ func TestAcquire_GivesUpDuringOutage(t *testing.T) {
 	}
 }
 
-// The manager's timeout is shorter than the client's here.
+// Manager.Timeout limits each Cosmos DB operation, even if the Cosmos DB client has a longer timeout.
 func TestAcquire_LimitsEveryOperation(t *testing.T) {
 	for _, operation := range []string{"create", "replace", "read"} {
 		t.Run(operation, func(t *testing.T) {

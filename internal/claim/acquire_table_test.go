@@ -41,7 +41,8 @@ type row struct {
 	want expectation
 }
 
-// expectation is what a row decides. situation.written derives the claim that it writes.
+// expectation is the result that a row of the decision table expects. situation.written builds the claim that
+// should be written.
 type expectation struct {
 	kind   claim.Kind
 	reason string // the reason of a rejection, or of the failure that is written
@@ -132,7 +133,7 @@ var decisions = []row{
 	},
 }
 
-// written returns the claim that a row writes.
+// written returns the claim that Acquire should write in this situation.
 func (s situation) written(a expectation) claim.Claim {
 	if a.writes == "first" {
 		return claim.Document{
@@ -185,7 +186,8 @@ func (s situation) written(a expectation) claim.Claim {
 	return c
 }
 
-// Every situation is checked against the table (C2, C3, C6, C7, C8, C10).
+// For every combination of stored claim and request, Acquire must agree with the decision table (C2, C3, C6, C7,
+// C8, C10).
 func TestAcquire_MatchesDecisionTable(t *testing.T) {
 	race.Skip(t, "one goroutine does the work")
 	hits := make([]int, len(decisions))
@@ -243,7 +245,8 @@ func (s situation) differs(want expectation, next claim.Claim, v claim.State, wr
 	return ""
 }
 
-// outcome is the effect that may be reported: none only if no call can have been made.
+// outcome returns the effect that a failure should report: "none" if no call can have been made, and otherwise
+// "unknown".
 func (s situation) outcome(reason string) string {
 	if s.idempotent() || s.callStarted || s.step != noSteps || reason == message.OutcomeUnknown || reason == message.KeyWindowPassed {
 		return journal.EffectUnknown

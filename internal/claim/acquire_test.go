@@ -67,7 +67,7 @@ func TestAcquire_Cases(t *testing.T) {
 		current *claim.Claim
 		age     time.Duration
 		req     claim.Request
-		want    string // the kind and its details
+		want    string // the expected State.Kind, with any reason and effect
 		fence   int64  // the claim's fence after the decision
 		writes  bool
 	}{
@@ -207,7 +207,7 @@ func TestAcquire_UsesStoredLeaseLength(t *testing.T) {
 func TestKeyWindow_Passed(t *testing.T) {
 	for _, test := range []struct {
 		says string
-		now  time.Duration // since the first call
+		now  time.Duration // the time since the first call
 		want bool
 	}{
 		{"at the first call", 0, false},

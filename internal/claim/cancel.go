@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// Cancel decides how to stop the task of a cancelled execution (C12). Its arguments
-// and results are as for Examine.
+// Cancel decides how to stop the task of a cancelled execution (C12). current is the stored claim, or nil, and
+// age is the time since its last write. If it returns write == true, the caller must store the returned claim
+// with a conditional write.
 func Cancel(current *Claim, age time.Duration, e Execution, owner string, p Policy) (next Claim, write bool) {
 	if current == nil {
 		return cancelled(e.unclaimed(owner, p), owner, p), true
@@ -21,8 +22,8 @@ func Cancel(current *Claim, age time.Duration, e Execution, owner string, p Poli
 		old.CancelRequested = true
 		return old, !current.CancelRequested
 	case old.leased(age, p):
-		// Owner, fence and nonce are unchanged, so the holder can record its result.
-		// Its next write conflicts, and it finds the request when it reads back.
+		// Owner, fence and nonce are unchanged, so the holder can still record its result. The holder's next write gets
+		// a 412, after which it reads the claim and finds the cancel request.
 		old.CancelRequested = true
 		return old, !current.CancelRequested
 	}

@@ -32,18 +32,18 @@ type Claim struct {
 	TaskType    string   // selects the handler
 	Fingerprint string   // a hash of the type and payload
 	Digits      string   // distinguishes long numbers that Fingerprint rounds: see message.Digits
-	Origin      *Origin  // for a message of an existing queue
+	Origin      *Origin  // what ID was derived from; set only on an existing queue
 	Status      Status   // IN_PROGRESS until the run ends
-	Run         int      // from 1; a replay starts the next
+	Run         int      // the number of the current run, from 1; a replay starts the next
 	Repairs     []Repair // an operator's replacements of the payload, oldest first; Fingerprint and Digits describe the newest
 
 	// Which worker may run the task, and when. The times are by the clock of Service Bus.
 
-	Owner           string      // pod / process nonce / attempt nonce
+	Owner           string      // who acquired the claim last, as pod/process nonce/attempt nonce
 	Fence           int64       // the fencing token; it grows with each new Owner
 	Nonce           string      // a random ID of the owner's last write, to recognise it after a lost response (C9)
-	HolderWrite     HolderWrite // set if the last write was not the holder's
-	LeaseSeconds    int         // counted from the holder's last write
+	HolderWrite     HolderWrite // when the holder last wrote; set if another writer has written since
+	LeaseSeconds    int         // the length of the lease, counted from the holder's last write
 	Starts          int         // attempts of this run that were not released (C8)
 	Released        bool        // no worker holds the claim
 	NotBefore       time.Time   // when a released claim is due
@@ -57,14 +57,15 @@ type Claim struct {
 
 	journal.Journal         // the finished steps and the pending one
 	Result          *Result // set once the task is completed
-	// ProvenRun equals Run as long as the journal accounts for the calls of every run. That ends when an operator
-	// asserts that a call with an unknown outcome was not applied. Earlier releases raise Run but not ProvenRun, so
-	// their replays count as asserted too. ProvenRun is 0 in the first run.
+	// ProvenRun shows whether the journal still accounts for the calls of every run, which a repair requires. If so,
+	// it equals Run, or is 0 in the first run. The proof is lost when an operator asserts that a call with an
+	// unknown outcome was not applied. It is also lost in a replay by an earlier release, which raises Run but not
+	// ProvenRun.
 	ProvenRun int
 
 	// Information for operators.
 
-	Attempts    []Attempt // the first and the newest, up to MaxAttempts
+	Attempts    []Attempt // the first attempt and the newest ones, up to MaxAttempts
 	Warning     string    // the newest warning about a result
 	KeySeconds  int       // how long after the first call a call may be repeated
 	CallSeconds int       // the longest call timeout of any holder

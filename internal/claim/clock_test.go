@@ -119,8 +119,8 @@ func TestClock_ServerJumpFencesHolder(t *testing.T) {
 	}
 }
 
-// After the clock of Cosmos DB is set back, a claim has a negative age. That must not lengthen the wait
-// (constraints/H25) (claim/C6).
+// After the clock of Cosmos DB is set back, a claim has a negative age. That must not lengthen another worker's
+// wait for the claim (claim/C6, constraints/H25).
 func TestClock_NegativeAgeDoesNotLengthenWait(t *testing.T) {
 	_, v, write := claim.Acquire(held(), -24*time.Hour, request(), "other", policy)
 	if v.Kind != claim.Busy || write || v.Wait > 306*time.Second {

@@ -8,7 +8,7 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// Schedule is what the deadline of a run depends on, apart from its claim.
+// Schedule has the values from which, together with the claim, a run's deadline is computed.
 type Schedule struct {
 	Deadline, NotAfter time.Time     // as the execution or the message states them
 	QueuedAt           time.Time     // when the run's message was first enqueued
@@ -16,7 +16,8 @@ type Schedule struct {
 	Pause              typestate.Pause
 }
 
-// DeadlineOf returns when a task stops waiting, for the worker and for the API. c is its claim, or nil.
+// DeadlineOf returns when a task stops waiting. Workers enforce this deadline, and the API shows it. c is the
+// task's claim, or nil.
 func (s Schedule) DeadlineOf(c *Claim, now time.Time) time.Time {
 	if c != nil && c.WaitingFor() != nil {
 		return s.DeadlineFor(c.WaitingFor().Reason, c, now)
@@ -45,9 +46,10 @@ func (s Schedule) DeadlineFor(reason string, c *Claim, now time.Time) time.Time 
 	return deadline
 }
 
-// start returns when the run started. The orchestrator does not know a handler's own deadline, and sets Deadline
-// to the start plus message.DefaultDeadline, so subtracting that gives the start. This does not work if Deadline
-// has reached NotAfter, as on an existing queue. QueuedAt is used then.
+// start returns when the run started. The orchestrator always sets Deadline to the start plus
+// message.DefaultDeadline, because it does not know a handler's own deadline. So the start is Deadline minus
+// that default. This does not work if Deadline has reached NotAfter, as on an existing queue. QueuedAt is used
+// then.
 func (s Schedule) start() time.Time {
 	if s.Deadline.Before(s.NotAfter) {
 		return s.Deadline.Add(-message.DefaultDeadline)

@@ -16,71 +16,85 @@
 //	C3   While the claim exists, every attempt has a larger fence than the one before it.
 //	C4   Only the newest holder can complete, fail, renew or release. An earlier
 //	     holder's write fails with ErrFenced.
-//	C5   A holder stops trusting its lease before another worker may take over. It
-//	     trusts the lease minus a margin, counted from before the request was sent, by
-//	     the larger of monotonic and wall time. Its context is then cancelled with ErrLost.
+//	C5   A holder stops trusting its lease before another worker may take over. It trusts the lease for
+//	     its length minus a margin, counted from before the write was sent. It measures that time by the
+//	     monotonic or the wall clock, whichever has advanced more. The lease's context is then cancelled
+//	     with ErrLost.
 //	C6   No worker's clock is compared with another's or with a server's. A lease has
 //	     expired when the Date of a response minus the _ts of its document exceeds
 //	     lease and margin.
 //	C7   The same key with another payload is rejected on every path that reads an
 //	     existing claim, apart from repairs (C20, C21).
-//	C8   Starts are counted, not failures: a task that kills its worker fails after
-//	     MaxStarts starts.
-//	C9   After an ambiguous response or a conflict, the holder reads the claim back, and
-//	     only the nonce proves that its write was applied. It does nothing until then.
-//	C10  Every decision that acquires, fails or reopens a claim is a conditional write.
-//	     Decisions without a write are monotone, so a stale read cannot make them wrong.
-//	C11  A claim is acquired only by a worker that declares, unchanged, every step that
-//	     was or may have been applied. A resolved step needs only its name. A replay that
-//	     meets another handler fails at once. A task that waits for its previous handler is
-//	     not resent while its message keeps returning.
-//	C12  After a cancel, no call is authorised. The holder is not fenced, and may record
-//	     the result of the one call that was authorised before. A failed claim stays
-//	     failed, and no later run acquires it.
+//	C8   Attempts are counted when they start, not when they fail. So a task that keeps killing its
+//	     worker fails after MaxStarts attempts.
+//	C9   After an ambiguous response or a conflict, the holder reads the claim back before it does
+//	     anything else. Only the nonce, a random id of each write, proves that its write was applied.
+//	C10  Every decision that acquires, fails or reopens a claim is a conditional write. A decision that
+//	     needs no write stays safe however the claim changes later, so a stale read cannot make it wrong.
+//	C11  A worker acquires a claim only if its handler declares, unchanged, every step that was or may
+//	     have been applied. For a resolved step, only the name must match. A replay that reaches a
+//	     handler without those steps fails at once. The reconciler does not resend a task that waits for
+//	     its previous handler, as long as the task's message keeps being delivered.
+//	C12  After a cancel, no call is authorised. The holder is not fenced, and may record the result of
+//	     the one call that was authorised before. A failed claim stays FAILED, unless a replay of it is
+//	     queued: cancelling that replay makes the claim CANCELLED. In both cases, no later run acquires
+//	     it.
 //	C13  The effect is none or partial only if no call of the pending step was or can
 //	     still be applied.
-//	C14  A replay that is reported as safe acquires the claim and may call, unless the
-//	     handler has changed (C11). The idempotency key changes only on request, when the
-//	     effect is none or partial, or an operator asserts that the step was not applied.
+//	C14  A replay that is reported as safe acquires the claim and may call, unless the handler has
+//	     changed (C11). The idempotency key changes only if an operator requests that. In addition, the
+//	     effect must be none or partial, or the operator must assert that the step was not applied.
 //	C15  A resolve stores the result of the failed step, once. It completes the claim only
 //	     if that step is the last, or the operator states that all were applied. A repeated
 //	     resolve never resolves another step.
-//	C16  A workflow calls a step only after a confirmed write has stored every earlier result and
-//	     named that step as pending. A function that differs from the journal makes no call.
-//	C17  A signal is stored once, and at most one wait consumes it. A workflow never waits for
-//	     a stored signal unless a wake-up or a poll is due, or the relay or a failed sender still owes one.
-//	     A wait times out only after a write has shown that no signal was stored in time.
-//	C18  A workflow's message is dropped only if another acquired the claim last, and the claim waits,
-//	     or has failed under the message that was due. If that one's worker lost its lock and died before it scheduled the
-//	     retry, the reconciler resends the task. The claim outlasts its last timer, and a message
-//	     that continues a workflow never starts it again.
-//	C19  A compensation starts only when no earlier call is in doubt. From then on, only
+//	C16  A workflow calls a step only after a confirmed write has stored every earlier result and named
+//	     that step as pending. A workflow function that takes another path than its journal records makes
+//	     no call.
+//	C17  A signal is stored once, and at most one wait consumes it. If a workflow still waits although
+//	     its signal is stored, then a wake-up or a poll of the claim is due, or the wake-up has yet to be
+//	     sent: by the outbox relay, or by a sender whose request failed and must be repeated. A wait
+//	     times out only after a conditional write has shown that no signal was stored in time.
+//	C18  A workflow's message is dropped only if another message acquired the claim last. In addition,
+//	     the claim must be waiting, or must have failed under the message that was expected to continue
+//	     it. That other message can be lost, if its worker loses the lock and dies before it schedules
+//	     the retry. The reconciler then resends the task. The claim outlasts the workflow's last
+//	     scheduled message. A message that continues a workflow never starts it from the beginning.
+//	C19  A compensation starts only when no earlier call has an unknown outcome. From then on, only
 //	     compensations run, and the claim never completes.
-//	C20  A claim's payload is replaced only by the write that starts a later run, and only if the
-//	     claim has failed and proves that no call of any run was or can still be applied. An assertion
-//	     is no proof. That run has an empty journal and idempotency keys that no other payload had.
-//	C21  A message whose payload a repair has replaced makes no call. It is dropped, unless it
-//	     requests a later run or, on an existing queue, the claim has failed without an effect.
-//	C22  A dead letter that another tool resubmits reopens the run that it was marked with, once,
-//	     and only if a replay needs no assertion. It never asserts, and never creates the claim.
-//	C23  Only the holder extends a lease. A signal or a cancel request notes when the holder
-//	     last wrote, and the lease counts from then.
-//	C24  A message of an earlier run than its claim never sets the deadline of a later run, nor becomes
-//	     a dead letter of its own run. The task queue drops it. On an existing queue it joins the claim's run.
-//	C25  A step's key is shown only if a worker has recorded it, or stored its form before the
-//	     call. A key that a replay or repair has replaced is never shown for a later call.
-//	C26  Unless it is forced, a resolve never stores a non-empty object that sets no field of the
-//	     step's recorded example, nor that example itself if it has an empty string.
-//	C27  On an existing queue, a wake-up that writes the claim replaces the workflow's other
-//	     messages, which are dropped. A message that was dropped never replaces another, so an
-//	     unfinished workflow always has one, and a failed one has its dead letter.
+//	C20  A repair replaces a claim's payload only in the write that starts a later run. The claim must
+//	     have failed, and must prove that no call of any run was or can still be applied. An assertion is
+//	     no proof. The new run has an empty journal, and idempotency keys that no other payload had.
+//	C21  A message that still has the payload from before a repair makes no call. It is dropped, except
+//	     in two cases: it requests a later run, or it is on an existing queue and the claim has failed
+//	     without an effect.
+//	C22  If another tool resubmits a dead letter, the failed run that the dead letter records is replayed
+//	     once, and only if that needs no assertion. A resubmit never counts as an assertion, and never
+//	     creates the claim.
+//	C23  Only the holder extends a lease. A signal or a cancel request stores the time of the holder's
+//	     last write in the claim, and the lease still counts from that time.
+//	C24  A message may belong to an earlier run than its claim. Such a message never sets the later run's
+//	     deadline, and never becomes a dead letter of the earlier run. On the task queue it is dropped.
+//	     On an existing queue it continues the claim's current run.
+//	C25  Operators are shown a step's idempotency key only if a worker has recorded the key, or had
+//	     stored the key's format before the call. A key that a replay or repair has replaced is never
+//	     shown for a later call.
+//	C26  A claim may record an example of a step's result. Unless it is forced, a resolve never stores a
+//	     non-empty object that sets none of the example's fields. Nor does it store the example itself,
+//	     if that contains an empty string.
+//	C27  On an existing queue, once a wake-up has written the claim, that wake-up continues the workflow,
+//	     and the workflow's other messages are dropped. A message that was dropped never takes over from
+//	     another. So an unfinished workflow always has a message, and a failed workflow has its dead
+//	     letter.
 //	C28  One write ends a workflow's round. It removes no signal that a wait may still consume, and
 //	     leaves none that a wait has consumed. No two rounds share an idempotency key. After a
 //	     round with an effect, the task's effect is never none or compensated.
-//	C29  A signal that precedes its message on an existing queue waits in a claim without a
-//	     fingerprint. The message takes its signals, and is otherwise treated as if no claim existed.
-//	C30  A signal reaches a workflow whose claim has a former id. A worker adds the claim to the key index
-//	     before it waits for a wake-up, and before it copies the signals stored under the present id.
-//	     A sender that has stored a signal there reads the index again. So at least one of them sees the other.
-//	     Once they are copied, the signals under the present id expire before the claim does.
+//	C29  On an existing queue, a signal may arrive before its task's message. It is then stored in a
+//	     placeholder claim, which has no fingerprint. When the message arrives, its task gets the
+//	     placeholder's signals, and is otherwise treated as if no claim existed.
+//	C30  A signal reaches its workflow even if changed worker settings now derive another claim id from
+//	     the key. The key index lists the claims of each key. A worker adds its claim to the index before
+//	     it waits for a wake-up, and before it copies the signals that are stored under the new id. A
+//	     sender that has stored a signal under the new id reads the index again. So the worker finds the
+//	     signal, or the sender finds the claim. Once they are copied, the signals under the new id expire
+//	     before the workflow's claim does.
 package claim

@@ -58,8 +58,8 @@ type Document struct {
 	NotBefore time.Time `json:"notBefore,omitzero"`
 	// Released is set while an unfinished task waits and no worker holds its claim.
 	Released bool `json:"released"`
-	// Steps has the results of the finished steps of a fixed list, by name. A workflow uses
-	// Workflow.Entries.
+	// Steps has the results of the finished steps, by name, for a handler with a fixed list of steps. A workflow
+	// uses Workflow.Entries instead.
 	Steps journal.Steps `json:"steps,omitzero"`
 	// Result is the task's result, once it is COMPLETED.
 	Result *Result `json:"result,omitzero"`
@@ -85,9 +85,9 @@ type Document struct {
 	// Plan lists the steps of the handler that ran the task last, so that a changed handler is detected
 	// (C11). In a workflow, it has only the pending step.
 	Plan []journal.PlannedStep `json:"plan,omitzero"`
-	// CleanFence is the highest fence up to which no attempt can have made a call whose outcome is unrecorded.
-	// journal.Pending.Unrecorded is Fence minus CleanFence. That count is not stored itself, because a 0.1.0 worker
-	// would not update it. Such a worker does raise Fence, so its attempt counts as unrecorded.
+	// CleanFence shows how many attempts may have made a call whose outcome was never recorded. That count
+	// (journal.Pending.Unrecorded) is Fence minus CleanFence. The count itself is not stored, because a 0.1.0 worker
+	// would not update it. Such a worker does raise Fence, so its attempt is counted.
 	CleanFence int64 `json:"cleanFence,omitzero"`
 	// CancelRequested forbids further calls. The holder may still record the call that it has started
 	// (C12).
@@ -209,10 +209,10 @@ func (c *Claim) UnmarshalJSONFrom(in *jsontext.Decoder) error {
 	return err
 }
 
-// ForStorage returns the claim as it is written to Cosmos DB, which rewrites numbers
-// (10.50 becomes 10.5) and limits nesting. A result that it might alter is also stored
-// as text. So is every step value, because later requests are built from its bytes.
-// The JSON values remain for release 0.1.0.
+// ForStorage returns the claim as it is written to Cosmos DB. Cosmos DB rewrites numbers (10.50 becomes 10.5)
+// and limits nesting, so a result that it might alter is also stored as text, in Exact. Every step's value is
+// stored as text too, because later requests are built from its exact bytes. The values also stay in their JSON
+// form, which release 0.1.0 reads.
 func (c *Claim) ForStorage() Document {
 	stored := c.document()
 	stored.Steps = maps.Clone(c.Steps)

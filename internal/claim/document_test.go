@@ -14,8 +14,8 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// The documents in testdata were written by package claim of the release that names their
-// directory. They are never regenerated.
+// golden has the expected contents of the claims in testdata. Each directory there is named after the release
+// that wrote its claims. They are never regenerated.
 var golden = map[string]struct {
 	effect  string
 	pending journal.Pending // without FirstCallAt and Accepted
@@ -27,7 +27,7 @@ var golden = map[string]struct {
 	"c56e1dc/call-started":    {journal.EffectUnknown, journal.Pending{Unrecorded: 1, CallStarted: true}},
 	"c56e1dc/outcome-unknown": {journal.EffectUnknown, journal.Pending{Unrecorded: 2, CallStarted: true}},
 	"c56e1dc/rejected":        {journal.EffectNone, journal.Pending{Unrecorded: 1}},
-	// This release stored no list of steps, so the pending step is not known.
+	// Release 0.1.0 (c56e1dc) stored no list of steps, so the pending step is not known.
 	"c56e1dc/second-step":     {journal.EffectUnknown, journal.Pending{Unrecorded: 1}},
 	"c3542ac/running":         {journal.EffectUnknown, journal.Pending{Unrecorded: 1}},
 	"c3542ac/taken-over":      {journal.EffectUnknown, journal.Pending{Unrecorded: 2}},
@@ -78,7 +78,7 @@ func TestDocument_ReleasedClaimsMapToTheJournalAndBack(t *testing.T) {
 				err = json.Unmarshal(text, &written)
 			}
 			if strings.HasPrefix(name, "c56e1dc/") {
-				delete(written, "exact") // format 2 adds it, and a version 1 process preserves it
+				delete(written, "exact") // release 0.1.0 did not write this field, but preserves it
 			}
 			if err != nil || !reflect.DeepEqual(written, fields) {
 				t.Errorf("wrote %s, %v; want %v", text, err, fields)

@@ -22,7 +22,7 @@ type env struct {
 	*fixture.Fixture
 	t    *testing.T
 	hub  *control.Hub
-	mark uint64 // the method requests lists only the hub's events after this number
+	mark uint64 // the number of the last emulator event that env.requests omits
 }
 
 // withEnv runs a test in virtual time, which also detects leaked goroutines.
@@ -106,7 +106,8 @@ func (w *env) disarm(rule string) { w.Disarm(rule) }
 
 func (w *env) reached(rule string) { w.WaitReached(rule) }
 
-// release continues a held request, and waits for everything that follows without time passing.
+// release lets a request continue that a fault rule has held. It then waits until all goroutines are blocked,
+// without advancing virtual time.
 func (w *env) release(rule, action string) {
 	w.t.Helper()
 	w.Release(rule, action)

@@ -41,10 +41,10 @@ func (f Finding) String() string {
 	return [...]string{"undecided", "done", "over", "alive", "nobody", "nothing"}[f]
 }
 
-// Examine decides how to reconcile an execution (execution/E4, E5). current is its
-// stored claim, or nil, and age the time since the last write. If write is true, the
-// finding is valid only once next has conditionally replaced current. That write
-// fences every worker.
+// Examine decides how to reconcile an execution (execution/E4, E5). current is its stored claim, or nil, and age
+// is the time since that claim's last write. If it returns write == true, the caller must store the returned
+// claim with a conditional write, and the finding is valid only once that has succeeded. That write raises the
+// fence, so later writes of earlier holders fail.
 func Examine(current *Claim, age time.Duration, e Execution, owner string, p Policy) (next Claim, f Finding, write bool) {
 	old := e.unclaimed("", p)
 	if current != nil {
@@ -75,8 +75,8 @@ func Examine(current *Claim, age time.Duration, e Execution, owner string, p Pol
 	next.Status, next.Failure = StatusFailed, &failure
 	next.enterRun(max(e.Run, old.Run))
 	if next.Workflow != nil {
-		// Without a carrier, no message of the workflow is dropped as superseded. None may be dropped, because none
-		// has reported this failure yet (C18).
+		// None of the workflow's messages has reported this failure yet, so none may be dropped (C18). Clearing Carrier
+		// ensures that: Claim.Superseded then returns false for every message.
 		next.Edit().Carrier = ""
 	}
 	return next, FoundFailed, true
@@ -87,7 +87,7 @@ func (c *Claim) awaitsPreviousHandler() bool {
 	return w != nil && w.Reason == WaitHandlerChanged
 }
 
-// unclaimed stands in for the claim of a task that no worker has received.
+// unclaimed returns an initial claim for a task that has none, because no worker has received it.
 func (e Execution) unclaimed(owner string, p Policy) Claim {
 	return Claim{
 		ID: e.ID, Status: StatusInProgress, Released: true, Run: e.Run, TaskType: e.TaskType, Fingerprint: e.Fingerprint,
@@ -96,13 +96,16 @@ func (e Execution) unclaimed(owner string, p Policy) Claim {
 	}
 }
 
-// abandoned returns why a claim that no worker holds must fail, if it must.
+// abandoned reports whether a claim that no worker holds must be marked FAILED, and returns the failure to
+// store.
 func abandoned(c *Claim, e Execution) (journal.Failure, bool) {
 	tooOld := e.Now.After(c.LastsUntil(e.NotAfter))
 	switch {
 	case c.Workflow == nil && (e.DeadLetter == message.ClaimMissing || e.Suspended && c.Fence == 0):
 		return journal.Failure{Reason: message.ClaimMissing, Description: "the workflow's claim was deleted, so its finished steps are not known", Outcome: journal.EffectUnknown}, true
-	case e.DeadLetter == message.ClaimMissing: // the claim exists now: the worker read a lagging replica, or it was restored
+	// A worker found no claim, but it exists now. Either the worker read a lagging replica, or the claim was
+	// restored.
+	case e.DeadLetter == message.ClaimMissing:
 		return journal.Failure{}, false
 	case c.Status == StatusInProgress && c.Pending.CallStarted && (!c.CanLookUp() || e.DeadLetter != "" || tooOld):
 		return unknown(callStarted), true

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// executionOf is the orchestrator's view of run 2.
+// executionOf returns the Execution that the orchestrator would pass for run 2 of a task.
 func executionOf(change ...func(*claim.Execution)) claim.Execution {
 	l := claim.Execution{ID: "82f3", TaskType: "customer.create", Fingerprint: "sha256:asked", Run: 2, NotAfter: requested.Add(time.Hour), Now: requested}
 	for _, f := range change {

@@ -7,7 +7,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Unless it is forced, a resolve rejects a value that sets no field of the step's recorded example (claim/C26).
+// Unless it is forced, a resolve rejects a non-empty object that has none of the fields of the step's example
+// result. It also rejects a copy of that example (claim/C26).
 func TestResolve_RejectsAGuessedValue(t *testing.T) {
 	failed := Claim{ID: "t", Status: StatusFailed, Run: 1, Journal: journal.Journal{
 		Plan:    journal.Plan{Idempotent: true, Steps: []journal.PlannedStep{{Name: "pay", Expects: journal.Example{JSON: `{"id":""}`}}, {Name: "ship"}}},
@@ -23,7 +24,7 @@ func TestResolve_RejectsAGuessedValue(t *testing.T) {
 		{value: `{"id": ""}`},
 		{value: `{"id":""}`, force: true, write: true},
 		{value: `{"paymentId":"1"}`, force: true, write: true},
-		{value: `{"paymentId":"1"}`, all: true, write: true}, // with all, no later step runs that could read the value
+		{value: `{"paymentId":"1"}`, all: true, write: true}, // with All set, no later step runs that could read the value
 	} {
 		r := ResolveRequest{Run: 1, Ref: "p1", Value: []byte(test.value), Force: test.force, All: test.all}
 		if _, write, err := Resolve(failed, r, "", Policy{}); write != test.write || (err == nil) != test.write {

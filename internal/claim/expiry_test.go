@@ -92,7 +92,7 @@ func TestLease_RetriesFailedRenewal(t *testing.T) {
 	})
 }
 
-// After a rejected renewal, the next one waits an eighth of a period.
+// After Cosmos DB rejects a renewal, the holder waits an eighth of the renewal period before it tries again.
 func TestLease_WaitsAfterRejectedRenewal(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		d := w.manager("worker-1")
@@ -136,7 +136,8 @@ func TestLease_IsNotRevived(t *testing.T) {
 	})
 }
 
-// A result is worth storing as long as no other worker has taken over (claim/C4, C5).
+// A holder can still store its result after its lease has expired, if no other worker has taken over (claim/C4,
+// C5).
 func TestLease_StoresResultAfterExpiry(t *testing.T) {
 	for _, write := range writes[2:] {
 		t.Run(write.says, func(t *testing.T) {

@@ -32,8 +32,8 @@ const (
 // MaxAttempts limits the history to the first attempt and the newest 31.
 const MaxAttempts = 32
 
-// AttemptNumber returns the position of the newest attempt in the history, from 1. Once the
-// history is full it returns the fence, which also counts the writes that ran no handler.
+// AttemptNumber returns the number of the newest attempt, from 1. Once c.Attempts is full, it returns the fence
+// instead. That can be higher, because some writes raise the fence without running a handler.
 func (c *Claim) AttemptNumber() int {
 	if len(c.Attempts) < MaxAttempts {
 		return len(c.Attempts)
@@ -45,7 +45,8 @@ func (c *Claim) AttemptNumber() int {
 // are dropped.
 const MaxWorkflowCalls = 8
 
-// addAttempt and endAttempt copy the history, because other copies of the claim share it.
+// addAttempt and endAttempt copy c.Attempts before they change it, because other copies of the claim share the
+// slice.
 func (c *Claim) addAttempt(a Attempt) {
 	c.Attempts = append(slices.Clip(c.Attempts), a)
 	if len(c.Attempts) > MaxAttempts {

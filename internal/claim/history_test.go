@@ -24,7 +24,7 @@ type history struct {
 	asserted bool // the last request asserted that nothing was applied
 }
 
-// Every write of a random history is checked against the invariants that need no clock.
+// Each write in a random sequence of writes to one claim must satisfy the invariants that do not depend on time.
 func TestHistory_KeepsInvariants(t *testing.T) {
 	for seed := range uint64(400) {
 		h := history{random: rand.New(rand.NewPCG(seed, 0)), now: begun}
@@ -88,7 +88,7 @@ func (h *history) ownerWrites(c *claim.Claim) string {
 	return "renew"
 }
 
-// broken returns the invariant that a step breaks, if any.
+// broken returns the invariant that one write of a claim breaks, or "".
 func broken(before, after *claim.Claim, fromTake, asserted bool) string {
 	if after == nil {
 		return ""

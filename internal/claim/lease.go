@@ -33,7 +33,7 @@ type Lease struct {
 	ctx  context.Context // cancelled with ErrLost
 	lose context.CancelCauseFunc
 
-	writer  chan struct{} // holds a token between writes; a writer takes it, and Close keeps it
+	writer  chan struct{} // a lock: each write takes the one token and returns it, but Close keeps it
 	closing chan struct{} // closed by Close
 	closer  atomic.Bool   // set by the first call of Close
 	closed  chan struct{} // closed when the first call of Close returns
@@ -48,14 +48,14 @@ type Lease struct {
 	calling  bool         // StartCall authorised a non-idempotent call, and it was not withdrawn
 	calls    []CallRecord // this attempt's downstream requests; saved with every write
 	staged   []stagedChange
-	view     *Claim // caches claim with the staged changes applied; reset to nil when claim changes
+	view     *Claim // caches l.claim with the changes from Stage; reset when l.claim changes
 	warning  string
 	deadline time.Time
 	onCancel func()
 }
 
-// newLease keeps the values of ctx, so that renewals belong to its trace, but ignores its
-// cancellation.
+// newLease returns the Lease of an acquired claim. It keeps the values of ctx, so that renewals belong to the same
+// trace, but ignores ctx's cancellation.
 func newLease(ctx context.Context, a acquirer, acquired Claim) *Lease {
 	l := &Lease{
 		manager: a.manager, record: a.record, owner: a.owner, fence: acquired.Fence,
@@ -136,7 +136,7 @@ func (l *Lease) Close() {
 // Renew extends the lease by writing the claim. The write also reveals a cancel request, if one was stored.
 func (l *Lease) Renew(ctx context.Context) error { return l.writeWhileValid(ctx, func(*Claim) {}) }
 
-// Ensure renews the lease if less than need remains.
+// Ensure renews the lease if less than the given time remains.
 func (l *Lease) Ensure(ctx context.Context, need time.Duration) error {
 	if l.ctx.Err() == nil && l.Remaining() >= need {
 		return nil
@@ -186,8 +186,8 @@ func (l *Lease) FinishStep(ctx context.Context, step string, r message.StepResul
 	return nil
 }
 
-// OnCancel registers f, in place of any earlier function, to run when the holder finds
-// a cancel request: at its next renewal at the latest. f must not block or use the lease.
+// OnCancel registers f to run when the holder finds a cancel request in the claim, which happens at the next
+// renewal at the latest. f replaces any earlier function. It must not block or use the lease.
 func (l *Lease) OnCancel(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -203,7 +203,7 @@ func (l *Lease) notifyCancel() {
 	}
 }
 
-// Record notes a request, and a warning if there is one, for the next write to save.
+// Record adds a downstream request, and an optional warning, to the claim. The next write saves them.
 func (l *Lease) Record(call CallRecord, warning string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -215,7 +215,7 @@ func (l *Lease) Record(call CallRecord, warning string) {
 	}
 }
 
-// Extend notes a later deadline for the next write to save.
+// Extend gives the task a later deadline. The next write of the claim saves it.
 func (l *Lease) Extend(deadline time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -276,7 +276,8 @@ func (l *Lease) Release(ctx context.Context, p journal.Pause) (State, error) {
 	return l.state(Busy), nil
 }
 
-// state returns the result of the holder's last write, which may have found a cancel request.
+// state returns the State after the holder's last write. It has the intended kind, unless that write found a
+// cancel request and cancelled the claim.
 func (l *Lease) state(intended Kind) State {
 	s := State{Kind: intended, Claim: l.Claim()}
 	if s.Claim.Status == StatusCancelled {
@@ -289,10 +290,11 @@ func (l *Lease) state(intended Kind) State {
 // each other, never with another process or a server (C6).
 type Clock func() Reading
 
-// Reading is both of a machine's clocks at one moment. The monotonic clock stops while the
-// machine sleeps, and the wall clock can be set, so the larger difference counts.
+// Reading has a machine's monotonic and wall clocks at one moment. The monotonic clock stops while the machine
+// sleeps, and the wall clock can be set. So the time between two readings is taken from the clock that advanced
+// more.
 type Reading struct {
-	Monotonic time.Time // only for differences
+	Monotonic time.Time // used only to measure the time between readings
 	Wall      time.Time // without a monotonic reading
 }
 

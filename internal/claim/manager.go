@@ -17,7 +17,7 @@ type Manager struct {
 	Process string        // pod / process nonce: the first two parts of every owner
 	Timeout time.Duration // limits one Cosmos DB operation, including its retries
 	Renewal time.Duration // how often a lease is renewed; a third of the lease if zero
-	Clock   Clock         // nil: this machine's
+	Clock   Clock         // nil means this machine's clocks
 	Policy
 	// RequireFormat, if set, returns message.ErrUpgradeRequired if the database is below a format version.
 	RequireFormat func(ctx context.Context, required int, feature string) error
@@ -28,7 +28,7 @@ type Manager struct {
 	Renewed func(ctx context.Context, id string, err error)
 
 	mu      sync.Mutex
-	running map[string]chan struct{} // ids in use in this process; closed when one becomes free
+	running map[string]chan struct{} // the claim ids in use in this process; each channel closes when its id is free
 }
 
 // maxRounds limits how often a Manager tries one decision, after write conflicts or failed requests.
@@ -51,8 +51,8 @@ func (m *Manager) Acquire(ctx context.Context, req Request) (*Lease, State, erro
 	return newLease(ctx, a, state.Claim), state, nil
 }
 
-// Peek returns the state that Acquire would return if that needs no write, and otherwise
-// Busy, with a short wait.
+// Peek is like Acquire, but never writes. If Acquire would have to write the claim, Peek returns Busy with a
+// short wait.
 func (m *Manager) Peek(ctx context.Context, req Request) (State, error) {
 	return m.peek(ctx, req, clockResolution)
 }
@@ -85,7 +85,8 @@ func (m *Manager) duplicate(ctx context.Context, req Request, other <-chan struc
 	}
 }
 
-// enter reserves an id and returns nil, or returns the channel of its current user.
+// enter reserves a claim id for one delivery in this process, and returns nil. If another delivery has the id,
+// enter instead returns a channel that is closed when the id becomes free.
 func (m *Manager) enter(id string) <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -106,12 +107,12 @@ func (m *Manager) leave(id string) {
 	delete(m.running, id)
 }
 
-// acquirer is one Acquire. It reads, decides and writes conditionally until a write
+// acquirer is the state of one call of Manager.Acquire. It reads, decides and writes conditionally until a write
 // succeeds or none is needed.
 type acquirer struct {
 	manager *Manager
 	req     Request
-	owner   string // new for each Acquire (C9)
+	owner   string // unique to this call, so that it can recognise its own write (C9)
 	record  Record
 
 	sent Reading // the time just before the first write, from which the lease is counted (C5)
@@ -248,7 +249,8 @@ func (m *Manager) read(ctx context.Context, record Record) (*Stored, error) {
 	return &s, s.Claim.check()
 }
 
-// write stores next, on the condition that current is still the stored claim.
+// write stores a new version of the claim, on the condition that the stored claim has not changed since it was
+// read.
 func (m *Manager) write(ctx context.Context, record Record, current *Stored, next Claim) (ETag, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.Timeout)
 	defer cancel()

@@ -265,7 +265,8 @@ func TestManager_FreesIDUnlessAcquired(t *testing.T) {
 	})
 }
 
-// The create gets a 409, but the lagging replica that serves the next read does not have the claim yet.
+// The create gets a 409, but the lagging replica that serves the next read does not have the claim yet. Acquire
+// must not try to create it again.
 func TestManager_DoesNotCreateTwiceAtLaggingReplica(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		w.acquire(w.manager("worker-1"), task())
@@ -278,7 +279,8 @@ func TestManager_DoesNotCreateTwiceAtLaggingReplica(t *testing.T) {
 	})
 }
 
-// A workflow's timer arrives, but the replica does not have the claim yet.
+// A workflow's scheduled message arrives, but a lagging replica does not have the claim yet. The claim must not
+// count as lost.
 func TestManager_DoesNotMissAClaimAtLaggingReplica(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		w.acquire(w.manager("worker-1"), task())

@@ -46,7 +46,7 @@ func (s *Stored) Overdue(c Circumstances) (due time.Time, overdue bool) {
 	due = c.Now.Add(-s.Age)
 	if waiting := task.WaitingFor(); waiting == nil && task.Status == StatusInProgress {
 		due = due.Add(task.lease())
-	} else if waiting != nil && waiting.Reason == WaitHandlerChanged { // deliveries write nothing during HandlerWait
+	} else if waiting != nil && waiting.Reason == WaitHandlerChanged { // during HandlerWait, deliveries do not write the claim
 		due = due.Add(HandlerWait)
 	}
 	due = message.Latest(due, task.NotBefore)
@@ -73,10 +73,11 @@ func (c *Claim) Discarded() bool {
 	return c.Waiting != nil && c.Waiting.Reason == WaitDiscarded && c.Waiting.Fence == c.Fence
 }
 
-// Discard records in Waiting that an operator has discarded the message of an unfinished or failed task. It
-// records nothing if a worker has acquired the claim after the given fence. The next acquisition or resolve ends
-// the discard. The record is safe on a FAILED claim too, because no release treats such a claim as waiting. The
-// claim's TTL is unchanged.
+// Discard records in Claim.Waiting that an operator has discarded the message of an unfinished or failed task.
+// It records nothing if a worker has acquired the claim after the given fence. The next acquisition or resolve
+// makes the record obsolete. The claim's TTL is unchanged.
+//
+// Setting Waiting is safe on a FAILED claim too, because no version of oneeffect treats such a claim as waiting.
 func Discard(current *Claim, age time.Duration, fence int64, p Policy) (next Claim, write bool) {
 	if current == nil || current.Status != StatusInProgress && current.Status != StatusFailed || current.Fence > fence || current.leased(age, p) || current.Discarded() {
 		return Claim{}, false

@@ -7,8 +7,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// ReadPrimary is like Read, but the primary replica decides whether the claim exists. Use it if no write follows
-// when the claim is missing, because no write conflict would then reveal that a lagging replica served the read.
+// ReadPrimary is like Read, but the primary replica decides whether the claim exists. A lagging replica can miss
+// a claim, which a caller normally notices when its create conflicts. Use ReadPrimary if no such write will
+// follow.
 func (m *Manager) ReadPrimary(ctx context.Context, id string) (*Claim, error) {
 	stored, err := m.StoredOnPrimary(ctx, id)
 	current, _ := stored.claim()

@@ -8,7 +8,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A status of a later version, or a badly edited claim, must be neither acquired nor published (claim/C2, C10).
+// A claim with an unknown status, or one that was badly edited, must not be acquired or reported as finished
+// (claim/C2, C10).
 func TestManager_RejectsUnknownClaimState(t *testing.T) {
 	for what, spoil := range map[string]func(*claim.Claim){
 		"completed without a result": func(c *claim.Claim) { c.Status = claim.StatusCompleted },

@@ -15,7 +15,7 @@ import (
 // Limits of the repairs of one task. In a repair, an operator replaces a failed task's payload.
 const (
 	MaxRepairs    = 10
-	MaxRepairText = 8 << 10 // bytes of Repair.Before and Repair.After
+	MaxRepairText = 8 << 10 // the most bytes in Repair.Before and in Repair.After
 )
 
 // Repair records that an operator replaced the payload of a task (C20).
@@ -28,7 +28,7 @@ type Repair struct {
 	Fingerprint string `json:"fingerprint,omitzero"` // the former Claim.Fingerprint
 	Digits      string `json:"digits,omitzero"`      // the former Claim.Digits
 
-	// These are set for a message of an existing queue, which has no other history.
+	// The fields below are set only on an existing queue, where no execution records the repair.
 
 	By     string `json:"by,omitzero"`     // the operator
 	Reason string `json:"reason,omitzero"` // as the operator gave it
@@ -120,7 +120,8 @@ func (a *acquisition) repair(old Claim) Claim {
 	next := old
 	next.Status, next.Starts, next.Deadline, next.Warning = StatusInProgress, 0, time.Time{}, ""
 	next.enterRun(a.req.Run)
-	// Repair.Run precedes the request's run if the repaired execution failed before a worker saw it.
+	// Signals count from the run in which the operator made the repair (Repair.Run). That is earlier than the
+	// request's run if the repaired execution failed before any worker saw it, and was replayed.
 	next.Journal = journal.Journal{KeyRun: a.req.Run, Signals: old.Signals, SignalsFrom: cmp.Or(a.req.Repair.Run, a.req.Run)}
 	next.Rounds = old.Rounds
 	next.Rounds.Payload = ""
@@ -156,15 +157,15 @@ func (a *acquisition) endRepairedRun(old Claim) (Claim, State, bool) {
 	return a.fail(old, failure)
 }
 
-// bringsRepair reports whether an execution's message has a repair that c allows and has not stored yet. It
-// compares runs, not fingerprints: a repair that only changes how a number is written, such as 2.0 to 2, has the
-// same fingerprint.
+// bringsRepair reports whether an execution's message carries a repaired payload that the claim allows and has
+// not stored yet. It compares runs, not fingerprints: a repair that only changes how a number is written, such
+// as 2.0 to 2, has the same fingerprint.
 func (r *Request) bringsRepair(c *Claim) bool {
 	return r.Source.HasExecution && r.Repair != nil && r.Repair.Run > c.RepairedIn() && r.Run > c.Run && c.Repairable() == nil
 }
 
-// permitsRepair returns an error if next has one more repair than old, and the database format is too low for
-// repairs. old may be nil.
+// permitsRepair returns an error if a write would add a repair to the claim, and the database format is too low
+// for repairs. old is the stored claim, or nil.
 func (m *Manager) permitsRepair(ctx context.Context, old, next *Claim) error {
 	if m.RequireFormat == nil || len(next.Repairs) == 0 || old != nil && len(old.Repairs) == len(next.Repairs) {
 		return nil

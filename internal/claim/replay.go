@@ -24,8 +24,8 @@ const (
 // default window less the default margin and call timeout.
 const defaultKeyLife = 24*time.Hour - 15*time.Minute - 20*time.Second
 
-// Replay returns the claim's replay eligibility at the given time, assuming that the
-// handler's plan has not changed. The caller checks the task's notAfter.
+// Replay returns what a replay of the claim would need at the given time, assuming that the handler's steps have
+// not changed. The caller checks the task's notAfter.
 func (c *Claim) Replay(now time.Time) Eligibility {
 	switch {
 	case c.Status != StatusFailed:
@@ -53,15 +53,15 @@ func (c *Claim) NewKeyAllowed() bool {
 	return c.Status == StatusFailed && c.Pending.Accepted == nil && !c.InDoubt()
 }
 
-// StoredError reports whether the downstream repeats an error under a key whose call may
-// have been applied. Only an asserted replay under a new key can then run the step.
+// StoredError reports whether the downstream keeps returning a stored error for the step's idempotency key,
+// although the call may have been applied. Only a replay with an assertion and a new key can then run the step.
 func (c *Claim) StoredError() bool {
 	return c.Status == StatusFailed && c.Failure.StoredRejection && c.InDoubt()
 }
 
 // PermitsNewKey reports whether an operator may request a new idempotency key. If a call may have been applied,
-// the operator's assertion that it was not is enough only if the downstream repeats an error under the old key.
-// Otherwise the old key stays, because it prevents a second effect if the assertion is wrong.
+// that needs two things: the operator asserts that it was not, and the downstream keeps returning an error for
+// the old key. Otherwise the old key stays, because it prevents a second effect if the assertion is wrong.
 func (c *Claim) PermitsNewKey(asserted bool) bool {
 	return c.NewKeyAllowed() || asserted && c.StoredError()
 }

@@ -36,8 +36,8 @@ func TestReplica_MissingClaimIsNotAcquiredTwice(t *testing.T) {
 	}
 }
 
-// The replica returns the lease as it was many renewals ago. The takeover fails, and its session token then yields
-// the current version (claim/C6, C10).
+// A lagging replica returns the claim as it was many renewals ago, so the lease seems to have expired. The
+// takeover gets a 412, and a read with that response's session token returns the current claim (claim/C6, C10).
 func TestReplica_OldLeaseIsNotTakenOver(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		w.lagging(20 * time.Minute)

@@ -24,7 +24,7 @@ type Request struct {
 	ReadFirst     bool          // read before writing; set for a redelivery, whose create would conflict
 	DuplicateWait time.Duration // how long to wait for another delivery of the task in this process
 
-	Waited time.Duration // since the claim was first found busy, for display
+	Waited time.Duration // how long this delivery has waited for a busy claim; only for display
 	Trace  string        // W3C traceparent of the delivery, if it is sampled
 }
 
@@ -62,7 +62,7 @@ type Source struct {
 	// HasExecution means that an execution starts every run, and retains every payload.
 	// Without one, the dead letter must record its claim and run.
 	HasExecution bool
-	Expires      bool // a message's time to live ends a task that has not started
+	Expires      bool // a task that has not started expires with its message's time to live
 }
 
 // The two sources: the orchestrator's task queue, and an existing queue or subscription.

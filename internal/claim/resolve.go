@@ -44,8 +44,8 @@ func (r ResolveRequest) Validate() error {
 	return message.CheckText("the step", r.Step, message.MaxName)
 }
 
-// WithoutNull returns the request with a JSON null value removed. Only for a workflow's step does null differ from
-// no value, because the step's function may have returned nil.
+// WithoutNull returns the request without its value if that is JSON null. Null normally means "no value". The
+// exception is a workflow's step, whose function may really have returned nil.
 func (r ResolveRequest) WithoutNull() ResolveRequest {
 	if r.Value.Kind() == 'n' {
 		r.Value = nil
@@ -133,8 +133,8 @@ func (c *Claim) resolvable(r ResolveRequest) (string, error) {
 	return step.Name, c.checkValue(step.Name, r)
 }
 
-// Repeats returns the earlier resolve that r repeats or corrects, or nil. That is the resolve of the step that r
-// names or, if r names no step, the resolve with the same result reference.
+// Repeats returns the earlier resolve that the request repeats or corrects, or nil. It finds that resolve by the
+// step's name or, if the request names no step, by the result reference.
 func (c *Claim) Repeats(r ResolveRequest) *journal.Resolution {
 	for _, earlier := range slices.Backward(c.Resolutions) {
 		if !r.All && (earlier.Step == journal.StoredName(r.Step) || r.Step == "" && c.ResultOf(earlier.Step).Ref == r.Ref) {

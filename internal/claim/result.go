@@ -55,8 +55,8 @@ func NewResult(ref string, value jsontext.Value, omitted string) (Result, error)
 	return r, nil
 }
 
-// canonical returns the canonical form of {ref, value, omitted}, given that of the value:
-// the fields are sorted, and empty ones are left out.
+// canonical returns the canonical JSON of {ref, value, omitted}: the fields are sorted, and empty ones are left
+// out. Its argument is the value, already in canonical form.
 func (r *Result) canonical(value []byte) (text []byte, err error) {
 	text = append(make([]byte, 0, len(`{"ref":"","value":}`)+len(r.Ref)+len(value)), '{')
 	if r.Omitted != "" {

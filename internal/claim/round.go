@@ -11,7 +11,7 @@ import (
 // Continue ends the round of a workflow that has nothing pending, and starts the next (C28). The task's
 // lifetime starts again. So does the history of attempts, because the new round's steps have the same names.
 func (c *Claim) Continue(payload string, now time.Time) {
-	if ignored := c.Ignored(); len(ignored) > 0 { // NextRound removes the journal entries that show these signals
+	if ignored := c.Ignored(); len(ignored) > 0 { // warn now, because NextRound removes the record of these signals
 		c.Warning = fmt.Sprintf("signal %q was accepted but not consumed in round %d: its value does not decode into the type that the workflow expects", ignored[len(ignored)-1], c.Round())
 	}
 	c.NextRound(payload, now)

@@ -102,7 +102,8 @@ func TestResolve_RepeatDoesNotResolveALaterRound(t *testing.T) {
 	}
 }
 
-// Repeating an earlier round's resolve does not resolve another step in a later round (claim/C15).
+// A resolve with an earlier round's result reference resolves a different step of a later round only if it names
+// that step (claim/C15).
 func TestResolve_RepeatDoesNotResolveAnotherStepOfALaterRound(t *testing.T) {
 	c := heldWorkflow()
 	c.Record(journal.Entry{Name: "charge", Ref: "ch_1"})
@@ -117,7 +118,7 @@ func TestResolve_RepeatDoesNotResolveAnotherStepOfALaterRound(t *testing.T) {
 	}
 }
 
-// Signals that are copied from a task's former id go before its newer signals, unless the task has started
+// When signals are copied between two claims of the same task, they stay in the order in which they arrived
 // (claim/C29).
 func TestCopySignals_KeepsTheOrderOfArrival(t *testing.T) {
 	task := claim.Execution{Origin: &claim.Origin{Key: "7"}, Run: 1}
@@ -180,7 +181,8 @@ func TestAcceptsSignal_UnreadSignalsDoNotExcludeTheAwaitedOne(t *testing.T) {
 	}
 }
 
-// Signals that were copied to a former claim expire before it, but a signal that was not copied stays (claim/C30).
+// A placeholder claim whose signals were copied to the task's claim expires before that claim does. It keeps its
+// TTL if it also has a signal that was not copied (claim/C30).
 func TestCopySignals_ExpiresOnlyWhatItCopied(t *testing.T) {
 	for _, newer := range []bool{false, true} {
 		withEnv(t, func(t *testing.T, w *env) {

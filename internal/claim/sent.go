@@ -24,7 +24,8 @@ func (c *Claim) Sent() (all []wire.StepSent) {
 	return slices.DeleteFunc(append(all, c.PendingSent()), func(s wire.StepSent) bool { return s.Sent == wire.Sent{} })
 }
 
-// PendingSent returns the newest call of the pending step under its present key, if there may be one.
+// PendingSent returns the newest call of the pending step under its current idempotency key, if such a call may
+// have been made.
 func (c *Claim) PendingSent() wire.StepSent {
 	step, pending := c.PendingStep()
 	if !pending {

@@ -11,14 +11,16 @@ import (
 	"oneeffect/internal/message"
 )
 
-// maxSignals and maxSignalBytes keep a claim storable. AcceptsSignal applies the journal's lower limits,
-// but release 0.3.0 has accepted signals that are still in the outbox without counting them.
+// maxSignals and maxSignalBytes are hard limits that keep a claim small enough to store. AcceptsSignal enforces
+// lower limits for new signals. A claim can exceed those, because release 0.3.0 did not count the signals that
+// were still in the outbox when it accepted another.
 const (
 	maxSignals     = 4 * journal.MaxSignals
 	maxSignalBytes = 2 * journal.MaxValues
 )
 
-// AcceptsSignal returns why the claim shows that a new signal would be of no use, or nil. c may be nil.
+// AcceptsSignal returns nil if the task can accept a new signal. Otherwise its error explains why no workflow
+// would read the signal, or that the claim has no room for it. c may be nil.
 func (c *Claim) AcceptsSignal(e Execution, s journal.Signal) error {
 	switch {
 	case c == nil:
@@ -46,8 +48,9 @@ func (c *Claim) AcceptsSignal(e Execution, s journal.Signal) error {
 	return nil
 }
 
-// endsWait reports whether a new signal would end the pending wait of a later round. Signals that no wait reads
-// outlast every round, so they must not exclude such a signal.
+// endsWait reports whether the workflow is past its first round, and is waiting for this signal. Such a signal
+// is accepted beyond the usual limits. Otherwise unread signals, which carry over from round to round, could
+// fill the claim and keep the awaited signal out.
 func (c *Claim) endsWait(s journal.Signal) bool {
 	return c.Round() > 1 && c.Workflow != nil && c.Workflow.Wait.Awaits(s.Name) && !c.Signalled()
 }
@@ -67,8 +70,8 @@ func afterTimeout(c *Claim, name string) string {
 	return fmt.Sprintf(" after its wait for signal %q timed out", name)
 }
 
-// SignalWarning returns why the workflow may never read a new signal, or "". The claim may already
-// have the signal, and may be nil.
+// SignalWarning returns why the workflow may never read a new signal, or "". It can be called before or after
+// the signal is stored. c may be nil.
 func (c *Claim) SignalWarning(s journal.Signal) string {
 	if c.AwaitsMessage() {
 		return fmt.Sprintf("no worker has received a message with this type and key: the signal waits for one for %d days", earlyRetention/(24*time.Hour))
@@ -104,13 +107,17 @@ func (c *Claim) SignalWarning(s journal.Signal) string {
 	return ""
 }
 
-// Signal decides how to store a signal in the claim of an execution, once (C17). current is
-// the stored claim, or nil. As with Cancel, a holder is not fenced: its next write conflicts,
-// and it finds the signal when it reads back.
+// Signal returns the claim with a signal added, and whether the claim must be written. A repeated signal is not
+// added again (C17). current is the stored claim, or nil.
+//
+// A worker that holds the claim keeps it. That worker's next write gets a 412, after which it reads the claim
+// and finds the signal.
 func Signal(current *Claim, e Execution, s journal.Signal, p Policy) (next Claim, write bool) {
 	if current != nil {
 		next = *current
-	} else { // fence 0: no worker has held it. A scheduled task may start long after the signal
+	} else {
+		// The fence stays 0, because no worker has held the claim. The TTL allows for a scheduled task, which
+		// may start long after the signal.
 		next = Claim{
 			ID: e.ID, Status: StatusInProgress, Released: true, Run: e.Run, TaskType: e.TaskType, Fingerprint: e.Fingerprint, Origin: e.Origin,
 			TTL: p.ttl() + seconds(max(e.NotAfter.Sub(e.Now)-message.TaskLifetime, 0)), Version: 1,
@@ -123,36 +130,39 @@ func Signal(current *Claim, e Execution, s journal.Signal, p Policy) (next Claim
 	if next.NeedsWakeUp() {
 		next.NotBefore = time.Time{}
 	}
-	if next.AwaitsMessage() { // NotBefore lets the index hide it from the search for overdue claims
+	// A NotBefore in the future lets the indexed search for overdue claims skip this placeholder claim.
+	if next.AwaitsMessage() {
 		next.TTL, next.NotBefore = seconds(earlyRetention), s.At.Add(earlyRetention)
 		next.Waiting = &Waiting{Reason: WaitMessage, Description: "a signal has arrived, and no worker has received a message with this type and key"}
 	}
 	return next, true
 }
 
-// earlyRetention is how long a signal waits for its message. That message may be the timer of a
-// workflow that sleeps under a former id (C30), so the signal outlasts the longest sleep.
+// earlyRetention is how long a signal is retained if it arrives before its task's message. It exceeds a
+// workflow's longest sleep, because the task may already be sleeping under a different claim id, derived with
+// earlier worker settings. Its next message then arrives only when the sleep ends (C30).
 const earlyRetention = journal.MaxDuration + message.TaskLifetime
 
-// AwaitsMessage reports whether the claim only holds signals for a message of an existing queue that no
-// worker has received (C29). It proves no more about the task than a missing claim. c may be nil.
+// AwaitsMessage reports whether the claim is only a placeholder for signals, because no worker has received the
+// task's message from the existing queue yet (C29). Like a missing claim, it proves nothing about the task. c
+// may be nil.
 func (c *Claim) AwaitsMessage() bool {
 	return c != nil && c.Origin != nil && c.Fingerprint == "" && c.Fence == 0 && len(c.Signals) > 0
 }
 
-// NeedsWakeUp reports whether the workflow's signal has arrived and no worker has noticed.
-// Its timer may be days away, so a message must be sent.
+// NeedsWakeUp reports whether the awaited signal has arrived, and no worker has continued the workflow yet. The
+// wait's timeout message may be scheduled days ahead, so a wake-up message must be sent.
 func (c *Claim) NeedsWakeUp() bool { return c.AwaitsSignal() && c.Signalled() }
 
-// AwaitsSignal reports whether the claim is released for a wait for a signal. Discarding the task
-// replaces the waiting reason with WaitDiscarded, but does not end the wait.
+// AwaitsSignal reports whether the workflow has released its claim in order to wait for a signal. Discarding the
+// task replaces the waiting reason with WaitDiscarded, but does not end the wait.
 func (c *Claim) AwaitsSignal() bool {
 	waiting, w := c.WaitingFor(), c.Workflow
 	return waiting != nil && (waiting.Reason == WaitSignal || waiting.Reason == WaitDiscarded && w != nil && w.Wait.Awaited() != nil)
 }
 
-// Signal stores a signal if the claim can take it, and returns the claim. Repeating it is harmless.
-// The caller must send a wake-up if the claim NeedsWakeUp.
+// Signal stores a signal, unless the claim is completed, cancelled or full, and returns the claim. Repeating it
+// is harmless. If the claim's NeedsWakeUp returns true, the caller must send a wake-up message.
 func (m *Manager) Signal(ctx context.Context, e Execution, s journal.Signal) (*Claim, error) {
 	current, err := m.update(ctx, e.ID, func(current *Claim, _ time.Duration, _ string) (Claim, bool, error) {
 		next, write := Signal(current, e, s, m.Policy)
@@ -164,21 +174,25 @@ func (m *Manager) Signal(ctx context.Context, e Execution, s journal.Signal) (*C
 	return &current, nil
 }
 
-// CopySignals applies Signal to each signal of early, a claim that only holds signals under another id of the task (C29).
-// If current also only holds signals, early has the former id, so its signals are older and are placed first.
+// CopySignals adds the signals of a placeholder claim (early) to the task's own claim (current, which may be
+// nil). The placeholder has another id of the same task: a change of worker settings can change the id (C29).
+//
+// If both claims are placeholders, early has the former id. Its signals are then older, and are placed first.
 func CopySignals(current *Claim, e Execution, early *Claim, p Policy) (next Claim, write bool) {
 	if current != nil {
 		next = *current
 	}
 	for _, s := range early.Signals {
-		if current != nil && current.MayHaveForgotten(s) { // an earlier delivery has copied it, and a round has consumed it
+		// Skip an old signal that an earlier delivery has copied, and that a finished round has consumed and removed.
+		if current != nil && current.MayHaveForgotten(s) {
 			continue
 		}
 		var added bool
 		next, added = Signal(current, e, s, p)
 		current, write = &next, write || added
 	}
-	if next.AwaitsMessage() { // a repeated request may have stored one of them already, behind newer ones
+	// Put the copied signals first. A repeated request may already have stored one of them, behind newer signals.
+	if next.AwaitsMessage() {
 		newer := slices.DeleteFunc(slices.Clone(next.Signals), func(s journal.Signal) bool { return early.FindSignal(s.ID) != nil })
 		ordered := slices.Concat(early.Signals, newer)
 		write = write || !slices.EqualFunc(ordered, next.Signals, func(a, b journal.Signal) bool { return a.ID == b.ID })
@@ -202,8 +216,8 @@ func (m *Manager) CopySignals(ctx context.Context, e Execution, early *Stored) (
 	return current, nil
 }
 
-// expireCopied makes a claim whose signals were copied expire before the task's own claim does.
-// Otherwise a later task with the same key would receive those signals again.
+// expireCopied shortens the TTL of a placeholder claim whose signals were copied, so that it expires before the
+// task's own claim. Otherwise a later task with the same key would receive those signals again.
 func (m *Manager) expireCopied(ctx context.Context, early *Stored) error {
 	next := early.Claim
 	if next.TTL = seconds(message.TaskLifetime); next.TTL == early.Claim.TTL {
@@ -211,7 +225,7 @@ func (m *Manager) expireCopied(ctx context.Context, early *Stored) error {
 	}
 	_, err := m.write(ctx, m.Store.Record(next.ID), early, next)
 	if errors.Is(err, message.ErrConflict) {
-		return nil // another process has done this, or has added a signal that is copied later
+		return nil // another process has shortened the TTL, or has added a signal that must still be copied
 	}
 	return err
 }

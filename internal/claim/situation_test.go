@@ -61,7 +61,7 @@ const (
 func (k stepRelation) recorded() string { return [...]string{"", "letter", "letter", "letter"}[k] }
 func (k stepRelation) declared() string { return [...]string{"", "letter", "mail", "letter"}[k] }
 
-// age is that of the stored claim, relative to its lease.
+// age is the age of the stored claim, relative to the end of its lease.
 type age int
 
 const (
@@ -140,8 +140,8 @@ func (s situation) request() claim.Request {
 	}
 }
 
-// plan is what the handler declares. The stored claim has none, as if a version 1
-// worker had written it.
+// plan returns the steps that the handler declares. The stored claim lists no steps, as if a 0.1.0 worker had
+// written it.
 func (s situation) plan() []journal.PlannedStep {
 	if s.step == noSteps {
 		return []journal.PlannedStep{{}}
@@ -193,12 +193,12 @@ func everySituation(yield func(situation) bool) {
 	}
 }
 
-// nothing returns the situation without the facts of a stored claim.
+// nothing returns the situation with the fields that describe a stored claim cleared.
 func (s situation) nothing() situation {
 	return situation{run: s.run, declaredKey: s.declaredKey, notAfter: s.notAfter, asserted: s.asserted, notBefore: present, window: future, starts: 7, step: s.step}
 }
 
-// dimension sets one fact to each of its values in turn.
+// dimension returns an iterator that sets one field of a situation to each of the given values in turn.
 func dimension[T any](values []T, set func(*situation, T)) func(situation, func(situation) bool) bool {
 	return func(s situation, yield func(situation) bool) bool {
 		for _, v := range values {

@@ -12,8 +12,8 @@ type stagedChange struct {
 	apply  func(*Claim)
 }
 
-// Stage notes a change to the journal of a workflow. Lease.Claim shows it at once, and every
-// write includes it until one is confirmed. change may be called more than once.
+// Stage applies a change to a workflow's journal in memory. Lease.Claim shows the change at once, and every
+// write of the claim includes it until a write is confirmed. The function may be called more than once.
 func (l *Lease) Stage(change func(*Claim)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -24,7 +24,7 @@ func (l *Lease) Stage(change func(*Claim)) {
 	}
 }
 
-// current returns the claim with the noted deadline and the staged changes. It requires l.mu.
+// current returns the claim with the unsaved changes from Extend and Stage. The caller holds l.mu.
 func (l *Lease) current() Claim {
 	c := l.withStaged()
 	c.Deadline = cmp.Or(l.deadline, c.Deadline)

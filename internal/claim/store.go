@@ -33,12 +33,12 @@ func NewStored(c Claim, etag ETag, written, now time.Time) Stored {
 // write resets _ts and would otherwise extend the lease. The holder's next write changes the claim's nonce, which
 // makes this record obsolete.
 type HolderWrite struct {
-	Nonce string    `json:"w"`  // the claim's nonce when the note was made
+	Nonce string    `json:"w"`  // the nonce of the holder's last write
 	At    time.Time `json:"at"` // when the holder last wrote, by the clock of Cosmos DB
 }
 
-// KeepLease prepares next, the version that will replace s, for a writer other than the holder. It records the
-// time of the holder's last write, so that storing next does not extend the lease (C23). s may be nil.
+// KeepLease is for a writer other than the claim's holder. It adds the time of the holder's last write to the
+// new version of the claim, so that storing that version does not extend the lease (C23). s may be nil.
 func (s *Stored) KeepLease(next Claim) Claim {
 	if s != nil && next.held() {
 		next.HolderWrite = HolderWrite{Nonce: next.Nonce, At: s.WrittenAt}

@@ -6,13 +6,13 @@ import (
 	"oneeffect/internal/message"
 )
 
-// On an existing queue, a workflow has two messages after a signal: the scheduled message for the wait's timeout,
-// and the wake-up message that the signal sends. Both would become dead letters if the task failed. So only one,
-// the carrier, continues the workflow, and the other is dropped.
+// On an existing queue, a workflow has two messages after a signal: the scheduled message for the wait's
+// timeout, and the wake-up message that the signal sends. Both would become dead letters if the task failed. So
+// only one, called the carrier, continues the workflow, and the other is dropped.
 //
-// Claim.Superseded cannot decide that here, because no reconciler would replace a message that it dropped in
-// error. A message is dropped only for a permanent reason, so no other delivery of that message can become the
-// carrier later (C27).
+// The task queue uses Claim.Superseded for this, and relies on the reconciler to resend a message that was
+// dropped in error. An existing queue has no reconciler. So here a message is dropped only if no other delivery
+// of it can ever become the carrier (C27).
 
 // Carrier identifies the message that continues a workflow on an existing queue. Retries of that message count as
 // the same message.
@@ -30,16 +30,16 @@ func (r *Request) handedOver(c *Claim) bool {
 	// A message with a different payload is left to acquisition.otherPayload.
 	case !r.hasPayload(c.Fingerprint, c.Digits) && (!r.Resumes || !r.hasReplacedPayload(c)):
 		return false
-	// This is the producer's message. If it was enqueued after the carrier took over, it is a resend. A resend is
-	// not dropped, because the carrier may be lost.
+	// This is the producer's message, not a wake-up. If it was enqueued after a wake-up took over the workflow, the
+	// producer has resent it. A resend is not dropped, because the wake-up may be lost.
 	case r.WakeUp == "":
 		return r.Schedule.QueuedAt.Before(c.Carrier.Since)
 	}
 	return r.Signals <= c.Carrier.Signals || r.Run < c.Run || c.Status == StatusFailed
 }
 
-// handOver records in next that the request's message now continues the workflow, if that message is a signal's
-// wake-up or starts a new run.
+// handOver records in the claim's new version that the request's message now continues the workflow. It does so
+// only if the message is a signal's wake-up, or starts a new run.
 func (r *Request) handOver(old, next *Claim) {
 	if r.WakeUp != old.Carrier.WakeUp && (r.WakeUp != "" || next.Run > old.Run) {
 		next.Carrier = Carrier{WakeUp: r.WakeUp, Signals: min(r.Signals, old.SignalCount()), Since: r.Now()}

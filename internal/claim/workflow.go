@@ -16,23 +16,23 @@ func (c *Claim) BeginStep(step journal.Plan, key journal.KeyWindow, timeout time
 	c.declare(key, timeout)
 }
 
-// ContinueStep records that the function has asked for the pending step again. It may now
-// declare a lookup, or another key window.
+// ContinueStep records that the workflow function has reached the pending step again. The step's declaration may
+// have changed meanwhile: it may now have a lookup, or another key window.
 func (c *Claim) ContinueStep(step journal.Plan, key journal.KeyWindow, timeout time.Duration) {
 	c.CaughtUp()
 	c.Plan = step
 	c.declare(key, timeout)
 }
 
-// Record appends an entry to a workflow's journal. Only attempts that record nothing count
-// towards MaxStarts, or a long workflow would fail from unrelated crashes.
+// Record appends an entry to a workflow's journal. It also resets the count of attempts that MaxStarts limits.
+// Otherwise a long workflow would fail from unrelated crashes, although it makes progress.
 func (c *Claim) Record(e journal.Entry) {
 	c.Append(e)
 	c.Starts = 1
 }
 
-// Suspend starts a wait of a workflow. The task's lifetime and the claim's retention then
-// count from its end, so that the claim outlasts the wait's timer (C18).
+// Suspend starts a wait of a workflow. The task's lifetime and the claim's retention then count from the end of
+// the wait, so that the claim still exists when the wait's scheduled message arrives (C18).
 func (c *Claim) Suspend(w journal.Timer, p Policy, now time.Time) {
 	c.BeginWait(w)
 	c.NotAfter = message.Latest(c.NotAfter, w.Until.Add(message.TaskLifetime))
@@ -42,8 +42,8 @@ func (c *Claim) Suspend(w journal.Timer, p Policy, now time.Time) {
 // HasWaited reports whether the task is a workflow that has started a wait or a later round.
 func (c *Claim) HasWaited() bool { return !c.NotAfter.IsZero() }
 
-// LastsUntil returns the time after which no worker runs the task. notAfter is that of its
-// execution or message, which a workflow's waits extend. c may be nil.
+// LastsUntil returns the time after which no worker runs the task. That is the given notAfter, from the task's
+// execution or message, unless a workflow's wait has extended it. c may be nil.
 func (c *Claim) LastsUntil(notAfter time.Time) time.Time {
 	if c == nil {
 		return notAfter
@@ -67,7 +67,7 @@ func (a *acquisition) continueWorkflow(c *Claim) {
 	due := c.Workflow.Carrier == a.req.Carrier || a.req.Run > c.Run || c.NeedsWakeUp() && a.req.Signals == c.SignalCount()
 	a.overtakes = !due
 	a.req.NotAfter = c.LastsUntil(a.req.NotAfter)
-	// This does not apply to a repair, which starts with an empty journal.
+	// A repair keeps the request's own handler declaration, because it starts with an empty journal.
 	if a.req.Plan.Workflow && a.req.hasPayload(c.Fingerprint, c.Digits) && !a.req.bringsRepair(c) {
 		a.req.Handler = Handler{Plan: c.Plan, Key: journal.KeyWindow{Length: time.Duration(c.KeySeconds) * time.Second}}
 	}

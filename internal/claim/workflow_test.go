@@ -209,8 +209,8 @@ func TestResolve_SuppliesTheValueThatCouldNotBeStored(t *testing.T) {
 	}
 }
 
-// The document has the fields of format 3. Stored workflows depend on them, so it is never regenerated (claim/C16,
-// C17, C19).
+// A workflow's claim in database format 3 is read and written back without loss. Stored workflows depend on its
+// fields, so the test's document is never regenerated (claim/C16, C17, C19).
 func TestDocument_Format3MapsToTheJournalAndBack(t *testing.T) {
 	c, fields := readGolden(t, "format3")
 	step, _ := c.PendingStep()

@@ -42,8 +42,8 @@ func (l *Lease) write(ctx context.Context, change func(*Claim)) error {
 	return l.apply(ctx, change)
 }
 
-// endWrite returns the writer token. Every successful write renews the lease, so the next
-// renewal is due a period after it. A finished claim or an expired lease gets none.
+// endWrite lets the next write start, and schedules the next renewal. Every successful write renews the lease,
+// so the renewal is due one period after that write. A finished claim or an expired lease is not renewed.
 func (l *Lease) endWrite() {
 	if l.claim.Status != StatusInProgress || l.claim.Released || l.ctx.Err() != nil {
 		l.renewal.Stop()
@@ -154,8 +154,8 @@ func (l *Lease) readBack(ctx context.Context, mine []sentWrite) (Proof, error) {
 	return proof, nil
 }
 
-// adopt remembers the stored claim and its ETag. sent is when the holder's successful write was sent, and the
-// lease then counts from that time. A zero sent does not renew the lease.
+// adopt remembers the stored claim and its ETag. The last argument is the time at which the holder's successful
+// write was sent, and the lease then counts from that time. If it is zero, the lease is not renewed.
 func (l *Lease) adopt(c Claim, etag ETag, sent Reading) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

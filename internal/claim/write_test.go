@@ -185,7 +185,8 @@ func TestWrite_WaitsForRenewal(t *testing.T) {
 	})
 }
 
-// A holder's concurrent writes are sent one at a time, even if responses are lost (claim/C4, C9).
+// All of a holder's concurrent writes succeed, even if requests and responses are lost. Afterwards the holder
+// knows the stored version of the claim (claim/C4, C9).
 func TestWrite_IsSerialised(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task(withoutKey))
