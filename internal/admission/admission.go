@@ -9,13 +9,13 @@
 // # Circuit breaker
 //
 // An open breaker lets one call through from time to time, as a trial of the downstream. After a breaker
-// closes, concurrency starts at 1 and doubles every second. A successful poll closes a breaker too, but
-// does not prove that calls work, so one more failure opens it again. After 15 minutes without tasks, a
-// breaker is no longer reported as open.
+// closes, concurrency starts at 1 and doubles every second. A successful poll of a long-running operation
+// closes a breaker too. It does not prove that calls work, so one more failure opens the breaker again.
+// After 15 minutes without tasks, a breaker is no longer reported as open.
 //
-// A task whose idempotent call has failed may be a poison task. It is a suspect until its own call
-// succeeds, even if the breaker closes in between. A suspect's failed trial does not delay a trial by
-// another task. A breaker remembers up to 1,024 suspects.
+// A task whose idempotent call has failed may be a poison task. The breaker remembers it as a suspect
+// until its own call succeeds, even if the breaker closes in between. A suspect's failed trial does not
+// delay a trial by another task. A breaker remembers up to 1,024 suspects.
 //
 // The open breaker of a later step is tested by the tasks that already wait at that step. They may all be
 // poison tasks, so a new task is also started, after a probe, at intervals that double from 5 s.
@@ -94,11 +94,11 @@ type Options struct {
 
 	Consumer string // distinguishes sources of the same name in two namespaces: see typestate.Outage
 
-	// Peers counts the live workers of the source: having counts those with a handler for the type, and live counts
-	// all of them. If Peers is nil, this worker is assumed to be the only one.
+	// Peers counts the live workers of the source. It returns how many have a handler for the type, and how many
+	// there are in all. If Peers is nil, this worker is assumed to be the only one.
 	Peers func(ctx context.Context, taskType string) (having, live int)
 
-	IgnorePauses bool // Store only receives reports
+	IgnorePauses bool // Store is not polled for pauses and outages; it only receives reports
 
 	Log   *slog.Logger // optional
 	Meter metric.Meter // optional
@@ -119,9 +119,9 @@ type Controller struct {
 	yield atomic.Bool // other workers should receive the next messages: see Yields
 
 	mu      sync.Mutex // guards the fields below, and every taskType and breaker
-	known   bool       // the pauses are known
+	known   bool       // the controller knows which task types are paused
 	stopped bool
-	changed chan struct{} // closed at the next change; nil while no Gate waits
+	changed chan struct{} // closed by notify to wake Gate; nil while no Gate waits
 }
 
 // New returns a controller. With a Store, it admits nothing until Start has read the pauses.

@@ -18,7 +18,7 @@ import (
 	"oneeffect/internal/worker"
 )
 
-// stub is a handler with an idempotent and a non-idempotent step. It is never called.
+// stub is a handler with an idempotent and a non-idempotent step. The tests never run these steps.
 type stub struct{ probe error }
 
 var steps = []handler.Step{{Name: "reserve", Idempotent: true}, {Name: "print"}}
@@ -165,7 +165,7 @@ func (s *flakyStore) Share(context.Context, func(typestate.Shared) []typestate.O
 	return typestate.Shared{}, nil
 }
 
-// memoryRates stores one schedule.
+// memoryRates is an in-memory fleetrate.Store for a single task type.
 type memoryRates struct{ schedule fleetrate.Schedule }
 
 func (m *memoryRates) UpdateSchedule(_ context.Context, _ string, change func(*fleetrate.Schedule, time.Time) bool) error {

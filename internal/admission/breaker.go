@@ -29,7 +29,7 @@ type breaker struct {
 	step      handler.Step
 	threshold int
 
-	failures int                  // consecutive
+	failures int                  // how many calls have failed in a row
 	first    string               // the task that had the first of the consecutive failures
 	several  bool                 // the failures come from more than one task
 	cause    message.FailureClass // the class of the last failure
@@ -56,12 +56,12 @@ type breaker struct {
 	offeredAt time.Time // when this worker last released a task so that another worker could make a trial call
 	phase     phase     // the state that wakeOnChange last saw
 	unshared  bool      // the breaker has opened, and its outage is not stored in Cosmos DB yet
-	// reserved is the current trial's reservation in the stored outage. unused is a reservation to undo, because
-	// its trial made no request.
+	// A worker reserves each trial call in the stored outage. The field reserved is the current trial's reservation.
+	// The field unused is a reservation that must be undone, because its trial made no request.
 	reserved, unused reservation
 
 	unchecked bool          // the health check that must precede the first call has not passed yet
-	checking  chan struct{} // closed when that check returns; nil unless it is running
+	checking  chan struct{} // closed when the first health check returns; nil unless it is running
 }
 
 func newBreaker(step handler.Step, slots int) *breaker {
@@ -95,8 +95,8 @@ func (b *breaker) succeed(task string) {
 	b.first, b.several = "", false
 	delete(b.suspects, task)
 	if !b.step.Idempotent {
-		// The failed tasks were dead-lettered, and return only if replayed. As suspects they would get extra trial
-		// calls, each of which could dead-letter a task.
+		// The failed tasks were dead-lettered, and return only if replayed. If they stayed in suspects, they would get
+		// extra trial calls, each of which could dead-letter a task.
 		clear(b.suspects)
 	}
 }
@@ -137,9 +137,10 @@ func (b *breaker) adopt(now time.Time) {
 	b.postpone(now)
 }
 
-// risk reports whether a new task may run its earlier steps in order to reach and test this breaker's step, and
-// records it if so. That risks leaving the task half done, so the interval between such tasks doubles. It is
-// capped at maxRisk, unless tasks that already wait at this step have been testing it.
+// risk reports whether a new task may run its earlier steps in order to reach this breaker's step and make a
+// trial call. If so, it records the time. Such a task may be left half done, so the interval between such tasks
+// doubles. The interval is capped at maxRisk, unless tasks that already wait at this step have been making trial
+// calls.
 func (b *breaker) risk(now time.Time) bool {
 	interval := max(b.riskedAt.Sub(b.openedAt), minRisk)
 	if now.Sub(b.testedAt) > quiet {
@@ -173,7 +174,7 @@ func (b *breaker) failTrial(now time.Time, task string) {
 		b.testedAt = now
 		return
 	}
-	// A 429 may concern one customer, so a few more tasks may try at once.
+	// A 429 may apply to only one customer's requests, so a few more tasks may make a trial call without waiting.
 	if b.cause == message.FailureThrottled && b.step.Idempotent && b.throttledTrials < maxTolerance {
 		b.throttledTrials++
 		return
@@ -214,8 +215,8 @@ func trialInterval(outage time.Duration, repeatable bool) time.Duration {
 }
 
 // excuses reports whether a failure of the given class is blamed on an outage, so that it does not count against
-// the task's limit of tries. That includes a single task that keeps getting a gateway error, because no other call
-// has succeeded meanwhile.
+// the task's limit of tries. Repeated gateway errors of a single task also count as an outage, because no other
+// call has succeeded in between.
 func (b *breaker) excuses(class message.FailureClass) bool {
 	return b.open() || class == message.FailureUnauthorized || class == message.FailureUnavailable && b.failures >= threshold
 }

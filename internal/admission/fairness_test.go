@@ -91,7 +91,8 @@ func TestRate_IsNotSpentByDuplicates(t *testing.T) {
 	})
 }
 
-// twoSteps has a first step that always succeeds, and is counted as an effect.
+// twoSteps is a handler whose first step always succeeds, and whose second step calls the flaky endpoint. The
+// tests count each applied step as one effect.
 const twoSteps = `- type: flaky
   steps:
     - {name: charge, request: {url: http://api.example/healthy}, idempotency: {honoured: true}}
@@ -104,7 +105,8 @@ func (w *world) effectCount() int {
 	return len(w.effects)
 }
 
-// A task that is held back at its deadline starts none of its steps (worker/W7).
+// A task that an open circuit breaker holds back until its deadline is dead-lettered without running any step
+// (worker/W7).
 func TestDeadline_HeldBackTasksStartNoStep(t *testing.T) {
 	for _, idempotent := range []bool{true, false} {
 		inWorld(t, func(t *testing.T, w *world) {

@@ -22,7 +22,7 @@ const (
 	minSharedDelay = 2 * time.Second
 )
 
-// outageKey identifies a shared outage among those of one type.
+// outageKey identifies one of the outages that are stored in Cosmos DB for a task type.
 type outageKey struct{ state, step string }
 
 var throttleKey = outageKey{state: typestate.Throttled}
@@ -48,7 +48,8 @@ func (e evidence) applies(o *outage, now time.Time) bool {
 }
 
 // weigh records the response to a request that started at the given time. It reports whether the response proves
-// that the stored outage o is over. o may be nil. A poll never proves that, because calls may still fail.
+// that the stored outage (o, which may be nil) is over. A successful poll of a long-running operation is no such
+// proof, because new calls may still fail.
 func (e *evidence) weigh(o *outage, started, now time.Time, works, poll bool) (refutes bool) {
 	if e.workedAt = now; !works {
 		e.workedAt = time.Time{}
@@ -83,7 +84,7 @@ func (t *taskType) follow(now time.Time) {
 	}
 }
 
-// shares reports whether the outage is of this type, and of this worker's source and consumer.
+// shares reports whether a stored outage concerns this task type, on this worker's source and consumer.
 func (t *taskType) shares(o *typestate.Outage) bool {
 	return o.Source == t.c.options.Source && o.Consumer == t.c.options.Consumer && o.Type == t.name
 }
@@ -117,8 +118,8 @@ func (t *taskType) receive(shared typestate.Shared, now time.Time) {
 	t.serveQueue()
 }
 
-// rank classifies a trial call by the task according to how likely it is to succeed. A lower rank is more likely
-// to, and is not delayed by the trials of higher ranks.
+// rank returns how promising a trial call by the task is: the lower the rank, the more likely the call is to
+// succeed. A trial never has to wait because of a less promising trial.
 func (b *breaker) rank(task string) int {
 	switch {
 	case b.step.Idempotent && b.suspects[task]:
@@ -129,8 +130,8 @@ func (b *breaker) rank(task string) int {
 	return typestate.OwnFailure
 }
 
-// fleetWait returns how long the task must wait for its trial call of an open breaker, because other workers have
-// made theirs.
+// fleetWait returns how long the task must wait before it tests an open breaker, because other workers have
+// recently made trial calls.
 func (t *taskType) fleetWait(b *breaker, task string, now time.Time) time.Duration {
 	if b.shared == nil || b.shared.Only == t.c.process {
 		return 0
@@ -169,8 +170,8 @@ func (l *outageList) remove(t *taskType, key outageKey) {
 	}
 }
 
-// merge adds what the worker has learnt about a type, and has not stored yet. It returns the
-// functions to call once the list is stored. The caller holds c.mu.
+// merge adds this worker's unsaved changes to a task type's outages to the list. It returns functions that mark
+// those changes as saved, to be called once the list is stored. The caller holds c.mu.
 func (l *outageList) merge(t *taskType, now time.Time) (stored []func()) {
 	for _, o := range t.outages {
 		if o.refuted {
@@ -214,9 +215,11 @@ func (l *outageList) extendThrottle(t *taskType, until time.Time) {
 	o.Until, o.Only = until.Add(time.Second), l.c.process // add a second, because l.now is rounded down
 }
 
-// spendTrial records a trial call in the stored outage, and postpones the next trial of its own rank and of every
-// higher rank. If the trial of a higher rank is not due yet, it is postponed by a whole interval from its due
-// time. All ranks together therefore make one trial per interval.
+// spendTrial records a trial call in the stored outage. The outage has a next trial time for each rank, which is
+// a class of trials: the lower the rank, the more likely they are to succeed.
+//
+// spendTrial postpones the time of the given rank and of every higher rank. A time that is still in the future
+// moves by a whole interval. All ranks together therefore make only one trial per interval.
 func (l *outageList) spendTrial(o *typestate.Outage, b *breaker, rank int) {
 	if o.Only != l.c.process {
 		o.Only = ""
@@ -231,8 +234,8 @@ func (l *outageList) spendTrial(o *typestate.Outage, b *breaker, rank int) {
 	o.Until = l.now.Add(outageLife)
 }
 
-// reservation has an outage's stored trial times from before and after a worker reserved a trial call. The change
-// is undone if no request follows.
+// reservation records how a worker changed an outage's stored trial times when it reserved a trial call. The
+// change is undone if the task then makes no request.
 type reservation struct{ before, after [typestate.Ranks]time.Time }
 
 // reserveTrials reserves p's trial calls in the stored outages, so that no other worker tests the same breakers at

@@ -16,7 +16,7 @@ import (
 
 const checked = nonIdempotent + "  health: http://api.example/health\n"
 
-// replicas starts n workers, numbered from first.
+// replicas starts n workers, whose numbers start at the given one.
 func (w *world) replicas(first, n int, handlers string) (stops []func()) {
 	for i := range n {
 		stops = append(stops, w.replica(fmt.Sprint("worker-", first+i), handlers))
@@ -25,8 +25,8 @@ func (w *world) replicas(first, n int, handlers string) (stops []func()) {
 }
 
 func TestFleet_MakesOneTrialPerInterval(t *testing.T) {
-	// Trial calls may start 5, 10, 20, 40, 80, 160 and 320 s after the breaker has opened, which makes 7. A worker
-	// that has not failed yet may make the following trial early, which adds 1.
+	// Seven trial calls are allowed: 5, 10, 20, 40, 80, 160 and 320 s after the breaker has opened. A worker whose
+	// own calls have not failed yet may make an eighth ahead of time.
 	for name, c := range map[string]struct {
 		handlers string
 		trials   int
@@ -145,7 +145,8 @@ func TestFleet_BrokenWorkerStopsNoOther(t *testing.T) {
 				time.Sleep(20 * time.Minute) // worker-0's trial calls are now minutes apart
 				w.replicas(1, 3, handlers)
 				time.Sleep(6 * time.Minute)
-				for i := range 20 { // the tasks are so far apart that no worker can ignore an outage for a recent success
+				// A worker ignores a stored outage just after a success of its own. The tasks are too far apart for that.
+				for i := range 20 {
 					w.submit("flaky", fmt.Sprint("g", i), 3)
 					time.Sleep(30 * time.Second)
 					w.mu.Lock()
@@ -296,7 +297,8 @@ func TestHandOn_TaskReachesTheWorkerThatHasItsType(t *testing.T) {
 		w.mu.Lock()
 		done := len(w.effects)
 		w.mu.Unlock()
-		if done < 36 { // by chance, one task in 64 reaches the worker without its handler six times
+		// A few tasks may be late: by chance, one in 64 is delivered six times to the worker that lacks its handler.
+		if done < 36 {
 			t.Errorf("%d of 40 tasks ran within five hops", done)
 		}
 		w.wantEffects(10*time.Minute, 40)
@@ -359,7 +361,7 @@ func TestHandOn_RareTypesReachTheirWorkersUnderTraffic(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		// A few tasks may be late, because a task that is handed on can reach any worker.
+		// A few tasks may be late, because Service Bus can deliver a task that one worker has passed on to any worker.
 		if t.Logf("%d of %d", len(w.effects), 8*rounds); len(w.effects) < 8*rounds-6 {
 			t.Error("too many tasks wait for a backoff")
 		}
@@ -386,8 +388,8 @@ func TestPause_LengthensNoLaterDeferral(t *testing.T) {
 	})
 }
 
-// Only worker-2 has the handler. While it is busy, the idle workers hand its tasks on until those reach the limit
-// of hand-overs. The tasks must still return soon.
+// Only worker-2 has the handler. While it is busy, the idle workers receive its tasks and send them back to the
+// queue, as often as that is allowed. The tasks must still reach worker-2 soon.
 func TestHandOn_BacklogOfABusyWorkerReturnsSoon(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.respond = func(http.ResponseWriter, *http.Request, string) int {
@@ -444,7 +446,8 @@ func TestHandOn_BacksOffIfTheLiveWorkerHasCrashed(t *testing.T) {
 		}
 		backoff := 2 * time.Second
 		for n := 1; n < len(retries); n++ {
-			least, most := time.Second, 3*time.Second // the worker may stop receiving briefly after it hands a task on
+			// The worker may stop receiving briefly after it has passed a task on to the other workers.
+			least, most := time.Second, 3*time.Second
 			if n%(5+1) == 0 {
 				least, most, backoff = backoff*3/4, backoff*5/4+time.Second/2, 3*backoff
 			}

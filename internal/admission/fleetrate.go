@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// maxTokenWait is the longest that a task waits for the fleet's rate limit with its claim held.
+	// maxTokenWait is the longest that a task holds its claim while it waits for the rate limit that all workers
+	// share.
 	maxTokenWait = 5 * time.Second
 	// gather is a short wait before rate-limit tokens are reserved in Cosmos DB, so that one request serves all tasks
 	// that arrive together.
@@ -51,7 +52,8 @@ func (f *fleetLimit) assign(now time.Time, p *permit) {
 	}
 }
 
-// serveClaimed assigns tokens to the tasks that hold a claim. The caller holds c.mu.
+// serveClaimed assigns rate-limit tokens to the waiting tasks that already hold their claim. The caller holds
+// c.mu.
 func (f *fleetLimit) serveClaimed(now time.Time) {
 	for len(f.claimed) > 0 {
 		if wait, ok := f.tokenWait(now); wait > 0 || !ok {

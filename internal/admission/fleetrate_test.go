@@ -35,8 +35,8 @@ func TestFleetRate_HoldsAndIsUsed(t *testing.T) {
 		n              int
 		period, run    time.Duration
 		workers, tasks int
-		call, cosmos   time.Duration // latencies
-		churn          time.Duration // between two replacements of a worker
+		call, cosmos   time.Duration // the latencies of the downstream and of Cosmos DB
+		churn          time.Duration // how often a worker is replaced by a new one
 	}{
 		"one worker":               {handlers: idempotent, n: 20, period: time.Second, run: 10 * time.Second, workers: 1, tasks: 210},
 		"slow calls":               {handlers: idempotent, n: 20, period: time.Second, run: 10 * time.Second, workers: 3, tasks: 230, call: time.Second},

@@ -24,7 +24,7 @@ const (
 
 	// maxPace is the longest that a call waits for the rate limit with its claim held.
 	maxPace = 2 * time.Second
-	// paceSlack lets a pacer make up for late timers, which matters at high rates.
+	// paceSlack is how much time the rate limiter may make up after a late timer, which matters at high rates.
 	paceSlack = 2 * time.Millisecond
 )
 
@@ -32,7 +32,7 @@ const (
 // after an outage.
 type limiter struct {
 	limit   int
-	planned int // calls that a task reserves when it starts
+	planned int // how many calls a task reserves under the rate limit when it starts
 	running int
 	rampAt  time.Time // no task starts before this time; concurrency then grows from 1
 	// adoptedUntil is the end of a Retry-After that another worker has received. It has the same effect as rampAt.
@@ -118,8 +118,8 @@ func (t *taskType) acquire(ctx context.Context, p *permit, d delivery.Delivery) 
 	t.serveQueue()
 	t.c.mu.Unlock()
 	wait := maxQueueWait
-	// Deferring this message would keep it locked in this process anyway. By waiting longer here, the task keeps
-	// its place in the queue.
+	// This message retries in place, so deferring it would keep it locked in this process anyway. By waiting longer
+	// here instead, the task keeps its position in t.queue.
 	if d.InPlace && t.tokens != nil {
 		wait = maxDeferral
 	}

@@ -26,9 +26,9 @@ type permit struct {
 	epoch   int                // calling.epoch when the current call started
 	started time.Time          // when the current call started
 
-	deadline  time.Time // in the task's message, or its claim
+	deadline  time.Time // the task's deadline, from its message or its claim
 	brokerNow func() time.Time
-	held      bool // the task may start none of the needed steps
+	held      bool // the task is held back, and may start none of its steps
 	risked    bool // the task may run its earlier steps, to test the open breaker of a later step
 
 	inPlace    bool            // the task's retries wait in this process, with the message locked
@@ -36,7 +36,7 @@ type permit struct {
 	offerable  bool            // the message may be released even to a worker whose call may fail too
 	wakeHeld   <-chan struct{} // the channel phaseChanged as it was when the task arrived
 
-	requests int       // made so far
+	requests int       // how many downstream requests this delivery has made
 	unused   time.Time // the end of the rate-limit interval that the task has reserved but not used yet
 
 	assignedAt time.Time // zero unless it has been assigned a token of the fleet's rate limit
@@ -89,8 +89,8 @@ func (p *permit) SetDeadline(deadline time.Time) {
 	}
 }
 
-// overdue reports whether the task is past its known deadline by more than the allowance. The claim, which may not
-// have been read yet, can have a later deadline.
+// overdue reports whether p.deadline passed more than the allowance ago. The real deadline can be later, because
+// it may be in a claim that has not been read yet.
 func (p *permit) overdue(pause typestate.Pause, allowance time.Duration) bool {
 	now := p.brokerNow()
 	return !p.deadline.IsZero() && now.Sub(pause.Deadline(p.deadline, now, p.deadlineLength)) > allowance
@@ -148,7 +148,8 @@ func (p *permit) check() time.Duration {
 // mayRisk reports whether the task may run an earlier step although b, the breaker of a later step, is open. The
 // task then makes b's trial call. The caller holds c.mu.
 func (p *permit) mayRisk(now time.Time, b *breaker) bool {
-	if !p.risked && (p.overdue(p.pause, 0) || !b.risk(now)) { // a task that may be past its deadline applies nothing
+	// A task that may be past its deadline must not run a step, so it is never used for the trial.
+	if !p.risked && (p.overdue(p.pause, 0) || !b.risk(now)) {
 		// Postpone the trial. Otherwise every waiting task would acquire its claim, only to be stopped here.
 		b.due = now.Add(b.probeInterval(now))
 		return false
@@ -189,7 +190,8 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	defer p.c.notify()
 	b, now := p.breakerOf(step), time.Now()
 	if o.Class != "" && !slices.Contains(p.needed, b) {
-		b.step.Probe = step.Probe // steps can share a breaker, and this step's probe knows the address that failed
+		// Several steps can share this breaker. Use the failed step's probe, which checks the address that failed.
+		b.step.Probe = step.Probe
 	}
 	if o.Cause != handler.NotSent {
 		p.requests, p.unused = p.requests+1, time.Time{}
@@ -202,12 +204,13 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	switch {
 	case p.epoch != b.epoch: // the call started before the breaker opened or closed
 		if b.open() && o.Class != "" {
-			b.suspect(p.task) // otherwise it would be preferred for a trial call, like a task that has not failed
+			// Remember that the task has failed. Otherwise it would be preferred for a trial call, as untried tasks are.
+			b.suspect(p.task)
 		}
 		return o.Class != ""
 	case o.Class == "" && o.Cause == handler.NotSent:
 		return false
-	case o.Class == "" && o.Kind != handler.Unknown: // a rejection, too, comes from a working downstream
+	case o.Class == "" && o.Kind != handler.Unknown: // even a rejected call shows that the downstream works
 		if b.open() {
 			p.log(p.ctx, slog.LevelInfo, "circuit breaker closed", b, slog.Duration("after", now.Sub(b.openedAt)))
 			p.rampAt, p.heldAt = message.Latest(p.rampAt, now), now

@@ -14,9 +14,9 @@ import (
 // own calls have failed, but theirs may succeed. Without this, Service Bus might never give them a task to try.
 func (c *Controller) Yields() bool { return c.yield.Load() && c.yield.Swap(false) }
 
-// Postpone completes the settlement of a retry. It sets Yield if another worker should get the task. While a
-// breaker is open, it also sets Wake, so that a task that waits with its message locked continues when the breaker
-// changes.
+// Postpone adjusts the settlement of a task that will be retried. It sets s.Yield if another worker should get
+// the task. While a breaker is open, it also sets s.Wake, so that a task that waits with its message locked
+// continues when the breaker changes.
 func (p *permit) Postpone(ctx context.Context, s delivery.Settlement) delivery.Settlement {
 	s.Yield = s.Yield || p.releases(ctx)
 	p.c.mu.Lock()
@@ -49,7 +49,7 @@ func (p *permit) offers(ctx context.Context) bool {
 	if p.untested() == nil || p.overdue(p.pause, 0) || !p.hasPeers(ctx) {
 		return false
 	}
-	b, now := p.untested(), time.Now() // again, because hasPeers has released the lock
+	b, now := p.untested(), time.Now() // check again, because hasPeers has released c.mu meanwhile
 	if b != nil {
 		b.offeredAt = now
 	}

@@ -12,11 +12,12 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// DefaultPoll lets a pause take effect within 10 seconds even if one read fails.
+// DefaultPoll is how often a worker reads the pauses and outages. A pause then takes effect within 10 seconds,
+// even if one read fails.
 const DefaultPoll = 4 * time.Second
 
 const (
-	// startWait is how long Start waits for the first read.
+	// startWait is how long Start waits for the first read of the pauses.
 	startWait = 2 * time.Second
 
 	reportRefresh = time.Minute
@@ -29,10 +30,10 @@ const (
 
 // Store shares the state of task types between processes.
 type Store interface {
-	// Share passes the pauses and the outages to change, after one read. If change returns other outages,
-	// it stores them by a conditional write, and calls change again after a conflict.
+	// Share reads the pauses and the outages, and passes them to the callback. If the callback returns different
+	// outages, Share stores them with a conditional write. After a conflict, it calls the callback again.
 	Share(ctx context.Context, change func(typestate.Shared) []typestate.Outage) (typestate.Shared, error)
-	// Report replaces the reports of one worker.
+	// Report replaces one worker's reports of the task types that it is holding back.
 	Report(ctx context.Context, worker string, reports []typestate.Report) error
 }
 
@@ -74,8 +75,8 @@ func (c *Controller) Start(ctx context.Context) (stop func(), err error) {
 	}, nil
 }
 
-// poll calls do until ctx is cancelled, and logs the first of consecutive failures. A value from
-// early shortens the wait.
+// poll runs the function do periodically until ctx is cancelled. Of several failures in a row, it logs only the
+// first. A value on the channel early ends the current wait.
 func (c *Controller) poll(ctx context.Context, operation string, do func(context.Context) error, early <-chan struct{}) {
 	for failing := false; ; {
 		err, wait := do(ctx), c.options.Poll
@@ -122,8 +123,8 @@ func (c *Controller) storeLast(ctx context.Context, report func(context.Context)
 	_ = report(ctx) // if this fails, the stored reports expire anyway
 }
 
-// share reads and applies the stored pauses and outages. It then stores this worker's changes to the outages, and
-// any that edit makes. edit runs with c.mu held, and runs again after a conflict.
+// share reads and applies the stored pauses and outages. It then stores this worker's changes to the outages,
+// including those of the callback edit. The callback runs with c.mu held, and runs again after a conflict.
 func (c *Controller) share(ctx context.Context, edit func(*outageList)) error {
 	select {
 	case c.storing <- struct{}{}:
@@ -178,8 +179,8 @@ func (c *Controller) apply(ctx context.Context, shared typestate.Shared) {
 	c.notify()
 }
 
-// reporter returns a function that stores the reports if they have changed or need a
-// refresh. A healthy worker writes nothing.
+// reporter returns a function that reports in Cosmos DB which task types this worker is holding back. The
+// function writes only if the reports have changed or need a refresh, so a healthy worker writes nothing.
 func (c *Controller) reporter() func(context.Context) error {
 	var stored []typestate.Report
 	var storedAt time.Time
@@ -210,7 +211,9 @@ func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 		for _, b := range t.breakers {
 			switch {
 			case (b.adopted || c.stopped) && t.reportsOpen(now, b):
-				t.heldAt = now // only a running worker whose calls failed reports the breaker as open
+				// This worker has stopped, or knows of the outage only from other workers. It therefore reports only that
+				// tasks are deferred, not that the breaker is open.
+				t.heldAt = now
 				if !c.stopped {
 					deferring.Step, deferring.Cause = b.step.Name, b.cause
 				}
@@ -228,9 +231,9 @@ func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 	return reports
 }
 
-// reportsOpen reports whether b is open and is holding tasks back. A breaker without tasks does not count: no
-// trial call could close it, so its alert would never clear. It does count while its next trial is not due,
-// because Gate may then be keeping the tasks in the queue.
+// reportsOpen reports whether b is open and is holding tasks back. A breaker for which no tasks arrive is not
+// reported: no trial call could close it, so its alert would never clear. The exception is a breaker whose next
+// trial is not due yet, because Gate may then be leaving its tasks in the Service Bus queue.
 func (t *taskType) reportsOpen(now time.Time, b *breaker) bool {
 	return b.open() && !b.outdated && (t.running > 0 || now.Sub(t.seenAt) < quiet || t.fleetWait(b, "", now) > 0)
 }

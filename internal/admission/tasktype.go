@@ -46,7 +46,7 @@ type taskType struct {
 	name     string
 	breakers []*breaker // one for each declared step, and for each Step.Group of workflow steps seen so far
 	listed   []*breaker // the breakers of the declared steps, in order, without compensations
-	always   []*breaker // the breakers in listed whose steps run for every payload
+	always   []*breaker // the breakers of the declared steps that run for every payload
 	limiter
 
 	pause      typestate.Pause
@@ -61,7 +61,7 @@ type taskType struct {
 	phaseChanged chan struct{} // closed and replaced by wakeWaiting
 	keepsTasks   bool          // tasks have waited for a breaker with their messages locked
 	workers      int           // the last count of the live workers that handle this type
-	joinedAt     time.Time     // when workers last increased
+	joinedAt     time.Time     // when the number of live workers last increased
 
 	seenAt time.Time // when a task last arrived
 	heldAt time.Time // when tasks were last held back
@@ -169,7 +169,7 @@ func (t *taskType) log(ctx context.Context, level slog.Level, text string, b *br
 	t.c.options.Log.LogAttrs(ctx, level, text, append([]slog.Attr{slog.String("type", t.name), slog.String("step", b.step.Name)}, attrs...)...) //nolint:sloglint // every caller passes a constant
 }
 
-// spread shortens d by up to a fifth.
+// spread adds jitter: it shortens d by a random amount, up to a fifth.
 func spread(d time.Duration) time.Duration {
 	return backoff.Policy{Min: d, Max: d, Early: 0.2}.Delay(0)
 }

@@ -18,7 +18,7 @@ const (
 	keyReason = attribute.Key("oneeffect.reason")
 )
 
-// instruments are listed in docs/reference/tracing.md.
+// instruments are this package's metrics. docs/reference/tracing.md lists them.
 type instruments struct {
 	open, paused metric.Int64ObservableGauge
 	deferrals    metric.Int64Counter

@@ -5,7 +5,7 @@ import "time"
 const (
 	// maxThrottle limits how long one Retry-After stops a whole type.
 	maxThrottle = 10 * time.Minute
-	// maxTolerance limits the consecutive throttled tasks that it takes to stop a type.
+	// maxTolerance is the most tasks in a row that must be throttled before their whole type is stopped.
 	maxTolerance = 8
 	// maxThrottled limits how many throttled tasks a type remembers.
 	maxThrottled = 10_000
@@ -20,7 +20,7 @@ type throttle struct {
 	evidence
 
 	successes   int             // requests that were not throttled
-	tasks       map[request]int // the throttled tasks, each with the value of successes when it was last throttled
+	tasks       map[request]int // the throttled tasks, each with the success count at its last throttling
 	consecutive int             // tasks throttled since the last success or stop
 	stops       int             // how often the type was stopped since the last success
 	selectiveAt time.Time       // when a task was last throttled again although others had succeeded
@@ -50,8 +50,8 @@ func (t *throttle) repeated(now time.Time, task request) bool {
 	return known
 }
 
-// stop counts a task's first Retry-After, and reports whether that newly stops the task type. A non-idempotent
-// call always stops the type, because every further throttled call would dead-letter a task.
+// stop counts a task's first Retry-After, and reports whether it stops a task type that was running until now. A
+// non-idempotent call always stops the type, because every further throttled call would dead-letter a task.
 func (t *throttle) stop(now time.Time, after time.Duration, idempotent bool) (started bool) {
 	if !now.Before(t.until) {
 		if t.consecutive++; idempotent && t.consecutive < t.tolerance(now) {

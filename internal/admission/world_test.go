@@ -28,8 +28,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// world is an orchestrator, workers and a downstream on the emulators, in virtual time.
-// The type "healthy" always succeeds; respond decides about the type "flaky".
+// world is an orchestrator, workers and a downstream on the emulators, in virtual time. Calls of the task type
+// "healthy" always succeed. The function in the field respond handles those of the type "flaky".
 type world struct {
 	t         *testing.T
 	emulators *fixture.Fixture
@@ -41,8 +41,8 @@ type world struct {
 
 	checks  atomic.Int32 // requests for /health
 	mu      sync.Mutex
-	calls   []time.Duration // the times of the calls of the type "flaky", counted from began
-	effects map[string]int  // by task
+	calls   []time.Duration // when each call of the type "flaky" arrived, relative to w.began
+	effects map[string]int  // the number of effects of each task
 }
 
 func inWorld(t *testing.T, test func(*testing.T, *world)) {
@@ -111,7 +111,7 @@ func (w *world) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 		w.effects[task]++
 		w.mu.Unlock()
 	}
-	if status != 0 { // 0: respond has written the response
+	if status != 0 { // 0 means that w.respond has already written the response
 		out.WriteHeader(status)
 	}
 }
@@ -139,7 +139,7 @@ func (w *world) submit(taskType, name string, n int) {
 	}
 }
 
-// wantEffects waits, then checks that want tasks have had exactly one effect.
+// wantEffects waits, and then checks that the given number of tasks have each had exactly one effect.
 func (w *world) wantEffects(after time.Duration, want int) {
 	w.t.Helper()
 	time.Sleep(after)

@@ -26,7 +26,7 @@ type conn struct {
 	net.Conn
 	in, out stream
 	unread  []byte // filtered, and not yet returned by Read
-	readErr error  // returned once unread is empty
+	readErr error  // returned by Read after the last unread byte
 }
 
 // Read reads from the network at most once, because go-amqp renews its idle deadline between two

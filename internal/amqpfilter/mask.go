@@ -6,11 +6,12 @@ import (
 	av "oneeffect/internal/amqpvalue"
 )
 
-// After server-busy, timeout or operation-cancelled, the SDK reads from a closed link in a busy loop,
-// on goroutines of its own. It reports that to no caller, so an idle sender would occupy a CPU until
-// its next send. The SDK stops reading after a condition that it does not know.
+// After the AMQP error conditions server-busy, timeout or operation-cancelled, the SDK reads from a closed link
+// in a busy loop, on goroutines of its own. It reports that to no caller, so an idle sender would occupy a CPU
+// until its next send. The SDK stops reading after a condition that it does not know, so this file respells
+// those three.
 //
-// Recovery does not depend on this file. See docs/internals/adr/amqp-filter.md.
+// Recovery from the errors does not depend on this file. See docs/internals/adr/amqp-filter.md.
 
 // masked maps each condition that makes the SDK loop to a spelling that the SDK does not recognise. The new
 // spelling has the same length, and still names the cause in the log.
@@ -57,8 +58,8 @@ func (m *mask) recordAttach(channel uint16, fields []av.Value) {
 	}
 }
 
-// maskError returns list with the spelling of its error condition changed, so that the SDK does not recognise it.
-// It returns nil if the condition is not in masked.
+// maskError returns a performative's field list with the spelling of its error condition changed, so that the
+// SDK does not recognise it. It returns nil if the condition needs no masking.
 func maskError(list, failure av.Value) av.Value {
 	var condition [1]av.Value
 	_, fields := failure.Parts()

@@ -82,9 +82,9 @@ func restoreTransfer(format uint64, message []byte) []byte {
 	})
 }
 
-// restoreRequest turns the stand-in strings in a management request's body back into their AMQP values. The
-// session id must stay as it is, even if it looks like a stand-in: it comes from an attach frame, in which the
-// filter replaces no values.
+// restoreRequest restores the AMQP values in a management request's body that the filter had replaced with
+// strings (stand-ins). The session id must stay as it is, even if it looks like a stand-in: it comes from an
+// attach frame, in which the filter replaces no values.
 func restoreRequest(body av.Value) av.Value {
 	body = or(rewriteEntry(body, "session-id", func(id av.Value) av.Value { return escape(id, 1) }), body)
 	restored := restore(body, 0)

@@ -39,7 +39,7 @@ func sectionOf(kind byte, content av.Value) []byte {
 	return section{kind: kind, content: content}.appendTo(nil)
 }
 
-// unmarshal is go-amqp's decoder, with a panic as an error.
+// unmarshal decodes a message with go-amqp, and turns a panic into an error.
 func unmarshal(message []byte) (m amqp.Message, err error) {
 	defer func() {
 		if p := recover(); p != nil {

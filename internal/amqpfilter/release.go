@@ -16,7 +16,8 @@ type Observer interface {
 	// Stranded reports a message that stays locked, because the broker has rejected its release, or has closed the
 	// link without confirming the release.
 	Stranded(entity string, tag [16]byte)
-	// Closed names the unsettled messages of a link that the broker closes, before the SDK knows.
+	// Closed reports the unsettled messages of a link that the broker has closed. It is called before the SDK sees
+	// that the link is closed.
 	Closed(entity string, tags [][16]byte)
 	// Releases reports whether a message that is being abandoned must be released instead, which does not raise its
 	// delivery count. The SDK has no method for a release. If the broker rejects the release, the SDK's abandon
@@ -28,10 +29,10 @@ type Observer interface {
 const (
 	outcomeRejected, outcomeReleased, outcomeModified = 0x25, 0x26, 0x27
 
-	fieldRemoteChannel                      = 0       // of a begin
-	fieldDeliveryID, fieldTag, fieldSettled = 1, 2, 4 // of a transfer
-	fieldFirst, fieldLast, fieldState       = 1, 2, 4 // of a disposition
-	fieldAddress, fieldFilter               = 0, 7    // of a source
+	fieldRemoteChannel                      = 0       // in a begin frame
+	fieldDeliveryID, fieldTag, fieldSettled = 1, 2, 4 // in a transfer frame
+	fieldFirst, fieldLast, fieldState       = 1, 2, 4 // in a disposition frame
+	fieldAddress, fieldFilter               = 0, 7    // in a link's source
 )
 
 // maxCredit is the SDK's limit of link credit. Only the latest maxCredit deliveries can still be released.
@@ -41,8 +42,10 @@ const maxCredit = 5000
 type releases struct {
 	observer Observer
 
-	mu            sync.Mutex
-	local, remote map[uint16]*receiver // by the channel of each peer; the SDK has one receiving link per session
+	mu sync.Mutex
+	// local and remote hold the receiving links, by our channel number and by the broker's. The SDK has one
+	// receiving link per session.
+	local, remote map[uint16]*receiver
 }
 
 type receiver struct {
@@ -128,7 +131,7 @@ func (r *releases) received(channel uint16, kind uint64, fields performativeFiel
 	}
 }
 
-// closed reports the releases that will get no response, and the unsettled messages. link may be nil.
+// closed tells the Observer about a closed link's unconfirmed releases and unsettled messages. link may be nil.
 func (r *releases) closed(link *receiver) {
 	if link == nil {
 		return

@@ -9,7 +9,7 @@ import (
 	av "oneeffect/internal/amqpvalue"
 )
 
-// reports lists what an Observer is told.
+// reports is an Observer that records what is reported to it.
 type reports []string
 
 func (r *reports) Stranded(entity string, tag [16]byte) {

@@ -19,7 +19,8 @@ const (
 	footer
 )
 
-// sectionNames are the symbolic descriptors of the sections, which go-amqp rejects.
+// sectionNames are the names by which a message may identify its sections instead of by numeric codes. go-amqp
+// rejects these names.
 var sectionNames = []string{
 	"amqp:header:list", "amqp:delivery-annotations:map", "amqp:message-annotations:map", "amqp:properties:list",
 	"amqp:application-properties:map", "amqp:data:binary", "amqp:amqp-sequence:list", "amqp:amqp-value:*", "amqp:footer:map",
@@ -48,7 +49,7 @@ func (s section) appendTo(message []byte) []byte {
 	return append(append(message, av.Described, av.SmallUlong, s.kind), s.content...)
 }
 
-// The format codes that a field or key may have. nil allows all.
+// The AMQP format codes (types) that each field or key of a message may have. A nil list allows every type.
 var (
 	booleans   = []byte{av.True, av.False, av.Boolean}
 	uints      = []byte{av.Uint0, av.SmallUint, av.Uint}
@@ -115,8 +116,9 @@ func escapeFields(list av.Value, fields [][]byte) (escaped av.Value, ok bool) {
 	return escaped, ok && valid
 }
 
-// escapeEntries escapes a map whose keys must be text. If an entry's value has a type that typed does not allow,
-// its key is replaced by a stand-in string, so that the SDK does not recognise the entry.
+// escapeEntries escapes a map whose keys must be text. The parameter typed lists the AMQP types that are allowed
+// for the values of certain keys. If a value has another type, its key is replaced by an encoded string, so that
+// the SDK does not recognise the entry.
 func escapeEntries(m av.Value, typed map[string][]byte) (escaped av.Value, ok bool) {
 	if count, _ := m.Items(); count > maxCount || !m.Is(av.Map8, av.Map32) {
 		return nil, false

@@ -12,13 +12,13 @@ import (
 const (
 	begin, attach, transfer, disposition, detach, end, closeConnection = 0x11, 0x12, 0x14, 0x15, 0x16, 0x17, 0x18
 
-	fieldHandle, fieldFormat, fieldMore, fieldAborted              = 0, 3, 5, 9  // of a transfer; a detach starts with its handle too
-	fieldAttachHandle, fieldRole, fieldSource, fieldMaxMessageSize = 1, 2, 5, 10 // of an attach
-	fieldError, fieldDetachError                                   = 0, 2        // of an end or a close, and of a detach
+	fieldHandle, fieldFormat, fieldMore, fieldAborted              = 0, 3, 5, 9  // in a transfer frame; fieldHandle also in a detach
+	fieldAttachHandle, fieldRole, fieldSource, fieldMaxMessageSize = 1, 2, 5, 10 // in an attach frame
+	fieldError, fieldDetachError                                   = 0, 2        // in an end or close frame; in a detach frame
 )
 
 const (
-	headerSize = 8 // of a frame, and of the protocol header
+	headerSize = 8 // the size in bytes of a frame's header, and of the protocol header
 	maxReused  = 1 << 20
 )
 
@@ -32,21 +32,21 @@ type stream struct {
 	inbound bool
 	mask    mask
 	observe func(channel uint16, kind uint64, fields performativeFields) // gets each performative; may be nil
-	// releases, if set, also gets each performative. It reports whether that is an abandon which must be rewritten as
-	// a release.
+	// releases is an optional callback for each performative. It reports whether the performative is an abandon that
+	// must be rewritten as a release.
 	releases func(channel uint16, kind uint64, fields performativeFields) bool
 
 	started bool   // the protocol header has passed
 	foreign bool   // the peer does not speak AMQP, which go-amqp will report
 	partial []byte // the bytes of a frame that is still incomplete
 	output  []byte
-	held    map[uint16]*backlog // by channel
+	held    map[uint16]*backlog // frames that wait for the rest of a message, by channel
 }
 
 // backlog holds the frames of a channel, in order, while a message on it is incomplete.
 type backlog struct {
 	frames     []*frame
-	incomplete map[uint64][]*frame // transfers, by link handle
+	incomplete map[uint64][]*frame // the transfer frames of incomplete messages, by link handle
 }
 
 // frame is a frame whose size field is corrected when it is written.
@@ -110,7 +110,8 @@ func (s *stream) filterFrame(raw []byte) {
 		changed = withoutSizeLimit(list)
 	case kind == attach && s.inbound:
 		changed = withoutBatchLimit(list)
-	// A disposition that dead-letters a message can set properties, whose stand-in strings must be restored.
+	// A disposition that dead-letters a message can set properties. Restore any of their values that the filter had
+	// replaced with strings.
 	case kind == disposition && !s.inbound && bytes.Contains(list, prefix):
 		changed = restore(list, 0)
 	}

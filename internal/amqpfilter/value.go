@@ -54,8 +54,8 @@ func escape(v av.Value, depth int) av.Value {
 	return standIn(v)
 }
 
-// escapeName is like escape, but leaves a plain symbol as it is. It is for positions, such as a descriptor, that
-// determine whether text is sent as a string or as a symbol.
+// escapeName is like escape, but leaves an ordinary symbol as it is. It is for places in a message, such as a
+// descriptor, where the place alone decides whether text is sent as a string or as a symbol.
 func escapeName(v av.Value, depth int) av.Value {
 	if v.IsText() && isPlain(v) {
 		return nil

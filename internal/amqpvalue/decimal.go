@@ -28,18 +28,18 @@ var decimalFormats = map[int]struct{ exponentBits, bias, digits int }{
 	4: {8, 101, 7}, 8: {10, 398, 16}, 16: {14, 6176, 34},
 }
 
-// Microsoft.Azure.Amqp, which the .NET clients use, writes the exponent of a System.Decimal too
-// small by dotnetOffset. Its decoder reads only the lowest 8 bits, which are correct.
+// Microsoft.Azure.Amqp, which the .NET clients use, encodes a System.Decimal with an exponent that is too small
+// by dotnetOffset. Its own decoder reads only the exponent's lowest 8 bits, which are correct.
 const (
 	dotnetOffset   = 4608
 	dotnetMaxScale = 28
 	dotnetBits     = 96
 )
 
-// maxPlainExponent limits the zeros that are written out.
+// maxPlainExponent is the largest absolute exponent for which a decimal is written without e notation.
 const maxPlainExponent = 40
 
-// decimalOf decodes 4, 8 or 16 bytes.
+// decimalOf decodes an AMQP decimal of 4, 8 or 16 bytes.
 func decimalOf(data []byte) Decimal {
 	format, sign := decimalFormats[len(data)], ""
 	if data[0]&0x80 != 0 {

@@ -127,7 +127,8 @@ func replaceEntries[K comparable](m map[K]any) (readable map[K]any, changed bool
 	return readable, changed
 }
 
-// Text returns the text of the value that s stands for, and otherwise s.
+// Text returns s, unless s is a stand-in: a string that encodes an AMQP value. It then returns that value as
+// text.
 func Text(s string) string {
 	if encoded, ok := Encoded(s); ok {
 		return fmt.Sprint(decode(encoded, 0))

@@ -24,8 +24,8 @@ const (
 // MaxDepth limits the nesting of the values that are examined.
 const MaxDepth = 100
 
-// Value is the encoding of one value, starting with its format code. Its size is consistent, as
-// [Cut] returns it, but its contents may be malformed. A nil Value is absent.
+// Value is the encoding of one AMQP value, starting with its format code. [Cut] guarantees that its length
+// matches its declared size, but its contents may be malformed. A nil Value is absent.
 type Value []byte
 
 // Cut splits b after its first value. It returns nil, b if b does not start with a complete one.
@@ -51,7 +51,7 @@ func Cut(b []byte) (v Value, rest []byte) {
 	return Value(b[:end:end]), b[end:]
 }
 
-// The upper half of a format code gives the width of its value, or that of its size field.
+// The upper four bits of a format code give the width in bytes of its value, or of its size field.
 var (
 	fixedWidth = [16]int{0x5: 1, 0x6: 2, 0x7: 4, 0x8: 8, 0x9: 16}
 	sizeWidth  = [16]int{0xa: 1, 0xb: 4, 0xc: 1, 0xd: 4, 0xe: 1, 0xf: 4}
@@ -131,7 +131,7 @@ func (v Value) Items() (count int64, items []byte) {
 	return int64(bigEndian(data[:width])), data[width:]
 }
 
-// Fields fills fields with the first items of a list.
+// Fields fills the given slice with the first items of the list v.
 func (v Value) Fields(fields []Value) {
 	_, items := v.Items()
 	for i := range fields {
@@ -139,8 +139,9 @@ func (v Value) Fields(fields []Value) {
 	}
 }
 
-// Rewrite returns a list or map with the items that change returns, or nil if change returns nil for
-// all of them. next is the format code of the following item. ok is false if v is malformed.
+// Rewrite returns a list or map whose items are replaced by the callback's results. It returns nil if the
+// callback returns nil for every item. The callback's parameter next is the format code of the following item.
+// ok is false if v is malformed.
 func (v Value) Rewrite(change func(i int, item Value, next byte) Value) (rewritten Value, ok bool) {
 	count, items := v.Items()
 	if count < 0 || count > int64(len(items)) || v.Is(Array8, Array32) || v.Is(Map8, Map32) && count%2 != 0 {
@@ -196,7 +197,7 @@ func (v Value) Elements() (elements []Value, ok bool) {
 	return elements, len(rest) == 0
 }
 
-// wide distinguishes the format code with a 32-bit size from that with an 8-bit size.
+// wide is the bit that is set in a format code with a 32-bit size field, and clear in its 8-bit counterpart.
 const wide = 0x10
 
 // Variable encodes a binary, string or symbol in its shortest form.

@@ -42,12 +42,12 @@ type Backlog struct {
 // partitions, so one indexed query lists them when the overview is first requested. From then on the change feed
 // keeps them current, which costs no further request.
 type backlog struct {
-	wanted chan struct{} // requests a count
+	wanted chan struct{} // a value on this channel starts a count
 
 	mu       sync.Mutex
 	current  *census // nil before the first count
 	next     *census // a recount in progress
-	outdated bool    // the feed has skipped changes
+	outdated bool    // part of the change feed was skipped, so a recount is needed
 }
 
 // census is the result of one count of the backlog, updated with the changes since that count started.
@@ -124,8 +124,8 @@ func (b *backlog) refresh(ctx context.Context) {
 	}
 }
 
-// totals returns the counts of the backlog. It also adds the executions that were created in [since, below) to the
-// tally period.
+// totals returns how many executions are RUNNING and FAILED. It also adds those whose creation time is in
+// [since, below) to the counts in the parameter period.
 func (b *backlog) totals(since, below time.Time, period tally) Backlog {
 	b.mu.Lock()
 	defer b.mu.Unlock()

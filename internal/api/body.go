@@ -38,7 +38,7 @@ func checkContentType(r *http.Request) error {
 }
 
 func charsetOf(r *http.Request) string {
-	_, parameters, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // malformed: no charset
+	_, parameters, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // a malformed header yields no charset
 	return strings.ToLower(parameters["charset"])
 }
 
@@ -48,7 +48,7 @@ type timeout interface {
 	Timeout() bool
 }
 
-// readBody decodes a request body. form shows the expected fields, for error messages.
+// readBody decodes a request body. The parameter form describes the expected fields, for error messages.
 func readBody(r *http.Request, into any, form string, required bool) error {
 	text, err := readText(r)
 	if err != nil || len(text) == 0 && !required {
@@ -78,7 +78,7 @@ func readProblem(err error) problem {
 	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return problem{BodyTooLarge, fmt.Sprintf("the body has more than %d bytes: split the request, or store the data elsewhere and send a reference", tooLarge.Limit)}
 	}
-	if netErr, ok := errors.AsType[timeout](err); ok && netErr.Timeout() { // the server's ReadTimeout
+	if netErr, ok := errors.AsType[timeout](err); ok && netErr.Timeout() { // the server's ReadTimeout has passed
 		return problem{SlowBody, "the body did not arrive in time: send the request again"}
 	}
 	return problem{InvalidRequest, "the body is incomplete: send the request again"}
@@ -93,7 +93,7 @@ func decodeBody(text []byte, into any, form string) error {
 
 // decodeProblem explains a mismatch in terms of JSON fields instead of Go types.
 func decodeProblem(err error, form string) problem {
-	if p, ok := asProblem(err); ok { // from an UnmarshalJSON method
+	if p, ok := asProblem(err); ok { // an UnmarshalJSON method has already described the problem
 		return p
 	}
 	cause := err.Error()
@@ -130,7 +130,7 @@ func writeJSON(w http.ResponseWriter, status int, v any) error {
 	return nil
 }
 
-// DefaultRequestBytes limits the total size of the bodies in progress. Each byte is
+// DefaultRequestBytes limits the total size of the request bodies that are processed at once. Each byte is
 // copied several times on its way to Cosmos DB and Service Bus.
 const DefaultRequestBytes = 6 << 20
 

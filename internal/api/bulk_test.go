@@ -208,7 +208,7 @@ func TestBulk_EndsAfterTheLastNamedDeadLetter(t *testing.T) {
 	})
 }
 
-// stalledQueue is a queue whose removals outlast their request.
+// stalledQueue is a dead-letter queue in which removing a message takes longer than the API request lasts.
 type stalledQueue struct{ *apitest.DeadLetterQueue }
 
 func (stalledQueue) Remove(ctx context.Context, refs []delivery.Ref) ([]delivery.Ref, error) {

@@ -54,9 +54,9 @@ func (srv *Server) cancelAll(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, page)
 }
 
-// cancellable returns the next page of the tasks that a bulk cancel covers. It lists children that are still in
-// the outbox, then running executions, then interrupted cancels. A task passes through these states in that order,
-// so it is not missed if it changes state during the listing.
+// cancellable returns the next page of the tasks that a bulk cancel covers. It lists three groups in turn: child
+// tasks that are still in the outbox, running executions, and executions whose cancel was interrupted. A task
+// passes through these states in that order, so it is not missed if it changes state during the listing.
 func (srv *Server) cancellable(ctx context.Context, req wire.Cancellation) (page []execution.Summary, next string, err error) {
 	inOutbox := func(lane execution.Lane) func(context.Context, string) ([]execution.Summary, string, error) {
 		return func(ctx context.Context, after string) ([]execution.Summary, string, error) {
@@ -76,7 +76,7 @@ func (srv *Server) cancellable(ctx context.Context, req wire.Cancellation) (page
 		{"cancels:", inOutbox(execution.LaneCancels)},
 	}
 	first, after := 0, ""
-	for i, state := range states { // resume at the state with the longest prefix that req.After has
+	for i, state := range states { // the prefix of req.After tells at which state to resume
 		if rest, ok := strings.CutPrefix(req.After, state.prefix); ok && rest != "" && (after == "" || len(rest) < len(after)) {
 			first, after = i, rest
 		}
@@ -104,7 +104,8 @@ func (srv *Server) cancellable(ctx context.Context, req wire.Cancellation) (page
 	return page, "", nil
 }
 
-// cancelOutcome is Skipped for an execution that has finished since the query.
+// cancelOutcome converts the error of one cancel to its outcome in a bulk cancel. An execution that has finished
+// since it was listed counts as skipped.
 func cancelOutcome(err error) deadletter.Outcome {
 	if rejection, ok := errors.AsType[orchestrator.Rejection](err); ok && rejection.Kind == orchestrator.WrongState {
 		return deadletter.Skipped
@@ -116,7 +117,7 @@ func readCancellation(r *http.Request) (req wire.Cancellation, by execution.Oper
 	if err := readBody(r, &req, cancellationForm, true); err != nil {
 		return req, by, err
 	}
-	// A fixed end keeps later pages from cancelling what is submitted meanwhile.
+	// Fix the end of the period now, so that later pages do not cancel executions that are submitted meanwhile.
 	req.Until = cmp.Or(req.Until, time.Now().UTC())
 	switch err := message.CheckType(req.Type); {
 	case err != nil:

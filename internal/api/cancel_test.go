@@ -110,7 +110,8 @@ func TestCancelAll_CoversChildrenThatDoNotExistYet(t *testing.T) {
 	})
 }
 
-// A bulk cancel covers a child that was submitted before its until time, but stored only later (orchestrator/E8).
+// A fan-out is submitted before the end of a bulk cancel's period, but its child is stored only afterwards. The
+// cancel must still cover the child (orchestrator/E8).
 func TestCancelAll_CoversAChildThatWasStoredAfterItsEnd(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.ArmExecutions(control.Rule{Match: control.Match{Operation: "create"}, Do: "answer", Status: http.StatusForbidden, Times: 1})

@@ -23,9 +23,10 @@ const (
 	historyTimeout = 3 * time.Second
 )
 
-// Follow maintains the in-memory index of the newest executions, and the backlog, until ctx is cancelled. Once the
-// index is loaded, Follow reads the change feed only while clients use the index. If the feed starts to fail
-// during that time, Follow keeps retrying, and the index is still served, with a warning.
+// Follow keeps the in-memory index of the newest executions, and the counts of RUNNING and FAILED ones, up to
+// date until ctx is cancelled. Once the index is loaded, Follow reads the change feed only while clients use the
+// index. If the feed starts to fail during that time, Follow keeps retrying, and the index is still served, with
+// a warning.
 func (srv *Server) Follow(ctx context.Context) error {
 	srv.readers.start()
 	var counting sync.WaitGroup
@@ -66,7 +67,7 @@ type follower struct {
 	behind    bool        // the feed was suspended, and has not been read to the present since
 	read      int         // changes read since the feed was last read to its end
 	unchanged int         // consecutive reads of the feed that found no change
-	retryAt   time.Time   // the earliest time to continue a backfill
+	retryAt   time.Time   // the earliest time to continue loading older executions
 }
 
 // advance reads the change feed into the index, up to the present. After the feed was suspended, it reads at most
@@ -129,7 +130,8 @@ type feedReader struct {
 	after string
 }
 
-// sweep reads every partition up to the present. It stops early if visit returns false.
+// sweep reads the change feed of every partition up to the present. It stops early if the callback returns
+// false.
 func (f *feedReader) sweep(ctx context.Context, views Views, visit func([]execution.Summary) bool) (complete bool, err error) {
 	for {
 		page, next, end, err := views.Changed(ctx, f.since, f.after, followPage)
@@ -201,8 +203,9 @@ type loadedWindow struct {
 	read  int
 }
 
-// loadWindow indexes the executions that were created within the last window. It returns nil if there are more
-// than historyLimit. A window of zero has no such limit, because there is no shorter window to fall back to.
+// loadWindow builds an index of the executions that are no older than the given window. It returns nil if there
+// are more than historyLimit. A window of zero has no such limit, because there is no shorter window to fall
+// back to.
 func (srv *Server) loadWindow(ctx context.Context, window time.Duration) (*loadedWindow, error) {
 	floor := time.Now().Add(-window)
 	skew := min(max(window/4, minSkew), 5*time.Minute)
@@ -225,12 +228,13 @@ const (
 	minSkew         = 5 * time.Second // createdAt and the feed use different clocks
 )
 
-// backfill queries older executions into an index, until the index can fill a list page. It reports whether it
-// added any. This is needed after a burst, which can leave too many changes to read from the change feed.
+// backfill queries Cosmos DB for older executions and adds them to an in-memory index, until the index can fill
+// a list page. It reports whether it added any. This is needed after a burst, which can leave too many changes
+// to read from the change feed.
 //
-// The Cosmos DB gateway cannot sort across partitions, so backfill bisects on the creation time to find the newest
-// executions. After an error or a timeout, the index is marked partial. It still has every execution that was
-// created since x.floor.
+// The Cosmos DB gateway cannot sort across partitions, so backfill bisects on the creation time to find the
+// newest executions. After an error or a timeout, the index is marked partial. It still has every execution that
+// was created since x.floor.
 func (srv *Server) backfill(ctx context.Context, x *index) (added bool) {
 	ctx, cancel := context.WithTimeout(ctx, backfillTimeout)
 	defer cancel()

@@ -16,7 +16,8 @@ import (
 	"oneeffect/test/fixture/apitest"
 )
 
-// listAll follows every link, and counts the executions on sorted pages and on all pages.
+// listAll reads every page of the execution list. It counts the executions on the pages that are sorted, and on
+// all pages.
 func listAll(env *apitest.Env) (sorted, all int) {
 	for next := "/v1/executions?limit=200"; next != ""; {
 		p := getPage(env, next)

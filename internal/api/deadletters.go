@@ -53,7 +53,7 @@ func (srv *Server) deadLetters(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, page)
 }
 
-// messageFilters are the filters of a dead-letter list that need no Cosmos DB read per message.
+// messageFilters are the query parameters that filter a dead-letter list without a Cosmos DB read per message.
 var messageFilters = []string{"key", "type", "reason", "cause", "since", "until", "unreadable"}
 
 func (srv *Server) readFilter(r *http.Request) (none deadletter.TaskFilter, err error) {

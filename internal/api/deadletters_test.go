@@ -13,7 +13,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A dead letter's verdict predicts whether its replay is accepted (orchestrator/E7, deadletter/O4).
+// For each state of an execution, its dead letter has the expected verdict, and a dry run of the replay returns
+// the same status as the replay itself (orchestrator/E7, deadletter/O4).
 func TestVerdict_PredictsTheReplay(t *testing.T) {
 	const same = `{"to":"Ada"}`
 	for name, test := range map[string]struct {

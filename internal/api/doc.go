@@ -9,7 +9,8 @@
 // polls are per process and affect only what is displayed, so any number of replicas may
 // run. Authentication is in internal/auth, which passes on the [Principal].
 //
-//	O3  The newest page of the list has every execution seen on the change feed, newest
-//	    first, and reports the age of that data. Its links lead to older executions. The
-//	    feed is not read without a reader; the next reader waits for a catch-up of limited cost.
+//	O3  The execution list starts with every execution seen on the change feed, newest first, and reports
+//	    the age of that data. Its links lead to older executions. The change feed is not read while no
+//	    client uses the list. The next request then waits for the list to catch up, which has a limited
+//	    cost.
 package api

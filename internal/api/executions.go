@@ -46,8 +46,9 @@ func (srv *Server) create(w http.ResponseWriter, r *http.Request) error {
 	return respond(w, r, status, v, stored.Version())
 }
 
-// submit fills in req.ExecutionID and submits the request. After an error, the result
-// still names the execution if one may exist. The ID is derived from key; shownKey is stored.
+// submit submits the request. If req.ExecutionID is empty, it is derived from the idempotency key. shownKey is
+// the key that is stored in the execution. After an error, the result still names the execution if one may
+// exist.
 func (srv *Server) submit(ctx context.Context, req *request, key, shownKey string) (stored execution.Stored, status int, err error) {
 	if req.ExecutionID == "" {
 		if req.ExecutionID, err = srv.idForKey(ctx, key); err != nil {

@@ -39,9 +39,9 @@ func (srv *Server) expiriesOf(ctx context.Context, p typestate.Pause) ([]wire.Ex
 	return srv.expiries.get(p.Type+p.At.String(), expiryTTL, func() ([]wire.Expiry, error) { return srv.readExpiries(ctx, p.Type) })
 }
 
-// readExpiries returns when the oldest running tasks of a type reach their time limits. It finds those tasks in
-// the in-memory index and in two pages of a query. If it needs the index, and the index is not current, it returns
-// an error along with the result.
+// readExpiries returns when the oldest running tasks of a type reach their time limits. If one page of a query
+// does not hold all of the type's running tasks, it also uses the in-memory index and a second query. If the
+// index is then out of date, it returns an error along with the result.
 func (srv *Server) readExpiries(ctx context.Context, taskType string) ([]wire.Expiry, error) {
 	filter := execution.Filter{Statuses: []execution.Status{execution.Running}, Types: []string{taskType}}
 	page, err := srv.older(ctx, filter, continuation{Below: nextSecond(time.Now())}, maxListPage)

@@ -18,8 +18,9 @@ var keyQuotes = strings.NewReplacer(`"`, `\"`, `\`, `\\`)
 
 // withKey returns the executions of any age that were submitted under a key, and their children.
 //
-// Most execution IDs are derived from the caller and the key. withKey therefore reads the IDs that each known
-// caller, and each caller in the parameter also, would have got. That costs three point reads per caller.
+// Most execution IDs are derived from the API caller's name and the key. withKey therefore computes and reads
+// the possible IDs for each known caller, and for the additional callers in its last parameter. That costs three
+// point reads per caller.
 //
 // Some IDs cannot be derived, for example if the key was sent with an executionId or for a whole batch. Such a
 // submission stores a small extra document, which one indexed query finds.
@@ -67,8 +68,8 @@ func (s *keySearch) hasKey(e *execution.Execution) bool {
 	return e.Key == "" || e.Key == s.key || e.Key == unquoteKey(s.key)
 }
 
-// add reads those of the executions that it has not read before, and adds each one to s.found if belongs accepts
-// it.
+// add reads the executions with the given IDs, skipping those that it has already read. It adds an execution to
+// s.found if the callback returns true for it.
 func (s *keySearch) add(ctx context.Context, ids []string, belongs func(*execution.Execution) bool) error {
 	var unread []string
 	for _, id := range ids {

@@ -19,8 +19,8 @@ import (
 	"oneeffect/test/fixture/apitest"
 )
 
-// fuzzed is a request. The IDs running and failed are replaced by a new execution in that
-// state, and "etag" in a header by its ETag.
+// fuzzed is a request of the fuzz test. Before it is sent, the ID "running" or "failed" is replaced by the ID of
+// a new execution in that state, and "etag" in a header by that execution's ETag.
 type fuzzed struct{ method, target, header, value, body string }
 
 // seeds are the corpus of FuzzAPI, with their expected statuses. They cover accepted and

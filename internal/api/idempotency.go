@@ -63,7 +63,7 @@ func (srv *Server) idForKey(ctx context.Context, key string) (string, error) {
 	return execution.IDForKey(caller, bare), err
 }
 
-// firstUsedKey returns the first of keys under which the caller has an execution, or "".
+// firstUsedKey returns the first of the given keys under which the API caller has submitted an execution, or "".
 func (srv *Server) firstUsedKey(ctx context.Context, keys []string) (string, error) {
 	for _, key := range keys {
 		id, err := srv.idForKey(ctx, key)

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// maxIndexed limits the index. One entry is about half a KiB.
+// maxIndexed limits the executions in the in-memory index. One entry is about half a KiB.
 const maxIndexed = 10_000
 
 // maxRecentCallers limits how many callers the index remembers. Each one adds point reads to a search by key.
@@ -21,16 +21,16 @@ const maxRecentCallers = 20
 // staleAfter is how long a read of the change feed may be overdue before responses have a warning.
 const staleAfter = 10 * time.Second
 
-// index holds every execution that the change feed has reported and that was created at or
-// after floor. Reading the feed from floor misses none of them, because an execution's last
-// change is never earlier than its creation.
+// index is the in-memory list of the newest executions. It has every execution that the change feed has reported
+// and that was created at or after the time floor. Reading the feed from that time misses none of them, because
+// an execution's last change is never earlier than its creation.
 type index struct {
 	mu      sync.RWMutex
 	entries []*execution.Summary // oldest first
-	floor   time.Time            // a whole second
+	floor   time.Time            // the earliest creation time that the index covers; a whole second
 	asOf    time.Time            // when the feed was last read to its end
 	callers []string             // the callers of the executions seen so far, at most maxRecentCallers
-	partial bool                 // backfill has not finished
+	partial bool                 // loading older executions (backfill) has not finished
 	dropped map[string]time.Time // task types of the entries that a reload dropped, each with its newest creation time
 }
 
@@ -41,8 +41,9 @@ func byAge(a, b *execution.Summary) int {
 // nextSecond is the first whole second after t.
 func nextSecond(t time.Time) time.Time { return t.UTC().Truncate(time.Second).Add(time.Second) }
 
-// replace takes over the entries of an index that has just been loaded. The status of the former
-// entries is out of date, so it retains only their callers and, for the duration of window, their types.
+// replace replaces x's entries with those of an index that has just been loaded. The former entries are dropped,
+// because their statuses are out of date. x still remembers their callers, and the task types of those that are
+// no older than the given window.
 func (x *index) replace(loaded *index, window time.Duration) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -59,8 +60,8 @@ func (x *index) replace(loaded *index, window time.Duration) {
 	x.entries, x.floor, x.callers, x.partial, x.asOf = loaded.entries, loaded.floor, loaded.callers, loaded.partial, time.Now().UTC()
 }
 
-// extend makes the index reach further back, to the creation time floor. found has the executions between that
-// time and the former floor.
+// extend makes the index reach further back, to the creation time floor. The slice found must have the
+// executions that were created between that time and x.floor.
 func (x *index) extend(floor time.Time, found []execution.Summary) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -96,7 +97,7 @@ func (x *index) droppedTypes() []string {
 	return slices.Collect(maps.Keys(x.dropped))
 }
 
-// apply adds a page of the feed.
+// apply adds a page of the change feed to the index.
 func (x *index) apply(page []execution.Summary) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -180,7 +181,7 @@ func matchesFilter(f execution.Filter, s *execution.Summary) bool {
 		(len(f.Statuses) == 0 || slices.Contains(f.Statuses, s.Status)) && (len(f.Types) == 0 || slices.Contains(f.Types, s.Type))
 }
 
-// matchesText searches the text columns of the list.
+// matchesText reports whether any text column of an execution's list row contains the search text.
 func matchesText(s *execution.Summary, text string) bool {
 	return text == "" || strings.Contains(s.Key, text) || strings.Contains(s.ExecutionID, text) || strings.Contains(s.Type, text) || strings.Contains(s.Reason, text)
 }

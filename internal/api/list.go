@@ -47,8 +47,8 @@ type ListPage struct {
 	SearchedFrom time.Time `json:"searchedFrom,omitzero"` // a text search finds executions before this time only by their whole key
 }
 
-// continuation is the decoded after parameter: a position in the index or, beyond the
-// index, in a Cosmos DB query.
+// continuation is the decoded query parameter "after". It is a position in the in-memory index or, for older
+// executions, in a Cosmos DB query.
 type continuation struct {
 	Older   position  `json:"o,omitzero"`
 	Below   time.Time `json:"b,omitzero"`
@@ -139,7 +139,8 @@ func (srv *Server) newest(ctx context.Context, f execution.Filter, find search, 
 	return result, nil
 }
 
-// older queries Cosmos DB until it gets a page that is not empty.
+// older returns a page of executions from a Cosmos DB query instead of the in-memory index. It skips empty
+// pages.
 func (srv *Server) older(ctx context.Context, f execution.Filter, c continuation, limit int) (ListPage, error) {
 	var page []execution.Summary
 	for range maxEmptyPages {

@@ -28,7 +28,7 @@ type page struct {
 	Next       string              `json:"next"`
 }
 
-// follow loads the list, and updates it until stop is called.
+// follow loads the API's execution list, and updates it from the change feed until stop is called.
 func follow(env *apitest.Env) (stop func()) {
 	stop = env.Fixture.Go(env.Follow)
 	time.Sleep(100 * time.Millisecond)
@@ -230,7 +230,8 @@ func TestIndex_RetainsOnlyTheNewest(t *testing.T) {
 			}
 			next = p.Next
 		}
-		if seen > 10_000 || seen < 9_000 { // the index drops whole seconds, so it may have fewer than its limit
+		// A full index drops all executions of its oldest second together, so it may hold fewer than its limit.
+		if seen > 10_000 || seen < 9_000 {
 			t.Errorf("%d are indexed, want nearly 10,000", seen)
 		}
 		cancel()

@@ -81,7 +81,7 @@ func TestCancel_OnlyMarksClaimWithStartedCall(t *testing.T) {
 	})
 }
 
-// Only a RUNNING execution can be cancelled (orchestrator/E8).
+// The cancel of a FAILED execution is rejected with 409 (orchestrator/E8).
 func TestCancel_RejectsFinishedExecution(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")
@@ -223,7 +223,8 @@ func TestResolve_ContinuesAfterDroppedWrite(t *testing.T) {
 	}
 }
 
-// Only a FAILED execution can be resolved (orchestrator/E7).
+// A resolve is rejected with 409 if the execution is RUNNING, or if its claim is already in a later run
+// (orchestrator/E7).
 func TestResolve_RejectsUnlessFailed(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")
@@ -260,7 +261,8 @@ func TestOperate_UnknownExecutionIs404(t *testing.T) {
 	})
 }
 
-// The response is built in memory, without reading the execution back.
+// The response to an operator action is built in memory, without reading the execution back. It must still equal
+// the stored execution.
 func TestOperate_ResponseEqualsStoredExecution(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")

@@ -67,7 +67,8 @@ func (t tally) add(taskType string, status execution.Status) {
 	t[taskType][status]++
 }
 
-// sums returns the totals and the sorted types, each with a count for every one of statuses.
+// sums returns the total counts, and the counts of each task type in sorted order. Each has an entry for every
+// given status.
 func (t tally) sums(statuses []execution.Status) (total Counts, types []TypeCounts) {
 	total = Counts{}
 	for _, status := range statuses {
@@ -84,7 +85,7 @@ func (t tally) sums(statuses []execution.Status) (total Counts, types []TypeCoun
 	return total, types
 }
 
-// overview summarises the in-memory index and the backlog.
+// overview serves GET /v1/overview, from the in-memory index and the counts of RUNNING and FAILED executions.
 func (srv *Server) overview(w http.ResponseWriter, r *http.Request) error {
 	period, err := duration(r, "period", time.Minute, maxPeriod, time.Hour)
 	if err != nil {

@@ -89,7 +89,7 @@ func parseTime(name, text string) (time.Time, error) {
 
 // tags is the value of If-Match or If-None-Match (RFC 9110, 13.1). It is zero if the header is absent.
 type tags struct {
-	wildcard bool     // "*"
+	wildcard bool     // the header is "*"
 	list     []string // weak tags keep their W/
 }
 

@@ -32,8 +32,8 @@ func Needs(r *http.Request) Role {
 	return Operate
 }
 
-// postedAction returns the path of a POST after the id of an execution, or "". Like the mux, it
-// does not treat an escaped slash as a separator.
+// postedAction returns the part of a POST's path that follows the execution's id, such as "cancel", or "". Like
+// http.ServeMux, it does not treat an escaped slash as a separator.
 func postedAction(r *http.Request) (action string) {
 	if rest, ok := strings.CutPrefix(r.URL.EscapedPath(), "/v1/executions/"); ok && r.Method == http.MethodPost {
 		_, action, _ = strings.Cut(rest, "/")
@@ -46,8 +46,8 @@ func isSignal(r *http.Request) bool {
 	return ok && !strings.Contains(name, "/")
 }
 
-// Principal is the caller. Its name scopes idempotency keys and is recorded in histories,
-// so it must be stable: a subject, not a session.
+// Principal is the API's caller. Idempotency keys are scoped to its name, and execution histories record the
+// name. The name must therefore be stable, like a token's subject, and not differ between sessions.
 type Principal struct {
 	Name  string
 	Roles []Role
@@ -56,8 +56,8 @@ type Principal struct {
 // May reports whether the principal has a role.
 func (p Principal) May(r Role) bool { return slices.Contains(p.Roles, r) }
 
-// MaySend reports whether the principal has the role that a request Needs. Both applications
-// and operators send signals, so Operate permits those too.
+// MaySend reports whether the principal has the role that [Needs] returns for the request. Operators send
+// signals too, so a signal is permitted by Operate as well as by Submit.
 func (p Principal) MaySend(r *http.Request) bool {
 	return p.May(Needs(r)) || isSignal(r) && p.May(Operate)
 }

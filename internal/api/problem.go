@@ -103,7 +103,7 @@ var rejectionProblems = map[orchestrator.RejectionKind]Problem{
 	orchestrator.UnexpectedValue: UnexpectedValue,
 }
 
-// asProblem returns the problem of an error whose text is written for the caller.
+// asProblem returns the error response for err, if err's text is meant to be shown to the API's caller.
 func asProblem(err error) (problem, bool) {
 	if p, ok := errors.AsType[problem](err); ok {
 		return p, true
@@ -121,7 +121,7 @@ func asProblem(err error) (problem, bool) {
 	return problem{rejectionProblems[r.Kind], r.Detail}, ok
 }
 
-// fail responds with the problem for an error.
+// fail writes the error response (a problem document) for err.
 func (srv *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	p := srv.problemFor(r.Context(), r.URL.Path, err)
 	if p.kind == Unavailable {
@@ -130,8 +130,8 @@ func (srv *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	WriteProblem(w, p.kind, p.detail)
 }
 
-// problemFor names the service that failed and whether a retry can help. The details go
-// to the log, not to the caller.
+// problemFor returns the error response for err. It names the service that failed, and whether a retry can help.
+// The details go to the log, not to the caller.
 func (srv *Server) problemFor(ctx context.Context, path string, err error) problem {
 	if p, ok := asProblem(err); ok {
 		return p

@@ -13,8 +13,9 @@ import (
 // Every orchestrator replica is charged request units for each change that it reads. So it reads the change feed
 // only while clients use the execution list or the overview.
 const (
-	// How long the change feed is still read after a request, so that a client that polls never waits for the index to
-	// catch up. The overview gets longer, because a catch-up that reloads the index forces a recount of the backlog.
+	// How long the change feed is still read after a request, so that a client that polls never waits for the
+	// in-memory index to catch up. The time is longer for the overview: catching up may reload the index, and the
+	// overview must then recount all RUNNING and FAILED executions.
 	followAfterList     = 30 * time.Second
 	followAfterOverview = 10 * time.Minute
 
@@ -39,8 +40,8 @@ type readers struct {
 	failing     bool
 }
 
-// await keeps the change feed running for the duration follow, and waits until the index has caught up. It waits
-// for at most half of the time that ctx has left. It returns an error if the index is still behind.
+// await keeps the change feed running for the given duration, and waits until the in-memory index has caught up.
+// It waits for at most half of the time that ctx has left. It returns an error if the index is still behind.
 func (r *readers) await(ctx context.Context, follow time.Duration) error {
 	r.mu.Lock()
 	r.last = time.Now()

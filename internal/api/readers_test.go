@@ -198,7 +198,8 @@ func TestReaders_FailingCatchUpShowsNoOldRows(t *testing.T) {
 	})
 }
 
-// A failing catch-up is retried without a backoff, but only while clients request the list (api/O3).
+// If the index fails to catch up with the change feed, the read is retried without a backoff, but only while
+// clients request the list (api/O3).
 func TestReaders_FailingCatchUpIsRetriedEveryPeriodForReadersOnly(t *testing.T) {
 	withFailingCatchUp(t, func(t *testing.T, env *apitest.Env, feed *failingFeed) {
 		started := time.Now()

@@ -112,7 +112,8 @@ func TestReload_IsCompletedAfterItsQueriesFailed(t *testing.T) {
 	})
 }
 
-// While the change feed fails, every response that uses the index warns that it is stale (api/O3).
+// While the change feed fails, the overview and the lists of executions, types and workers warn that they are
+// stale (api/O3).
 func TestFollow_FailingFeedMarksEveryListAsStale(t *testing.T) {
 	for _, fault := range []control.Rule{{Do: "answer", Status: http.StatusServiceUnavailable}, {Do: "delay", Delay: control.Duration(time.Minute)}} {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {

@@ -81,8 +81,8 @@ func TestRepair_IsRejectedWithoutProofOrAValidPayload(t *testing.T) {
 	})
 }
 
-// An operator has replaced the payload, but a resolve reached the claim before any worker had stored that repair.
-// The repaired run has therefore failed.
+// An operator replaces the payload (a repair), but a resolve changes the claim before any worker has stored the
+// repair. The repaired run therefore fails, and the operator must be able to undo the repair.
 func TestRepair_ThatNoWorkerStoredCanBeUndone(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")

@@ -22,7 +22,8 @@ type roundTrip func(*http.Request) (*http.Response, error)
 
 func (do roundTrip) Do(r *http.Request) (*http.Response, error) { return do(r) }
 
-// followThrough follows the change feed through a transport, and counts the loads of the index.
+// followThrough starts a server that reads the change feed through the given transport. It counts how often the
+// server loads its in-memory index.
 func followThrough(t *testing.T, f *fixture.Fixture, transport roundTrip) (env *apitest.Env, loads *atomic.Int64) {
 	t.Helper()
 	env, loads = apitest.New(t, f, func(o *cosmos.Options) { o.Transport = transport }), new(atomic.Int64)
@@ -35,7 +36,8 @@ func followThrough(t *testing.T, f *fixture.Fixture, transport roundTrip) (env *
 	return env, loads
 }
 
-// The account is replaced by a copy that lacks the last writes (api/O3).
+// The Cosmos DB account is replaced by a copy that lacks the last writes. The server must reload its index
+// (api/O3).
 func TestFollow_ReloadsAfterLostWrites(t *testing.T) {
 	for name, c := range map[string]struct {
 		written int    // executions written to the copy before the next read of the feed
@@ -84,7 +86,9 @@ func TestFollow_DoesNotReloadForALaggingReplica(t *testing.T) {
 		var lagging atomic.Bool
 		env, loads := followThrough(t, f, func(r *http.Request) (*http.Response, error) {
 			if r.Header.Get("A-Im") != "" && !lagging.Load() {
-				r.Header.Set(sessionHeader, "0:-1#1") // with this token, the emulator serves the feed from the primary after the first write
+				// With this session token, the emulator serves the feed from the primary replica once anything has been
+				// written.
+				r.Header.Set(sessionHeader, "0:-1#1")
 			}
 			return f.Cosmos.Transport().Do(r)
 		})

@@ -25,7 +25,7 @@ type Row struct {
 // RowDetails are the fields that ?details=true adds, at one point read per row.
 type RowDetails struct {
 	DurationMillis int64       `json:"durationMs,omitzero"` // set for a finished execution
-	Attempts       int         `json:"attempts,omitzero"`   // the claim keeps at most 32
+	Attempts       int         `json:"attempts,omitzero"`   // at most 32, because the claim records no more
 	Waiting        *wire.Cause `json:"waiting,omitzero"`
 	LastError      string      `json:"lastError,omitzero"`
 	Warning        string      `json:"warning,omitzero"`

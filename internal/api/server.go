@@ -17,17 +17,17 @@ import (
 
 // Views are the queries for lists and timelines. Every error wraps one of the message.Err values.
 type Views interface {
-	// Changed reads the change feed from since, or from the position after if it is set. It
-	// returns the latest version of each execution. A page may be short or empty; end
-	// reports that the feed has been read up to the present.
+	// Changed reads one page of the change feed. It continues at the token "after" or, if that is empty, starts at
+	// the time "since". It returns the latest version of each execution. A page may be short or empty. The result
+	// "end" is true once the feed has been read up to the present.
 	Changed(ctx context.Context, since time.Time, after string, limit int) (page []execution.Summary, next string, end bool, err error)
-	// Older returns executions created before below, a whole second, in no particular order.
-	// A page may be short or empty; next is empty after the last one. It returns
-	// message.ErrRefused if after is not a valid continuation.
+	// Older returns one page of the executions that were created before the given time, a whole second, in no
+	// particular order. A page may be short or empty. The returned continuation token is empty after the last page.
+	// An invalid token in the parameter "after" causes message.ErrRefused.
 	Older(ctx context.Context, below time.Time, f execution.Filter, after string, limit int) (page []execution.Summary, next string, err error)
-	// Latest returns a context whose listings, those of the outbox too, show every write so far.
+	// Latest returns a context with which queries, including those of the outbox, see every write committed so far.
 	Latest(ctx context.Context) (context.Context, error)
-	// Callers returns callers that have submitted with a key.
+	// Callers returns the names of API callers that have submitted with an idempotency key.
 	Callers(ctx context.Context) ([]string, error)
 	// IndexedUnder returns the IDs of up to limit executions with the given key. It finds only executions whose ID
 	// cannot be derived from the key and a caller that Callers returns.
@@ -50,7 +50,8 @@ type Options struct {
 	MaxRequestBytes int // 0: DefaultRequestBytes
 	MaxWaiters      int // 0: DefaultWaiters
 
-	// Missing names a queue or container that does not exist, for readiness. It may be nil.
+	// Missing returns an error if a queue or container does not exist, which fails the readiness probe. It may be
+	// nil.
 	Missing func() error
 
 	// Stalled returns a row for the list of workers while this orchestrator is stalled. Orchestrators do not register,
@@ -67,8 +68,8 @@ type Server struct {
 	// the index was reloaded, so any may have changed. It must not block, and may be nil.
 	Changed func(page []execution.Summary)
 
-	// Watched reports whether Changed has subscribers, which count as readers of the
-	// change feed. If it is nil, Changed itself is a subscriber.
+	// Watched reports whether any subscriber is waiting for the calls of Changed. While one is, the change feed is
+	// not suspended. If Watched is nil and Changed is set, a subscriber is always assumed.
 	Watched func() bool
 
 	index       index
@@ -85,7 +86,7 @@ type Server struct {
 	workerCache cache[registry.Report]
 }
 
-// New returns the API of o. It sets o.Wake, so call it before o is used.
+// New returns the HTTP API of an orchestrator. It sets o.Wake, so call it before the orchestrator is used.
 func New(o *orchestrator.Orchestrator, options Options) *Server {
 	options.MaxRequestBytes = cmp.Or(options.MaxRequestBytes, DefaultRequestBytes)
 	options.MaxWaiters = cmp.Or(options.MaxWaiters, DefaultWaiters)

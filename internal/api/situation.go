@@ -71,7 +71,7 @@ func SituationOf(v View) Situation {
 	return Situation{v, o}
 }
 
-// Source is what the actions on a task of an existing queue depend on.
+// Source has the facts about an existing queue that decide which operator actions are possible for its tasks.
 type Source struct {
 	Now         time.Time
 	ReplayDelay time.Duration // how long after a failure an assertion is rejected
@@ -208,8 +208,8 @@ func (s Situation) needsSignal() bool {
 	if len(s.AwaitedSignals()) == 0 || s.ArrivedSignal() != "" {
 		return false
 	}
-	// Once the wait has timed out by the clock of Cosmos DB, Waiting has another reason than these. Waiting is nil if
-	// a worker holds the claim during the wait, and that worker handles the timeout itself.
+	// If the wait had timed out by the clock of Cosmos DB, s.Waiting would have a different reason. s.Waiting is nil
+	// if a worker holds the claim during the wait. That worker handles the timeout itself.
 	return s.Waiting == nil || s.Waiting.Reason == claim.WaitSignal || s.Waiting.Reason == claim.WaitDiscarded
 }
 

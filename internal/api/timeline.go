@@ -110,7 +110,8 @@ func claimSummary(s claim.Stored) *diagram.Claim {
 	return v
 }
 
-// dispatches lists one task message per run. A parent has none: each child has its own.
+// dispatches returns the timeline's entries for an execution's task messages, one per run. The parent of a
+// fan-out has no task message, because each child has its own.
 func dispatches(e execution.Execution, unsent []execution.Entry) []diagram.Dispatch {
 	list := make([]diagram.Dispatch, 0, e.Run)
 	if len(e.Children) > 0 {

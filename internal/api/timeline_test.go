@@ -89,7 +89,7 @@ func TestTimeline_ShowsResends(t *testing.T) {
 	})
 }
 
-// A child's outbox entry is stored with its parent.
+// The timeline of a child execution shows its unsent task, although that outbox entry is stored with the parent.
 func TestTimeline_ShowsUnsentChildTask(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.FailSends(message.ErrTransient)

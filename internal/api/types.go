@@ -23,7 +23,8 @@ type TypeStore interface {
 	SetPause(ctx context.Context, p typestate.Pause) error
 }
 
-// typeStatesTTL is how long the states are cached for explaining why a task waits.
+// typeStatesTTL is how long pauses and circuit breaker reports are cached when they only explain why a task
+// waits.
 const typeStatesTTL = 2 * time.Second
 
 // listTypes lists the task types of recent and running executions, and those that are paused or that a worker has
@@ -72,14 +73,14 @@ func (srv *Server) listTypes(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, map[string][]wire.TaskType{"types": views})
 }
 
-// Limits on the claims that one list of types reads.
+// Limits on how many claims a request for the list of task types reads.
 const (
 	stalledSamplePerType = 3
 	stalledSample        = 60
 )
 
-// stalledTypes returns a warning for each type whose oldest due tasks are retrying or
-// have no matching handler. recent is ordered newest first.
+// stalledTypes returns a warning for each type whose oldest due tasks are retrying or have no matching handler.
+// The given executions must be ordered newest first.
 func (srv *Server) stalledTypes(ctx context.Context, recent []execution.Summary) map[string]string {
 	var sample []Row
 	sampled, now := map[string]int{}, time.Now()
@@ -187,8 +188,9 @@ func readPause(r *http.Request, paused bool) (typestate.Pause, error) {
 	return p, err
 }
 
-// blockedByType returns a pause or an open circuit breaker as the reason why a task waits, or else fallback.
-// justReopened means that the task was replayed so recently that even a healthy worker may not have received it.
+// blockedByType returns a pause or an open circuit breaker as the reason why a task waits. If there is neither,
+// it returns the fallback reason. justReopened means that the task was replayed so recently that even a healthy
+// worker may not have received it.
 func (srv *Server) blockedByType(ctx context.Context, taskType string, fallback *wire.Cause, justReopened bool) *wire.Cause {
 	states, err := srv.cachedTypeStates(ctx)
 	if err != nil {

@@ -38,7 +38,7 @@ type View struct {
 	Discarded bool              `json:"discarded,omitzero"`
 	Repairs   []wire.Repair     `json:"repairs,omitempty"`
 
-	FailedStep     string   `json:"failedStep,omitzero"`      // of a FAILED task: the step that a resolve applies to
+	FailedStep     string   `json:"failedStep,omitzero"`      // the step that a resolve would apply to; set for a FAILED task
 	RemainingSteps []string `json:"remainingSteps,omitempty"` // the steps that run after a resolve
 
 	WorkflowResolve *WorkflowResolve `json:"workflowResolve,omitzero"` // set for a FAILED workflow
@@ -50,7 +50,7 @@ type View struct {
 // WorkflowResolve describes the resolve of a workflow.
 type WorkflowResolve struct {
 	NeedsValue   bool `json:"needsValue"`   // the workflow reads the result of the failed step
-	Compensating bool `json:"compensating"` // the execution can never complete, so "all" is rejected
+	Compensating bool `json:"compensating"` // compensations have started, so a resolve with "all" is rejected
 }
 
 // ResultView is a result with its value.
@@ -60,7 +60,7 @@ type ResultView struct {
 	Omitted string         `json:"omitted,omitzero"` // the digest of a value that could not be stored
 }
 
-// storedView returns what the execution shows without reading anything else.
+// storedView returns the view of an execution from its own record alone, without reading its claim.
 func storedView(s execution.Stored) View {
 	e := s.Execution
 	e.KeyFromValues, e.ResolvingRun = false, 0 // internal fields, which the response shows only as warnings and advice
@@ -165,7 +165,8 @@ func (v *View) addClaim(c *claim.Claim) {
 	v.Execution = orchestrator.Extended(v.Execution, c)
 	v.Attempts, v.Steps, v.Workflow = workerAttempts(c), c.Steps, diagram.WorkflowOf(c)
 	v.Sent, v.Expected = c.Sent(), c.Expected()
-	if v.Expected != nil && v.Expected.Signal == "" && v.Status != execution.Failed { // a resolve or replay has started the next run
+	// The example of a step's result is obsolete once a resolve or replay has started the next run.
+	if v.Expected != nil && v.Expected.Signal == "" && v.Status != execution.Failed {
 		v.Expected = nil
 	}
 	v.warn(c.Warning)
@@ -208,7 +209,8 @@ func (v *View) warnOfSignals(c *claim.Claim) {
 	}
 }
 
-// workerAttempts omits the entries that record an operator's or the reconciler's write.
+// workerAttempts returns the claim's attempts by workers. It omits the entries that record an operator's or the
+// reconciler's write.
 func workerAttempts(c *claim.Claim) []claim.Attempt {
 	if c.Workflow == nil && c.Starts == 0 && c.Fence <= 1 && lastError(c) == nil && c.Status != claim.StatusInProgress {
 		return nil
@@ -302,7 +304,7 @@ func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *
 		switch recorded := c.WaitingFor(); {
 		case recorded != nil && isSuspension(recorded.Reason):
 			if waiting = suspension(c, now); waiting.Reason != WaitQueued {
-				return waiting // as for a scheduled task, a pause or breaker matters only once it is due
+				return waiting // the workflow is not due yet, so no pause or circuit breaker is delaying it
 			}
 		case recorded != nil:
 			waiting = &wire.Cause{Reason: recorded.Reason, Description: recorded.Description, Until: c.NotBefore}

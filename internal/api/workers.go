@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/registry"
 )
 
-// workersTTL is how long all readers share one report on the workers.
+// workersTTL is how long the list of workers is cached.
 const workersTTL = 2 * time.Second
 
 func (srv *Server) listWorkers(w http.ResponseWriter, r *http.Request) error {

@@ -32,8 +32,8 @@ func suspension(c *claim.Claim, now time.Time) *wire.Cause {
 	}
 }
 
-// overcome reports whether a workflow has continued after the error of a call. The
-// rejection of a step still counts if the workflow has failed.
+// overcome reports whether a call's error no longer matters, because the workflow has continued past the call's
+// step. A rejected step still matters if the workflow has failed or is compensating.
 func overcome(c *claim.Claim, call claim.CallRecord) bool {
 	if c.Workflow == nil {
 		return false
@@ -53,11 +53,12 @@ func mayBeDue(s execution.Summary, now time.Time) bool {
 // maxSuspendedReads limits the claims that one search for a due task reads.
 const maxSuspendedReads = 64
 
-// firstNotSuspended returns the first execution that is not sleeping or waiting for a signal, or nil. unknown
-// reports that the search stopped at maxSuspendedReads.
+// firstNotSuspended returns the first execution that is not sleeping or waiting for a signal, or nil. Its second
+// result is true if the search gave up after maxSuspendedReads claims.
 func (srv *Server) firstNotSuspended(ctx context.Context, running []execution.Summary) (_ *Row, unknown bool, _ error) {
 	rows := rowsOf(running[:min(len(running), maxSuspendedReads)])
-	for size := 1; len(rows) > 0; size = readConcurrency { // without workflows, the first read is enough
+	// Read only one claim at first. That is enough unless it belongs to a waiting workflow.
+	for size := 1; len(rows) > 0; size = readConcurrency {
 		batch := rows[:min(size, len(rows))]
 		if err := srv.addDetails(ctx, batch); err != nil {
 			return nil, false, err

@@ -67,7 +67,7 @@ func TestOverview_SkipsSuspendedWorkflows(t *testing.T) {
 		env.Post("/v1/executions/first/cancel", `{"reason":"x"}`, http.StatusOK, "", "If-Match", "*")
 		env.Create("second")
 		want(70, "", true)
-		env.ReconcileFor(env.ReconcileAge + 2*env.ReconcilePeriod) // marks the workflows as idle
+		env.ReconcileFor(env.ReconcileAge + 2*env.ReconcilePeriod) // the reconciler records that the workflows are waiting
 		want(70, "second", false)
 	})
 }

@@ -17,7 +17,7 @@ import (
 // TypePrefix is the prefix of every Error.Type.
 const TypePrefix = "urn:oneeffect:problem:"
 
-// What an Error unwraps to.
+// The errors that Error.Unwrap can return.
 var (
 	ErrNotFound    = errors.New("not found")
 	ErrKeyReused   = errors.New("key already used for a different request")

@@ -26,10 +26,10 @@ import (
 const (
 	refreshInterval = time.Hour
 	maxKeyAge       = 24 * time.Hour   // cached keys are used this long while refreshes fail
-	minRefreshGap   = 10 * time.Second // before an unknown key may trigger another refresh
-	fetchTimeout    = 10 * time.Second // for discovery and keys together
-	maxWaiting      = 256              // requests waiting for a refresh
-	maxDocument     = 1 << 20          // bytes of a response from the issuer
+	minRefreshGap   = 10 * time.Second // how soon after a refresh an unknown key may trigger another
+	fetchTimeout    = 10 * time.Second // limits fetching the discovery document and the keys together
+	maxWaiting      = 256              // the most requests that may wait for a refresh
+	maxDocument     = 1 << 20          // the largest accepted response from the issuer, in bytes
 	maxKeys         = 64
 )
 
@@ -48,7 +48,7 @@ type keyCache struct {
 	stopped   chan struct{} // closed when run returns
 
 	mu        sync.Mutex
-	endpoint  oauth2.Endpoint // from the latest discovery
+	endpoint  oauth2.Endpoint // the issuer's sign-in URLs, from its latest discovery document
 	set       keySet          // nil until the first successful refresh
 	fetchedAt time.Time       // when set was fetched
 	triedAt   time.Time       // when the last refresh finished or failed
@@ -132,7 +132,7 @@ func (k *keyCache) awaitRefresh(ctx context.Context) error {
 	}()
 	select {
 	case k.requested <- struct{}{}:
-	default: // already requested
+	default: // a refresh has already been requested
 	}
 	select {
 	case <-next:
@@ -180,7 +180,7 @@ func (k *keyCache) sleep(ctx context.Context, wait time.Duration) bool {
 			return true
 		case <-k.requested:
 			k.mu.Lock()
-			recent := time.Since(k.triedAt) < minRefreshGap // the last refresh has served this request
+			recent := time.Since(k.triedAt) < minRefreshGap // a refresh has only just finished, so no other is needed
 			k.mu.Unlock()
 			if !recent {
 				return true

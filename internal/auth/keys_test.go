@@ -56,7 +56,7 @@ func TestKeys_RefreshOnUnknownKey(t *testing.T) {
 func TestKeys_RefreshIsRateLimited(t *testing.T) {
 	inBubble(t, func(t *testing.T, b *testAuth) {
 		forged, before := ecKey(t, "ec-1").token(t, b.url, nil), b.keyRequests()
-		for range 600 { // one minute
+		for range 600 { // 600 requests over one minute
 			time.Sleep(100 * time.Millisecond)
 			if w := b.getWithToken(forged); w.Code != http.StatusUnauthorized {
 				t.Fatalf("%d %s", w.Code, w.Body)
@@ -92,7 +92,7 @@ func TestKeys_SurviveAnOutageForADay(t *testing.T) {
 		if w := b.getWithToken(b.rsa.token(t, b.url, nil)); w.Code != http.StatusOK {
 			t.Errorf("a known key: %d", w.Code)
 		}
-		for range 2 { // first a failed refresh, then its cached result
+		for range 2 { // the first request triggers a refresh, which fails; the second reuses that failure
 			w := b.getWithToken(unknown.token(t, b.url, nil))
 			if w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") != "10" {
 				t.Errorf("a key that may be new: %d, Retry-After %q", w.Code, w.Header().Get("Retry-After"))

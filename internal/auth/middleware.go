@@ -184,7 +184,7 @@ func (m *Middleware) reject(w http.ResponseWriter, r *http.Request, err error) {
 	api.WriteProblem(w, problem, err.Error())
 }
 
-// logRejection omits the query, because a caller may have put a token there.
+// logRejection logs a rejected request. It omits the query string, because a caller may have put a token there.
 func (m *Middleware) logRejection(r *http.Request, p api.Problem, reason string) {
 	m.opts.Log.LogAttrs(r.Context(), slog.LevelInfo, "request refused", slog.String("method", r.Method),
 		slog.String("path", r.URL.Path), slog.Int("status", p.Status()), slog.String("reason", reason))

@@ -17,7 +17,7 @@ type Settings struct {
 	RolesClaim string
 
 	Client  string // the dashboard's OAuth client ID; empty turns browser sign-in off
-	Secret  string // optional
+	Secret  string // the OAuth client secret; optional
 	Scope   string // requested at browser sign-in
 	PageURL string // the dashboard's public URL
 }

@@ -31,7 +31,7 @@ const (
 )
 
 const (
-	flowTimeout     = 10 * time.Minute // to complete a sign-in
+	flowTimeout     = 10 * time.Minute // how long a user has to complete a sign-in
 	exchangeTimeout = 10 * time.Second
 	maxCookie       = 3800 // the largest token that fits in a cookie, in bytes
 )

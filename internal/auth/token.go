@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	maxSkew    = time.Minute // between the issuer's clock and ours
-	maxToken   = 8 << 10     // bytes; checked before parsing
+	maxSkew    = time.Minute // the allowed difference between the issuer's clock and ours
+	maxToken   = 8 << 10     // the largest token, in bytes; checked before parsing
 	maxSubject = 255         // the limit in OpenID Connect
 )
 
-// algorithms are asymmetric. "none" is excluded, and so is HMAC, with which anyone could sign
-// a token by using a published key as the secret.
+// algorithms lists the accepted signature algorithms, which are all asymmetric. "none" is excluded, and so is
+// HMAC, with which anyone could sign a token by using a published key as the secret.
 var algorithms = []string{oidc.RS256, oidc.RS384, oidc.RS512, oidc.PS256, oidc.PS384, oidc.PS512, oidc.ES256, oidc.ES384, oidc.ES512}
 
 // Reasons for rejecting a token. None of them quotes it (A4).
@@ -61,7 +61,7 @@ func (m *Middleware) verifyToken(ctx context.Context, raw string) (api.Principal
 	signature := &signatureCheck{keys: m.keys}
 	token, err := oidc.NewVerifier(m.opts.Issuer, signature, &oidc.Config{
 		ClientID: m.opts.Audience, SupportedSigningAlgs: algorithms,
-		Now: func() time.Time { return time.Now().Add(-maxSkew) }, // for exp; checkNotBefore covers nbf and iat
+		Now: func() time.Time { return time.Now().Add(-maxSkew) }, // allows for skew in exp; checkNotBefore handles nbf and iat
 	}).Verify(ctx, raw)
 	if err != nil {
 		return none, time.Time{}, signature.explain(err, m.opts.Settings)
@@ -165,7 +165,7 @@ func validSubject(subject string) bool {
 	return subject != "" && len(subject) <= maxSubject && !strings.ContainsFunc(subject, func(c rune) bool { return c < ' ' || c > '~' })
 }
 
-// rolesOf returns the known roles in a claim. A token without the claim has no roles.
+// rolesOf returns the known roles in a JWT claim. A token without that claim has no roles.
 func rolesOf(claim json.RawMessage) ([]api.Role, error) {
 	if claim == nil {
 		return nil, nil

@@ -9,10 +9,10 @@ import (
 // Policy is an exponential backoff with jitter.
 type Policy struct {
 	Min, Max time.Duration // the first and the longest wait, before jitter
-	Factor   int           // by which each retry multiplies the wait; at least 2
+	Factor   int           // each retry multiplies the wait by this; at least 2
 
-	// Jitter spreads retries that failed together. A wait is up to Early shorter and up
-	// to Late longer, as fractions of its length.
+	// Early and Late set the jitter, which spreads out retries that failed together. They are the largest fractions
+	// by which a wait is shortened and lengthened.
 	Early, Late float64
 }
 
