@@ -131,7 +131,7 @@ func check(files []source) (violations []string) {
 	return violations
 }
 
-// brokenRule returns the rule that an import breaks, or "". own is the file's layer.
+// brokenRule returns the rule that an import breaks, or "". The parameter own is the importing file's layer.
 func brokenRule(file source, own, imported string) (rule string) {
 	pkg, inModule := strings.CutPrefix(imported, module)
 	if imported+"/" == module {
@@ -291,7 +291,7 @@ func TestCheckCommands_AllowsOnlyMainAndWhatItUses(t *testing.T) {
 func TestCheck_FindsViolations(t *testing.T) {
 	for name, tc := range map[string]struct {
 		path, code string
-		want       string // part of the one violation; "" for none
+		want       string // part of the only expected violation; "" if none is expected
 	}{
 		"a service imports an adapter": {
 			"internal/worker/a.go", `import "oneeffect/internal/cosmos"`,

@@ -29,7 +29,7 @@ const (
 // tokenVariable holds a bearer token, for issuers other than Entra ID.
 const tokenVariable = "ORCHESTRATOR_TOKEN"
 
-// connect creates the API clients, which send header with every request.
+// connect creates the API clients, which add the given headers to every request.
 func (a *app) connect(header http.Header) (err error) {
 	header.Set("User-Agent", "taskctl/"+process.Version())
 	o := client.Options{Transport: a.transport, Header: header}
@@ -86,7 +86,7 @@ var errNoOrchestrator = errors.New("no response from the orchestrator")
 
 // apiError adds an exit code and advice to an error of the client.
 func (a *app) apiError(err error) error {
-	if e, ok := errors.AsType[*command.Error](err); ok { // an error from a.token already has both
+	if e, ok := errors.AsType[*command.Error](err); ok { // an error from a.token already has an exit code and advice
 		return e
 	}
 	if e, ok := errors.AsType[*client.Error](err); ok {

@@ -99,7 +99,8 @@ func (p *binaries) until(t *testing.T, what string, matches func() bool) {
 	}
 }
 
-// downstreamStates implements the states that the manual names in HTML comments.
+// downstreamStates has a function for each state of the downstream that the manual's examples can request in an
+// HTML comment.
 var downstreamStates = map[string]func(p *binaries, t *testing.T){
 	"the printer is slow":  func(p *binaries, t *testing.T) { p.rule(t, "slow", `{"entity":"/letters"}`, `"do":"hold"`) },
 	"the printer recovers": func(p *binaries, t *testing.T) { p.control(t, "DELETE", "rules/slow", "") },
@@ -113,7 +114,7 @@ var downstreamStates = map[string]func(p *binaries, t *testing.T){
 	},
 }
 
-// rule arms a fault rule, for the downstream unless match names another service.
+// rule adds a fault rule to the emulators. It applies to the downstream, unless its match names another service.
 func (p *binaries) rule(t *testing.T, name, match, do string) {
 	t.Helper()
 	if !strings.Contains(match, `"service"`) {

@@ -59,9 +59,9 @@ func addMessageType(c *cobra.Command, messageType *string) {
 
 var errNoClaim = errors.New("no claim exists")
 
-// withClaim finds the claim of an existing queue's task by its key or claim id, and calls use with it. The key may
-// instead match several records, or a receipt. withClaim then prints the matches if list is set, and otherwise
-// fails.
+// withClaim finds the claim of an existing queue's task by its key or claim id, and passes it to the callback.
+// The key may instead match several claims, or a receipt. withClaim then prints the matches if the parameter
+// list is true, and otherwise fails.
 func (t *target) withClaim(ctx context.Context, key, messageType string, list bool, use func(claim.Stored) error) error {
 	a := t.app
 	db, op, err := t.openStore(ctx)

@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	maxIDs              = 10_000 // arguments of one command
+	maxIDs              = 10_000 // the most ids that one command accepts
 	defaultReplaySettle = 21 * time.Minute
 )
 
-// letters holds the flags of a command on dead letters. The task queue's side of each command
-// is in deadletters_tasks.go and replay.go, and an existing queue's in deadletters_queue.go.
+// letters holds the flags of a command on dead letters. Each command is implemented twice: for the task queue in
+// deadletters_tasks.go and replay.go, and for an existing queue in deadletters_queue.go.
 type letters struct {
 	target
 	filter        deadletter.Filter

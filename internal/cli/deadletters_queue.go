@@ -20,8 +20,8 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// withOperator validates the selection of dead letters, connects to the existing queue, and calls use. That
-// function adds its rows to the output stream.
+// withOperator validates the selection of dead letters, connects to the existing queue, and runs the callback,
+// which adds its rows to the output stream.
 func (l *letters) withOperator(ctx context.Context, outcomeHeader string, use func(*standalone.Operator, standalone.Selection, *messageStream) error) error {
 	if l.limit < 0 {
 		return command.Usage(fmt.Errorf("--limit %d: must not be negative", l.limit), "omit it to read every dead letter")
@@ -76,8 +76,8 @@ func (l *letters) listMessages(ctx context.Context, causes bool) error {
 	})
 }
 
-// messageIDs returns the IDs of the dead letters that --sequence or the arguments name. If a key has several dead
-// letters, pick chooses among them.
+// messageIDs returns the IDs of the dead letters that --sequence or the arguments name. If a key has several
+// dead letters, the standalone.Pick decides which of them are used.
 func (l *letters) messageIDs(ctx context.Context, op *standalone.Operator, args []string, pick standalone.Pick) ([]string, error) {
 	for _, id := range l.sequences {
 		if _, err := deadletter.ParseID(strings.TrimPrefix(id, standalone.RetryPrefix)); err != nil {
@@ -153,7 +153,8 @@ func (l *letters) act(ctx context.Context, args []string, pick standalone.Pick, 
 				result, r.Why = "rejected", flagNames.Replace(r.Err.Error())
 				rejected++
 			case !l.dryRun:
-				// Warn that the message will probably fail again, unless it was repaired: only a repair sets pick.One.
+				// Warn that a replayed dead letter with the verdict "inert" will probably fail again. A repair gets no warning;
+				// it is the only action that sets pick.One.
 				if done == replayed && r.Verdict == deadletter.Inert && !l.alias && len(selection.IDs) > 0 && !pick.One {
 					op.Warn("dead letter " + r.ID + " is inert, and may return: " + plain(r.Why))
 				}
@@ -208,7 +209,7 @@ func viewOf(m deadletter.Message) messageView {
 
 type messageStream struct {
 	stream[messageView]
-	released    bool // the command is a "taskctl standalone" alias, whose output stays as it was released
+	released    bool // the command is one of "taskctl standalone", whose output must not change
 	partitioned bool // the warning about a partitioned entity has been printed
 	rest        struct {
 		Overdue []overdueView `json:"overdue,omitempty"`

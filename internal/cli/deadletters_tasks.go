@@ -33,8 +33,8 @@ func shownID(id string, sequence int64) string {
 	return cmp.Or(plain(id), strconv.FormatInt(sequence, 10))
 }
 
-// listTasks reads up to --limit dead letters of the task queue, and prints those that match the filter. If causes
-// is set, it prints them grouped by cause.
+// listTasks reads up to --limit dead letters of the task queue, and prints those that match the filter. If its
+// last argument is true, it groups them by cause.
 func (l *letters) listTasks(c *cobra.Command, causes bool) (err error) {
 	if l.limit < 1 && c.Flags().Changed("limit") {
 		return command.Usage(fmt.Errorf("--limit %d: must be positive", l.limit), "omit it to list every dead letter")
@@ -210,8 +210,9 @@ func (l *letters) bulk(c *cobra.Command, done string, act func(context.Context, 
 	a, request := l.app, client.BulkRequest{Filter: client.Filter(l.filter), Reason: l.reason, DryRun: l.dryRun, From: l.from.Sequence}
 	for _, id := range ids {
 		if request.Filter.Sequences = append(request.Filter.Sequences, id.Sequence); id.Check != "" {
-			// Send whole IDs only if one has a check value. An orchestrator of an earlier release accepts only sequence
-			// numbers, and never returns such IDs.
+			// The ID of a dead letter is its sequence number, optionally with a check value. Send the field IDs only if
+			// there is a check value. An orchestrator of an earlier release accepts only sequence numbers, and never issues
+			// check values.
 			request.Filter.IDs = l.sequences
 		}
 	}

@@ -92,7 +92,7 @@ type deployment struct {
 // finding is the result of one check.
 type finding struct {
 	Check  string `json:"check"`
-	State  string `json:"state"` // holds, broken, warning, unknown
+	State  string `json:"state"` // "holds", "broken", "warning" or "unknown"
 	Detail string `json:"says"`
 	Remedy string `json:"remedy,omitzero"`
 }
@@ -260,7 +260,7 @@ func (d *deployment) addEntity(want requiredEntity, e servicebus.Entity) {
 	d.checkSetting(e.Name, "Status ReceiveDisabled", e.DisabledForReceive, false, "no service can receive from it")
 }
 
-// checkForwarding treats forwarded dead letters as a warning, because tasks still run.
+// checkForwarding warns if an entity forwards its dead letters. That is not an error, because tasks still run.
 func (d *deployment) checkForwarding(e servicebus.Entity) {
 	f := finding{Check: e.Name, State: stateHolds, Detail: "ForwardTo is off"}
 	if e.Forwards {

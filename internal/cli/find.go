@@ -77,7 +77,8 @@ A source that cannot be searched is a warning if another has the key. --queue, o
 		func(c *cobra.Command, args []string) error { return t.findKey(c.Context(), args[0], messageTypes) })
 }
 
-// findKey searches one existing queue, even if its worker is not registered.
+// findKey searches for a key among the tasks of one existing queue, even if no worker of that queue is
+// registered.
 func (t *target) findKey(ctx context.Context, key string, messageTypes []string) error {
 	a := t.app
 	db, op, err := t.openStore(ctx)
@@ -233,7 +234,7 @@ func (a *app) printMatches(f keyMatches) error {
 // outcome returns the status, age, record and detail columns.
 func (r foundRecord) outcome() []string {
 	c := r.Claim
-	var repairOf string // for a repaired event: its original key and entity, which may differ from these
+	var repairOf string // for a repaired event: the key and entity that it had before the repair
 	if c == nil && r.Receipt.RepairOf != nil {
 		repairOf = fmt.Sprintf(" (original: %s in %s)", strings.TrimSpace(r.Receipt.RepairOf.Key), r.Receipt.RepairOf.Entity)
 	}
@@ -259,7 +260,7 @@ func (r foundRecord) outcome() []string {
 	case c.Unstarted() && waiting.Reason == claim.WaitRetrying:
 		text += "; retrying, unless its message has expired" + detail(waiting.Description)
 	case waiting != nil:
-		// Unlike the stored reason, this takes into account that a workflow's wait may have ended.
+		// Derive the reason for waiting instead of printing the stored one, because a workflow's wait may have ended.
 		cause := api.SituationOfClaim(r.stored(), api.Source{Now: r.readAt}).Waiting
 		text += "; " + cause.Reason + detail(cause.Description)
 	}

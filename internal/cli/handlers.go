@@ -176,8 +176,8 @@ origin, the poll goes there, without the call's headers and credentials.`,
 	return c
 }
 
-// lackingResults returns the earlier steps whose results r's condition reads, but which the user has not supplied.
-// decided has the steps that are known to run or to be skipped.
+// lackingResults returns the earlier steps whose results r's condition reads, but which the user has not
+// supplied. The map decided has the steps for which it is already known whether they run or are skipped.
 func lackingResults(r yamlhandler.Request, supplied map[string]message.StepResult, decided map[string]yamlhandler.Rendered) (steps []string) {
 	for _, read := range r.ConditionReads() {
 		result, given := supplied[read.Step]

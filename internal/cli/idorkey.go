@@ -16,8 +16,9 @@ import (
 // maxCandidates limits how many execution ids an error or warning lists.
 const maxCandidates = 10
 
-// byIDOrKey calls request with text as an id. If no execution has that id, it calls request
-// with the id of the only execution that was submitted under text as its key.
+// byIDOrKey makes an API request for an execution that the operator has named by its id or its idempotency key.
+// It first tries the text as an id. If no execution has that id, it repeats the request for the only execution
+// with that key.
 func byIDOrKey[T any](ctx context.Context, a *app, text string, request func(id string) (T, error)) (response T, err error) {
 	if err = checkID(text); err == nil {
 		if response, err = request(text); !errors.Is(err, client.ErrNotFound) {

@@ -32,7 +32,7 @@ type listing struct {
 	AsOf       time.Time `json:"asOf,omitzero"`
 	More       bool      `json:"more"`
 
-	warning   string // from the orchestrator
+	warning   string // the orchestrator's warning about the list, if any
 	unordered int    // the number of rows that the API returned in no particular order
 }
 

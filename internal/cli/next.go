@@ -58,9 +58,9 @@ func (s claimSource) namedClaim(stored claim.Stored, name string) namedTask {
 	return namedTask{Situation: api.SituationOfClaim(stored, s.Source), name: printableOr(name, stored.Claim.ID), sourceFlags: s.flags}
 }
 
-// checkedClaim is like namedClaim, but handles a failed task that has no dead letter while a pause or outage holds
-// back its type. The task may have been replayed already, so that is explained instead of suggesting commands that
-// need the dead letter.
+// checkedClaim is like namedClaim, with one more check. If a failed task has no dead letter, and a pause or
+// outage holds back its type, it may already have been replayed. The advice then explains that, instead of
+// suggesting commands that need the dead letter.
 func (a *app) checkedClaim(ctx context.Context, s claimSource, stored claim.Stored, name string) namedTask {
 	t := s.namedClaim(stored, name)
 	if t.Offers.Verdict == "" || s.operator.Source.Entity() == "" {

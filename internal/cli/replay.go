@@ -168,9 +168,9 @@ func (a *app) noticeInterrupt(ctx context.Context, id string, line *progress) (e
 	}
 }
 
-// plan reads an execution, and returns a function that replays it on the condition of that ETag. If another
-// operator has replayed it meanwhile, and that run has failed too, the function therefore cannot restart the newer
-// run.
+// plan reads an execution, and returns a function that replays it. The replay is conditional on the ETag that
+// was read. So it cannot restart a newer run that another operator has started meanwhile, and that has failed
+// too.
 func (b *replayBatch) plan(ctx context.Context, row *replayRow) (replay func() error, _ error) {
 	a := b.app
 	e, err := a.read(ctx, row.ExecutionID)
@@ -271,8 +271,8 @@ func (b *replayBatch) otherRun(e record, run int, repairs bool) (result, why str
 	return "", ""
 }
 
-// safeRows returns the dead letters from --from to --through whose verdict is safe. It passes the
-// others to skip, and reads one page at a time.
+// safeRows returns the dead letters from --from to --through whose verdict is safe. It passes the others to the
+// callback, and reads one page at a time.
 func (b *replayBatch) safeRows(ctx context.Context, skip func(client.DeadLetter)) iter.Seq2[*replayRow, error] {
 	return func(yield func(*replayRow, error) bool) {
 		next := b.from.Sequence

@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/cli/command"
 )
 
-// The results of a replay, as rows and JSON spell them.
+// The possible results of a replay, as they appear in the table and in JSON.
 const (
 	replayed        = "replayed"
 	replayedBefore  = "replayed before"
@@ -43,7 +43,7 @@ func (e notReplayed) Error() string { return e.why }
 
 // replayReport is the end of a replay's JSON output, after its rows.
 type replayReport struct {
-	Unselected  map[string]int `json:"left"` // counts by verdict
+	Unselected  map[string]int `json:"left"` // how many dead letters were not selected, by verdict
 	Through     int64          `json:"through,omitzero"`
 	Interrupted bool           `json:"interrupted"`
 	Resume      string         `json:"resume,omitzero"`
@@ -52,7 +52,7 @@ type replayReport struct {
 	total    int
 	results  map[string]int // counts by result
 	invalid  int            // how many replayed executions had failed with InvalidPayload
-	rejected replayRow      // its notFound and unknownOutcome are set if any rejected row has them
+	rejected replayRow      // combines the flags notFound and unknownOutcome of all rejected rows
 }
 
 func (a *app) newReplayReport() *replayReport {
@@ -155,8 +155,8 @@ func (b *replayBatch) advice(rejected replayRow) string {
 	return "see the reason listed for each execution; taskctl get EXECUTION shows when and how it can be replayed"
 }
 
-// resume returns the command line that continues a stopped batch at a row. Unless the batch was
-// interrupted, that row's replay may have been applied without a response.
+// resume returns the command line that continues a stopped batch at the given row. If an error stopped the
+// batch, rather than Ctrl-C, that row's replay may have been applied although no response arrived.
 func (b *replayBatch) resume(r *replayReport, row *replayRow) string {
 	switch {
 	case b.all:

@@ -71,7 +71,9 @@ func (l *letters) resolve() *cobra.Command {
 	l.addAction(c)
 	c.PreRunE = func(c *cobra.Command, args []string) error {
 		if !l.alias && !l.dryRun && !c.Flags().Changed("reason") {
-			markRequired(c, "reason") // use cobra's error: checkAction would suggest --dry-run, which the task queue lacks
+			// Let cobra report the missing flag. checkAction's error would suggest --dry-run, which a resolve on the task
+			// queue does not support.
+			markRequired(c, "reason")
 			return nil
 		}
 		return checkAction(c, args)

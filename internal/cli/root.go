@@ -138,7 +138,7 @@ var apiCommands = []string{"cancel", "dead-letters", "find", "get", "list", "pau
 func (a *app) checkQueue(c, top *cobra.Command) error {
 	const fix = "omit --queue; for an existing queue, use taskctl find, get, list or dead-letters"
 	switch {
-	// A command that has --topic uses these flags to select its source.
+	// A command that has the flag --topic selects its source with --queue or --topic, so both are valid.
 	case c.Flags().Lookup("topic") != nil && (c.Flags().Changed("queue") || c.Flags().Changed("topic")):
 	case c.Flags().Changed("queue") && slices.Contains([]string{"pause", "resume", "types"}, top.Name()):
 		return command.Usage(fmt.Errorf("--queue does not apply to %s, which covers every worker of the database", c.CommandPath()), "omit --queue; without an orchestrator, set --cosmos-endpoint")

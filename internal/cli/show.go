@@ -300,7 +300,8 @@ func (a *app) readTimeline(ctx context.Context, id string) (t diagram.Timeline, 
 	return t, jsontext.Value(body), err
 }
 
-// shownEffect is the claim's effect, except that a workflow that sleeps or waits for a signal is not "partial".
+// shownEffect returns the effect to print for a claim. A workflow that is merely sleeping or waiting for a
+// signal is not shown as "partial".
 func shownEffect(c *claim.Claim) string {
 	if w := c.WaitingFor(); w != nil && (w.Reason == claim.WaitSignal || w.Reason == claim.WaitSleeping) && c.Effect() == journal.EffectPartial {
 		return "steps applied so far"

@@ -40,8 +40,8 @@ func (s *standaloneSmoke) add(c *cobra.Command) {
 }
 
 // smokeWorkers returns the existing queues that taskctl smoke should test, or nil if it should test the
-// orchestrator. That test needs no access to Cosmos DB. If no flag selects either, the contents of the database
-// decide, as for taskctl doctor.
+// orchestrator. Testing the orchestrator needs no access to Cosmos DB. If no flag selects what to test, the
+// contents of the database decide, as for taskctl doctor.
 func (a *app) smokeWorkers(c *cobra.Command, s standaloneSmoke) ([]sourceWorkers, error) {
 	changed := c.Flags().Changed
 	s.forced = s.forced || slices.ContainsFunc([]string{"queue", "topic", "subscription", "message", "subject", "message-id", "session"}, changed)

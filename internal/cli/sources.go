@@ -137,7 +137,7 @@ func stallWarnings(fleet registry.Fleet) (findings []finding) {
 	return findings
 }
 
-// notChecked returns the part of a summary that counts the unknown findings.
+// notChecked returns the part of a summary line that states how many checks could not be made.
 func notChecked(findings []finding) string {
 	n := len(slices.DeleteFunc(slices.Clone(findings), func(f finding) bool { return f.State != stateUnknown }))
 	if n == 0 {

@@ -17,8 +17,9 @@ var aliasVerdicts = []deadletter.Verdict{
 	deadletter.RejectionStored, deadletter.HandlerChanged, deadletter.OutcomeUnknown, deadletter.HorizonExpired,
 }
 
-// standalone returns the commands that release 0.3.0 had for existing queues. Their source may
-// come from the environment, and an argument is the ID or number of a dead letter, or a claim id.
+// standalone returns "taskctl standalone", the commands that release 0.3.0 had for existing queues. These
+// commands also accept their queue from an environment variable. Their arguments are not keys, but claim ids, or
+// the IDs or sequence numbers of dead letters.
 func (a *app) standalone() *cobra.Command {
 	l := &letters{target: target{app: a, alias: true}}
 	resolve := l.resolve()

@@ -21,7 +21,8 @@ type stream[T any] struct {
 	field  string
 	header []string
 
-	// key, if set, returns the key of a row whose second column is an id. See keysFirst.
+	// key, if set, returns an item's key. The table then shows keys in place of the ids in its second column: see
+	// keysFirst.
 	key  func(T) string
 	keys []string
 
@@ -80,7 +81,7 @@ func (s *stream[T]) flush() {
 	s.started, s.rows, s.keys = true, nil, nil
 }
 
-// end completes the output. In JSON, the fields of the struct rest follow the array.
+// end completes the output. In JSON, the fields of the given struct follow the array.
 func (s *stream[T]) end(rest any) error {
 	if s.app.Output == command.JSON {
 		fields, err := command.IndentedJSON(rest, "")
@@ -104,7 +105,7 @@ func (s *stream[T]) end(rest any) error {
 
 const (
 	barWidth         = 24
-	progressInterval = 5 * time.Second // between lines where there is no terminal
+	progressInterval = 5 * time.Second // the time between progress lines if the output is not a terminal
 )
 
 // bar shows how much of a bulk action is done. total is 0 if it is unknown. Without a terminal

@@ -38,7 +38,7 @@ type upload struct {
 	keyOwners map[string]keyOwner // the executions that checkLists has read, by id
 	unchecked bool                // a dry run could not check whether a list was submitted before
 
-	read, size int64 // size is 0 for a pipe
+	read, size int64 // the bytes read so far, and the file's size (0 for a pipe)
 
 	batch      []client.Submission
 	rows       []taskfile.Row // the file's row for each item of batch
@@ -164,8 +164,8 @@ func (u *upload) flush(ctx context.Context) error {
 	return nil
 }
 
-// record counts the results. Items to submit again stay in the batch, and busy is the error of
-// those that were throttled.
+// record counts the results of a batch. Items that must be submitted again stay in u.batch. If any of them were
+// throttled, it returns their error.
 func (u *upload) record(results []client.BatchResult) (busy error) {
 	kept := 0
 	for i, r := range results {

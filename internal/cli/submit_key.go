@@ -18,7 +18,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// row is what identifies a line that has no id or key.
+// row has the values from which an idempotency key is derived for a line of a file that has no id or key.
 type row struct {
 	Type    string         `json:"type,omitzero"`
 	Payload jsontext.Value `json:"payload,omitzero"`
@@ -26,11 +26,11 @@ type row struct {
 	RunAt   time.Time      `json:"runAt,omitzero"`
 }
 
-// rowKeys returns the idempotency key of a line, which depends only on the line's values and on scope. s is the
-// decoded line, and text is nil if the line is only a payload.
+// rowKeys returns the idempotency key of a file's line, which depends only on the line's values and on the
+// scope. s is the decoded line. text is the line as it was written, or nil if the line is only a payload.
 //
-// Earlier versions of taskctl derived the key from the line's text. previous has the keys that they would have
-// derived: for this text, and for the ways in which common JSON encoders would format the same line.
+// Earlier versions of taskctl derived the key from the line's text. The second result has the keys that they
+// would have derived: for this text, and for the ways in which common JSON encoders would format the same line.
 func rowKeys(scope string, text []byte, s client.Submission) (key string, previous []string, err error) {
 	r := row{Type: s.Type, Payload: jsontext.Value(s.Payload), RunAt: s.RunAt.UTC()}
 	for _, t := range s.Tasks {

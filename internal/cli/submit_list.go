@@ -19,8 +19,8 @@ import (
 // Doing both would repeat the effects. So for each such object, only the way in which it was submitted first
 // creates tasks.
 
-// joinIfSubmitted handles a file that is one object around a list. If that object was submitted as one task
-// before, the file is read as that task instead of being split into its elements.
+// joinIfSubmitted handles a file that is one JSON object with a list, such as {"value":[…]}. If that object was
+// submitted as one task before, the file is read as that task instead of being split into the list's elements.
 func (u *upload) joinIfSubmitted(ctx context.Context, file *taskfile.File) error {
 	if file.Whole == nil || file.Whole.List == nil {
 		return nil
@@ -32,7 +32,8 @@ func (u *upload) joinIfSubmitted(ctx context.Context, file *taskfile.File) error
 	return err
 }
 
-// checkedRows yields the file's rows after passing them through checkLists, up to one batch at a time.
+// checkedRows yields the file's rows. It first checks them, a batch at a time, for lists whose elements were
+// already submitted: see checkLists.
 func (u *upload) checkedRows(ctx context.Context, file *taskfile.File) iter.Seq2[taskfile.Row, error] {
 	return func(yield func(taskfile.Row, error) bool) {
 		var rows []taskfile.Row
@@ -59,8 +60,9 @@ func (u *upload) checkedRows(ctx context.Context, file *taskfile.File) iter.Seq2
 	}
 }
 
-// checkLists checks the rows that are objects around a list. It accepts an object that was already submitted as
-// one task. Otherwise it rejects the object if one of its elements was already submitted.
+// checkLists checks the rows that are JSON objects with a list, such as {"value":[…]}. It accepts an object that
+// was already submitted as one task. Otherwise it rejects the object if one of the list's elements was already
+// submitted as a task of its own.
 func (u *upload) checkLists(ctx context.Context, rows []taskfile.Row) error {
 	var readings []taskfile.Row // the rows to look up: each whole object, followed by its elements
 	var objects []*taskfile.Row // objects[i] is the row that readings[i] comes from
@@ -98,12 +100,13 @@ func (u *upload) checkLists(ctx context.Context, rows []taskfile.Row) error {
 	return err
 }
 
-// isElement reports whether the execution id is an earlier submission of a list element. Its key equals a field of
-// the element, but that may be chance, as with a quantity of 1. So the execution must also have the element's type
-// and, unless the field is --key-column, its payload.
+// isElement reports whether the execution with the given id is an earlier submission of a list element. The
+// execution's key equals a field of the element, but that may be chance, as with a quantity of 1. So the
+// execution must also have the element's type. Unless the field is --key-column, it must have the element's
+// payload too.
 //
-// A caller without the role "read" cannot compare those. The match then counts only if the field is --key-column,
-// or the list is a page of an API's response.
+// A caller without the role "read" cannot compare type and payload. The equal key then counts only if the field
+// is --key-column, or the list is a page of an API's response.
 func (u *upload) isElement(ctx context.Context, id string, element taskfile.Row, isPage bool) (bool, error) {
 	named := element.KeyColumn == u.KeyColumn
 	if _, read := u.keyOwners[id]; !read {

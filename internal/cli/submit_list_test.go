@@ -60,9 +60,9 @@ func (r listRun) advised(output string, keying []string) (next []listRun) {
 	return next
 }
 
-// Each seed starts with a submission that taskctl 0.3.0 could have made: whole objects, or an array of their
-// elements. The way in which elements get their keys never varies within a seed, because any task runs again under
-// another key.
+// No sequence of submissions may run an element of a list twice. Each random sequence starts with a submission
+// that taskctl 0.3.0 could have made: whole objects, or an array of their elements. Within a sequence, elements
+// always get their keys in the same way, because any task would run again under another key.
 func TestSubmit_RunsNoElementOfAListTwice(t *testing.T) {
 	t.Parallel()
 	o, env := startOrchestrator(t)
@@ -154,7 +154,7 @@ func TestSubmit_FindsElementsUnderAnyKeyColumn(t *testing.T) {
 	})
 }
 
-// An object around a list stays one task if the object itself has the --key-column field, as in taskctl 0.3.0.
+// An object such as {"value":[…]} stays one task if it has the --key-column field itself, as in taskctl 0.3.0.
 func TestSubmit_KeepsAPageThatHasTheKeyColumnOneTask(t *testing.T) {
 	t.Parallel()
 	_, env := startOrchestrator(t)

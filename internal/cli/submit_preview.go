@@ -22,7 +22,7 @@ import (
 
 const (
 	previewTasks   = 3   // how many tasks are shown from the start of the file, and from its end
-	maxPreviewText = 400 // characters of a payload, and of the column names
+	maxPreviewText = 400 // the most characters shown of a payload, and of the column names
 )
 
 // filePreview is what "submit --file --dry-run" prints.

@@ -62,7 +62,8 @@ dry run: 7 would be submitted, 0 rejected; nothing was submitted
 	}
 }
 
-// Earlier releases submitted a value's CRLF as LF, so their rows must still be found.
+// A CRLF inside a value is submitted unchanged. Earlier releases changed it to LF, and the rows that they
+// submitted must still be recognised.
 func TestSubmit_KeepsLineEndsInAValue(t *testing.T) {
 	register := func(w *oneeffect.Worker) {
 		oneeffect.Handle(w, "job", oneeffect.Idempotent(24*time.Hour), func(context.Context, oneeffect.Task[map[string]string]) (string, error) { return "ok", nil })

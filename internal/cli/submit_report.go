@@ -27,13 +27,13 @@ type fileReport struct {
 	Existing   int           `json:"existing"`
 	Rejected   int           `json:"rejected"`
 	Identical  int           `json:"identical,omitzero"`  // among Existing: rows that repeat an earlier row of the file
-	Executions []acceptedRow `json:"executions,omitzero"` // with --print-ids
+	Executions []acceptedRow `json:"executions,omitzero"` // set only with --print-ids
 
 	app      *app
 	progress *progress
 	printIDs bool
 	byText   int             // rows that an earlier taskctl submitted, under a key derived from their text
-	seen     map[string]bool // execution ids
+	seen     map[string]bool // the execution ids of the rows so far
 	messages []*repeatedMessage
 }
 

@@ -57,7 +57,8 @@ func (t *target) addFlags(c *cobra.Command) {
 	flags.StringVar(&t.errorQueue, "error-queue", "", "queue that the source forwards its dead letters to, if you may not read that setting")
 }
 
-// run adds the source flags to c, and makes it run on the source that they name.
+// run adds the flags that select a source, such as --queue, to the command. The command then calls onQueue for
+// an existing queue or subscription, and onTasks for the orchestrator's task queue.
 func (t *target) run(c *cobra.Command, onTasks, onQueue runFunc) *cobra.Command {
 	t.addFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -192,8 +193,8 @@ func (t *target) showsIDs() string {
 	return t.listCommand() + t.wording(" shows the keys, and the IDs for --sequence", " shows the IDs")
 }
 
-// wording returns alias for a "taskctl standalone" command, and tree for any other. The advice differs because the
-// arguments of those aliases are not keys.
+// wording chooses between two texts: the second for a "taskctl standalone" command, and the first for any other.
+// The advice differs because "taskctl standalone" does not accept keys as arguments.
 func (t *target) wording(tree, alias string) string {
 	if t.alias {
 		return alias

@@ -255,8 +255,8 @@ func (p *binaries) replayInATerminal(t *testing.T) {
 	p.wantLetters(t, ids, 3)
 }
 
-// holdReplayOf adds a fault rule that holds the write which replays an execution. It calls start(), waits until
-// the rule reaches the state that until names, and finally calls then().
+// holdReplayOf adds a fault rule that holds the Cosmos DB write which replays an execution. It runs the first
+// callback, waits until the rule reaches the given state, and runs the second callback.
 func (p *binaries) holdReplayOf(t *testing.T, id, until string, start, then func()) {
 	t.Helper()
 	p.rule(t, "held", fmt.Sprintf(`{"service":"cosmos","operation":"batch","entity":"executions","key":%q}`, id), `"do":"hold","times":1`)

@@ -176,7 +176,8 @@ func (a *app) printNewEvents(ctx context.Context, w *watched, line *progress) er
 	return nil
 }
 
-// printEvent prints an event once, and again when its attempt has ended.
+// printEvent prints a timeline event, unless it was printed before. An attempt is printed a second time once it
+// has ended.
 func (a *app) printEvent(w *watched, m diagram.Moment, line *progress) error {
 	key := fmt.Sprintf("%s %s %d %d %s %s", m.Source, m.What, m.Run, m.Fence, m.At, m.End)
 	if w.printed[key] {

@@ -168,7 +168,7 @@ func (s *watchTest) wantExit(within time.Duration) error {
 	return err
 }
 
-// With a stream, a watch neither polls every second nor lags by a second.
+// While the event stream is connected, a watch shows changes at once, without polling every second.
 func TestWatch_ReactsToStreamedChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startWatch(t, 1, nil)

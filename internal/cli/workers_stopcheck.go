@@ -25,8 +25,8 @@ const (
 // stopCheck decides whether the workers of a source have stopped. Its times are by the clock of Cosmos DB.
 type stopCheck struct {
 	db           *cosmos.Database
-	source       string        // empty: all
-	storeTimeout time.Duration // assumed for a worker that does not register
+	source       string        // the queue or subscription; empty for all
+	storeTimeout time.Duration // the Cosmos DB timeout that is assumed for a worker that does not register
 
 	since   time.Time // claims that were last written before this time have no valid lease
 	quietAt time.Time // when the writes of a worker that does not register can no longer be applied
@@ -55,9 +55,9 @@ func (s *stopCheck) poll(ctx context.Context) ([]registry.Activity, error) {
 	if len(active) > 0 {
 		return active, nil
 	}
-	// Wait for the last writes of a worker that does not register, if there may be such a worker. A lease that remains
-	// after all registered workers have stopped proves that there is. Below format version 3, or without any
-	// registration, it cannot be ruled out.
+	// Workers of earlier releases do not register. If one may exist, wait until its last write can no longer be
+	// applied. A lease that remains after all registered workers have stopped proves that one exists. One may also
+	// exist if the database is below format version 3, or has no registrations.
 	if first := s.since.IsZero(); s.leased || first && (fleet.Format < message.Format3 || len(fleet.Registrations) == 0) {
 		s.quietAt = fleet.Now.Add(s.storeTimeout + time.Second) // the clock of Cosmos DB has whole seconds
 	}

@@ -77,7 +77,7 @@ func (s stopping) run(ctx context.Context, source string, timeout time.Duration,
 	return result{code, out.String(), errOut.String()}
 }
 
-// wantStopped requires taskctl workers wait to succeed after between least and most seconds, and to print the
+// wantStopped requires "taskctl workers wait" to succeed within the given range of seconds, and to print the
 // texts.
 func (s stopping) wantStopped(source string, least, most float64, texts ...string) {
 	s.t.Helper()

@@ -53,7 +53,7 @@ func (a *app) printWorkflow(w *wire.Workflow) error {
 
 var rowColours = map[diagram.Mark]string{diagram.Success: command.Green, diagram.Failure: command.Red, diagram.Expired: command.Yellow}
 
-// untilLabel names the time at which a wait ends.
+// untilLabel returns the label for the time at which a wait ends, such as "wakes" for a sleep.
 func untilLabel(reason, otherwise string) string {
 	switch reason {
 	case claim.WaitSleeping:

@@ -30,18 +30,18 @@ type Semaphore chan struct{}
 // successful deliveries.
 type Limiter struct {
 	configured int
-	// running limits the handlers that run at once. The count in used is not enough for that: a parked handler may
-	// resume while every free slot is reserved for a message that has been requested.
+	// running limits the handlers that run at once. Counting occupied slots is not enough for that: a handler that
+	// freed its slot to wait may resume while all slots are reserved for messages that the receiver has requested.
 	running Semaphore
-	freed   chan struct{} // signalled when used decreases
+	freed   chan struct{} // signalled when a slot is freed
 
 	mu          sync.Mutex
-	limit       int // from 1 to configured
+	limit       int // the current number of slots, from 1 to the configured number
 	used        int
 	parked      int
 	parkedBytes int
 	finishing   int // messages whose handler has called Slot.Release
-	successes   int // since the last throttling or increase of the limit
+	successes   int // successful deliveries since the last throttling or increase of the limit
 	halvedAt    time.Time
 }
 

@@ -29,7 +29,7 @@ type Lock struct {
 	Duration time.Duration
 	Since    time.Time // when the message was received
 
-	extended atomic.Int64 // from Since to the last renewal
+	extended atomic.Int64 // the time from Lock.Since to the last renewal
 	lost     atomic.Bool
 }
 
@@ -77,7 +77,7 @@ func (s *Slot) Park(ctx context.Context, delay time.Duration) bool {
 	return s.ParkUntil(ctx, delay, nil)
 }
 
-// ParkUntil is Park, except that closing wake counts as the end of the delay.
+// ParkUntil is like Park, but closing the channel ends the wait as if the delay had passed.
 func (s *Slot) ParkUntil(ctx context.Context, delay time.Duration, wake <-chan struct{}) bool {
 	s.Limiter.Park(s.Size)
 	defer s.Limiter.Unpark(s.Size)

@@ -174,7 +174,7 @@ func (c *check) atLeast(left, right expr, consequence string) {
 // advise marks the remaining clauses of the constraint as advisory.
 func (c *check) advise() { c.advisory = true }
 
-// is adds a clause that requires the boolean setting s to equal on.
+// is adds a clause that requires the boolean setting s to have the given value.
 func (c *check) is(s expr, on bool, consequence string) {
 	want := literal(0, unitBool)
 	if on {
@@ -183,7 +183,7 @@ func (c *check) is(s expr, on bool, consequence string) {
 	c.add(s, equal, want, consequence)
 }
 
-// when adds clauses that apply only if the switch s equals on.
+// when adds clauses that apply only if the boolean setting s has the given value.
 func (c *check) when(condition string, s expr, on bool, clauses func()) {
 	c.condition, c.missing, c.applies = condition+": ", s.missing, len(s.missing) > 0 || (s.value != 0) == on
 	clauses()

@@ -172,7 +172,8 @@ func validSettings() []Settings {
 	return []Settings{Defaults(), official, unreconciled, fastRenewal}
 }
 
-// findBoundary bisects between good and bad for the adjacent values at which holds changes.
+// findBoundary bisects between a valid and an invalid value. It returns the two adjacent values between which
+// the predicate changes.
 func findBoundary(holds func(int64) bool, good, bad int64) (int64, int64) {
 	for good-bad > 1 || bad-good > 1 {
 		middle := good + (bad-good)/2
@@ -185,10 +186,10 @@ func findBoundary(holds func(int64) bool, good, bad int64) (int64, int64) {
 	return good, bad
 }
 
-// Each setting is raised and lowered until the oracle rejects it. Check must agree with the
-// oracle on the last valid value and on the first invalid one.
+// Each setting is raised and lowered until the oracle, the tests' independent version of the constraints,
+// rejects it. Check must agree with the oracle on the last valid value and on the first invalid one.
 func TestCheck_IsExactAtEveryBoundary(t *testing.T) {
-	crossed := map[string]bool{} // by formula
+	crossed := map[string]bool{} // the formulas whose boundary the test has crossed
 	for _, base := range validSettings() {
 		for name, holds := range oracle {
 			eachSetting(&base, func(setting string, v reflect.Value) {

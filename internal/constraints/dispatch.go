@@ -2,8 +2,8 @@ package constraints
 
 import "time"
 
-// dispatchConstraints cover resends by the relay, the reconciler and the producers of
-// reservations.
+// dispatchConstraints cover the messages that the outbox relay, the reconciler and the producers of stock
+// reservations send again.
 func dispatchConstraints() []Constraint {
 	return []Constraint{
 		{"H17", "The relay skips sends in progress and resends within the duplicate detection window.", func(c *check, t terms) {

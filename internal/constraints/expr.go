@@ -22,9 +22,9 @@ const (
 type expr struct {
 	value    int64
 	unit     unit
-	formula  string // in symbols
-	text     string // in the caller's setting names, with their values
-	operands int    // with more than one, the text may need parentheses, and is followed by its result
+	formula  string // the expression with a symbol for each setting
+	text     string // the expression with each setting's name and value
+	operands int    // if above 1, the text may need parentheses, and is printed with its result
 
 	symbols   []symbol
 	missing   []string // the symbols whose value is unknown
@@ -35,8 +35,8 @@ type expr struct {
 // symbol stands for a setting in formulas.
 type symbol struct{ name, meaning string }
 
-// setting returns the expression for one setting. owner distinguishes settings that share
-// a symbol.
+// setting returns the expression for one setting. name is its symbol in formulas. owner, such as "the worker",
+// distinguishes settings that share a symbol.
 func setting[T time.Duration | int | bool](name, meaning, owner string, s Setting[T]) expr {
 	a := expr{formula: name, operands: 1, symbols: []symbol{{name, meaning}}}
 	switch v := any(s.Value).(type) {
@@ -115,7 +115,7 @@ func (a expr) minus(b expr) expr {
 	return rest
 }
 
-// times multiplies by a count, which comes first in the text.
+// times returns the expression n × a, where n is a count.
 func (a expr) times(n expr) expr {
 	formula, text := a.formula, a.text
 	if a.operands > 1 {
@@ -140,8 +140,8 @@ func (a expr) divide(n int64, text string) expr {
 	return a
 }
 
-// longer returns the maximum. A remedy names only the larger operand, because changing
-// the other has no effect.
+// longer returns the maximum of two expressions. The advice for a violation names only the larger one, because
+// changing the other has no effect.
 func longer(a, b expr) expr {
 	both := combine(a, b)
 	larger := a
@@ -154,16 +154,16 @@ func longer(a, b expr) expr {
 	return both
 }
 
-// define gives a compound expression its own symbol. A remedy names only the settings in
-// adjustable, because a list of every operand would not help.
+// define gives a compound expression its own symbol. The advice for a violation then names only the given
+// settings, because a list of every operand would not help.
 func (a expr) define(name, meaning, text string, adjustable ...expr) expr {
 	a.symbols = append(a.symbols, symbol{name, meaning + ": " + a.formula})
 	a.formula, a.text, a.operands = name, text+" "+a.formatValue(), 1
 	return a.adjustedBy(adjustable...)
 }
 
-// adjustedBy restricts a remedy to the given settings, for example to leave out one that
-// also moves the other side of the clause.
+// adjustedBy makes the advice for a violation name only the given settings. That can leave out a setting that
+// also changes the other side of the inequality.
 func (a expr) adjustedBy(settings ...expr) expr {
 	a.raisedBy, a.loweredBy = nil, nil
 	for _, s := range settings {
@@ -221,7 +221,7 @@ func formatDuration(d time.Duration) string {
 	return text
 }
 
-// formatDays uses days from two days up. Flags do not accept this form.
+// formatDays formats a duration, in days if it is at least two days. Flags do not accept that form.
 func formatDays(d time.Duration) string {
 	if d < 2*day {
 		return formatDuration(d)

@@ -30,7 +30,7 @@ func Constant[T any](name string, value T) Setting[T] {
 // Settings holds the known values of one deployment. infra/check sends them as JSON, so the
 // field names are an interface.
 type Settings struct {
-	Tasks        Entity // the queue
+	Tasks        Entity // the task queue
 	Events       Entity // the topic task-events and its subscription
 	Reservations Entity // the topic reservations and its subscription
 	Official     Switch // the namespace is Microsoft's emulator, which has narrower limits
@@ -41,7 +41,7 @@ type Settings struct {
 	Projector    Projector
 	Store        Store
 
-	TaskLife        Duration // from creation to notAfter
+	TaskLife        Duration // the time from a task's creation to its notAfter
 	ExecutionID     Count    // maximum length in characters
 	MessageIDSuffix Count    // maximum length appended to an execution ID
 }
@@ -53,17 +53,17 @@ type Entity struct {
 	TTL             Duration // the shorter of the topic's and the subscription's
 	DeadLetter      Switch   // expired messages are dead-lettered
 	DuplicateWindow Duration
-	MaxMessage      Count // bytes
+	MaxMessage      Count // the largest message, in bytes
 }
 
 // Process holds the settings that every service has.
 type Process struct {
-	StoreTimeout  Duration // one Cosmos DB operation, with its retries
+	StoreTimeout  Duration // the timeout of one Cosmos DB operation, with its retries
 	SettleTimeout Duration
-	LockRenewal   Duration // interval
-	Grace         Duration // from SIGTERM to exit
-	PreStop       Duration // before SIGTERM
-	Termination   Duration // until SIGKILL
+	LockRenewal   Duration // the interval between renewals of a message's lock
+	Grace         Duration // the time from SIGTERM to the process's exit
+	PreStop       Duration // how long a container waits before SIGTERM
+	Termination   Duration // the platform's grace period before it sends SIGKILL
 	ContainerApps Switch   // the service runs on Azure Container Apps
 }
 
@@ -71,7 +71,7 @@ type Process struct {
 type Worker struct {
 	Process
 	Lease            Duration
-	Renewal          Duration // interval
+	Renewal          Duration // the interval between renewals of a lease
 	OwnerMargin      Duration // the owner stops this long before its lease expires
 	ChallengerMargin Duration // another worker waits this long after the lease expires
 	BusyWait         Duration
@@ -79,7 +79,7 @@ type Worker struct {
 	PublishTimeout   Duration
 	KeyMargin        Duration // subtracted from the key window
 	Keep             Duration // claim retention, from the last write
-	MaxAttempts      Count    // per task
+	MaxAttempts      Count    // the most interruptions of one task
 	Cooldown         Duration // the autoscaler's delay before it removes workers
 }
 
@@ -88,9 +88,9 @@ type Handler struct {
 	Type       string
 	Keyed      bool
 	Call       Duration // call timeout; with several steps, the longest
-	Calls      Count    // one for each step
+	Calls      Count    // the number of calls in one attempt: one for each step
 	KeyWindow  Duration
-	Attempts   Count    // calls that may have an unknown outcome
+	Attempts   Count    // the most tries of one task: calls with an unknown outcome
 	BackoffMax Duration // the longest wait between two calls
 	Result     Count    // bytes of a response that are stored
 }
@@ -99,13 +99,13 @@ type Handler struct {
 type Orchestrator struct {
 	Process
 	SendTimeout      Duration
-	RelayAge         Duration // the relay leaves younger outbox entries to their creator
+	RelayAge         Duration // the age at which the relay sends an outbox entry that its creator has not sent
 	RelayPeriod      Duration
-	MaxMessage       Count    // bytes of a task message
+	MaxMessage       Count    // the largest task message, in bytes
 	Reconciler       Switch   // the reconciler is enabled
 	ReconcileAge     Duration // the age of an execution at which the reconciler reads its claim
 	ReconcilePeriod  Duration
-	ReconcileBudget  Duration // timeout of one round
+	ReconcileBudget  Duration // the timeout of one pass of the reconciler
 	FirstRedispatch  Duration // the age at which a task is first resent; it then doubles
 	ReplayAge        Duration // the oldest dead letter that may be replayed
 	UnknownReplayAge Duration // the minimum age for replaying an unknown outcome
@@ -122,7 +122,7 @@ type Projector struct {
 
 // Store holds the Cosmos DB settings.
 type Store struct {
-	Skew           Duration // between the clocks of gateway and replicas
+	Skew           Duration // the difference between the clocks of the gateway and the replicas
 	KeepExecutions Duration
 	ClaimTTL       Switch // the container has per-item TTL enabled
 	InventoryTTL   Switch

@@ -8,13 +8,13 @@ import (
 // terms holds the settings as expressions, each with its symbol.
 type terms struct {
 	Settings
-	lock, maxDelivery, ttl, window     expr // of the queue
+	lock, maxDelivery, ttl, window     expr // the task queue's settings
 	eventLock, eventDelivery, eventTTL expr
 
 	lease, renewal, ownerMargin, challengerMargin expr
 	busy, buffered, publish, keyMargin, keep      expr
 	attempts                                      expr
-	store, settle, grace                          expr // the worker's
+	store, settle, grace                          expr // the worker's timeouts and grace period
 	taskLife                                      expr
 
 	send, relayAge, relayPeriod                                 expr
@@ -77,7 +77,7 @@ func termsOf(s Settings) terms {
 	return t
 }
 
-// handler holds the terms of one handler.
+// handler holds one handler's settings as expressions.
 type handler struct {
 	idempotent                   bool
 	call, window, tries, backoff expr
@@ -86,8 +86,9 @@ type handler struct {
 	retryPeriod                  expr // the longest automatic retry period; S in formulas
 }
 
-// handlersOf returns the terms of the declared handlers. Without any, it returns one of each
-// kind with unknown values, so that their constraints are reported as unchecked.
+// handlersOf returns the declared handlers' settings as expressions. If none is declared, it returns an
+// idempotent and a non-idempotent handler with unknown values, so that their constraints are reported as
+// unchecked.
 func handlersOf(t terms) []handler {
 	declared := t.Handlers
 	if len(declared) == 0 {
@@ -114,7 +115,7 @@ func handlersOf(t terms) []handler {
 	return all
 }
 
-// process holds the terms of one service.
+// process holds one service's settings as expressions.
 type process struct {
 	store, settle, renewal, grace, preStop, term expr
 	containerApps                                expr
@@ -139,7 +140,7 @@ func processesOf(s Settings) []process {
 	return all
 }
 
-// entity holds the terms of one queue or subscription.
+// entity holds the settings of one queue or subscription as expressions.
 type entity struct {
 	lock, maxDelivery, ttl expr
 	deadLetter             expr
@@ -164,7 +165,7 @@ func entitiesOf(s Settings) []entity {
 // Assumptions about the platform. They are not configurable.
 const (
 	maxDriftPPM = 500                    // the largest clock drift that the kernel corrects
-	maxStall    = 250 * time.Millisecond // a few CPU quota periods, or a garbage collection
+	maxStall    = 250 * time.Millisecond // the longest process pause: a few CPU quota periods, or a garbage collection
 
 	// Closing is the time that a process needs to close its connections and flush its telemetry.
 	Closing = 5 * time.Second

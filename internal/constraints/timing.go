@@ -10,7 +10,7 @@ import (
 // Lock durations.
 const (
 	MaxLock   = 5 * time.Minute  // the longest that Service Bus allows
-	ShortLock = 15 * time.Second // the shortest whose derived timing satisfies every constraint
+	ShortLock = 15 * time.Second // the shortest lock for which Timing.Derive satisfies every constraint
 )
 
 // The range of a derived grace period. The deployment templates send SIGKILL after two
@@ -72,12 +72,13 @@ func (t Timing) Derive(handlers []Handler) Timing {
 	return t
 }
 
-// defaultLease returns a lease that another worker may take over when the lock expires, so that a crashed worker's
-// message and claim become available together. A lock below ShortLock counts as ShortLock. With MaxLock, where a
-// few seconds do not matter, the lease equals the lock.
+// defaultLease returns the length of the lease if the operator has set none. Another worker can take such a
+// lease over when the message's lock expires, so a crashed worker's message and claim become available together.
+// A lock below ShortLock counts as ShortLock. With MaxLock, where a few seconds do not matter, the lease equals
+// the lock.
 //
-// Durations that the operator has set may need a longer lease. The lease then grows up to the lock duration, to
-// satisfy the advisory constraints. If even that is too short to be renewed, the lease is MaxLock.
+// Other durations that the operator has set may need a longer lease. The lease then grows, up to the lock
+// duration, to satisfy the advisory constraints. If even that is too short to be renewed, the lease is MaxLock.
 func (t Timing) defaultLease() time.Duration {
 	lock := max(t.Lock.Truncate(time.Second), ShortLock)
 	if lock >= MaxLock {
@@ -110,7 +111,7 @@ func (t Timing) violates(ids ...string) bool {
 	return slices.ContainsFunc(violations, func(v Violation) bool { return slices.Contains(ids, v.ID) })
 }
 
-// share returns d divided by parts, but at most limit.
+// share returns d/parts, up to the given limit.
 func share(d, parts, limit time.Duration) time.Duration {
 	return min((d / parts).Truncate(time.Millisecond), limit)
 }

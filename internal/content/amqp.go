@@ -115,7 +115,7 @@ func (c *conversion) fieldName(key any) (name string, err error) {
 // .NET counts time in ticks of 100 ns, from the start of year 1.
 const (
 	ticksPerSecond = int64(time.Second / 100)
-	yearOne        = -62135596800 // Unix time
+	yearOne        = -62135596800 // the start of year 1, in Unix seconds
 )
 
 func (c *conversion) plainDescribed(descriptor, value any) (any, error) {

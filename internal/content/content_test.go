@@ -30,7 +30,7 @@ const (
 	xmlnsAttr = ` xmlns="http://schemas.microsoft.com/2003/10/Serialization/"`
 )
 
-// record returns a record of binary XML whose length has width bytes.
+// record returns a record of .NET's binary XML. width is the size of its length field, in bytes.
 func record(kind byte, width int, value string) string {
 	return string(append([]byte{kind}, binary.LittleEndian.AppendUint32(nil, uint32(len(value)))[:width]...)) + value
 }

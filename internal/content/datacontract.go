@@ -147,7 +147,7 @@ func readText(record byte, data []byte, inString bool) (value, rest []byte, ok b
 	return nil, nil, false
 }
 
-// cutSized splits a length-prefixed value off data. The length has width bytes, or one byte if width is 0.
+// cutSized splits a length-prefixed value off data. width is the size of the prefix in bytes; 0 means one byte.
 func cutSized(data []byte, width byte) (value, rest []byte, ok bool) {
 	var length [4]byte
 	n := int(max(width, 1))

@@ -73,8 +73,8 @@ var (
 	utf32BE = utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM)
 )
 
-// WideEncoding returns the encoding of UTF-16 or UTF-32 that starts with a byte order mark
-// or an ASCII character, and nil for other data.
+// WideEncoding detects UTF-16 or UTF-32 text that starts with a byte order mark or an ASCII character, and
+// returns its encoding. It returns nil for other data.
 func WideEncoding(data []byte) encoding.Encoding {
 	if len(data) < 2 {
 		return nil

@@ -11,7 +11,8 @@ import (
 // default message size, so a small message cannot expand to more memory than an uncompressed one could use.
 const MaxSize = 1 << 20
 
-// maxWrappers allows for compression inside and outside a DataContract.
+// maxWrappers limits the layers that Unwrap removes. Three allow for gzip both inside and outside a DataContract
+// element.
 const maxWrappers = 3
 
 // Unwrap removes gzip compression, and the XML element in which .NET's DataContractSerializer puts a string or a

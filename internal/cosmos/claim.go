@@ -25,7 +25,7 @@ func (s *ClaimStore) Record(id string) claim.Record {
 	return &claimRecord{d: s.d, id: id, key: azcosmos.NewPartitionKeyString(id)}
 }
 
-// RequireFormat is Database.RequireFormat.
+// RequireFormat calls [Database.RequireFormat].
 func (s *ClaimStore) RequireFormat(ctx context.Context, required int, feature string) error {
 	return s.d.RequireFormat(ctx, required, feature)
 }
@@ -58,7 +58,7 @@ type claimRecord struct {
 	d       *Database
 	id      string
 	key     azcosmos.PartitionKey
-	session string // token of the last response
+	session string // the session token of the last response
 }
 
 func (r *claimRecord) Read(ctx context.Context) (claim.Stored, error) {
@@ -142,7 +142,7 @@ func (r *claimRecord) do(ctx context.Context, o operation, send func(context.Con
 	return err
 }
 
-// optional converts a token to the SDK's form, in which nil means none.
+// optional converts a token to a pointer for the SDK, which expects nil if there is no token.
 func optional(token string) *string {
 	if token == "" {
 		return nil

@@ -10,14 +10,14 @@
 //	    rejected or never sent does not.
 //	K2  Neither this package nor the SDK resends a write whose response was lost. The
 //	    caller reads the item back and decides.
-//	K3  Every operation, including its retries, finishes within Options.Timeout. So does
-//	    the account discovery that the first operation waits for.
+//	K3  Every operation, including its retries, finishes within Options.Timeout. So does the account
+//	    discovery (the SDK's read of the account document) that the first operation waits for.
 //	K4  An item's age is the Date header minus _ts, both from the same response. Without
 //	    a Date header there is no age, and the response is rejected.
-//	K5  Reads in a session on one key are monotonic: each request carries the session
-//	    token of the last response, including error responses other than a failed read's
-//	    (K9). The SDK stores no tokens. A process has one session per execution and per
-//	    entity with receipts, and retains the newest 1,024 of each kind.
+//	K5  Reads in a session on one key are monotonic: each request carries the session token of the last
+//	    response. Error responses count too, except that of a failed read (K9). The SDK stores no tokens.
+//	    A process has one session per execution and one per entity of a projection, and retains the
+//	    newest 1,024 of each kind.
 //	K6  System properties (_rid, _ts, …) are neither returned to callers nor written
 //	    back. Fields added by later versions are preserved.
 //	K7  A process may start before Cosmos DB is available. Until the account has
@@ -29,14 +29,15 @@
 //	K9  After a read fails, its session requests a new token from the primary replica: at
 //	    once after a 404/1002, otherwise before its next read. It retains the old token
 //	    until it has one from the primary, so a lagging replica never serves the read.
-//	K10 Any failed request starts a discovery in the background, at most every ten seconds.
-//	    Reading the change feed or the unsent marks starts one every 30 seconds. If the account
-//	    names another region, later operations go there, and the feed must be read anew.
-//	    Otherwise, and if the discovery fails, the clients stay in use.
-//	K11 If Cosmos DB rejects a patch condition or the change feed, a plain form with the same
-//	    conditions replaces it for ten minutes. That takes one rejection or false 412 after
-//	    which the plain form succeeds, or three consecutive 500 or 501 responses. A write
-//	    whose outcome is unknown is not repeated in the plain form.
+//	K10 Any failed request starts an account discovery in the background, at most every ten seconds.
+//	    Reading the change feed, or listing the executions that are marked as unsent, starts one every 30
+//	    seconds. If the account names another region, later operations go there, and the change feed must
+//	    be read anew. If the region is unchanged or the discovery fails, the current SDK clients stay in
+//	    use.
+//	K11 If Cosmos DB rejects a patch condition or the change feed, a fallback replaces it for ten
+//	    minutes. The fallback uses simpler requests, and enforces the same conditions. It is switched on
+//	    when it succeeds right after one rejection or one wrongly returned 412, or after three
+//	    consecutive 500 or 501 responses. The fallback never repeats a write whose outcome is unknown.
 //
 // K7 works around the SDK, which reads the account document (GET /) before its first
 // request. That read can take a minute and ignores the caller's context. If it fails,
@@ -125,8 +126,8 @@ type Database struct {
 
 	mu           sync.Mutex // guards the rest; never held over I/O
 	current      connections
-	account      account   // from the last discovery
-	discoveredAt time.Time // when the last discovery started
+	account      account   // the account document, as it was last read
+	discoveredAt time.Time // when the last read of the account document started
 	closed       bool
 
 	life        context.Context // cancelled by Close, which stops background discoveries

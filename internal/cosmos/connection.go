@@ -30,7 +30,7 @@ type connection struct {
 	items      map[string]*azcosmos.ContainerClient // by configured name
 	traced     bool                                 // the client creates spans for its operations
 	discovered atomic.Bool
-	retired    atomic.Bool // if set, the pipeline policy named direct rejects requests that bypass Database.do
+	retired    atomic.Bool // if set, this client rejects requests that bypass Database.do: see the type direct
 }
 
 // connections are a database's two clients, which share a transport. The SDK spends as
@@ -164,7 +164,7 @@ type withoutValues struct{ context.Context }
 
 func (withoutValues) Value(any) any { return nil }
 
-// discover registers a discovery, so that Close waits for it.
+// discover registers a running account discovery (GET /), so that Close waits for it.
 func (d *Database) discover() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -175,8 +175,8 @@ func (d *Database) discover() bool {
 	return !d.closed
 }
 
-// attempts is the pipeline policy that records each attempt in its operation, and retries
-// after a 429. It runs below all of the SDK's retry policies.
+// attempts is the pipeline policy that records the result of each HTTP request in its operation, and retries
+// after a 429. It runs inside all of the SDK's retry policies, so it sees their retries too.
 type attempts struct {
 	c         *connection
 	throttled func() // may be nil
@@ -233,10 +233,11 @@ func (p attempts) send(req *policy.Request, op *operation) (*http.Response, erro
 // maxBufferedBody is the largest body that bufferBody copies, in bytes.
 const maxBufferedBody = 64 << 10
 
-// bufferBody makes net/http send a request's headers and body in one write. net/http
-// flushes the headers first unless it knows that the body is in memory, and it does not
-// know the SDK's body type. That costs a system call and a packet at both ends. For a
-// larger body, the copy would cost more. body is the request's body, or nil to copy it.
+// bufferBody makes net/http send a request's headers and body in one write. net/http flushes the headers
+// separately unless it knows that the body is in memory, and it does not recognise the SDK's body type. The
+// extra write costs a system call and a packet at both ends. A body above maxBufferedBody is left alone, because
+// copying it would cost more. The caller passes the body's bytes if it has them; otherwise they are copied from
+// the request.
 func bufferBody(r *http.Request, body []byte) error {
 	if r.Body == nil || r.ContentLength <= 0 || r.ContentLength > maxBufferedBody {
 		return nil

@@ -27,11 +27,11 @@ type Container struct {
 	TTL     int32    // seconds, or perItem
 	Indexed []string // the paths that queries use; indexing others would only make writes cost more
 
-	IndexBenefit string // appended to the warning about the index policy: a benefit of Indexed other than cost
+	IndexBenefit string // what the indexed paths are good for besides cost; added to the index policy warning
 }
 
-// Table lists the required containers. Setup creates them if it has an account key.
-// Otherwise infra/ does.
+// Table lists the required containers. Setup creates them if it has an account key. Otherwise the deployment
+// templates in infra/ must create them.
 func Table() []Container {
 	return []Container{
 		{ID: containerClaims, Key: "/id", TTL: perItem, Indexed: []string{"/status/?", "/notBefore/?"}, IndexBenefit: ", and the search for overdue claims then need not scan, which stops at a limit"},
@@ -45,7 +45,7 @@ func Table() []Container {
 	}
 }
 
-// Containers names the containers of the table, in its order.
+// Containers returns the names of the containers that Table lists, in the same order.
 func Containers() []string {
 	var names []string
 	for _, c := range Table() {

@@ -31,8 +31,8 @@ func unmarshal[T any](text []byte, record *T) error {
 	return nil
 }
 
-// decode reads a document and preserves its unknown fields in unknown, which points
-// into record.
+// decode unmarshals a document into record. The last argument points to record's field for unknown JSON fields,
+// which are preserved.
 func decode[T any](text []byte, record *T, unknown *jsontext.Value) (err error) {
 	if err := unmarshal(text, record); err != nil || *unknown == nil {
 		return err

@@ -42,7 +42,7 @@ func (o *operation) translate(err error) error {
 	case o.create && errors.Is(kind, message.ErrNotFound):
 		kind = ErrNoContainer
 	case !o.reached && !errors.Is(kind, message.ErrTransient) && !errors.Is(kind, message.ErrRefused):
-		kind = message.ErrRefused // the status is about the account, not an item
+		kind = message.ErrRefused // reading the account document failed, so the status is not about an item
 	}
 	return fmt.Errorf("%s: %w: %w", o, kind, cause)
 }

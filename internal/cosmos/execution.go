@@ -150,7 +150,7 @@ func (p *patchBuilder) with(add func(string, any), path string, value any) {
 	add(path, jsontext.Value(text))
 }
 
-// note appends to the history, unless n is zero.
+// note appends n to the execution's history, unless n is zero.
 func (p *patchBuilder) note(n execution.Note) {
 	if n != (execution.Note{}) {
 		p.with(p.AppendAdd, "/history/-", n)
@@ -170,9 +170,11 @@ func (p *patchBuilder) join(j execution.Joined) {
 // any text.
 var plainETag = regexp.MustCompile(`^"[0-9a-f-]{1,64}"$`)
 
-// guardedPatch returns the patch for a change, conditional on the ETag unchanged. That is normally an If-Match.
-// But clearing an execution's unsent mark changes its _etag, and saves the former value in markedETag. For an
-// execution that was created with that mark, a SQL condition therefore accepts a match with either field.
+// guardedPatch returns the patch for a change, conditional on the given ETag. The condition is normally an
+// If-Match header.
+//
+// An execution that was created with an "unsent" mark needs a SQL condition instead. Clearing the mark changes
+// its _etag, and saves the former value in markedETag, so the condition accepts a match with either field.
 func guardedPatch(change execution.Change, unchanged execution.ETag) conditionalPatch {
 	p := patchFor(change)
 	if change.Marked && plainETag.MatchString(string(unchanged)) {

@@ -229,7 +229,8 @@ func TestExecutionStore_JoinAppliesOnceWithoutRead(t *testing.T) {
 	})
 }
 
-// The ETag matches, but the execution is not in the state that the change expects (execution/E1).
+// A change is rejected if the execution does not have the expected status and run, even if the ETag matches
+// (execution/E1).
 func TestExecutionStore_ChangeChecksStatusAndRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -14,8 +14,8 @@ import (
 
 // The minimum intervals between two account discoveries.
 const (
-	recheckAfter = 10 * time.Second // after a failure
-	refreshAfter = 30 * time.Second // for a reader of the change feed, which a former region may still serve
+	recheckAfter = 10 * time.Second // applies after a failed request
+	refreshAfter = 30 * time.Second // applies while reading the change feed, which may not fail after a failover
 )
 
 // regions are the endpoints to which the SDK sends writes and reads.
@@ -60,7 +60,7 @@ func (d *Database) writeRegion() string {
 	return d.account.regions().write
 }
 
-// recheck starts a discovery if err is a failure (K10).
+// recheck reads the account document again if err is a failure, in case the account has failed over (K10).
 func (d *Database) recheck(ctx context.Context, err error) {
 	if err == nil || isResult(err) || errors.Is(ctx.Err(), context.Canceled) {
 		return
@@ -68,9 +68,9 @@ func (d *Database) recheck(ctx context.Context, err error) {
 	d.rediscover(recheckAfter)
 }
 
-// rediscover starts an account discovery in the background, if the last one started at least age ago. The SDK has
-// no method for that, so rediscover creates a temporary client, whose first request triggers a discovery. The
-// current clients continue to work, even if the account's endpoint is down.
+// rediscover reads the account document again in the background, unless the last read started within the given
+// time. The SDK has no method for that, so rediscover creates a temporary client, whose first request triggers
+// the read. The current clients continue to work, even if the account's endpoint is down.
 func (d *Database) rediscover(age time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -84,7 +84,8 @@ func (d *Database) rediscover(age time.Duration) {
 			return
 		}
 		defer c.client.Close()
-		// A retired client still discovers the account, but does not send the read that triggers the discovery.
+		// The Read below only serves to make the SDK fetch the account document. Marking the client as retired keeps the
+		// Read itself from being sent.
 		c.retired.Store(true)
 		// The error is ignored: if the discovery fails, a later failed request starts another.
 		_, _ = c.items[d.options.Containers.Claims].Read(d.life, nil)

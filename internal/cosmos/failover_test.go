@@ -239,7 +239,8 @@ func TestFailover_RetainsClientIfAccountIsSilent(t *testing.T) {
 	})
 }
 
-// After a failover, only a new connection resolves the account's name to the new region (cosmos/K10).
+// A read of the account document closes its connection. After a failover, only a new connection resolves the
+// account's name to the new region (cosmos/K10).
 func TestDiscovery_ClosesItsConnection(t *testing.T) {
 	w := newWorld(t)
 	var wrong atomic.Bool

@@ -30,7 +30,8 @@ const (
 // request.
 type unsupportedError struct{ error }
 
-// forms records how the account has responded to each form. The zero value is empty.
+// forms records whether the account has accepted each kind of request that has a fallback. The zero value is
+// empty.
 type forms struct {
 	mu     sync.Mutex
 	states map[form]formState
@@ -38,11 +39,11 @@ type forms struct {
 
 type formState struct {
 	works      bool // the last conclusive response was a success
-	failures   int  // since the last success
+	failures   int  // the number of failures since the last success
 	plainUntil time.Time
 }
 
-// update applies change, and returns the state from before it.
+// update changes the recorded state of one kind of request, and returns the previous state.
 func (f *forms) update(of form, change func(*formState)) formState {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -56,8 +57,8 @@ func (f *forms) update(of form, change func(*formState)) formState {
 	return before
 }
 
-// withFallback calls usual, which sends a request of kind f. If Cosmos DB does not support that kind, it calls
-// plain, which has the same effect with simpler requests (K11). It calls both only if usual is known to have
+// withFallback calls usual(), which sends a request of kind f. If Cosmos DB does not support that kind, it calls
+// plain(), which has the same effect with simpler requests (K11). It calls both only if usual() is known to have
 // written nothing.
 func (d *Database) withFallback(ctx context.Context, f form, usual, plain func() error) error {
 	state := d.forms.update(f, func(*formState) {})

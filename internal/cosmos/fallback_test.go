@@ -140,7 +140,8 @@ func TestFallback_RetainsEveryCondition(t *testing.T) {
 	}
 }
 
-// After a rejection, the fallback is used for ten minutes. Then the conditional patch is tried again (cosmos/K11).
+// After Cosmos DB rejects a conditional patch, a read and a simple patch replace it for ten minutes. Then the
+// conditional patch is tried again (cosmos/K11).
 func TestFallback_IsRememberedAndExpires(t *testing.T) {
 	inLoggedWorld(t, func(t *testing.T, w *world) {
 		wantRequests := func(id string, want int) {
@@ -162,7 +163,8 @@ func TestFallback_IsRememberedAndExpires(t *testing.T) {
 	})
 }
 
-// The fallback does not repeat a write whose outcome is unknown (cosmos/K11, K2).
+// If a conditional patch gets a 500, it may have been applied. The fallback for unsupported patch conditions must
+// not repeat it (cosmos/K11, K2).
 func TestFallback_DoesNotRepeatAWriteThatMayBeApplied(t *testing.T) {
 	inLoggedWorld(t, func(t *testing.T, w *world) {
 		w.Arm(control.Rule{Match: conditionalPatches, When: "after", Do: "answer", Status: 500})
@@ -196,8 +198,8 @@ func TestFallback_IgnoresTransientFailuresAndInvalidPatches(t *testing.T) {
 	})
 }
 
-// The fallback reads the execution and then patches it. If another write comes between the two, the fallback must
-// evaluate the condition again (cosmos/K11, orchestrator/E10).
+// The fallback for unsupported patch conditions reads the execution and then patches it. If another write comes
+// between the two, it must evaluate the condition again (cosmos/K11, orchestrator/E10).
 func TestFallback_ChecksAgainAfterAnotherWrite(t *testing.T) {
 	for name, c := range map[string]struct {
 		between func(*world, execution.ETag) error
@@ -222,7 +224,8 @@ func TestFallback_ChecksAgainAfterAnotherWrite(t *testing.T) {
 	}
 }
 
-// The fallback evaluates a condition on the primary replica's document, never on a stale copy (cosmos/K11).
+// The fallback for unsupported patch conditions evaluates a condition on the primary replica's document, never on
+// a stale copy (cosmos/K11).
 func TestFallback_DoesNotDecideFromALaggingReplica(t *testing.T) {
 	inLoggedWorld(t, func(t *testing.T, w *world) {
 		w.RejectForms(http.StatusBadRequest)

@@ -51,7 +51,8 @@ type feedStart struct {
 	token string // if set, the session that the replica must have reached
 }
 
-// setHeaders writes the date with GMT, as HTTP requires; the SDK would write UTC.
+// setHeaders sets the start position on a change feed request. It writes the date with GMT, as HTTP requires; the
+// SDK would write UTC.
 func (s *feedStart) setHeaders(r *http.Request) {
 	if s == nil || !strings.HasSuffix(r.URL.Path, "/docs") {
 		return
@@ -75,8 +76,8 @@ type feedCursor struct {
 	Region    string         // the write region at the first read
 }
 
-// Changed reads the next page of the executions that were written since a time. end reports that a sweep is
-// complete: every partition has been read up to the present.
+// Changed reads the next page of the executions that were written since the given time. The result "end" is true
+// once every partition has been read up to the present.
 func (s *ExecutionStore) Changed(ctx context.Context, since time.Time, after string, limit int) (page []execution.Summary, next string, end bool, err error) {
 	from := feedCursor{Since: since}
 	if after != "" {

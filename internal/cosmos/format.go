@@ -16,8 +16,8 @@ import (
 // FormatRefresh is how long a process caches a database format version that is lower than a caller needs.
 const FormatRefresh = 5 * time.Second
 
-// formatID names the format marker. It is stored with the claims, the one container
-// that both workers and orchestrators may write. No claim ID contains "~".
+// formatID is the ID of the item that stores the database format version. It is in the claims container, the
+// only one that both workers and orchestrators may write. No claim ID contains "~".
 const formatID = "~format"
 
 type formatMarker struct {
@@ -32,9 +32,10 @@ type formatCache struct {
 	checked time.Time
 }
 
-// get returns the cached format version, and whether the caller must read it again because it is lower than
-// wanted. A read that another caller has merely started does not count as a refresh. Until that read finishes, the
-// cached version may be hours old, and a task would be postponed to wait for an upgrade that has already happened.
+// get returns the cached format version, and whether the caller must read it again because it is below the
+// wanted version. The caller must do so even if another caller has just started a read. Until that read
+// finishes, the cached version may be hours old, and a task would be postponed to wait for an upgrade that has
+// already happened.
 func (c *formatCache) get(wanted int) (version int, refresh bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -50,9 +51,8 @@ func (c *formatCache) raise(version int) int {
 	return c.version
 }
 
-// Format returns the database format version. A cached version of at least wanted is
-// returned without a request; a lower one is read again after FormatRefresh. Format fails
-// only until it has succeeded once.
+// Format returns the database format version. It makes no request if the cached version is at least the wanted
+// one. A lower version is read again after FormatRefresh. Once Format has succeeded, it never fails again.
 //
 // A database without a version gets one: the latest if it is empty, otherwise 1.
 func (d *Database) Format(ctx context.Context, wanted int) (int, error) {
@@ -100,7 +100,8 @@ func (d *Database) StoredFormat(ctx context.Context) (int, error) {
 	return d.readFormat(ctx, "")
 }
 
-// Upgrade raises the database to a version, unless it is there or beyond, and reports whether that changed it.
+// Upgrade raises the database format to the given version, unless it is already that high. It reports whether
+// the version changed.
 func (d *Database) Upgrade(ctx context.Context, to int) (changed bool, err error) {
 	if version, err := d.StoredFormat(ctx); err != nil || version >= to {
 		return false, err

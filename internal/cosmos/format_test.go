@@ -16,8 +16,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// newUnmarkedWorld is a database as Bicep or the first release creates it, with one
-// item in each of the named containers.
+// newUnmarkedWorld returns a database without a format version, as Bicep or release 0.1.0 creates it. Each of
+// the named containers has one item.
 func newUnmarkedWorld(t *testing.T, used ...string) *world {
 	t.Helper()
 	w := newWorld(t)
@@ -65,7 +65,7 @@ func TestFormat_ExistingDataStaysAt1UntilUpgrade(t *testing.T) {
 			if err := w.db.Setup(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(time.Hour) // the data expires
+			time.Sleep(time.Hour) // the container's item expires, so the database is empty again
 			api := w.open(nil)
 			if err := api.RequireFormat(t.Context(), message.Format2, "runAt"); !errors.Is(err, message.ErrUpgradeRequired) {
 				t.Fatalf("got %v, want ErrUpgradeRequired", err)

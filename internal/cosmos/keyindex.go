@@ -12,7 +12,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// keyEntryMargin is added to the retention of an entry, so that frequent deliveries rewrite it only once a day.
+// keyEntryMargin is added to the retention of an entry of the key index (see claim.KeyEntry), so that frequent
+// deliveries rewrite the entry only once a day.
 const keyEntryMargin = 24 * time.Hour
 
 type storedKeyEntry struct {
@@ -24,8 +25,9 @@ func keyIndexItem(consumer, key string) string {
 	return fmt.Sprintf("~key:%x", sha256.Sum256(fmt.Appendf(nil, "%d:%s%s", len(consumer), consumer, key)))
 }
 
-// IndexKey makes sure that the key index has an entry for at least the given time. If a key has
-// more than maxListEntries entries, those that expire first are removed.
+// IndexKey records which claim belongs to a business key, so that signals can find the claim. The entry lasts
+// for at least the given time. If a key has more than maxListEntries entries, those that expire first are
+// removed.
 func (s *ClaimStore) IndexKey(ctx context.Context, consumer, key string, entry claim.KeyEntry, retention time.Duration) error {
 	index := &listItem[storedKeyEntry]{d: s.d, id: keyIndexItem(consumer, key)}
 	_, err := index.modify(ctx, func(list *storedList[storedKeyEntry]) (changed bool) {
@@ -42,7 +44,7 @@ func (s *ClaimStore) IndexKey(ctx context.Context, consumer, key string, entry c
 	return err
 }
 
-// KeyEntries reads the entries of a key from the primary replica.
+// KeyEntries returns the claims that IndexKey has recorded for a business key. It reads the primary replica.
 func (s *ClaimStore) KeyEntries(ctx context.Context, consumer, key string) ([]claim.KeyEntry, error) {
 	document, err := readFromPrimary[listDocument[claim.KeyEntry]](ctx, s.d, "read key index", keyIndexItem(consumer, key))
 	if errors.Is(err, message.ErrNotFound) {

@@ -25,7 +25,7 @@ const (
 	callersTimeout = time.Second
 	callersRetry   = time.Minute
 
-	maxBatchOperations = 100 // in one transactional batch
+	maxBatchOperations = 100 // the most operations in one transactional batch
 
 	keyID   = "~key"
 	kindKey = "key"
@@ -106,7 +106,7 @@ func (s *ExecutionStore) createKeyDocument(ctx context.Context, id string, docum
 	return err
 }
 
-// Callers returns callers that have submitted with a key, in one point read.
+// Callers returns the names of API callers that have submitted with an idempotency key, in one point read.
 func (s *ExecutionStore) Callers(ctx context.Context) ([]string, error) {
 	list, err := s.d.callerList().read(ctx)
 	return list.entries, err

@@ -29,8 +29,8 @@ const probesPerPartition = 56
 // maxSplits limits how often Latest starts again because the partitions have changed.
 const maxSplits = 3
 
-// Latest returns a context whose listings show every write that any process has committed so far.
-// It returns message.ErrTransient unless it gets a session token from every physical partition.
+// Latest returns a context with which queries see every write that any process has committed so far. It returns
+// message.ErrTransient unless it gets a session token from every physical partition.
 func (s *ExecutionStore) Latest(ctx context.Context) (context.Context, error) {
 	partitions, err := s.countPartitions(ctx, nil)
 	if err != nil {
@@ -56,9 +56,10 @@ func (s *ExecutionStore) Latest(ctx context.Context) (context.Context, error) {
 	return ctx, fmt.Errorf("read the latest executions: %w: Cosmos DB is splitting or merging partitions", message.ErrTransient)
 }
 
-// probePartitions returns the session tokens of up to n physical partitions, and for each the item whose request
-// reached it. Only a primary replica has a current token, and a request is routed to a primary only by a partition
-// key. probePartitions therefore requests nonexistent items under arbitrary keys.
+// probePartitions returns the session tokens of up to n physical partitions. For each partition, it also returns
+// the identity of an item that maps to it. Only a primary replica has a current token, and a request can reach a
+// primary only through a partition key. probePartitions therefore requests nonexistent items under arbitrary
+// keys.
 func (s *ExecutionStore) probePartitions(ctx context.Context, n int) (byPartition map[string]string, probes []azcosmos.ItemIdentity, err error) {
 	byPartition = map[string]string{}
 	for i := 0; len(byPartition) < n && i < probesPerPartition*n; i++ {

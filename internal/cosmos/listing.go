@@ -21,7 +21,7 @@ const (
 		" AND c._ts <= @newest AND c._ts >= @oldest"
 
 	pageSize = 100
-	maxPages = 256 // per listing: Cosmos DB may return empty pages with a continuation
+	maxPages = 256 // the most pages per listing; Cosmos DB may return empty pages with a continuation
 )
 
 // laneFilters select the outbox entries of each lane (tasks, cancels or notifications), and must agree with
@@ -49,7 +49,7 @@ func (s *ExecutionStore) unsent(ctx context.Context, query string, age time.Dura
 	})
 }
 
-// Unchanged lists the executions with a status whose last write was between least and most ago.
+// Unchanged lists the executions that have the given status, and whose last write has an age in [least, most].
 func (s *ExecutionStore) Unchanged(ctx context.Context, in execution.Status, least, most time.Duration, after execution.Cursor) ([]string, execution.Cursor, error) {
 	return s.listIDs(ctx, "list "+string(in)+" executions", queryUnchanged, after, least, unchangedParameters(in, least, most))
 }

@@ -63,7 +63,7 @@ func (l *listItem[T]) read(ctx context.Context) (list storedList[T], err error) 
 	return list, err
 }
 
-// update replaces the entries.
+// update replaces the list's entries with the callback's result.
 func (l *listItem[T]) update(ctx context.Context, change func(entries []T, now time.Time) []T) error {
 	_, err := l.modify(ctx, func(list *storedList[T]) (changed bool) {
 		list.entries = change(list.entries, list.at)
@@ -72,7 +72,8 @@ func (l *listItem[T]) update(ctx context.Context, change func(entries []T, now t
 	return err
 }
 
-// modify applies change, again after each conflict, within the operation timeout. It returns the stored list.
+// modify reads the list, lets the callback change it, and writes it back. After a conflict it starts again,
+// within the operation timeout. It returns the stored list.
 func (l *listItem[T]) modify(ctx context.Context, change func(*storedList[T]) (changed bool)) (storedList[T], error) {
 	ctx, cancel := message.Within(ctx, l.d.options.Timeout)
 	defer cancel()

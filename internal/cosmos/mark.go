@@ -20,7 +20,7 @@ func (s *ExecutionStore) CreateMarked(ctx context.Context, e execution.Execution
 	return s.create(ctx, executionDocument{Execution: e, UnsentRun: e.Run}, nil)
 }
 
-// Marks lists the executions that are marked as unsent, and whose last write was between least and most ago.
+// Marks lists the executions that are marked as unsent, and whose last write has an age in [least, most].
 func (s *ExecutionStore) Marks(ctx context.Context, least, most time.Duration, after execution.Cursor) ([]execution.Mark, execution.Cursor, error) {
 	// Keep the account's write region up to date even while the change feed is not being read. When its reader
 	// resumes, it must be able to detect a failover (K10).

@@ -27,7 +27,7 @@ type meters struct {
 
 	common []attribute.KeyValue
 
-	mu    sync.RWMutex // guards known
+	mu    sync.RWMutex // guards the map below
 	known map[series]*options
 }
 
@@ -78,7 +78,7 @@ func (m *meters) measure(ctx context.Context, o *operation, start time.Time) {
 	}
 }
 
-// options carry the attributes of a series.
+// options are the OpenTelemetry options that carry the attributes of one metric series.
 type options struct {
 	record []metric.RecordOption
 	add    []metric.AddOption

@@ -57,7 +57,8 @@ func (n ContainerNames) check() (errs []error) {
 	return errs
 }
 
-// checkName does not quote the name, which may be a misplaced key or connection string.
+// checkName validates a name. Its error does not quote the name, which may be a misplaced key or connection
+// string.
 func checkName(what, name string) error {
 	if len(name) > 255 || strings.ContainsAny(name, `/\?#=`) || name != strings.TrimSpace(name) {
 		return fmt.Errorf(`the %s name is invalid: use at most 255 characters, without / \ ? # = or surrounding spaces`, what)

@@ -25,8 +25,8 @@ func spellings(payload []byte) string {
 	return string(bytes.TrimRight(list, ","))
 }
 
-// respell restores the original text of a stored payload's numbers, from a list that spellings has returned. A
-// number whose value has changed, as after an edit in the Azure portal, is left as it is.
+// respell restores the original text of a stored payload's numbers, from a list that the function spellings has
+// returned. A number whose value has changed, as after an edit in the Azure portal, is left as it is.
 func respell(stored []byte, list string) []byte {
 	if list == "" {
 		return stored

@@ -23,14 +23,14 @@ const (
 
 // operation is one call to Cosmos DB, including the SDK's retries.
 type operation struct {
-	name   string // verb and object, for errors
+	name   string // describes the operation in errors, as a verb and its object
 	id     string // the object's ID, unless name includes it
 	write  bool
 	create bool       // the operation is a create, so a 404 means that the container is missing
 	body   []byte     // the request's body, if the caller has it: see bufferBody
 	feed   *feedStart // set on a read of the change feed
 
-	session string // token of the last response, including error responses (K5)
+	session string // the session token of the last response, even an error response (K5)
 	reached bool   // the SDK has tried to send the request at least once
 	lost    bool   // an attempt may have been applied without confirmation
 	date    string // the Date header of the last response
@@ -156,7 +156,7 @@ func (d *Database) onItems(ctx context.Context, o *operation, container string, 
 	return d.onContainer(ctx, o, d.options.Containers.resolve(container), send)
 }
 
-// onContainer runs an operation through d.do, and passes send the SDK's client of the named container.
+// onContainer runs an operation through d.do. The callback receives the SDK's client of the named container.
 func (d *Database) onContainer(ctx context.Context, o *operation, name string, send func(context.Context, *azcosmos.ContainerClient) error) error {
 	o.container, o.claim = name, name == d.options.Containers.Claims
 	err := d.do(ctx, o, func(ctx context.Context, c *connection) (err error) {

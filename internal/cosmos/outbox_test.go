@@ -42,7 +42,7 @@ func (w *world) unsent(age time.Duration) []execution.Entry {
 	}
 }
 
-// Listing the outbox returns every entry, however many pages that takes (orchestrator/E6).
+// Listing an execution's outbox returns every entry, even if they fill more than one page (orchestrator/E6).
 func TestOutbox_ReadsEveryPage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -107,8 +107,9 @@ func TestOutbox_AgeUsesCosmosClock(t *testing.T) {
 	})
 }
 
-// The query excludes young entries. An entry that is young by the response's Date is skipped too, and the listing
-// continues on the next page (orchestrator/E6, cosmos/K4).
+// The query omits outbox entries that are below the minimum age. The age is checked again against the response's
+// Date header. If that rejects a whole page, the listing must continue with the next (orchestrator/E6,
+// cosmos/K4).
 func TestOutbox_SkipsPagesOfYoungEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

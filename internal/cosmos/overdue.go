@@ -31,8 +31,9 @@ const (
 	maxLateClaims  = 1000
 )
 
-// lateAges divide a search into periods by the age of the last write. The newest comes first, so
-// that a search that reaches its limit has seen the retries that have just become overdue.
+// lateAges divide the search for overdue claims into periods, by the age of a claim's last write. The newest
+// period comes first, so that even a search that stops at its limit finds the retries that have just become
+// overdue.
 var lateAges = []time.Duration{claim.OverdueAfter, claim.OverdueAfter + 10*time.Minute, 2 * time.Hour, 12 * time.Hour, 72 * time.Hour, 100 * 365 * 24 * time.Hour}
 
 // Late searches for the consumer's claims with the given status whose message may be lost, because it is long
@@ -59,8 +60,9 @@ func (f Finder) HasClaims(ctx context.Context, consumer string) (bool, error) {
 	return len(found.Claims) > 0, err
 }
 
-// claimSearch is a query that runs once for each period between two consecutive ages. The parameter @due is the
-// current time minus ages[0].
+// claimSearch is a query for claims that runs once per range of ages, where a claim's age is the time since its
+// last write. The slice ages has the boundaries of the ranges. The query parameter @due is the current time
+// minus ages[0].
 type claimSearch struct {
 	name, query, consumer string
 	status                claim.Status

@@ -16,8 +16,9 @@ import (
 // maxPlainAttempts limits how often checkAndPatch starts again after a conflict with another writer.
 const maxPlainAttempts = 32
 
-// conditionalPatch changes one document of an execution's partition. where is its condition as SQL. holds is the
-// same condition in Go, for the fallback that is used if Cosmos DB rejects patch conditions.
+// conditionalPatch changes one document of an execution's partition. The field "where" is its condition in SQL.
+// The field "holds" is the same condition in Go, for the fallback that is used if Cosmos DB rejects patch
+// conditions.
 type conditionalPatch struct {
 	patchBuilder
 	where   string
@@ -25,7 +26,7 @@ type conditionalPatch struct {
 	ifMatch *azcore.ETag // a further condition, or nil
 
 	item  string                             // the ID of the document to patch; empty for the execution itself
-	form  form                               // the kind of request; patch sets it if it is empty or batch is set
+	form  form                               // the kind of request, for withFallback; derived if it is empty or batch is set
 	batch func(*azcosmos.TransactionalBatch) // adds writes to the same transaction, or nil
 	read  func(azcosmos.ItemResponse) error  // if set, receives the patched document; cannot be combined with batch
 }

@@ -54,8 +54,8 @@ type companion struct {
 	TTL         int64  `json:"ttl"`
 }
 
-// companionOf returns the common fields of an extra document of e. Its TTL makes the document last as long as the
-// execution would if that were last written at its notAfter.
+// companionOf returns the common fields of an extra document in an execution's partition. The document's TTL
+// lasts until the execution's notAfter plus the retention of executions.
 func companionOf(e execution.Execution, id, kind string) companion {
 	life := executionRetention + max(e.NotAfter.Sub(e.CreatedAt), 0)
 	return companion{ID: id, ExecutionID: e.ExecutionID, Kind: kind, TTL: int64(life / time.Second)}
@@ -102,7 +102,7 @@ func (s *ExecutionStore) documents(ctx context.Context, d executionDocument) (ma
 	if slices.Max(d.Numbers) == "" {
 		d.Numbers = nil
 	}
-	format := message.Format1 // a small execution is the same in both versions
+	format := message.Format1 // a small execution is stored the same way in formats 1 and 2
 	if size > maxInlinePayload || len(e.Children) > execution.GroupSize {
 		if format, err = s.d.Format(ctx, message.Format2); err != nil {
 			return nil, nil, err
@@ -167,8 +167,9 @@ func (r *executionRead) readPayloads(ctx context.Context) error {
 	return nil
 }
 
-// missing returns the error for a companion document that does not exist. After the execution's notAfter it
-// returns nil: the document may then have expired, and no task can run that needs it.
+// missing returns the error for an execution's extra document, such as its payload, that does not exist. After
+// the execution's notAfter it returns nil: the document may then have expired, and no task can run that needs
+// it.
 func (r *executionRead) missing(id string) error {
 	if r.at.After(r.doc.NotAfter) {
 		return nil

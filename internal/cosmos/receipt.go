@@ -49,8 +49,8 @@ func (s *ReceiptStore) Create(ctx context.Context, indexed ...string) error {
 	return s.d.createContainer(ctx, Container{ID: s.layout.Container, Key: "/" + s.layout.KeyField, TTL: perItem, Indexed: append([]string{"/" + s.layout.StateField + "/*"}, indexed...)})
 }
 
-// CheckContainer reports a missing container, and with ErrDiffers one whose partition key or
-// unique keys do not fit. It logs a warning for partition key version 1.
+// CheckContainer returns an error if the container is missing, and ErrDiffers if its partition key or unique
+// keys are unsuitable. It logs a warning for partition key version 1.
 func (s *ReceiptStore) CheckContainer(ctx context.Context, log *slog.Logger) error {
 	name, want := s.layout.Container, "/"+s.layout.KeyField
 	found, err := s.d.readContainer(ctx, name)
@@ -156,7 +156,7 @@ func (s *ReceiptStore) read(ctx context.Context, o *operation, entity, id string
 	})
 }
 
-// Insert writes a receipt and the first version of its item in one transactional batch.
+// Insert creates a receipt and the entity's first state document in one transactional batch.
 func (s *ReceiptStore) Insert(ctx context.Context, entity string, r receipt.Receipt, first receipt.Item) (receipt.ETag, error) {
 	return s.write(ctx, entity, r, false, func(batch *azcosmos.TransactionalBatch) error {
 		item, err := s.layout.encodeItem(entity, first)
@@ -185,8 +185,9 @@ func (s *ReceiptStore) Reject(ctx context.Context, entity string, r receipt.Rece
 	return err
 }
 
-// write sends one batch: the receipt first, so that a duplicate rolls everything back,
-// then the item, if any, and the outgoing messages. It returns the ETag of the item or the receipt.
+// write sends one transactional batch. The receipt comes first, so that a duplicate rolls everything back. The
+// entity's state document, if any, and the outgoing messages follow. It returns the ETag of the state document,
+// or else of the receipt.
 func (s *ReceiptStore) write(ctx context.Context, entity string, r receipt.Receipt, replaces bool, with func(*azcosmos.TransactionalBatch) error) (receipt.ETag, error) {
 	o := &operation{name: fmt.Sprintf("write receipt of %q", r.Key), write: true, create: true}
 	document, err := s.layout.encodeReceipt(entity, r)
@@ -216,7 +217,7 @@ func (s *ReceiptStore) write(ctx context.Context, entity string, r receipt.Recei
 			duplicate = replaces && len(response.OperationResults) > 1 && response.OperationResults[1].StatusCode == http.StatusConflict
 			return receiptRollbackCause(response.OperationResults)
 		}
-		// The second result, if there is one, is the item's: a batch has outbox entries only after an item.
+		// The second result, if there is one, belongs to the state document: a batch without one has no outbox entries.
 		if n := min(len(response.OperationResults), 2); n > 0 {
 			etag = response.OperationResults[n-1].ETag
 		}

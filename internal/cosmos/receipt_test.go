@@ -110,9 +110,9 @@ func TestReceiptStore_FailedBatchWritesNothing(t *testing.T) {
 		_, err := store.Apply(t.Context(), "sku-42", sold(receipt.OutcomeApplied), next, `"another"`)
 		wantError(t, err, message.ErrConflict)
 		_, err = store.Insert(t.Context(), "sku-42", sold(receipt.OutcomeApplied), next)
-		wantError(t, err, message.ErrConflict) // the item is there; its receipt is not
+		wantError(t, err, message.ErrConflict) // the state document already exists, although the receipt is new
 		_, err = store.Apply(t.Context(), "sku-43", sold(receipt.OutcomeApplied), next, etag)
-		wantError(t, err, message.ErrConflict) // the item has gone
+		wantError(t, err, message.ErrConflict) // this entity has no state document to replace
 		_, err = store.Receipt(t.Context(), "sku-42", soldKey)
 		wantError(t, err, message.ErrNotFound)
 

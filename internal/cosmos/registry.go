@@ -26,7 +26,7 @@ type workersItem struct {
 	TTL int32 `json:"ttl"`
 }
 
-// storedWorkers is the item as it was read. Without an etag, it does not exist.
+// storedWorkers is the item with the workers' registrations, as it was read. etag is empty if it does not exist.
 type storedWorkers struct {
 	registry.Record
 	etag azcore.ETag
@@ -129,8 +129,8 @@ func (r *Registrar) SetStalled(cause string) { r.last.Worker.Stalled = cause }
 // registration.
 func (r *Registrar) SetSendCheck(c *registry.SendCheck) { r.last.Worker.SendCheck = c }
 
-// Namespaces returns the Service Bus namespaces in which workers with this worker's consumer name were registered
-// at the last write.
+// Namespaces returns the Service Bus namespaces of all registered workers that share this worker's consumer
+// name, as of this Registrar's last write.
 func (r *Registrar) Namespaces() []string { return r.namespaces }
 
 func (r *Registrar) noteNamespaces(record registry.Record) {

@@ -48,8 +48,8 @@ func sessionVersion(token string) string {
 	return version
 }
 
-// advance stores the token of a response, unless a concurrent request has stored a newer
-// one since sent was read.
+// advance caches the session token of a response. The parameter sent is the token that its request carried. If a
+// concurrent request has cached a newer token meanwhile, that one stays.
 func (s *sessions) advance(id, sent, token string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,10 +80,9 @@ func readItem(ctx context.Context, items *azcosmos.ContainerClient, key azcosmos
 	return response, err
 }
 
-// inSession calls read with the session token of ctx's operation, and replaces a token with
-// which a read fails (K9). Any failure counts, because Cosmos DB can take longer than the
-// operation's timeout to reject a token. The failed response's own token is ignored: it may
-// be that of a lagging replica.
+// inSession runs a read with the session token of ctx's operation. If the read fails, the token is replaced by
+// one from the primary replica (K9). Any failure counts, because Cosmos DB can take longer than the operation's
+// timeout to reject a token. The failed response's own token is ignored: it may be that of a lagging replica.
 func inSession(ctx context.Context, items *azcosmos.ContainerClient, key azcosmos.PartitionKey, id string, read func(token *string) error) error {
 	o, _ := ctx.Value(operationKey{}).(*operation)
 	for token, suspect := strings.CutPrefix(o.session, suspectMark); ; suspect = true {

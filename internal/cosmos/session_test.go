@@ -98,8 +98,8 @@ func (w *world) recreate() {
 	w.Must(w.OpenCosmos("setup").Setup(w.Context()))
 }
 
-// rejectTokens passes every response in which the emulator rejects a session token (404, substatus 1002) to
-// change, which returns the response that the client gets.
+// rejectTokens lets the callback replace every response in which the emulator rejects a session token (404,
+// substatus 1002).
 func (w *world) rejectTokens(change func(*http.Response) (*http.Response, error)) {
 	w.wire.intercept(func(r *http.Request) (*http.Response, error) {
 		response, err := w.wire.next.Do(r)
@@ -187,7 +187,7 @@ func TestSession_RetainsTokenUntilPrimaryResponds(t *testing.T) {
 	}
 }
 
-// withOldToken adds the token of a replica that has seen nothing.
+// withOldToken adds a session token to each response, as from a replica that has received no writes.
 func withOldToken(respond func(*http.Request) (*http.Response, error)) func(*http.Request) (*http.Response, error) {
 	return func(r *http.Request) (*http.Response, error) {
 		response, err := respond(r)

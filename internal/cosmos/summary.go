@@ -62,9 +62,9 @@ func summaries(documents [][]byte) ([]execution.Summary, error) {
 	return list, nil
 }
 
-// Older lists the executions that were created before below, rounded down to a second. Stored times are compared
-// as text, and have a varying number of fractional digits. The limit is therefore formatted without a fraction or
-// time zone, so that it sorts before every time within its second.
+// Older lists the executions that were created before the given time, rounded down to a second. Stored times are
+// compared as text, and have a varying number of fractional digits. The given time is therefore formatted
+// without a fraction or time zone, so that it sorts before every time within its second.
 func (s *ExecutionStore) Older(ctx context.Context, below time.Time, f execution.Filter, after string, limit int) (page []execution.Summary, next string, err error) {
 	const second = "2006-01-02T15:04:05"
 	parameters := []azcosmos.QueryParameter{
@@ -106,7 +106,7 @@ func (s *ExecutionStore) Older(ctx context.Context, below time.Time, f execution
 	return s.querySummaries(ctx, &operation{name: "list older executions"}, where, parameters, after, limit)
 }
 
-// querySummaries reads one page of the executions that match where.
+// querySummaries reads one page of the executions that match a WHERE clause.
 func (s *ExecutionStore) querySummaries(ctx context.Context, o *operation, where string, parameters []azcosmos.QueryParameter, after string, limit int) (page []execution.Summary, next string, err error) {
 	err = s.d.onItems(ctx, o, containerExecutions, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		response, err := items.NewQueryItemsPager(

@@ -152,7 +152,7 @@ func TestTelemetry_CountsThrottledAttemptsAndFailedBatches(t *testing.T) {
 	})
 }
 
-// The response is a 207 with the cause in its body. A 429 there counts as throttling (cosmos/K8).
+// A rolled-back batch gets a 207, with the cause in the body. A 429 there counts as throttling (cosmos/K8).
 func TestTelemetry_RolledBackBatchUsesOperationStatus(t *testing.T) {
 	for _, test := range []struct {
 		results          string

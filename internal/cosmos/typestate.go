@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// maxListEntries keeps a list document below the item size limit.
+	// maxListEntries limits the entries of a list document, so that it stays below the item size limit.
 	maxListEntries = 500
 	// maxOutages limits the list of downstream outages, which every worker reads at every poll. The oldest outages are
 	// dropped.
@@ -39,8 +39,9 @@ func (s *TypeStore) Pauses(ctx context.Context) ([]typestate.Pause, error) {
 	return pauses.entries, err
 }
 
-// Share returns the pauses of task types and the outages that workers have reported, in one point read. If change
-// returns a different list of outages, Share stores that list, and calls change again after a conflict.
+// Share returns the pauses of task types and the outages that workers have reported, in one point read. If the
+// callback returns a different list of outages, Share stores that list. After a conflict, it calls the callback
+// again.
 //
 // Pauses and outages are in one item, so polling for the outages costs no extra request. A process of release
 // 0.3.0 drops the outages when it writes a pause.

@@ -80,7 +80,7 @@ type wire struct {
 	}
 
 	mu   sync.Mutex
-	fail func(*http.Request) (*http.Response, error) // replaces next, unless it returns nil, nil
+	fail func(*http.Request) (*http.Response, error) // intercepts requests; returning nil, nil forwards one
 	sent []*http.Request
 }
 

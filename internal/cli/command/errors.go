@@ -90,7 +90,7 @@ func (a *App) Exit(err error) int {
 		return ExitOK
 	}
 	e, ok := errors.AsType[*Error](err)
-	if !ok { // cobra reports an unknown command
+	if !ok { // any other error comes from cobra, for an unknown command
 		e = &Error{ExitUsage, err, "run taskctl --help to list the commands"}
 	}
 	paint := Painter(a.Stderr, a.Env)

@@ -12,7 +12,7 @@ import (
 
 // Measures of a table, in terminal columns.
 const (
-	gap      = 2  // between columns
+	gap      = 2  // the space between two columns
 	indent   = 2  // the indentation of the cells that are printed below their row
 	minProse = 36 // if the last column has less room than this, it is printed below its row
 )
@@ -45,12 +45,12 @@ type table struct {
 	header  []string
 	measure func(string) int
 	columns int   // the terminal's width; 0: unlimited
-	widths  []int // of the columns that are aligned
+	widths  []int // the width of each column that is aligned
 	wraps   bool  // the last aligned column is too wide, so its text wraps
 
 	out   strings.Builder
 	line  []byte
-	width int // the display width of line so far
+	width int // the display width of the current line so far
 }
 
 func (t *table) chooseColumns(rows [][]string) {
@@ -108,8 +108,8 @@ func (t *table) writeRow(row []string) {
 	}
 }
 
-// copied lists the words in a column header or row label that mark cells which operators copy. Those cells are
-// never wrapped, even if they contain spaces.
+// copied identifies the cells that operators copy: those whose column header or row label has one of these
+// words. Such cells are never wrapped, even if they contain spaces.
 var copied = []string{"key", "id", "next"}
 
 // word matches text up to where a line may end: after spaces, or between JSON's fields.
@@ -133,8 +133,8 @@ func (t *table) pieces(row []string, i int) []string {
 	return pieces
 }
 
-// wrap writes pieces of text, and starts a new line when the next piece does not fit. A new line is indented by
-// hang columns, or by less if the piece needs the room.
+// wrap writes pieces of text, and starts a new line when the next piece does not fit. hang is the indentation of
+// a new line, in columns. It is reduced if a piece needs the room.
 func (t *table) wrap(pieces []string, hang int) {
 	for _, piece := range pieces {
 		needed := t.measure(strings.TrimRight(piece, " "))
