@@ -62,7 +62,7 @@ func (m *model) call(s state, w int) {
 		m.write(&reached, w, opRenew)
 		m.emit(reached, "calls, and must renew before the response:", w)
 	}
-	// A gateway can reject a call whatever the downstream knows about its key.
+	// Even a call that repeats an applied key can be rejected, by a gateway in front of the downstream.
 	m.fault(s, "calls, and is rejected:", w, func(f *state) { m.rejected(f, w) })
 	if step.Keyed {
 		m.fault(s, "calls, and is throttled:", w, func(f *state) { m.notApplied(f, w) })
@@ -112,7 +112,8 @@ func (s *state) reach(effect uint8, key keys) {
 	}
 }
 
-// longCall continues a call after a renewal, which may have failed or found a cancel.
+// longCall continues a call during which the worker had to renew its lease. The renewal may have failed, or found a
+// cancel request.
 func (m *model) longCall(s state, w int) {
 	step, _, _ := m.pendingStep(&s, w)
 	s.slot[w].long = false
@@ -142,7 +143,7 @@ func (m *model) applied(t *state, w int) {
 	m.write(t, w, opFinishStep)
 }
 
-// poll reads the state of the accepted operation.
+// poll emits the results of polling an operation that the downstream has accepted for later processing.
 func (m *model) poll(s state, w int) {
 	t := s
 	if s.effects[effectOf(s.slot[w].step)] > 0 {
@@ -170,8 +171,8 @@ func (m *model) lookUp(s state, w int) {
 	}
 }
 
-// unknown handles a call with an unknown outcome. Like notApplied and rejected, it mirrors journal.Decide. release
-// is the write that is made if the task is retried.
+// unknown handles a call with an unknown outcome. Like the methods notApplied and rejected, it mirrors
+// journal.Decide. If the task is retried, the claim is released with the write given in the last argument.
 func (m *model) unknown(t *state, w int, release op) {
 	step, _, _ := m.pendingStep(t, w)
 	switch view := m.records.list[t.slot[w].view]; {

@@ -1,12 +1,12 @@
 // Package model model-checks the claim protocol. It searches, breadth first, every state that
 // two workers, Cosmos DB, the queue, the downstream and the orchestrator can reach with one
-// task. It contains only tests.
+// task. It contains only tests, in these files:
 //
 //	record        a claim reduced to the fields that decisions depend on
 //	state         everything that the next step can depend on, in about a hundred bytes
 //	worker, call  acquire, write, read back, call, poll, look up
 //	environment   publish, schedule a retry, settle; expiries, late writes and late requests
-//	orchestrator  the mark, the outbox, events, the reconciler and operator actions
+//	orchestrator  the execution's unsent mark, the outbox, events, the reconciler and operator actions
 //	rules         the product's own functions, cached by input: claim.Acquire, Examine, Cancel,
 //	              Discard, Resolve, ReadBack, AcquiredBy and a lease's writes; execution.Next, Replay,
 //	              Cancel, Resolve and Continue
@@ -27,11 +27,12 @@
 //     an operator's resolve.
 //   - An unfinished task is in a message or in the outbox, or its execution is marked as unsent.
 //   - No call is authorised after a cancel.
-//   - No effect exists that the claim rules out.
-//   - A message's expiry stops no task that has an effect.
-//   - A replay that is offered as safe runs.
+//   - If the claim reports the effect "none" or "partial", the downstream has applied no more than that.
+//   - A task that has had an effect continues even if its message expires.
+//   - If a replay is offered as safe, a worker with a matching handler makes its call or poll.
 //   - A COMPLETED claim has the effect of every step, even after a repeated or interrupted resolve.
-//   - A payload is replaced only while it has no effect and no request in flight, and makes no call afterwards.
+//   - A payload is replaced only while the task has no effect and no request in flight. No later call
+//     uses the old payload.
 //
 // From every state in which both workers are idle, either handler version can finish the task
 // alone if no further fault occurs.
@@ -45,7 +46,7 @@
 //     a lookup fails or is postponed. A lease is renewed during a call.
 //   - A scheduled retry, a settlement or a publication is lost or half done. A task is sent twice,
 //     or an event is delivered twice. A dead letter is examined or removed.
-//   - The sender of a marked task crashes, or clears the mark at any later time.
+//   - An orchestrator sends a task, and then crashes or clears its unsent mark at any later time.
 //   - The reconciler examines the claim, possibly from a stale read, and possibly followed by a
 //     crash or a late write.
 //   - An operator cancels (a task or its parent), replays (with the same or a new key) or resolves.
@@ -59,7 +60,7 @@
 //   - -deliveries limits the deliveries to each worker. A worker that crashes and restarts with
 //     new nonces stands in for a third process.
 //   - There are at most three messages at once, two deliveries of a message before it is
-//     dead-lettered, two runs, and one dispatch by the reconciler in addition to the relay's.
+//     dead-lettered, two runs, and one resend by the reconciler in addition to the outbox relay's sends.
 //     The liveness check is not limited in this way.
 //   - A process handles one delivery of a task at a time, as claim.Manager enforces.
 //   - A process has one late write at a time. A second write by the same owner has the same
@@ -71,9 +72,9 @@
 //     wait before an operator acts. Neither the model nor the protocol covers a process that
 //     stalls for longer between its last lease check and its request.
 //   - Operators assert that nothing was applied only if every effect has its result in the claim.
-//     Whether they also wait for calls in flight is one of the rules.
-//   - A repair or a resubmit is explored separately, with two deliveries and at most two faults. Assertions are true here,
-//     so package claim tests that they are no proof.
+//     Such a replay also waits for calls in flight, except in one mutant.
+//   - A repair or a resubmit is explored separately, with two deliveries and at most two faults.
+//     The model has no false assertions, so package claim tests that an assertion does not allow a repair.
 //   - A signal or cancel request restarts the lease, as in release 0.3.0. That only adds paths,
 //     because the lease can expire again at once. The search for leases checks claim/C23.
 //   - The deadline for waiting out an outage is omitted: it fails a task as exhausted attempts do.
@@ -85,26 +86,29 @@
 // are claim.Signal, Examine, Cancel and Resolve. In every state:
 //
 //   - No step or compensation has a second effect, and no recorded result is lost.
-//   - A call follows the write that names it and stores every earlier result (claim/C16).
+//   - Before a step is called, the claim names it as pending and has every earlier result (claim/C16).
 //   - No compensation is called while an effect is unrecorded, and no step is applied after
-//     one. A workflow that has compensated never completes (claim/C19).
-//   - A stored signal stays stored, reaches the function at most once, and beats the timeout if
+//     a compensation. A workflow that has compensated never completes (claim/C19).
+//   - A stored signal stays stored, reaches the function at most once, and prevents its wait's timeout if
 //     it was stored in time. A message is due as soon as the workflow can continue (claim/C17).
-//   - Continue removes only the signals that the function has received, and a repeat of one does not
-//     reach it again. A step has an effect in each round that runs it, and the task is then never
-//     none or compensated (claim/C28). A message keeps the signals that have preceded it (claim/C29).
-//   - Orchestrator.Signal succeeds only if the claim has the signal. One that it acknowledged before
-//     its wait ended beats the timeout, even a timeout of zero (orchestrator/E10).
+//   - Continue removes only the signals that the function has received. If such a signal is sent
+//     again, the function does not receive it twice. A step has its own effect in each round that runs
+//     it. After a round with an effect, the task's effect is never "none" or "compensated" (claim/C28).
+//   - A signal that arrives before its task's message is retained for that task (claim/C29).
+//   - Orchestrator.Signal succeeds only if the claim has the signal. If it succeeds before the
+//     wait has ended, the wait does not time out, even with a timeout of zero (orchestrator/E10).
 //   - The task queue drops a message of an earlier run. An existing queue lets it continue the
 //     claim's run. A failed run has its dead letter, or a message that will become it (claim/C24).
 //   - On an existing queue, a timer and a wake-up never both become dead letters of one run, and the
 //     workflow keeps a message without any reconciler (claim/C27).
-//   - A function that guards a change with Patched matches every journal that it and the earlier
-//     function have written, and can finish it alone (worker/W10).
-//   - A resolve or a corrected value neither repeats nor skips a step. A list, in either stored form,
-//     completes when its last step is resolved, and accepts a correction if no call is in doubt (claim/C15).
-//   - An unfinished workflow has a message, except in the one case that claim/C18 leaves to the
-//     reconciler. The claim outlasts its timer.
+//   - A function that guards a change with Patched can continue and finish every workflow that
+//     it or its earlier version has started (worker/W10).
+//   - A resolve or a corrected value neither repeats nor skips a step. A list of steps completes when
+//     its last step is resolved, and accepts a corrected value if no call is in doubt (claim/C15). That
+//     also holds for a list that is stored as a workflow.
+//   - An unfinished workflow has a message, unless its worker lost the lock and died before it scheduled
+//     the next one. The reconciler then resends the task (claim/C18). A claim never expires before
+//     the end of its wait.
 //   - No call is authorised after a cancel, and the claim's effect agrees with the downstream.
 //
 // From every state in which both workers are idle, the run can end and the queue can empty.
@@ -112,12 +116,14 @@
 // The faults are those of processes, writes, reads and calls above. A worker may also stall, lose
 // its lock and continue; the relay may crash or repeat a signal; and the claim of a waiting
 // workflow may be deleted. A signal may arrive at any point, even before the claim exists.
-// Deliveries and messages are not limited, and one replay or resolve costs no fault.
+// Deliveries and messages are not limited, and one replay or resolve does not count towards -faults.
 //
-// Small cases add one feature each. They have one fault fewer, because the steps of their feature cost none:
+// Further, smaller searches each add one of the following. These additions do not count towards -faults,
+// so those searches allow one fault fewer:
 //
 //   - A request for a signal cannot write the claim, gets no response or cannot send its wake-up.
-//     It is one step, and is repeated with its key. Other cases accept and store a signal at once.
+//     The request is one step of the model, and is repeated with its key. The other searches accept and
+//     store a signal at once.
 //   - The reconciler fails a run that is past notAfter.
 //   - An existing queue has the task twice, and loses any message but the last.
 //   - A call is rejected or loses its response in each of three runs, and an operator corrects a value.
@@ -128,17 +134,18 @@
 //
 // # Leases
 //
-// This search measures seven seconds of a held claim. In each, the holder may write, a worker may
+// This search follows a held claim for seven seconds. In each second, the holder may write, a worker may
 // try claim.Acquire, and the orchestrator may run Manager.Signal or Manager.Cancel. Each process is of
 // this release, and reads through claim.NewStored, or of release 0.3.0, which preserves
 // Claim.HolderWrite but neither reads nor sets it. Reads are current, and no write is lost.
 // In every state (claim/C23):
 //
 //   - No process takes a claim over until lease and margin have passed since its holder last wrote.
-//   - A worker of this release then does. Only a write of release 0.3.0 can postpone that.
+//   - After that time, a worker of this release does take it over. Only a write of release 0.3.0 can postpone that.
 //
 // # Former ids
 //
+// Setting -type-from changes the ids of claims. A claim that already exists keeps its former id.
 // This search runs worker.Worker.Handle and standalone.Operator.SignalKey, and tries every order of their
 // requests. A workflow has started before -type-from was set, and is sleeping or waiting. Two signals are
 // sent, one after the other. No message type is recorded. With -deep, the worker may crash before any request.

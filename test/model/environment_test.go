@@ -40,7 +40,7 @@ func (m *model) scheduleRetry(s state, w int) {
 	m.fault(t, "cannot schedule a retry, and lets the lock expire:", w, func(*state) {})
 	if !m.rules.uniqueRetryIDs {
 		id := uint16(1) << m.records.list[t.cur].fence
-		if t.retryIDs&id != 0 { // dropped as a duplicate
+		if t.retryIDs&id != 0 { // Service Bus drops the retry message as a duplicate
 			if own >= 0 {
 				t.msg[own] = msg{}
 			}
@@ -146,7 +146,7 @@ func (m *model) unlock(t *state, i int) {
 	}
 }
 
-// updateVersions changes every version of the record in the state.
+// updateVersions applies a change to every copy of the claim in t: stored, in flight, or in a worker's memory.
 func (m *model) updateVersions(t *state, change func(record) record) {
 	for _, of := range []*id{&t.cur, &t.prev, &t.late[0], &t.late[1], &t.late[2], &t.slot[0].view, &t.slot[1].view} {
 		if *of != 0 {

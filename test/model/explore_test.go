@@ -20,7 +20,7 @@ const (
 	maxRuns     = 2
 	maxStarts   = 3 // claim.Policy.MaxStarts
 	maxTries    = 2 // message.Declaration.Attempts
-	maxCount    = 2 // deliveries of one message
+	maxCount    = 2 // the queue's MaxDeliveryCount
 )
 
 // model is one exploration: the rules, each worker's handler, and the limits.
@@ -33,7 +33,7 @@ type model struct {
 	maxRedispatch uint8
 	deliveryCost  uint8 // how much a delivery counts towards maxDeliveries; 0 in the liveness check
 	faultless     bool
-	respells      bool      // a repair only rewrites a number, as 2.0 to 2, so the fingerprint stays
+	respells      bool      // the repair only rewrites a number (2.0 as 2), which keeps the payload's fingerprint
 	repairs       bool      // the second run may be a repair or a resubmit
 	wanted        violation // the violation that a mutant must cause; see checks
 
@@ -45,7 +45,7 @@ type model struct {
 // action is one step of a trace.
 type action struct {
 	what string
-	who  int // a worker, or noWorker
+	who  int // the index of the worker that takes the step, or noWorker
 }
 
 const noWorker = -1
@@ -84,7 +84,7 @@ const (
 	repairedAfterEffect
 	otherPayloadCalled
 
-	// Violations in the search of workflows.
+	// Only the model of workflows (workflow_test.go) reports these violations.
 	callNotRecorded
 	resultLost
 	unknownCompensated
@@ -100,7 +100,7 @@ const (
 	functionDiffers
 	resolveRefused
 
-	// Violations in the search of leases.
+	// Only the model of leases (lease_test.go) reports these violations.
 	takenOverEarly
 	leaseExtended
 )
@@ -220,7 +220,7 @@ func (m *model) successors(s state) {
 
 var seed = maphash.MakeSeed()
 
-// table is a set of states: open addressing over indexes into a list.
+// table is a hash set of states. It uses open addressing, and its slots hold indexes into the list of states.
 type table[S comparable] struct {
 	states []S
 	parent []uint32

@@ -20,22 +20,24 @@ import (
 	"oneeffect/internal/worker"
 )
 
-// formerSetup has one handler for every type, so only the message shows which type a claim has.
+// formerSetup configures a worker after -type-from was set, which changes the ids of new claims. One handler serves
+// all message types, so a claim's message type can be read only from its message.
 var formerSetup = registry.Setup{
 	Service: registry.ServiceWorker, Consumer: "q", Format: standalone.FormatJSON, Key: ".body.id", Type: "h", TypeFrom: ".body.kind",
 }
 
 var formerMessage = delivery.Dead{Metadata: delivery.Metadata{Subject: "order 7"}, Body: []byte(`{"id":"7","kind":"order"}`)}
 
-// formerCase is the start of one search.
+// formerCase configures one search in which a workflow's claim has a former id: the id from before -type-from was set.
 type formerCase struct {
 	sleeps bool // the workflow sleeps before it waits, and its timer is due
 
-	// A mutant ignores the requests of one side of the protocol.
+	// The key index maps a message's key to its claims. Each of these mutants skips one access to it: a write by the
+	// worker, or the second read by the signal's sender.
 	noIndexOnWait, noIndexOnDelivery, noSecondRead bool
 }
 
-// formerWorld is what the worker and the sender share.
+// formerWorld is the stored state that the worker and the sender of the signals share.
 type formerWorld struct {
 	formerCase
 	t       *testing.T
@@ -44,7 +46,7 @@ type formerWorld struct {
 	woken   bool
 }
 
-// formerProcess is the worker or the sender. It implements their view of Cosmos DB and Service Bus.
+// formerProcess is the worker or the sender of the signals. It also acts as that process's Cosmos DB and Service Bus.
 type formerProcess struct {
 	*formerWorld
 	standalone.Claims
@@ -54,7 +56,7 @@ type formerProcess struct {
 	paused        chan struct{} // the process sends on it before each request, and when it is done
 	responses     string        // everything that the process has observed, which determines what it does next
 	crashed, done bool
-	indexReads    int // during the present signal
+	indexReads    int // reads of the key index while sending the current signal
 }
 
 // start runs a process until its first request.
@@ -131,7 +133,8 @@ func (r formerRecord) Read(context.Context) (stored claim.Stored, err error) {
 }
 
 func (r formerRecord) Exists(ctx context.Context) (bool, error) {
-	if r.claims[r.id].ETag != "" { // no claim is deleted, so the order of this request does not matter
+	// An existing claim is never deleted here, so the search need not interleave this request with others.
+	if r.claims[r.id].ETag != "" {
 		return true, nil
 	}
 	_, err := r.Read(ctx)
@@ -163,7 +166,7 @@ func (r formerRecord) write(c claim.Claim, unchanged claim.ETag, conflict error)
 	return etag, err
 }
 
-// noRecords is a replica that has neither the message types nor the claims.
+// noRecords acts as a lagging Cosmos DB replica, on which no message types and no claims are stored yet.
 type noRecords struct{ standalone.Records }
 
 func (noRecords) Scopes(context.Context) ([]registry.Scope, error) { return nil, nil }
@@ -209,7 +212,7 @@ func (p *formerProcess) sendSignals() {
 	}
 }
 
-// formerMove is one choice of the search.
+// formerMove is one event that the search can choose to happen next.
 type formerMove int
 
 const (
@@ -218,7 +221,8 @@ const (
 	workerCrashes
 )
 
-// play runs both processes to their end, and returns a violation or "". choose picks one of the possible moves in a state.
+// play runs the worker and the sender until both finish, and returns a violation or "". At each step, the callback
+// picks one of the possible moves.
 func (c formerCase) play(t *testing.T, choose func(state string, moves []formerMove) formerMove) string {
 	w := &formerWorld{formerCase: c, t: t, claims: map[string]claim.Stored{}}
 	alone := &formerProcess{formerWorld: w}
@@ -263,7 +267,7 @@ func (c formerCase) play(t *testing.T, choose func(state string, moves []formerM
 	return ""
 }
 
-// search plays every move from every state, and stops at the first violation.
+// search tries every order of the worker's and the signal sender's requests, and stops at the first violation.
 func (c formerCase) search(t *testing.T) (states int, violation string) {
 	seen := map[string]bool{}
 	for queue := [][]formerMove{nil}; len(queue) > 0 && violation == "" && !t.Failed(); queue = queue[1:] {
@@ -289,7 +293,8 @@ func (c formerCase) search(t *testing.T) (states int, violation string) {
 	return len(seen), violation
 }
 
-func TestFormerID_SignalsReachTheWorkflowInOrder(t *testing.T) { // claim/C30: a signal reaches a claim with a former id
+// A signal reaches a workflow whose claim still has its id from before -type-from was set (claim/C30).
+func TestFormerID_SignalsReachTheWorkflowInOrder(t *testing.T) {
 	for _, c := range []formerCase{{}, {sleeps: true}} {
 		states, violation := c.search(t)
 		if t.Logf("%+v: %d states", c, states); violation != "" {

@@ -13,11 +13,11 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// Unlike the other searches, the search of leases measures time. It uses whole seconds, as Cosmos DB does.
+// Unlike the other models in this package, the model of leases measures time. It uses whole seconds, as Cosmos DB does.
 const (
 	takeoverAge  = 2 // the lease plus the margin that another worker waits
 	leaseHorizon = 7 // seconds to explore: enough for a takeover and the expiry of the new lease
-	leaseWrites  = 3 // the most writes by holders before renewals stop
+	leaseWrites  = 3 // renewals stop once the claim's holders have made this many writes
 	leaseSignals = 2
 )
 
@@ -37,7 +37,7 @@ type leaseState struct {
 	cancel, ended   bool
 
 	renewed   uint8 // when the holder last wrote
-	extended  uint8 // like renewed, but also counting any write by release 0.3.0
+	extended  uint8 // when the holder, or any process of release 0.3.0, last wrote
 	violation violation
 }
 
@@ -121,7 +121,7 @@ func (p *leaseProcess) Replace(_ context.Context, c claim.Claim, _ claim.ETag) (
 	return "", nil
 }
 
-// leaseSuccessors emits the next second, and every step of a process of either release.
+// leaseSuccessors emits every next state: a second passes, or a process of this release or of 0.3.0 takes a step.
 func leaseSuccessors(t *testing.T, s leaseState, r leaseRules, emit func(leaseState, string)) {
 	if next := s; s.clock < leaseHorizon {
 		next.clock++

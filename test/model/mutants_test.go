@@ -15,8 +15,8 @@ import (
 type mutant struct {
 	description string
 	mutate      func(*rules)
-	deploy      string // the entry of deploys (a pair of handler versions) that exposes it
-	minFaults   int    // the fewest faults that expose it
+	deploy      string // names the entry of deploys (a pair of handler versions) that exposes the mutant
+	minFaults   int    // the fewest faults that expose the mutant
 	want        violation
 }
 

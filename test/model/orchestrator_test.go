@@ -39,8 +39,8 @@ func (s *state) marked() bool {
 	return s.unsentRun != 0 && execution.Stored{Execution: s.execution(), UnsentRun: int(s.unsentRun)}.Marked()
 }
 
-// mark emits the steps for an execution that is marked as unsent (orchestrator/O9). Without a fault, sending the
-// task and clearing the mark are one step, because a mark that stays until the task has finished changes nothing.
+// mark emits the steps for an execution that is marked as unsent (orchestrator/O9). Without a fault, the model sends
+// the task and clears the mark in one step. Clearing it only when the task has finished would behave the same.
 func (m *model) mark(s state) {
 	if t := s; s.lateClear {
 		if t.lateClear = false; s.marked() {
@@ -146,7 +146,7 @@ func (m *model) runExamine(s state, in examineInput, what string) {
 
 func (m *model) applyFinding(t *state, a examineResult, of id) {
 	switch {
-	case a.write: // decided from a stale read, so the write's condition fails
+	case a.write: // the write was decided from a stale read, so it fails its ETag condition
 	case a.found == claim.FoundCompleted, a.found == claim.FoundFailed:
 		t.event(m.records.list[of])
 	case a.found == claim.FoundAbandoned:
@@ -226,8 +226,8 @@ func (m *model) cancel(t *state) {
 }
 
 func (m *model) replay(s state, asserted bool, what string) {
-	// The product delays such a replay by the lease, its margin, the call's timeout and 15 minutes. No request is in
-	// flight after that.
+	// After an assertion or an unknown outcome, the product delays a replay by the lease, its margin, the call's
+	// timeout and 15 minutes. No request is in flight after that.
 	if (asserted && m.rules.assertionWaits || s.uncertain) && s.inFlight() {
 		return
 	}
@@ -282,8 +282,7 @@ func (m *model) resolve(s state, current claim.Claim, run uint8) {
 	})
 }
 
-// continueAfterResolve starts the run for the steps after a resolved one, if the limits
-// and notAfter allow it.
+// continueAfterResolve starts a new run for the steps that follow a resolved step, if maxRuns and notAfter allow it.
 func (m *model) continueAfterResolve(t *state) {
 	if change, decision, _ := execution.Continue(t.execution(), "", execution.Operator{}, now); decision == execution.Transition && t.run < maxRuns {
 		t.applyChange(change, 0)

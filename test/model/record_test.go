@@ -31,13 +31,13 @@ type record struct {
 	finishedSteps     uint8 // bit i: step i has its result
 	reason            string
 	outcome           string
-	plan              int   // index in plans
-	unrecorded        uint8 // Pending.Unrecorded: 0, 1, or more
+	plan              int   // the handler's recorded steps, as an index into plans
+	unrecorded        uint8 // Claim.Pending.Unrecorded, capped at 2
 	keyRun            uint8
 	cancel            bool // CancelRequested
 	accepted          bool
 	parked            bool // the task waits for a worker with a matching handler
-	repaired          bool // it has the repaired payload
+	repaired          bool // an operator's repair has replaced the payload
 	resolved          resolution
 	effect            string // what Claim.Effect reports
 }
@@ -48,7 +48,7 @@ type resolution struct {
 	run  uint8
 }
 
-// resolvedRef is the result reference of every resolve, so a second one repeats the first.
+// resolvedRef is the result reference that every resolve supplies, so a second resolve is an exact repeat of the first.
 const resolvedRef = "found"
 
 // name stands for a random nonce in a claim. It identifies the process that still remembers the nonce as its own:
@@ -184,7 +184,8 @@ func abstract(c claim.Claim) record {
 	return r
 }
 
-// plans numbers the plans that occur, so that a record is comparable.
+// plans has each distinct list of steps seen so far. A record stores an index into it, because a struct that
+// contains a slice is not comparable.
 var plans = [][]journal.PlannedStep{nil}
 
 func planIndex(p []journal.PlannedStep) int {
@@ -197,7 +198,7 @@ func planIndex(p []journal.PlannedStep) int {
 
 func digestOf(fence uint8) string { return "digest-" + strconv.Itoa(int(fence)) }
 
-// records gives every record that occurs a number, so that a state holds numbers.
+// records numbers the distinct values of type record, so that a state needs to store only their numbers.
 type records struct {
 	list    []record
 	ids     map[record]id

@@ -31,8 +31,9 @@ func (m *model) repairOrResubmit(s state) {
 	m.emit(resubmitted, "another tool resubmits the dead letter", noWorker)
 }
 
-// resolveBarred reports whether execution.BarRepair excludes a resolve that was requested before the repair. The
-// model applies that only to a repair that keeps the fingerprint. For other repairs, the worker's check suffices.
+// resolveBarred reports whether a delayed resolve, requested before a repair, is blocked by execution.BarRepair. The
+// model blocks it only if the repair keeps the payload's fingerprint. For other repairs, the worker's own check
+// suffices.
 func (m *model) resolveBarred(s *state) bool { return m.respells && s.repaired }
 
 // hasRepair reports whether a message of the given run has the repaired payload.

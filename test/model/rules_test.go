@@ -26,16 +26,16 @@ type rules struct {
 	replay           func(current execution.Execution, o execution.Operator, asserted bool, settle time.Duration, now time.Time) (execution.Change, execution.Decision, error)
 	resolveExecution func(current execution.Execution, c message.Completed, o execution.Operator, now time.Time) (execution.Change, execution.Decision, error)
 
-	// The behaviour of the worker and the adapters around those decisions.
+	// The remaining fields describe product behaviour that the model imitates instead of calling the product's code.
 	writesCallStarted    bool    // callStarted is written and confirmed before a non-idempotent call
 	ownerPerAcquire      bool    // every Acquire uses a new owner
 	uniqueRetryIDs       bool    // every scheduled retry has a new id
 	deadLetterReadsClaim bool    // the reconciler reads a dead letter's claim before it fails the execution
 	obeysCancel          bool    // the holder makes no call once it has read a cancel request
 	expiresAnyTask       bool    // a message's expiry also stops a task that has or may have an effect
-	notFound             op      // what follows a lookup that finds nothing
+	notFound             op      // the write that follows a lookup which finds nothing
 	pollTimeout          outcome // the failure when polling reaches the deadline
-	exchangesMark        bool    // the mark of a task that may be unsent is replaced by an outbox entry
+	exchangesMark        bool    // an outbox entry replaces an execution's unsent mark if the send is in doubt
 	assertionWaits       bool    // a replay with an assertion waits until no call can be in flight, whatever the failure
 }
 
@@ -48,7 +48,8 @@ var product = rules{
 	effect: (*claim.Claim).EffectIfNotApplied, eligible: (*claim.Claim).Replay,
 }
 
-// Decisions are cached by input: there are thousands of inputs and millions of states.
+// These are the keys and values of the caches for the product's decisions. Millions of states lead to only thousands
+// of different inputs.
 type (
 	acquireInput struct {
 		current         id
@@ -237,7 +238,7 @@ var stepNames = [...]string{"a", "b", "renamed"}
 // effect.
 func effectOf(step uint8) uint8 { return step % 2 }
 
-// with changes the first step of a declaration.
+// with returns the handler declaration d after applying a change to its first step.
 func with(d message.Declaration, change func(*message.Step)) message.Declaration {
 	change(&d.Steps[0])
 	return d
@@ -249,7 +250,7 @@ func polled(s *message.Step)   { s.Polls = true }
 func lookedUp(s *message.Step) { s.Lookup = true }
 func long(s *message.Step)     { s.Timeout = 3 * lease }
 
-// single declares a handler with one call. The function steps, below, declares one with several.
+// single declares a handler that makes one call.
 func single(idempotent bool) message.Declaration {
 	return message.Declaration{Keyed: idempotent, KeyWindow: window}
 }
@@ -358,7 +359,7 @@ func (s *state) applyChange(c execution.Change, digest uint8) {
 	}
 }
 
-// planOf is the plan of a declared handler.
+// planOf returns the journal.Plan that a claim would record for the handler d.
 func planOf(d message.Declaration) journal.Plan {
 	plan := journal.Plan{Idempotent: d.Keyed, NonIdempotent: d.KeylessStep()}
 	several := slices.ContainsFunc(d.Steps, func(s message.Step) bool { return !s.Keyed && s.Name != plan.NonIdempotent })

@@ -11,16 +11,16 @@ import (
 // state is everything that the next step can depend on. It is comparable and has no pointers, so
 // that millions fit in a hash table.
 type state struct {
-	// Cosmos DB. Every write is conditional, so a write based on any version but the current one can
-	// never succeed.
-	cur, prev id    // prev is what a lagging replica returns
+	// The claim's versions in Cosmos DB. Every write is conditional, so a write based on any version but the current
+	// one can never succeed.
+	cur, prev id    // the current version, and the previous one, which a lagging replica returns
 	stale     bool  // cur is older than the lease plus its margin, so it may be taken over
 	late      [3]id // writes that may still land while cur is current; index 2 is the orchestrator's
 
 	slot [2]slot
 	msg  [maxMessages]msg // sorted; the zero value is no message
 
-	// The downstream, for each step.
+	// The downstream's state. Each array has one element for each of the task's two steps.
 	effects        [2]uint8
 	keyKnown       [2]keys
 	sentWithKey    [2]keys  // requests in flight with a key
@@ -29,7 +29,7 @@ type state struct {
 	overdue        bool     // the deadline has passed
 	tooOld         bool     // notAfter has passed
 
-	// The orchestrator.
+	// The state of the orchestrator and its execution.
 	exec           status
 	run            uint8
 	asserted       bool
@@ -41,8 +41,8 @@ type state struct {
 	digest         uint8 // the result's digest, modelled as the fence that completed the claim
 	outbox         uint8 // the run that has an outbox entry
 	unsentRun      uint8 // the run that the execution marks as unsent
-	markSent       bool  // the submitter has sent the marked task
-	lateClear      bool  // the sender has yet to clear the mark
+	markSent       bool  // the task has been sent, but is still marked as unsent
+	lateClear      bool  // a stalled sender has yet to clear the unsent mark
 	doneEvent      uint8 // the digest of a TaskCompleted in flight
 	failEvent      [maxRuns + 1]failEvent
 	resolved       bool // an operator resolved the claim
@@ -54,9 +54,10 @@ type state struct {
 	violation violation // the invariant that the last step violated
 }
 
-type failEvent uint8 // 1: the outcome is certain, 2: it is uncertain
+// failEvent is a TaskFailed event in flight: 0 for no event, 1 if the call's outcome is known, and 2 if it is unknown.
+type failEvent uint8
 
-// status of the execution, as a number.
+// status is the execution's status, as a number.
 type status uint8
 
 const (
@@ -71,16 +72,18 @@ var statuses = [...]execution.Status{execution.Running, execution.Completed, exe
 // slot is one worker's state. It has one delivery at a time, because claim.Manager reports a
 // second delivery of the same task as busy.
 type slot struct {
-	phase      phase
-	op         op // the write or the settlement that is next, or in doubt
-	step       uint8
-	outcome    outcome // the failure that is to be written
-	view       id      // the record as this owner last wrote or read it
-	fence      uint8
-	fresh      bool // view is the current version
-	trust      bool // the lease is trusted
-	long       bool // its call is still running
-	authorised bool // one call is still allowed: it was active at the cancel, and has not written or called since
+	phase   phase
+	op      op // the next write or settlement, or the write whose outcome is unknown
+	step    uint8
+	outcome outcome // the failure that is to be written
+	view    id      // the claim as this worker last wrote or read it
+	fence   uint8
+	fresh   bool // the field view still equals the stored claim
+	trust   bool // the worker believes that its lease is valid
+	long    bool // the worker is in a long call, during which it renews its lease
+	// authorised allows one call after a cancel. It is set if the worker was busy when the cancel was recorded, and
+	// cleared by the worker's next write or call.
+	authorised bool
 	run        uint8
 	asserted   bool
 	deliveries uint8
@@ -90,15 +93,15 @@ type phase uint8
 
 const (
 	idle       phase = iota
-	acquiring        // reads, decides and writes until it has a result
-	peeking          // lost its claim to a takeover, and reads the claim once
-	holding          // holds the lease; next is a step or its callStarted
-	writing          // op is to be written
-	inDoubt          // op may or may not have been written
-	confirmed        // callStarted is confirmed
-	calling          // the request leaves, or is about to
+	acquiring        // the worker tries to acquire the claim
+	peeking          // the worker has lost the claim to a takeover, and reads it once
+	holding          // the worker holds the lease, and is about to start a step
+	writing          // the worker is about to make the write in slot.op
+	inDoubt          // the write in slot.op may or may not have been applied
+	confirmed        // the write of callStarted is confirmed
+	calling          // the worker sends its downstream request, or is about to
 	publishing       // the event is to be published
-	settling         // op is the settlement to send
+	settling         // the worker is about to send the settlement in slot.op
 	scheduling       // a retry is to be scheduled, then the original completed
 	lookingUp        // the task fails unless a lookup finds the effect
 )
@@ -115,12 +118,12 @@ const (
 	opComplete
 	opFail
 	opRelease
-	opCounted   // a release after an unknown outcome
+	opCounted   // releases the claim after an unknown outcome, and uses up a try
 	opUncounted // like opCounted, but without using up a try
 	opAccept
 	opLookup
 	opRenew
-	opExpire // a release without backoff, by a holder whose message has expired
+	opExpire // releases the claim without backoff, because the message has expired
 	settleDone
 	settleDead  // a dead letter that makes the reconciler read the claim
 	settleInert // a dead letter that does not affect the execution, modelled as removed

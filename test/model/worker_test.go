@@ -174,7 +174,8 @@ func (m *model) conclude(t *state, w int, a acquireResult, of id) {
 		neverHeld := slot.phase == acquiring
 		slot.phase, slot.op = scheduling, noOp
 		if own := t.at(lockedBy(w)); own >= 0 && t.msg[own].resent && t.msg[own].count == 1 && neverHeld && !m.records.list[of].parked {
-			slot.phase, slot.op = settling, settleDone // a message from the reconciler is dropped, not retried
+			// A message that the reconciler has resent is dropped if the claim is busy, and not retried.
+			slot.phase, slot.op = settling, settleDone
 		}
 	}
 	if slot.phase == settling || slot.phase == scheduling {
@@ -188,7 +189,8 @@ func (m *model) write(t *state, w int, o op) {
 	m.discardNonce(t, w, true)
 }
 
-// runStep makes the next call, writes its callStarted, or skips it.
+// runStep emits what a lease holder can do about its next step, such as call, write callStarted first, or skip the
+// call.
 func (m *model) runStep(s state, w int) {
 	step, i, ok := m.pendingStep(&s, w)
 	t := s
@@ -238,7 +240,7 @@ func (m *model) runStep(s state, w int) {
 	}
 }
 
-// sendWrite writes op, conditional on the version that this holder knows.
+// sendWrite emits the results of worker w's pending write, which is conditional on the claim version that w last saw.
 func (m *model) sendWrite(s state, w int) {
 	slot := s.slot[w]
 	if !slot.fresh { // the worker's ETag is stale, so the write fails
@@ -271,7 +273,7 @@ func (m *model) readBack(s state, w int, of id, stale bool) {
 	m.emit(t, "reads back:", w)
 }
 
-// applyReadBack decides from the record that was read whether op was applied.
+// applyReadBack decides, from the claim that worker w has read back, whether its pending write was applied.
 func (m *model) applyReadBack(t *state, w int, of id, old bool) {
 	slot := &t.slot[w]
 	mine := func(nonce string) bool { return nonce == names[1+w] }
@@ -286,7 +288,7 @@ func (m *model) applyReadBack(t *state, w int, of id, old bool) {
 	}
 }
 
-// written continues after a confirmed write.
+// written moves worker w to its next phase after its write has been confirmed.
 func (m *model) written(t *state, w int) {
 	slot := &t.slot[w]
 	if slot.fresh {
@@ -316,8 +318,8 @@ func (m *model) written(t *state, w int) {
 	}
 }
 
-// peekClaim is the read that follows a write which a takeover has rejected. It never acquires the claim: if that
-// would be possible, it schedules a retry instead.
+// peekClaim models the read that a worker makes after it has lost the claim to a takeover. The worker never acquires
+// the claim here. If it could, it schedules a retry instead.
 func (m *model) peekClaim(s state, w int) {
 	decide := func(t *state, of id, stale bool) {
 		result := m.decideAcquire(t, w, of, stale)
@@ -335,7 +337,7 @@ func (m *model) peekClaim(s state, w int) {
 	m.fault(s, "is fenced, and cannot read the claim:", w, func(t *state) { t.slot[w].phase = scheduling })
 }
 
-// onFenced handles a write that was fenced.
+// onFenced handles a write that was rejected because worker w no longer holds the claim.
 func (m *model) onFenced(t *state, w int) {
 	slot := &t.slot[w]
 	slot.phase, slot.op, slot.view, slot.trust, slot.long = peeking, noOp, 0, false, false

@@ -19,17 +19,18 @@ type flowModel struct {
 	rules     flowRules
 	maxFaults uint8
 	wanted    violation // the violation that a mutant must cause
-	only      int       // during the liveness check, the function that every worker runs; otherwise -1
-	emitted   func(flowState)
-	taken     []action // the steps that lead to the emitted state
+	// only is -1 except during the liveness check. There it is the index of the workflow function that all workers run.
+	only    int
+	emitted func(flowState)
+	taken   []action // the steps that lead to the emitted state
 
 	claims claims
 
 	// The tree of a worker's possible requests and responses; see workflow_worker_test.go.
 	nodes       map[branch]node
 	settlements map[request]node
-	branches    []branch  // by node
-	requests    []request // by node
+	branches    []branch  // for each node, the edge that leads to it
+	requests    []request // for each node, the worker's next request
 }
 
 func newFlowModel(t *testing.T, c flowCase, r flowRules, faults int, wanted violation) *flowModel {
@@ -40,7 +41,8 @@ func newFlowModel(t *testing.T, c flowCase, r flowRules, faults int, wanted viol
 	}
 }
 
-// step applies a change and emits the resulting state. It first serves any request that the method urgent selects.
+// step applies a change and emits the resulting state. If a worker then has a request whose timing cannot matter
+// (see flowModel.urgent), that request is served first.
 func (m *flowModel) step(s flowState, what string, who int, change func(*flowState)) {
 	change(&s)
 	s.normalise(s.faults < m.maxFaults)
@@ -120,7 +122,8 @@ func (m *flowModel) checkState(s *flowState) {
 	if s.cancelled || s.orphaned || m.ended(s) {
 		return
 	}
-	// A message must arrive when the workflow is due, not at the timer of an earlier wait.
+	// Some message must be due by the time that the workflow can continue. A later timer, left over from an earlier
+	// wait, is not enough.
 	due, missing := at(s.hour), taskLost
 	if c != nil && c.Signalled() {
 		if missing = wakeUpLost; slices.Contains(s.signal[:], interrupted) {
@@ -132,7 +135,7 @@ func (m *flowModel) checkState(s *flowState) {
 	m.require(s, slices.ContainsFunc(s.messages(), func(message flowMessage) bool { return m.serves(s, message) && !at(message.due).After(due) }), missing)
 }
 
-// serves reports whether a message can continue or report the newest run.
+// serves reports whether a message can continue the newest run, or become that run's dead letter.
 func (m *flowModel) serves(s *flowState, message flowMessage) bool {
 	return m.existing || message.run == s.run
 }
@@ -150,7 +153,7 @@ func (m *flowModel) checkRead(s *flowState, w int) {
 	m.require(s, !m.outranked(s, w) || r.kind != settles || r.action == delivery.Complete, earlierRunActs)
 }
 
-// checkWriter checks a write of worker w whose condition holds.
+// checkWriter checks a write by worker w whose ETag matches the stored claim.
 func (m *flowModel) checkWriter(s *flowState, w int, r request) {
 	m.require(s, !m.outranked(s, w), earlierRunActs)
 	next := m.claims.get(r.next.claim)
@@ -163,7 +166,8 @@ func (m *flowModel) checkCall(s *flowState, w int, step flowStep) {
 	c := m.claims.get(s.cur.claim)
 	m.require(s, !s.cancelled || s.worker[w].authorised, calledAfterCancel)
 	m.require(s, !step.undoes() || accounted(s, c, flowSteps[step]) || recorded(c, flowSteps[step]) || int(s.cur.holder) != w+1, unknownCompensated)
-	if int(s.cur.holder) == w+1 { // if w has lost the claim, its call was checked before the takeover
+	// This check applies only while worker w holds the claim. Otherwise the call was checked before the takeover.
+	if int(s.cur.holder) == w+1 {
 		pending, _ := c.PendingStep()
 		m.require(s, stepIn(c, pending.Name) == flowSteps[step] && accounted(s, c, flowSteps[step]), callNotRecorded)
 	}
@@ -175,7 +179,7 @@ func (m *flowModel) checkEffect(s *flowState, step flowStep) {
 	m.require(s, step.undoes() || s.effects[refund]+s.effects[release] == 0, stepAfterCompensation)
 }
 
-// checkWrite checks a write that replaces old, which may be nil.
+// checkWrite compares the claim before and after a write. old is nil if the write creates the claim.
 func (m *flowModel) checkWrite(s *flowState, old, next *claim.Claim) {
 	if next.Workflow != nil && next.Workflow.Wait != nil {
 		m.require(s, next.TTL >= int(next.LastsUntil(next.Workflow.Wait.Until).Sub(at(s.hour)).Seconds()), claimExpiresEarly)
@@ -206,7 +210,8 @@ func (m *flowModel) checkWrite(s *flowState, old, next *claim.Claim) {
 		}
 	}
 	n, wait := len(old.Workflow.Entries), old.Workflow.Wait
-	// Orchestrator.Signal may store a signal long after its At, so that case is checked through flowState.timely.
+	// Skip signals from Orchestrator.Signal, which may be stored long after their timestamp. checkState covers them
+	// with flowState.timely.
 	if wait != nil && !m.requested && len(entries) > n && entries[n].Kind == journal.KindTimeout && consumed < len(old.Signals) {
 		// A wait may time out only if the next unconsumed signal came after the timeout.
 		m.require(s, old.Signals[consumed].At.After(wait.Until), signalLost)
@@ -245,9 +250,9 @@ func (m *flowModel) explore(limit int) (f report) {
 	return f
 }
 
-// finishes reports whether one of the deployed workflow functions can end the run and empty the queue, if no
-// further fault occurs and no signal is sent. If m.compatible is set, it must be the last function. known caches
-// the states from which finishing is already proved.
+// finishes reports whether one of the deployed workflow functions can end the run and empty the queue, if no further
+// fault occurs and no signal is sent. If m.compatible is set, only the last function is tried. The map caches the
+// states from which finishing is already proved.
 func (m *flowModel) finishes(from flowState, known map[flowState]bool) bool {
 	defer func() { m.only = -1 }()
 	from.faults, from.prev = m.maxFaults, from.cur
@@ -276,7 +281,8 @@ func (m *flowModel) finishes(from flowState, known map[flowState]bool) bool {
 	return false
 }
 
-// trace describes the steps that lead to state n. The workers may swap names between two steps.
+// trace describes the steps that lead to state n. Because states sort their workers, w1 and w2 may be swapped from
+// one step to the next.
 func (m *flowModel) trace(known *table[flowState], n int) string {
 	var steps []string
 	for ; n != 0; n = int(known.parent[n]) {

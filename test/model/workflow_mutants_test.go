@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/worker"
 )
 
-// flowRules are what a mutant can replace in the search of workflows. That search runs the real worker, so a
-// mutant alters what the worker reads, writes or settles.
+// flowRules are what a mutant can replace in the model of workflows. That model runs the real worker, so a mutant
+// alters what the worker reads, writes or settles.
 type flowRules struct {
 	signal  func(*claim.Claim, claim.Execution, journal.Signal, claim.Policy) (claim.Claim, bool)
 	wakes   func(*claim.Claim) bool
@@ -21,14 +21,15 @@ type flowRules struct {
 	read    func(*claim.Claim)
 	write   func(old, next *claim.Claim) // old may be nil
 	settle  func(*delivery.Settlement)
-	key     func(string) string // what the downstream receives of an idempotency key
+	key     func(string) string // alters an idempotency key on its way to the downstream
 	decode  func(*worker.Task)
 	examine func(*claim.Claim, time.Duration, claim.Execution, string, claim.Policy) (claim.Claim, claim.Finding, bool)
-	// patched alters the reply of Patched. earlier is whether Patched has already returned true in this delivery.
+	// patched alters the result of Workflow.Patched. Its second argument reports whether Workflow.Patched has
+	// already returned true in this delivery.
 	patched func(reply, earlier bool) bool
 
 	acknowledges       func(error) bool // whether this result of Orchestrator.Signal counts as a success
-	savesBeforeTimeout bool             // the write that precedes a timeout reaches Cosmos DB
+	savesBeforeTimeout bool             // if false, the claim write that precedes a wait's timeout is skipped
 }
 
 var productFlow = flowRules{
@@ -58,7 +59,7 @@ func resolvingPending(alter func(*journal.PlannedStep)) func(*flowRules) {
 	})
 }
 
-// acknowledgeOutbox acknowledges a signal that has reached only the outbox.
+// acknowledgeOutbox is a mutation that reports success for a signal which is in the outbox but not yet in the claim.
 func acknowledgeOutbox(r *flowRules) {
 	r.acknowledges = func(err error) bool {
 		rejection, _ := errors.AsType[orchestrator.Rejection](err)
@@ -66,7 +67,8 @@ func acknowledgeOutbox(r *flowRules) {
 	}
 }
 
-// swapQueueRule makes the task queue treat a message of an earlier run as an existing queue does, and vice versa.
+// swapQueueRule is a mutation that swaps two rules for a message of an earlier run: the task queue should drop such
+// a message, and an existing queue should let it continue the task.
 func swapQueueRule(r *flowRules) {
 	r.decode = func(t *worker.Task) { t.Source.HasReconciler = !t.Source.HasReconciler }
 }
@@ -216,7 +218,8 @@ var flowMutants = []flowMutant{
 	}), resolvedList, 0, stepSkipped},
 }
 
-// keepSignals stores the signals as they were, so that only the worker's decision is wrong.
+// keepSignals makes a write preserve the stored signals. A mutant that falsifies the signals on a read uses it to
+// keep the false ones out of the stored claim.
 func keepSignals(old, next *claim.Claim) {
 	if old != nil {
 		next.Signals = old.Signals

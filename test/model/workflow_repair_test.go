@@ -7,7 +7,7 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// The values that an operator supplies for the step reserve.
+// An operator resolves the step "reserve" with mistypedValue, and may later change that to correctedValue.
 const mistypedValue, correctedValue = "1", "2"
 
 // runsLeft reports whether the limits allow another run. Cases that correct a resolved value get a third run.

@@ -13,8 +13,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// These workflows have two rounds. The payload of the second lists the signals that the function has
-// received in the first, so the checks do not rely on what the claim remembers of them.
+// These workflows have two rounds. The second round's payload lists the signals that the function received in the
+// first round, so the checks need not trust the claim's own record of them.
 
 var (
 	signalAndContinue = flowCase{description: "a signal against Continue", functions: []flowFunction{voteInEachRound}, signals: 1}
@@ -67,7 +67,7 @@ func (wf flowAPI) nextRound() {
 	wf.ask(handler.Request{Kind: handler.AskContinue, Payload: []byte(strconv.Quote(strings.Join(wf.received, " ")))})
 }
 
-// receivedBefore returns the values of the signals in a round's payload.
+// receivedBefore decodes a round's payload into the values of the signals that the previous round received.
 func receivedBefore(payload string) []string { return strings.Fields(strings.Trim(payload, `"`)) }
 
 // stepIn returns the entry of flowSteps that a name in the claim's journal stands for.
@@ -90,7 +90,7 @@ func (m *flowModel) checkContinue(s *flowState, old, next *claim.Claim) {
 	}
 }
 
-// continuing alters the write that ends a round.
+// continuing returns a mutation that alters the claim write which ends a round.
 func continuing(alter func(old, next *claim.Claim)) func(*flowRules) {
 	return func(r *flowRules) {
 		r.write = func(old, next *claim.Claim) {

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/orchestrator"
 )
 
-// outage is what fails during one request for a signal.
+// outage is the failure that occurs during one call of Orchestrator.Signal.
 type outage uint8
 
 const (
@@ -57,8 +57,8 @@ func (m *flowModel) signal(t *flowState, during outage) {
 	}
 }
 
-// beforeTimeout reports whether the workflow's only wait cannot have ended yet: its timer is
-// not due, or no function has asked for it.
+// beforeTimeout reports whether the workflow's only wait cannot have timed out yet, because its timer is not due or
+// the workflow function has not reached the wait.
 func (m *flowModel) beforeTimeout(s *flowState) bool {
 	switch c, late := m.claims.get(s.cur.claim), m.claims.get(s.late.claim); {
 	case c != nil && c.TimedOut(signalName), late != nil && late.TimedOut(signalName):
@@ -69,7 +69,7 @@ func (m *flowModel) beforeTimeout(s *flowState) bool {
 	return !slices.ContainsFunc(s.worker[:], func(w flowWorker) bool { return m.requests[w.node].waited })
 }
 
-// signalRequest is the claim.Store and the task queue of one request.
+// signalRequest acts as the claim.Store and the task queue during one call of Orchestrator.Signal.
 type signalRequest struct {
 	model  *flowModel
 	state  *flowState
@@ -121,7 +121,7 @@ func (x *signalRequest) send(_ context.Context, m message.Message) error {
 	return nil
 }
 
-// signalOutbox is the part of execution.Store that a request uses. Its execution is always RUNNING.
+// signalOutbox fakes the methods of execution.Store that Orchestrator.Signal uses. Its execution is always RUNNING.
 type signalOutbox struct {
 	execution.Store
 	state *flowState

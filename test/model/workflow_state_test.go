@@ -26,17 +26,19 @@ const signalName = "vote"
 
 // flowState is everything that the next step of a workflow can depend on.
 type flowState struct {
-	cur, prev, late version // prev is what a lagging replica returns; late may land while cur is current
+	// Three versions of the claim: cur is stored, prev is what a lagging replica returns, and late is a delayed
+	// write that may still replace cur.
+	cur, prev, late version
 
 	worker [2]flowWorker
 	queue  [6]flowMessage // sorted; the zero value is no message
 	signal [2]relay
 
-	letter      flowMessage // the newest dead letter's id, which its replay reuses; see wakesExisting
-	committedAt uint8       // the hour of a requested signal, while it is in the outbox
+	letter      flowMessage // the newest dead letter, whose id a replay reuses; set only if flowModel.wakesExisting
+	committedAt uint8       // the hour at which the signal entered the outbox; cleared when it leaves
 
 	effects  flowEffects
-	keyKnown [len(flowSteps)]uint8 // bit i: the key of run i
+	keyKnown [len(flowSteps)]uint8 // for each step, bit i is set if the downstream knows the key of run i
 
 	hour      uint8
 	run       uint8
@@ -53,7 +55,8 @@ type flowState struct {
 // flowEffects counts the effects of each step.
 type flowEffects [len(flowSteps)]uint8
 
-// version is a stored claim, with the process that can still recognise its owner and nonce.
+// version is one stored version of the claim. Instead of random nonces, it records which worker would recognise the
+// version as its own write.
 type version struct {
 	claim   claimID
 	holder  uint8 // the worker's index plus 1; 0 for none
@@ -62,18 +65,20 @@ type version struct {
 }
 
 type flowWorker struct {
-	node       node
-	message    flowMessage
-	unlocked   bool // its message is back in the queue
-	stalled    bool // its lease can expire before it continues
-	authorised bool // one call is still allowed: it was active at the cancel, and has not written or called since
+	node     node
+	message  flowMessage
+	unlocked bool // the worker has lost its lock, and its message is back in the queue
+	stalled  bool // the worker is frozen, so its lease can expire
+	// authorised allows one call after a cancel. It is set if the worker was busy when the cancel was recorded, and
+	// cleared by the worker's next write or call.
+	authorised bool
 }
 
 // flowMessage is the task, a wake-up, or a retry of either.
 type flowMessage struct {
 	run              uint8
-	due              uint8 // the hour for which it is scheduled; 0 once that has come
-	signals          uint8 // nonzero only in the wake-up for a signal
+	due              uint8 // the hour for which the message is scheduled; 0 once it is due
+	signals          uint8 // in a wake-up, the claim's signal count; 0 in other messages
 	sender           uint8 // distinguishes the ids of wake-ups
 	resent           bool  // the reconciler has sent this message
 	asserted, newKey bool
@@ -148,7 +153,7 @@ func (s *flowState) sortWorkers() {
 	}
 }
 
-// messages returns all that are queued or being handled.
+// messages returns every message that is in the queue or with a worker.
 func (s *flowState) messages() []flowMessage {
 	all := append(s.queue[:], s.worker[0].message, s.worker[1].message)
 	return slices.DeleteFunc(all, func(m flowMessage) bool { return m.run == 0 })

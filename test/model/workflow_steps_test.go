@@ -38,9 +38,9 @@ func (m *flowModel) successors(s flowState) {
 	m.operate(s)
 }
 
-// urgent returns a worker whose request can be served at once without hiding an interleaving, or -1. Delaying a
-// first request or a settlement is equivalent to delaying a delivery, and a write with a stale ETag fails whenever
-// it arrives.
+// urgent returns a worker whose next request can be served at once, or -1. That shrinks the search, and is safe if
+// delaying the request could lead to no new behaviour. A late first request or settlement is equivalent to a late
+// delivery, and a write with a stale ETag fails whenever it arrives.
 func (m *flowModel) urgent(s *flowState) int {
 	for w, worker := range s.worker {
 		r, first := m.requests[worker.node], worker.node != 0 && m.branches[worker.node].parent == 0
@@ -51,14 +51,14 @@ func (m *flowModel) urgent(s *flowState) int {
 	return -1
 }
 
-// current reports whether a write of worker w meets its condition.
+// current reports whether the ETag of worker w's write r matches the stored claim.
 func (m *flowModel) current(s *flowState, w int, r request) bool {
 	seen := m.claims.seenBy(s.cur, w)
 	seen.expired = false
 	return seen == r.condition
 }
 
-// deliver hands a due message to an idle worker, which runs any deployed function.
+// deliver hands a due message to an idle worker. It emits one state for each version of the workflow function.
 func (m *flowModel) deliver(s flowState) {
 	w := slices.IndexFunc(s.worker[:], func(w flowWorker) bool { return w.node == 0 })
 	for i, message := range s.queue {
@@ -183,7 +183,8 @@ func (m *flowModel) settle(t *flowState, w int, r request) {
 	m.exit(t, w)
 }
 
-// wakesExisting reports whether signals are sent to an existing queue, where no reconciler replaces a message.
+// wakesExisting reports whether this case sends signals to a workflow on an existing queue. Such a queue has no
+// reconciler to resend a lost message.
 func (m *flowModel) wakesExisting() bool { return m.existing && m.signals > 0 }
 
 // unlock returns the message of worker w to the queue.
@@ -194,7 +195,7 @@ func (s *flowState) unlock(w int) {
 	}
 }
 
-// exit ends a delivery. No process recognises its writes any more.
+// exit ends worker w's delivery. The worker then no longer recognises any version of the claim as its own write.
 func (m *flowModel) exit(t *flowState, w int) {
 	t.worker[w] = flowWorker{}
 	for _, v := range []*version{&t.cur, &t.prev, &t.late} {
@@ -242,8 +243,8 @@ func (m *flowModel) execution(s *flowState) claim.Execution {
 	return claim.Execution{ID: taskID, Fingerprint: fingerprint, Run: int(s.run), NotAfter: at(24), Now: at(s.hour)}
 }
 
-// relay stores signal i in the claim, and then sends a wake-up if the claim needs one. A relay
-// that starts again gives its wake-up another id.
+// relay models the outbox relay, which stores signal i in the claim and then sends a wake-up if the claim needs one.
+// If the relay repeats this, the second wake-up has another id.
 func (m *flowModel) relay(s flowState, i int) {
 	relay := func(after relay) func(*flowState) {
 		return func(t *flowState) {
@@ -253,7 +254,7 @@ func (m *flowModel) relay(s flowState, i int) {
 				signal.Name = vetoName
 			}
 			task := m.execution(t)
-			if m.existing { // the sender does not know the payload
+			if m.existing { // on an existing queue, a signal's sender does not know the task's payload
 				task.Fingerprint, task.Origin = "", &claim.Origin{}
 			}
 			next, write := m.rules.signal(m.claims.get(t.cur.claim), task, signal, flowPolicy)

@@ -15,8 +15,8 @@ import (
 type flowCase struct {
 	description string
 	functions   []flowFunction // the versions that are deployed side by side
-	signals     int            // how many may be sent
-	spared      int            // subtracted from -faults, because the case has many states
+	signals     int            // how many signals may be sent
+	spared      int            // how many faults fewer than -faults to allow, in a case with many states
 
 	// complete, if set, reports whether a COMPLETED claim has had the effects that it should.
 	complete   func(c *claim.Claim, e flowEffects) bool
@@ -28,7 +28,9 @@ type flowCase struct {
 	outlived  bool // the reconciler may find a run past notAfter
 	existing  bool // the task is sent to an existing queue
 	twice     bool // the existing queue has the task twice, and may lose one of the messages
-	resolves  bool // explores resolves with values: a third run is allowed, and a failed call is no fault
+	// resolves explores resolves that supply a value. A third run is then allowed, and a call can be rejected or
+	// lose its response without counting towards the limit of faults.
+	resolves bool
 }
 
 // flowForm is how a handler declares its steps.
@@ -118,7 +120,8 @@ func votesAndFails(wf flowAPI) error {
 	return errors.Join(votes(wf), errors.New("not elected"))
 }
 
-// votes waits twice for the same signal, so a stale timer or wake-up meets a later wait.
+// votes is a workflow that waits twice for the same signal name. The first wait's timer or wake-up can therefore
+// arrive during the second wait.
 func votes(wf flowAPI) error {
 	wf.signalled(time.Hour)
 	wf.signalled(time.Hour)
@@ -141,7 +144,7 @@ func inTurn(steps ...flowStep) flowFunction {
 	}
 }
 
-// chargeAndWait makes no write between its call and its wait.
+// chargeAndWait returns a workflow that waits for a signal directly after a step, with no claim write in between.
 func chargeAndWait(timeout time.Duration) flowFunction {
 	return func(wf flowAPI) error {
 		if err := wf.run(charge); err != nil {
@@ -152,13 +155,13 @@ func chargeAndWait(timeout time.Duration) flowFunction {
 	}
 }
 
-// waitAndShip can fail, and be replayed, before the timer of its wait is due.
+// waitAndShip is a workflow that can get its signal, fail and be replayed while its wait's timer is still scheduled.
 func waitAndShip(wf flowAPI) error {
 	wf.signalled(time.Hour)
 	return wf.run(ship)
 }
 
-// shipAndFail can fail in one run, and sleep before it fails in the next.
+// shipAndFail is a workflow that can fail in two runs: first because its step is rejected, and then after a sleep.
 func shipAndFail(wf flowAPI) error {
 	if err := wf.run(ship); err != nil {
 		return err
@@ -167,8 +170,8 @@ func shipAndFail(wf flowAPI) error {
 	return errors.New("not delivered")
 }
 
-// betweenSleeps sleeps between Patched and the step that it guards, and again after the step. At each sleep, a
-// worker with another version of the function may take over.
+// betweenSleeps returns a workflow that sleeps before and after its only step. The guarded version first calls
+// Workflow.Patched to choose that step. At each sleep, a worker with the other version may take over.
 func betweenSleeps(guarded bool) flowFunction {
 	return func(wf flowAPI) error {
 		step := reserve
@@ -184,8 +187,8 @@ func betweenSleeps(guarded bool) flowFunction {
 	}
 }
 
-// beforeReserve inserts a step behind Patched before the step reserve. It sleeps at the start and at the end,
-// where a worker with another version of the function may take over.
+// beforeReserve returns a workflow that runs the step "reserve" between two sleeps. The guarded version inserts
+// "charge" before it if Workflow.Patched returns true. At each sleep, a worker with the other version may take over.
 func beforeReserve(guarded bool) flowFunction {
 	return func(wf flowAPI) error {
 		steps := []flowStep{reserve}

@@ -39,7 +39,7 @@ type branch struct {
 type request struct {
 	kind     requestKind
 	repeated bool // the function has received one signal twice
-	waited   bool // the function has asked for a signal
+	waited   bool // the workflow function has reached a wait for a signal
 
 	condition, next version  // for a write: the expected and the new version; next.expired is not set
 	function        uint8    // for a write: the index of the workflow function that makes it
@@ -48,9 +48,9 @@ type request struct {
 	keyRun          uint8    // for a call: the run number in that key (journal.Journal.KeyRun)
 
 	action  delivery.Action // for a settlement: what happens to the message
-	due     uint8           // the hour of its retry
-	resumes bool            // the retry continues a workflow
-	run     uint8           // replaces the run of its dead letter, unless it is 0
+	due     uint8           // for a settlement: the hour for which the retry message is scheduled
+	resumes bool            // for a settlement: the retry message continues a workflow
+	run     uint8           // for a settlement: the run to record in the dead letter; 0 keeps the message's run
 }
 
 type requestKind uint8
@@ -67,7 +67,7 @@ const (
 type response struct {
 	version version // for a read: the claim, as claims.seenBy returns it
 	result  result
-	stalled bool // the worker's lease has all but run out meanwhile
+	stalled bool // the worker froze during the request, and its lease has almost expired
 }
 
 type result uint8
@@ -77,7 +77,7 @@ const (
 	conflicted          // a write's condition failed
 	unanswered          // a write or call may have been applied
 	givenUp             // like unanswered, but the worker stops trying; a call has used its last try
-	rejected            // a call was finally refused, or a lookup found nothing
+	rejected            // a call was rejected permanently, or a lookup found nothing
 	notConnected        // a call was not sent
 )
 
@@ -115,19 +115,19 @@ func (m *flowModel) follow(b branch) node {
 	return n
 }
 
-// rerun is one run of Handle. It is the worker's claim.Store and its downstream.
+// rerun is one call of Worker.Handle with prepared responses. It acts as the worker's claim.Store and downstream.
 type rerun struct {
 	model   *flowModel
 	root    branch
 	path    []branch // the branches whose responses the worker has yet to get
-	request request  // the first request for which path has no response
+	request request  // the worker's first request after the prepared responses have run out
 
-	written  []claim.Claim // the complete claims written, since a version omits owner, fence and nonces
-	versions []version     // an ETag is an index into it
+	written  []claim.Claim // each claim that the worker wrote, with the owner, fence and nonce that type version omits
+	versions []version     // the claim versions that the worker has seen; their indexes serve as ETags
 	stalled  time.Duration
 	received []string // the signals that the function has seen
-	waited   bool     // the function has asked for a signal
-	waiting  bool     // that request for a signal has no reply yet
+	waited   bool     // the workflow function has reached a wait for a signal
+	waiting  bool     // that wait has not returned yet
 	patch    bool     // Patched has returned true in some run of the function
 }
 
@@ -275,7 +275,7 @@ const (
 	charge flowStep = iota
 	reserve
 	ship  // a rejection of this step does not count towards the limit of faults
-	renew // the charge of the second round
+	renew // the step "charge" when it runs in a workflow's second round
 	refund
 	release
 )
