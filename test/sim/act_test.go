@@ -23,7 +23,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus/admin"
 )
 
-// inject causes the fault that a step of the plan describes.
+// inject causes the planned fault s.
 func (pl *player) inject(s step) {
 	pl.mu.Lock()
 	r := pl.slots[s.Target]
@@ -45,7 +45,7 @@ func (pl *player) inject(s step) {
 	case jumpsAtCall:
 		pl.jumpAtCall(r, s)
 	case jumpsAhead, jumpsBack:
-		synctest.Wait() // so that every process sees the jump between two events
+		synctest.Wait() // wait until every process is idle, so that the clock never jumps in mid-operation
 		pl.hub.Jump(s.Jump)
 		pl.note("jump", "", s.Jump.String(), 0)
 		pl.count(s.Kind)
@@ -75,8 +75,8 @@ func (pl *player) inject(s step) {
 	}
 }
 
-// armFor activates a step's fault rule for the step's duration. If slot is set, the rule affects only that
-// process.
+// armFor activates the emulators' fault rule s.Rule for the duration s.For. If a process is named, such as
+// "worker-1", the rule affects only that process.
 func (pl *player) armFor(s step, slot string) (name string) {
 	rule := *s.Rule
 	pl.mu.Lock()
@@ -91,15 +91,15 @@ func (pl *player) armFor(s step, slot string) (name string) {
 		pl.reportProblem(fmt.Sprintf("%s: %v", s.Kind, err))
 		return rule.Name
 	}
-	// The rules of these four kinds stay armed until an operation matches them.
+	// Remove the rule after s.For, except for these four kinds of fault, which wait for a matching operation.
 	if !slices.Contains([]string{killsAt, killsLate, cancelsAcquired, deadLettersLeased}, s.Kind) {
 		pl.in(s.For, func() { _ = pl.hub.Disarm(rule.Name) })
 	}
 	return rule.Name
 }
 
-// endProcess kills or stops a process, and starts a replacement after the duration down. A killed process is
-// isolated first, so that its clean-up code reaches no service.
+// endProcess kills or stops a process, and starts a replacement after the given downtime. A killed process is
+// disconnected first, so that its clean-up code reaches no service.
 func (pl *player) endProcess(r *running, generation int, how string, down time.Duration) {
 	pl.mu.Lock()
 	if r.down || r.generation != generation {
@@ -135,7 +135,7 @@ func (pl *player) endProcess(r *running, generation int, how string, down time.D
 	})
 }
 
-// killAt kills a process when one of its requests matches the step's fault rule. The request or its response is
+// killAt kills a process when one of its requests matches the fault rule s.Rule. The request or its response is
 // lost, or the request is applied after the replacement process has started.
 func (pl *player) killAt(r *running, s step) {
 	pl.mu.Lock()
@@ -199,7 +199,8 @@ func (pl *player) pause(r *running, d time.Duration) {
 	})
 }
 
-// steal runs a receiver outside the product for the step's duration. It settles every message that it gets.
+// steal runs a competing receiver, which is not part of the product, for the duration s.For. That receiver applies
+// the given settlement to every message that it gets.
 func (pl *player) steal(s step, from servicebus.Receiver, as delivery.Settlement) {
 	last := pl.hub.Last()
 	stop := pl.consume(from, as)
@@ -218,8 +219,8 @@ func (pl *player) steal(s step, from servicebus.Receiver, as delivery.Settlement
 // few throttling credits a second, and one peek can then use up the credits of several minutes.
 var outlastThrottling = policy.RetryOptions{MaxRetries: 3600, RetryDelay: second, MaxRetryDelay: second}
 
-// alter updates an entity, which detaches its links, or disables it for the step's duration, so
-// that no link can attach.
+// alter disturbs a queue or topic in one of two ways. It updates the entity, which detaches its AMQP links. Or it
+// disables the entity for the duration s.For, so that no link can attach.
 func (pl *player) alter(s step) {
 	set := func(status admin.EntityStatus) {
 		transport := inprocess.Transport(pl.ServiceBus.Admin())
@@ -245,7 +246,7 @@ func (pl *player) alter(s step) {
 	set(admin.EntityStatusActive)
 }
 
-// setStatus changes a queue or topic by the management API.
+// setStatus sets the status of a queue or topic through the management API.
 func setStatus(client *admin.Client, entity string, status admin.EntityStatus) error {
 	if entity == message.Tasks {
 		current, err := client.GetQueue(context.Background(), entity, nil)

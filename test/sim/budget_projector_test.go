@@ -13,8 +13,8 @@ import (
 // eventBudget has the operations that one stock event may cost the projector.
 var eventBudget = map[string]int{"projector-1 read": 1, "projector-1 batch": 1, "projector-1 settled": 1}
 
-// spendOnEvents applies one event and returns the operations that the emulators counted. The callback before runs
-// after a warm-up event has opened the connections, and before the counting starts.
+// spendOnEvents applies one event and returns the operations that the emulators counted for it. The callback runs
+// just before the counting starts, when a warm-up event has already opened the connections.
 func (w *world) spendOnEvents(before func()) map[string]int {
 	w.t.Helper()
 	w.projector("projector-1")

@@ -21,8 +21,9 @@ func budget(replacements, calls int) map[string]int {
 	}
 }
 
-// spend runs one task, from submission to the settlement of its event, and returns the operations that the
-// emulators counted. The callback before runs after a warm-up task has opened the connections.
+// spend runs one task, from submission to the settlement of its completion event, and returns the operations that
+// the emulators counted. The callback runs just before the counting starts, when a warm-up task has already opened
+// the connections.
 func (w *world) spend(taskType string, before func()) map[string]int {
 	w.t.Helper()
 	w.orchestrator()

@@ -9,12 +9,11 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The checks of a fleet of workers have time limits, which an unrelated fault may make impossible to meet. The
-// functions in this file find the first such fault in the event log, so that the checks can apply until then.
+// Some checks require the workers to act within a time limit, which an unrelated fault can make impossible. The
+// functions in this file find the first such fault in the event log, so that those checks apply only before it.
 
-// firstEvent returns the time of the first selected event between from and until, or until if there is none. If
-// the plan makes the emulators' clock jump, event times cannot be compared with the downstream's, so it returns
-// from.
+// firstEvent returns the time of the first selected event in a period, or the period's end if there is none. If the
+// emulators' clock jumps in this simulation, event times are unreliable, and it returns the period's start.
 func (s *simulation) firstEvent(from, until time.Time, selected func(*control.Event) bool) time.Time {
 	if s.clockJumped() {
 		return from
@@ -30,8 +29,9 @@ func (s *simulation) firstEvent(from, until time.Time, selected func(*control.Ev
 // longestFault is the longest time for which a fault rule may delay a request.
 const longestFault = 5 * time.Minute
 
-// sharingWorks returns the time, between from and until, up to which two conditions hold. Every worker can tell
-// the others about a downstream outage through Cosmos DB, and no fault rule affects the task type's endpoint.
+// sharingWorks returns how far into a period the workers can reliably share a downstream outage of a task type. That
+// ends when a fault disconnects a worker, or hits the shared outage item in Cosmos DB, the type's claims or its
+// endpoint. It also ends when another feature takes that endpoint down.
 func (s *simulation) sharingWorks(taskType string, from, until time.Time) time.Time {
 	if s.plan.claimsLag() {
 		return from
@@ -46,8 +46,8 @@ func (s *simulation) sharingWorks(taskType string, from, until time.Time) time.T
 	}))
 }
 
-// beforeOtherOutage returns until, unless another feature takes the task type's endpoint down earlier. In that
-// case it returns the start of that outage.
+// beforeOtherOutage returns the earlier of two times: the given one, and the start of any outage that another
+// feature plans for the task type's endpoint.
 func (s *simulation) beforeOtherOutage(taskType string, until time.Time) time.Time {
 	for _, o := range s.plan.Outages {
 		if o.Feature != taskType && o.Step == s.plan.Types[taskType].Steps[0].name {
@@ -67,8 +67,8 @@ func (s *simulation) taskOfClaim(id string) string {
 	return id
 }
 
-// calm returns the time, between from and until, up to which the tasks of a type are not delayed by a fault of
-// Azure, another feature's outage or a pause.
+// calm returns the first time in a period at which tasks of a type may be delayed by a fault of Azure, by another
+// feature's outage or by a pause. If nothing delays them, it returns the period's end.
 func (s *simulation) calm(taskType string, from, until time.Time) time.Time {
 	if slices.ContainsFunc(s.plan.Steps, func(st step) bool {
 		begun := s.start.Add(st.At).Before(until)
@@ -82,8 +82,8 @@ func (s *simulation) calm(taskType string, from, until time.Time) time.Time {
 	}))
 }
 
-// unhindered is like calm, but the period also ends when a worker is down or is fully occupied by other task
-// types.
+// unhindered is like simulation.calm, but also counts as a delay that a worker is down or fully occupied by other
+// task types.
 func (s *simulation) unhindered(taskType string, from, until time.Time) time.Time {
 	until = s.calm(taskType, from, until)
 	for _, slot := range s.plan.processes()[:s.plan.Workers] {
@@ -99,15 +99,15 @@ func (s *simulation) unhindered(taskType string, from, until time.Time) time.Tim
 	return message.Latest(from, earliest(until, s.slotsFill(taskType, from, until)))
 }
 
-// slotsFill returns the first time between from and until at which messages of other task types occupy all of a
-// worker's concurrent handlers for over a second. With sessions, one such message is enough, as it blocks its
-// session.
+// slotsFill returns the first time in a period at which messages of other task types occupy all slots of a worker
+// for over a second. With sessions, one such message is enough, because it blocks its session.
 func (s *simulation) slotsFill(taskType string, from, until time.Time) time.Time {
 	slots := s.plan.Slots
 	if s.plan.has(sessions) {
 		slots = 1
 	}
-	held, full := map[string]map[string]bool{}, map[string]time.Time{} // by worker
+	// For each worker: its unsettled messages of other task types, and since when they have occupied all its slots.
+	held, full := map[string]map[string]bool{}, map[string]time.Time{}
 	for n := range s.h.events {
 		e := &s.h.events[n]
 		for worker, since := range full {
@@ -156,7 +156,7 @@ func (s *simulation) firstOf(task, kind string) *control.Event {
 	return &s.h.events[n]
 }
 
-// callsOf returns the calls and polls of a type.
+// callsOf returns the calls and polls that the downstream has received for a task type.
 func (s *simulation) callsOf(taskType string) []visit {
 	return s.vendor.visited(func(v visit) bool {
 		return (v.kind == visitCall || v.kind == visitPoll) && s.plan.Tasks[v.task] == taskType

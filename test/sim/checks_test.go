@@ -36,7 +36,7 @@ func init() {
 	})
 }
 
-// expect counts a check, and records a violation unless it holds.
+// expect records a violation of the named check if the condition is false. It also counts that the check has run.
 func (s *simulation) expect(check string, holds bool, format string, args ...any) {
 	s.records.Lock()
 	defer s.records.Unlock()
@@ -53,7 +53,8 @@ func (s *simulation) expect(check string, holds bool, format string, args ...any
 // look reads a task's or fan-out's status as an operator does, and passes the report to each feature's observe
 // hook.
 func (s *simulation) look(id string) (taskReport, bool) {
-	// The downstream's ledger is read first: the report must account for every effect that precedes it.
+	// Read the downstream's effects before the report, because the report need only account for effects that precede
+	// it.
 	var ledger []ledgerEntry
 	for _, task := range s.plan.tasksOf(id) {
 		ledger = append(ledger, s.vendor.entries(task)...)
@@ -76,9 +77,8 @@ func (s *simulation) look(id string) (taskReport, bool) {
 	return r, true
 }
 
-// upToRun removes from the downstream's ledger the effects of runs after the reported run, because the report may
-// come from a lagging replica. An effect stays if the report lists its step, since the product has then read the
-// later run.
+// upToRun filters out the downstream effects of runs later than r.run, because the report r may come from a lagging
+// replica. It keeps such an effect if r lists its step, which shows that the product did read the later run.
 func (s *simulation) upToRun(r taskReport, ledger []ledgerEntry) []ledgerEntry {
 	if !s.plan.claimsLag() {
 		return ledger
@@ -93,7 +93,7 @@ func (s *simulation) upToRun(r taskReport, ledger []ledgerEntry) []ledgerEntry {
 	return ledger
 }
 
-// report returns the latest report that look has read.
+// report returns a task's latest status report, as stored by simulation.look.
 func (s *simulation) report(id string) taskReport {
 	s.records.Lock()
 	defer s.records.Unlock()
@@ -113,8 +113,7 @@ func (s *simulation) ended(r taskReport) bool {
 	return s.plan.formOf(r.id).ended(r)
 }
 
-// spared reports whether the plan contains nothing that may fail a task. If such a task fails, the product has a
-// bug.
+// spared reports whether no planned fault can make a task fail. If such a task fails anyway, the product has a bug.
 func (s *simulation) spared(id string) bool {
 	t := s.plan.Specs[id]
 	return t != nil && !t.MayFail && !s.plan.causes(azureFails|tasksFail)
@@ -179,14 +178,15 @@ func (s *simulation) checkMessages(task string) {
 	s.expect(checkMessages, peak <= limit, "%s has %d messages in the queue at once, want at most %d", task, peak, limit)
 }
 
-// checkReleases allows the SDK to release a message only as one receive call follows another, which
-// is just after a delivery. Under throttling, a release would fail and leave the message locked.
+// checkReleases checks that workers do not request messages which the SDK must then release unhandled. Under
+// throttling, such a release would fail and leave the message locked. A release is allowed only just after another
+// delivery, when the worker is between two receive calls.
 func (s *simulation) checkReleases() {
 	// Without a retry queue, the worker releases messages on purpose.
 	if s.plan.causes(azureFails) || s.plan.has(noRetryQueue) {
 		return
 	}
-	delivered := map[string][2]time.Time{} // by worker and entity: the last two deliveries
+	delivered := map[string][2]time.Time{} // the times of the last two deliveries, by worker and entity
 	for _, e := range s.h.events {
 		switch link := e.Client + " " + e.Entity; {
 		case !isWorker(e.Client) || !s.plan.carriesTasks(e.Entity):

@@ -22,7 +22,7 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// apiConsole is the orchestrator's HTTP API.
+// apiConsole performs an operator's actions through the orchestrator's HTTP API.
 type apiConsole struct{ *simulation }
 
 func (c apiConsole) post(path, body string) bool {
@@ -36,10 +36,10 @@ func (c apiConsole) post(path, body string) bool {
 	return status/100 == 2
 }
 
-// detailOf returns the detail of a problem document.
+// detailOf returns the field "detail" of a JSON error response from the API.
 func detailOf(response []byte) string {
 	var problem struct{ Detail string }
-	_ = json.Unmarshal(response, &problem) // if the response is no problem document, the detail stays empty
+	_ = json.Unmarshal(response, &problem) // for any other response, the detail stays empty
 	return problem.Detail
 }
 
@@ -115,7 +115,7 @@ type deadLetter struct {
 	entity string
 }
 
-// list returns the dead letters of a task, or all of them.
+// list returns the dead letters of one task, or of all tasks if id is empty.
 func (c queueConsole) list(ctx context.Context, id string) (letters []deadLetter, err error) {
 	for _, entity := range c.plan.taskEntities() {
 		page, err := stateOf[deadLetterPages](c.simulation).browse(ctx, c.simulation, entity)
@@ -231,7 +231,7 @@ func (c queueConsole) act(id string, selected func(deadletter.Message) bool, act
 	return removed && err == nil
 }
 
-// firstLetter selects one dead letter, as an ID on the command line does.
+// firstLetter returns a filter that accepts only the first dead letter, like passing a single ID to taskctl.
 func firstLetter() func(deadletter.Message) bool {
 	n := 0
 	return func(deadletter.Message) bool { n++; return n == 1 }
@@ -280,7 +280,7 @@ func (c queueConsole) replay(r taskReport, how replayChoice) bool {
 func (c queueConsole) letterToResolve(id string) func(deadletter.Message) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
-	letters, _ := c.list(ctx, id) // act reads the list again, and handles an error
+	letters, _ := c.list(ctx, id) // queueConsole.act reads the list again, and handles an error then
 	first := firstLetter()
 	if !slices.ContainsFunc(letters, func(l deadLetter) bool { return l.remoteness() == 0 && l.Claim != nil && !l.OfAnotherRun() }) {
 		return first
@@ -294,8 +294,9 @@ func (c queueConsole) resolve(r taskReport, found resolution) bool {
 		remaining, err := l.Resolve(ctx, c.db.Claims(), storeTimeout, claim.ResolveRequest{
 			Ref: found.ref, Value: found.value(), Step: found.step, All: found.all, Force: found.mistyped, By: "operator", Reason: "in the ledger", Now: time.Now(),
 		})
-		// If the dead letter of the last failure is lost, the error advises replaying this one. Do not follow that advice
-		// if the verdict is safe: the task would run, and could repeat what the operator did by hand.
+		// If the dead letter of the last failure is lost, the error advises replaying the selected dead letter.
+		// Ignore that advice if the verdict is "safe": the task would run, and could repeat what the operator did by
+		// hand.
 		if replayed = err != nil && strings.Contains(err.Error(), "if there is none, replay this one") && l.Verdict != deadletter.Safe; replayed {
 			return c.replayWith(replayChoice{})(ctx, l)
 		}

@@ -12,7 +12,7 @@ import (
 
 const letter = `{"executionId":"82f3","type":"letter.print","payload":{"to":"Ada"}}`
 
-// kinds has both kinds of task, for tests that expect one call and one effect from either.
+// kinds has an idempotent and a non-idempotent task, for tests that expect one call and one effect from each.
 var kinds = map[string]struct{ request, path string }{
 	"idempotent":     {customer, "/customers"},
 	"non-idempotent": {letter, "/letters"},
@@ -25,9 +25,9 @@ func redelivered(e control.Event) bool {
 
 func expired(e control.Event) bool { return e.Kind == "lock-expired" && e.Entity == message.Tasks }
 
-// Either the settlement is applied and its response is lost, or it is not applied and the message
-// is redelivered. The claim has the result in both cases.
-// The worker retries the settlement (servicebus/S3), and the task completes once (claim/C2, execution/E1).
+// Either a settlement is applied and its response is lost, or it is not applied and the message is redelivered
+// (servicebus/S3). In both cases the claim has the result, so the task is called and completed once (claim/C2,
+// execution/E1).
 func TestSettlement_LossIsRecoveredFromClaim(t *testing.T) {
 	for kind, k := range kinds {
 		for when, deliveries := range map[string]int{"after": 1, "before": 2} {
@@ -104,7 +104,7 @@ func TestDuplicate_RetryAndUnsettledOriginalHaveOneEffect(t *testing.T) {
 		original := w.after(done.Seq, "the original is redelivered", func(e control.Event) bool { return redelivered(e) && e.Key == "82f3" })
 		w.after(original.Seq, "the original is settled", onBroker("settled", message.Tasks, "82f3"))
 		synctest.Wait()
-		w.wantLedger("/customers", 2, 1) // the 503 was a call without an effect
+		w.wantLedger("/customers", 2, 1) // two calls, of which the first got the 503 and had no effect
 		w.wantCount(1, "a transition", transitionOf("82f3"))
 		w.wantCompleted("82f3")
 	})
@@ -163,8 +163,8 @@ func (w *world) resend(t message.Task) {
 	w.send(message.Tasks, m, err)
 }
 
-// Each worker is isolated during its call, as if the call had killed it.
-// The claim counts these starts, and at the limit the task fails and is dead-lettered (claim/C8, worker/D1).
+// One worker after another is disconnected during its call, as if the task had crashed it. The claim counts these
+// interruptions, and at the limit the task fails and is dead-lettered (claim/C8, worker/D1).
 func TestCrashLoop_EndsAtMaxAttempts(t *testing.T) {
 	t.Parallel()
 	inWorld(t, func(t *testing.T, w *world) {

@@ -31,9 +31,9 @@ func (w *world) get(handler http.Handler, path, accept string) string {
 	return response.Body.String()
 }
 
-// runWithTakeover causes everything that a diagram can mark. A worker dies before it records its
-// result, and its message lock expires. The next worker finds the lease still valid, takes over
-// later and fences the first. Finally, the task is delivered once more.
+// runWithTakeover runs a task through the faults that a timeline diagram can show. A worker dies before it records
+// its result, and its message lock expires. A second worker finds the lease still valid, and takes over later.
+// Finally, the task is delivered once more.
 func runWithTakeover(w *world) *tracetest.SpanRecorder {
 	recorder := tracetest.NewSpanRecorder()
 	w.traces = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
@@ -99,7 +99,7 @@ func TestDiagram_ShowsEveryFault(t *testing.T) {
 	})
 }
 
-// runWithFencedOwner keeps the first owner alive, but drops its writes until another worker has
+// runWithFencedOwner runs a task whose first worker stays alive, but loses its claim writes until another worker has
 // taken over and completed the task.
 func runWithFencedOwner(w *world) {
 	w.orchestrator()

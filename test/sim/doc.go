@@ -3,26 +3,28 @@
 //
 // Scripted tests cause one fault each, and assert on what the emulators recorded.
 //
-// TestHistories plays random histories. A seed switches on a random subset of the features, each of
-// which adds tasks, processes, requests, faults or checks. A history has 15 minutes of faults,
-// followed by a period without any, in which all work must finish. Throttling lasts half an
-// hour longer. An operator follows the product's advice throughout.
+// TestHistories runs random simulations, called histories. A history is composed of features, each of
+// which adds tasks, processes, requests, faults or checks. A seed chooses which features are enabled.
+// A history has 15 minutes of faults, followed by a period without any, in which all work must finish.
+// Only Service Bus throttling continues for another half hour. Throughout, a simulated operator follows
+// the product's advice. These are the main files:
 //
 //	feature     what a feature can add; each feature_* file registers some
-//	generate    the plan: everything that a seed fixes
-//	form_*      the forms of a task: Go and YAML lists, lists with compensations, and workflows
+//	generate    turns a seed into a plan: the processes, tasks and timed actions and faults
+//	form_*      the kinds of handler: lists of steps in Go and YAML, lists with compensations, and workflows
 //	faults      the kinds of fault rule
-//	simulation  one run; player performs its steps, one at a time
-//	vendor      the downstream, with its ledger
-//	operator    decides from the reports of a console: the API, or "taskctl standalone"
+//	simulation  runs a plan; the file player performs the timed actions, one at a time
+//	vendor      the downstream, with its ledger of the effects that it has applied
+//	operator    the simulated operator, who uses the API or "taskctl standalone"
 //	witness     the record of every event, document version and call
-//	calm        the periods in which a check with a time limit applies
+//	calm        finds the periods without faults, in which checks with a time limit apply
 //	tally       how often each fault, claim result, check and pair of features occurred
 //
 // There are two kinds of check. Those in promise_*, *checks and feature_* observe the product from
-// outside: responses, dead letters and the ledger. Those in invariants_* follow the record, and
-// share only the field names with the product. Each request of a workflow carries what its function
-// has seen so far, so its checks do not rely on the journal. So does the payload of Continue.
+// outside: responses, dead letters and the ledger. Those in invariants_* go through every recorded
+// event, write and call, and share only the field names with the product. The checks of workflows do not
+// rely on the journal: a workflow function puts the outcomes that it has seen so far into each downstream
+// request, and into the payload of Continue.
 //
 // `make sim` plays 1,000 histories, and `make sim SEEDS=100 FIRST=719` plays 100 from seed 719 on. It
 // prints the counts, and the pairs of features that never acted on the same task. A run of 1,000 or
@@ -30,7 +32,7 @@
 // any pair. CI plays seeds 1 to 100, then 100 derived from the commit, and prints the command that
 // repeats them.
 //
-// A seed does not fix the scheduler, so repeat one that failed until it fails again:
+// A seed does not fix the scheduling of goroutines, so repeat a failed seed until it fails again:
 //
 //	go test ./test/sim -run '^TestOneHistory$' -seed=N
 //

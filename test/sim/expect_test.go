@@ -46,7 +46,7 @@ func (w *world) wantCount(want int, what string, match func(control.Event) bool)
 	}
 }
 
-// wantLedger checks the downstream's calls and effects for one path.
+// wantLedger checks how many calls the downstream has received at a URL path, and how many of them had an effect.
 func (w *world) wantLedger(path string, calls, effects int) {
 	w.t.Helper()
 	gotCalls, gotEffects := 0, 0
@@ -91,8 +91,8 @@ func transitionOf(id string) func(control.Event) bool {
 	}
 }
 
-// onBroker matches an event of Service Bus, except a release. The SDK releases a message that
-// arrives between two receive calls, and no handler sees that delivery.
+// onBroker matches an entry of the Service Bus emulator's event log. It never matches the release of a message: the
+// SDK releases a message that arrives between two receive calls, and no handler sees that delivery.
 func onBroker(kind, entity, key string) func(control.Event) bool {
 	return func(e control.Event) bool {
 		return e.Service == "servicebus" && e.Kind == kind && e.Entity == entity && e.Key == key && e.Disposition != "released"

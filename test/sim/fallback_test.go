@@ -11,9 +11,9 @@ import (
 	"oneeffect/internal/service/orchestratorsvc"
 )
 
-// Cosmos DB rejects some forms of request, so the product falls back to plainer ones (cosmos/K11).
-// Three tasks must still finish: one directly, one through the outbox relay (orchestrator/E6) and one through
-// the reconciler (orchestrator/E5).
+// The Cosmos DB emulator rejects advanced requests, such as conditional patches, so the product falls back to
+// plainer ones (cosmos/K11). Three tasks must still finish: one directly, one through the outbox relay
+// (orchestrator/E6) and one through the reconciler (orchestrator/E5).
 func TestFallback_StrandsNoTask(t *testing.T) {
 	t.Parallel()
 	for _, status := range rejections[:2] {

@@ -11,10 +11,10 @@ import (
 	"oneeffect/internal/message"
 )
 
-// kind is a type of fault rule. A seed chooses where and when it applies.
+// kind is a template for a fault rule of the emulators. Where and when the rule applies is chosen at random.
 type kind struct {
 	name     string
-	ops      []string // the seed chooses one of these operations; if empty, rule names the operation
+	ops      []string // one of these operations is chosen at random; if empty, the rule names the operation
 	rule     control.Rule
 	minDelay time.Duration // minimum delay of the request or response
 	maxDelay time.Duration // maximum delay
@@ -23,7 +23,7 @@ type kind struct {
 var (
 	writes = []string{"create", "replace", "replace", "patch", "batch", "delete"}
 	reads  = []string{"read", "read", "query"}
-	// claiming has the write operations on claims.
+	// claiming lists the Cosmos DB operations that write a claim.
 	claiming    = []string{"create", "replace", "replace"}
 	settlements = []string{"complete", "complete", "abandon", "dead-letter"}
 )
@@ -55,7 +55,7 @@ func (k kind) lasting(least, most time.Duration) kind {
 
 const second = time.Second
 
-// faultKinds has every rule that a seed may choose.
+// faultKinds lists the fault rules from which a simulation chooses.
 var faultKinds = []kind{
 	cosmosFault("a write is lost", writes, control.Rule{Do: "drop"}),
 	cosmosFault("a write's answer is lost", writes, control.Rule{Do: "drop", When: "after"}),
@@ -158,7 +158,7 @@ type theme struct {
 
 var containers = []string{"claims", "executions", "executions", "inventory"}
 
-// fault chooses a random fault from the theme: from its kinds five times in eight, and otherwise from its others.
+// fault chooses a random fault. Five times in eight it is from c.theme.kinds, and otherwise from c.theme.others.
 func (c *choice) fault() step {
 	s := step{At: c.time(0, faultPhase-30*second), For: c.time(10*second, 150*second), Target: c.process()}
 	if len(c.theme.others) == 0 || len(c.theme.kinds) > 0 && c.IntN(8) < 5 {
@@ -176,7 +176,7 @@ func (c *choice) fault() step {
 	s.Kind = oneOf(c, c.theme.others...)
 	switch s.Kind {
 	case killsAt, killsLate:
-		s.For = c.time(second, 40*second) // until the restart
+		s.For = c.time(second, 40*second) // how long the process stays down
 		s.Rule = c.crashPoint(s.Target, s.Kind == killsLate)
 	case kills, terminates:
 		s.For = c.time(second, 40*second)
@@ -197,7 +197,7 @@ func (c *choice) fault() step {
 	case lagsTime:
 		s.Entity, s.Jump = containers[c.IntN(len(containers))], c.time(second, 10*second)
 		if s.Entity == "executions" {
-			s.Jump, s.For = 4*s.Jump, 2*s.For // so that finished executions are reconciled again
+			s.Jump, s.For = 4*s.Jump, 2*s.For // lag for so long that the reconciler sees finished executions as running
 		}
 	case changes, disables:
 		s.Entity = oneOf(c, message.Tasks, message.Tasks, message.TaskEvents, inventory.Topic)
@@ -207,7 +207,7 @@ func (c *choice) fault() step {
 	return s
 }
 
-// rule chooses a kind's operation, entity, delay and frequency.
+// rule turns the template k into a fault rule, with a random operation, entity, delay and frequency.
 func (c *choice) rule(k kind) *control.Rule {
 	r := k.rule
 	if len(k.ops) > 0 {
@@ -237,7 +237,8 @@ func (c *choice) rule(k kind) *control.Rule {
 	return &r
 }
 
-// crashPoints has, by role, the operations at which a process may die. Features add their roles.
+// crashPoints lists, for each kind of process, the requests at which it may be killed. A feature that starts another
+// kind of process adds an entry.
 var crashPoints = map[string][]control.Match{
 	"worker": {
 		{Service: "cosmos", Operation: "create", Entity: "claims"},

@@ -7,7 +7,7 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// The faults of Azure and of the hosts.
+// The names of the features that inject faults into Azure, the processes and the downstream calls.
 const (
 	storeFaults  = "cosmos-faults"
 	claimFaults  = "claim-faults"
@@ -51,7 +51,7 @@ func init() {
 	register(faultFeature(crashes, 0.25, theme{others: []string{kills, killsAt, killsAt, killsAt, killsLate, pauses, pauses, terminates}}, 4, 10))
 }
 
-// faultFeature returns a feature that adds random faults from the theme t. Their number is between least and most.
+// faultFeature returns a feature that adds a random number of faults, within the given limits, from the set t.
 func faultFeature(name string, chance float64, t theme, least, most int) feature {
 	f := feature{name: name, chance: chance, causes: azureFails, stage: stageSteps, counts: t.others, actions: map[string]func(*simulation, step){}}
 	for _, k := range t.kinds {
@@ -82,7 +82,7 @@ func (c *choice) boundedFault() step {
 	return s
 }
 
-// injectOther injects a fault that is not a plain rule.
+// injectOther injects a fault that needs more than an emulator rule, such as a kill or a clock jump.
 func (s *simulation) injectOther(st step) {
 	if strings.HasPrefix(st.Kind, "a process") {
 		s.disturbProcess(st)

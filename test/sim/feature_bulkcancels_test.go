@@ -27,8 +27,8 @@ func init() {
 	})
 }
 
-// cancelType requests a bulk cancel of the type of the step's task, and repeats it until it reports no failure. It
-// then records as cancelled each task of that type that was submitted earlier and has not finished meanwhile.
+// cancelType cancels in bulk all tasks with the same type as st.Target, and repeats the request until it succeeds.
+// It then records as cancelled each such task that was submitted earlier and has not finished meanwhile.
 func (s *simulation) cancelType(st step) {
 	selection := client.Cancellation{Type: s.plan.Tasks[st.Target], Until: time.Now().Add(time.Millisecond), Reason: "recalled"}
 	covered, since := slices.DeleteFunc(s.tasks(), func(t *taskSpec) bool { return t.Type != selection.Type }), s.hub.Last()
@@ -57,7 +57,7 @@ func (s *simulation) cancelPages(next *client.Cancellation) (done bool) {
 	return done
 }
 
-// finishedSince reports whether an execution was FAILED or COMPLETED at any time since an event.
+// finishedSince reports whether an execution was FAILED or COMPLETED at any time since position seq of the event log.
 func (s *simulation) finishedSince(id string, seq uint64) (finished bool) {
 	s.h.mu.Lock()
 	defer s.h.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"oneeffect/internal/service/workersvc"
 )
 
-// keyMargin is how long before its key expires a call is no longer repeated.
+// keyMargin is a safety margin: a worker stops repeating a call this long before its idempotency key expires.
 const keyMargin = 15 * time.Minute
 
 var (
@@ -17,11 +17,12 @@ var (
 	longStep = vendorStep{name: "engrave", items: 1, timeout: 2 * leaseTime}
 	postStep = vendorStep{name: "post", items: 1, lookup: true}
 
-	// fleetingStep is briefStep for a workflow, whose key margin is at most a quarter of the window.
+	// fleetingStep replaces briefStep in workflows. Its key window can be shorter, because a workflow's safety
+	// margin is at most a quarter of the window.
 	fleetingStep = vendorStep{name: "fleeting", idempotent: true, items: 1, window: 3 * time.Minute}
 )
 
-// keyMargin returns how long before its key expires a call of the step must have ended.
+// keyMargin returns the safety margin: the step's calls must end this long before their idempotency key expires.
 func (s vendorStep) keyMargin(form string) time.Duration {
 	if form == workflows || form == conditionalLists {
 		return min(keyMargin, s.window/4)
@@ -46,9 +47,9 @@ func init() {
 	}))
 }
 
-// stepFeature returns a feature that exercises the step s, for which script chooses the downstream's responses.
-// The feature submits a task that has only this step, and inserts the step into one step list of each form. It
-// inserts inWorkflow into half of the workflows.
+// stepFeature returns a feature that exercises the step s. The feature submits a task with only that step, and
+// inserts the step into existing Go and YAML handlers. Half of the workflows get the variant inWorkflow instead. The
+// callback chooses the downstream's responses to the step.
 func stepFeature(name string, s, inWorkflow vendorStep, script func(*choice) []mishap) feature {
 	return feature{name: name, chance: 0.09, stage: stageTasks, generate: func(c *choice) {
 		c.plan.Types[s.name] = &taskType{Form: oneOf(c, goLists, yamlLists), Steps: []vendorStep{s}, Own: true}
@@ -74,7 +75,7 @@ func stepFeature(name string, s, inWorkflow vendorStep, script func(*choice) []m
 	}}
 }
 
-// insertStep adds a step anywhere in a list.
+// insertStep inserts s at a random position in a task type's steps.
 func (c *choice) insertStep(t *taskType, s vendorStep) {
 	// A worker rejects a list of steps whose longest call does not fit into its key window.
 	if s == briefStep && slices.Contains(t.Steps, longStep) {

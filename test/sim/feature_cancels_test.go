@@ -35,7 +35,7 @@ func init() {
 	})
 }
 
-// cancel repeats a cancel after a 503, as the API advises.
+// cancel cancels an execution through the API. It repeats the request after a 503, as the API advises.
 func (s *simulation) cancel(id string) {
 	since, status := time.Now(), 0
 	s.insist("cancelling "+id, func() bool {
@@ -48,8 +48,8 @@ func (s *simulation) cancel(id string) {
 	}
 }
 
-// cancelSucceeded records the time from which the checks treat a task as cancelled. That is the time of the first
-// cancel request, or of the successful response if the plan has faults of Azure.
+// cancelSucceeded records the time from which the checks treat a task as cancelled. Normally that is the time of the
+// first cancel request. In a simulation with faults of Azure, it is the time of the successful response.
 func (s *simulation) cancelSucceeded(id string, requested time.Time) {
 	if s.plan.causes(azureFails) {
 		requested = time.Now()
@@ -87,8 +87,7 @@ func (s *simulation) checkCancelled(task string) {
 		until = until.Add(leaseTime)
 	}
 	s.checked.exercise(checkCancel)
-	// waited is the step whose call was authorised before the cancel, and then delayed by middleware or a rate
-	// limit.
+	// Find the step, if any, whose call was authorised before the cancel but was delayed by middleware or a rate limit.
 	waited := ""
 	for _, w := range stateOf[unrulyMiddleware](s).history(task, waitsEarly) {
 		if !w.at.After(at) {

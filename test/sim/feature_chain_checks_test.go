@@ -9,12 +9,12 @@ import (
 	"oneeffect/outbox"
 )
 
-// The checks of the feature "chain" (see feature_chain_test.go). That feature also uses checkOnce, for an order
-// that is counted twice or has two MessageIds in a queue, and checkEnds, for an outbox entry that is left over.
+// The checks of the feature "chain" (see feature_chain_test.go). The feature also uses two general checks. checkOnce
+// fails if an order is counted twice or sent under two MessageIds, and checkEnds if an outbox entry is left over.
 const (
-	checkDelivered = "DELIVERED" // the message of a committed batch passes every queue
+	checkDelivered = "DELIVERED" // a message from a committed outbox batch reaches every queue on its way
 	checkPhantom   = "PHANTOM"   // no message of an uncommitted batch is sent
-	checkTold      = "TOLD"      // a commit that succeeded was applied, and one that was rejected was not
+	checkTold      = "TOLD"      // a batch was applied if Commit succeeded, and was not if Commit reported a rejection
 )
 
 const (
@@ -31,10 +31,10 @@ var chainCounts = []string{
 	sendsTwice + producer, sendsTwice + counter, sendsTwice + approver, killsStage + producer, killsStage + counter, killsStage + approver,
 }
 
-// chainState is what Cosmos DB has committed in a chain's two containers.
+// chainState is the final content of the containers "orders" and "totals", which the feature "chain" writes.
 type chainState struct {
-	stored  map[string]string // by order: the request that was committed
-	totals  map[string]int    // by customer: the state of the projection
+	stored  map[string]string // for each order, the id of the request that stored it
+	totals  map[string]int    // for each customer, the number of orders that the projection has counted
 	entries map[string]bool   // the outbox entries that still exist
 }
 
@@ -94,7 +94,8 @@ func (s *simulation) checkChain() {
 	}
 }
 
-// sentByStage returns the MessageIds under which each role passed on each correlation id.
+// sentByStage returns the MessageIds that the producers, counters and approvers sent to their next queue. The map's
+// key is "<role> <correlation id>".
 func (s *simulation) sentByStage() map[string]map[string]bool {
 	sent := map[string]map[string]bool{}
 	next := map[string]string{producer: placed, counter: counted, approver: s.plan.taskEntities()[0]}

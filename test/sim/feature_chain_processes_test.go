@@ -16,19 +16,19 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
-// The queues, containers and roles of a chain.
+// The queues, containers and kinds of process of the feature "chain"; see feature_chain_test.go.
 const (
 	placed, counted                  = "placed", "counted"
 	ordersContainer, totalsContainer = "orders", "totals"
 	producer, counter, approver      = "producer", "counter", "approver"
 )
 
-// chainOrder is the body of the messages in the queues placed and counted. For is the id of the task that the last
-// stage sends to the workers.
+// chainOrder is the body of the messages in the queues "placed" and "counted". Its field For is the id of the task
+// that the order finally becomes.
 type chainOrder struct {
 	For      string `json:"for"`
 	Customer string `json:"customer"`
-	Request  string `json:"request"` // differs when the caller repeats an order
+	Request  string `json:"request"` // a new id for each try at placing the order
 }
 
 const orderType = "order.placed"

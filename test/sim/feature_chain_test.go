@@ -18,7 +18,8 @@ import (
 	"oneeffect/outbox"
 )
 
-// In a chain, tasks reach an existing queue through stages that are keyed by the MessageId:
+// chain is the feature in which tasks pass through two other queues before they reach the workers. The consumer
+// of each of those queues deduplicates by MessageId:
 //
 //	producers ─outbox─▶ placed ─ProjectAndSend─▶ counted ─wf.Send─▶ the workers' source
 const chain = "chain"
@@ -32,14 +33,14 @@ const (
 
 // chainRun is the state of the feature "chain" during a simulation.
 type chainRun struct {
-	producers sync.Map // runningProducer, by slot
+	producers sync.Map // maps a process name, such as "producer-1", to its runningProducer
 	numbers   atomic.Int64
 
 	mu       sync.Mutex
 	requests []chainRequest
 }
 
-// chainRequest is one commit of a producer, with what its caller has learned.
+// chainRequest is one try at committing an order, with the error that the producer returned.
 type chainRequest struct {
 	chainOrder
 	err error
@@ -77,8 +78,8 @@ func init() {
 	})
 }
 
-// chain plans rounds of orders, some of them repeated, while every process of the chain has faults and may be
-// killed.
+// chain plans four bursts of orders, some of which are placed repeatedly. During each burst, the processes that pass
+// the orders on get faults and may be killed.
 func (c *choice) chain() {
 	c.plan.Others = append(c.plan.Others, chainSlots...)
 	const rounds = 4
@@ -133,8 +134,8 @@ func (s *simulation) placeOrder(st step) {
 	s.markSubmitted(st.Target)
 }
 
-// attendChain replays the dead letters of the chain's queues once the faults have ended. It reports whether a dead
-// letter or an outbox entry is still pending.
+// attendChain replays the dead letters of the queues "placed" and "counted" once the faults have ended. It reports
+// whether a dead letter or an outbox entry is still pending.
 func (s *simulation) attendChain() (pending bool) {
 	if !s.recovered.Load() {
 		return false

@@ -43,9 +43,9 @@ func (c *choice) scriptCompared(change func(vendorStep, []mishap) []mishap) {
 	})
 }
 
-// harmless adapts an instruction so that inserting it cannot change the workflow's result, and returns the first
-// position at which it may be inserted. A call must follow the first original step, or a failure of that step
-// would report the effect "partial" instead of "none".
+// harmless adapts a workflow instruction so that inserting it cannot change the workflow's result. It also returns
+// the first position at which the instruction may be inserted. An inserted call must come after the first original
+// step. Otherwise a failure of that step would report the effect "partial" instead of "none".
 func harmless(program []instruction, i instruction) (_ instruction, from int) {
 	i.Added, i.Optional, i.Undo = true, true, vendorStep{}
 	if i.Op == opCall {
@@ -61,7 +61,7 @@ func (s *simulation) comparedRequests(id string) []arrival {
 	return slices.DeleteFunc(s.vendor.requests(id), func(a arrival) bool { return program != nil && program[a.Item].Added })
 }
 
-// outlivedMessage reports whether a task's message may have expired by a time.
+// outlivedMessage reports whether a task's message may have exceeded its time to live at the given time.
 func (s *simulation) outlivedMessage(id string, at time.Time) bool {
 	ttl := planned[expiryPlan](s.plan).TimeToLive[id]
 	return ttl > 0 && !at.Before(s.start.Add(s.plan.Specs[id].At+ttl))

@@ -26,7 +26,7 @@ var rejections = []int{http.StatusBadRequest, http.StatusInternalServerError, ht
 
 type deploymentPlan struct {
 	Credits     int // the namespace's throttling credits per second
-	RejectForms int // the status for fixture.RejectForms
+	RejectForms int // the HTTP status with which Cosmos DB rejects advanced requests; see Fixture.RejectForms
 }
 
 func init() {
@@ -80,7 +80,7 @@ func (s *simulation) split(containers ...string) {
 	}
 }
 
-// pace returns the lock duration, lease and other timing settings for the plan.
+// pace returns the simulation's lock duration, lease and other timing settings.
 func (p *plan) pace() pace {
 	pace := fastPace
 	if p.has(shortLock) {

@@ -76,7 +76,7 @@ func init() {
 	})
 }
 
-// discard returns whether the API reported a failure, of the request or of one dead letter.
+// discard requests a bulk discard of dead letters. It reports whether the request or any single discard failed.
 func (s *simulation) discard(filter string) (failed bool) {
 	status, body := s.exchange(http.MethodPost, "/v1/dead-letters/discard", `{"reason":"given up","filter":`+filter+`}`, "")
 	s.note(discards, "", filter, status)

@@ -14,7 +14,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Messages that another program sends.
+// The kinds of duplicate or invalid message that the simulation sends, as another program might.
 const (
 	copies      = "a task's message comes again"
 	resends     = "a task is sent again by its id"
@@ -53,15 +53,15 @@ func init() {
 	})
 }
 
-// sometimes adds a step of the given kind for a task, with a chance of 1 in n. The step follows the task's
-// earliest start by a random delay of up to most.
+// sometimes plans an action of the given kind for a task, with a chance of 1 in n. The action happens at a random
+// time within the given duration after the task is due.
 func (c *choice) sometimes(n int, t *taskSpec, kind string, most time.Duration) {
 	if at := max(t.At, t.RunAt) + c.time(0, most); c.oneIn(n) && at < faultPhase {
 		c.add(step{At: at, Kind: kind, Target: t.ID})
 	}
 }
 
-// repeatMessage sends a duplicate or forgery of a task's message, or of its event.
+// repeatMessage sends a task's message or its result event again. A forged message has a different payload.
 func (s *simulation) repeatMessage(st step) {
 	v, ok := s.h.execution(st.Target)
 	if !ok || s.hub.Now().Before(runAtTime(s.plan.Specs[st.Target].RunAt)) {
@@ -85,8 +85,8 @@ func (s *simulation) repeatMessage(st step) {
 	case st.Kind == republishes:
 		s.republish(d, c)
 		return
-	// Skip a repaired task, because the plan does not know its new payload. Skip a forgery while the task has no
-	// claim, because the forgery would create the claim.
+	// Skip a repaired task, because its new payload is not known here. Skip a forged message while the task has no
+	// claim, because that message would create the claim.
 	case d.Repairs != nil, st.Kind == forges && c == nil:
 		return
 	// A child that was created as cancelled has no message to repeat.

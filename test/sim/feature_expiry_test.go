@@ -6,7 +6,7 @@ import (
 	brokeremulator "oneeffect/emulator/servicebus"
 )
 
-// expiryPlan has the time to live of the messages of some tasks.
+// expiryPlan has, by task, the time to live of each message that is meant to expire.
 type expiryPlan struct{ TimeToLive map[string]time.Duration }
 
 func init() {

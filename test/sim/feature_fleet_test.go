@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/service/workersvc"
 )
 
-// Each of these features declares a task type with the feature's name. No other type calls that type's endpoint.
+// The names of three features. Each declares a task type of the same name, with a downstream endpoint of its own.
 const (
 	fleet           = "fleet"            // up to 20 workers come and go during an outage
 	wrongCredential = "wrong-credential" // the downstream responds with 401 to one worker and its replacements
@@ -20,8 +20,8 @@ const (
 )
 
 const (
-	// Once workers share an open circuit breaker, they risk one task per trial interval on the failing downstream,
-	// and no task while its health check fails.
+	// While workers share an open circuit breaker, together they make at most one trial call per interval. They make
+	// no trial call while the downstream's health check fails.
 	checkTrials = "TRIALS"
 	// A stopping worker does not raise the delivery count of a message that it keeps locked until a retry.
 	checkKept = "KEPT"
@@ -42,8 +42,8 @@ const scalesOut = "the autoscaler adds a worker"
 // Times and limits that the documentation guarantees.
 const (
 	defaultPoll  = 4 * second // the default of -pause-poll
-	ownSuccess   = 4 * second // how long a worker trusts its own successful call over a shared outage
-	firstTrial   = 5 * second // until an open breaker first tries a non-idempotent call; later intervals grow
+	ownSuccess   = 4 * second // after its own successful call, a worker ignores a shared outage this long
+	firstTrial   = 5 * second // the wait before the first non-idempotent trial call; later waits grow
 	longestTrial = 5 * time.Minute
 	opensAfter   = 3 // failed non-idempotent calls that open a breaker; idempotent calls need up to five
 	maxFleet     = 20
@@ -95,7 +95,8 @@ func (s *simulation) pollByDefault(w *workerSetup) {
 	}
 }
 
-// ownType declares a type with the name of the feature, and submits a task at each of the times.
+// ownType declares a task type that is named after the current feature and has the single step s. It plans one task
+// of that type for each of the given times.
 func (c *choice) ownType(form string, s vendorStep, times ...time.Duration) *taskType {
 	c.plan.Types[c.feature] = &taskType{Form: form, Steps: []vendorStep{s}, Own: true}
 	for n, at := range times {
@@ -104,7 +105,7 @@ func (c *choice) ownType(form string, s vendorStep, times ...time.Duration) *tas
 	return c.plan.Types[c.feature]
 }
 
-// every returns n points in time that start at from and are interval apart.
+// every returns n times that are one interval apart, starting at the given offset.
 func every(interval time.Duration, n int, from time.Duration) (times []time.Duration) {
 	for i := range time.Duration(n) {
 		times = append(times, from+i*interval)
@@ -112,7 +113,7 @@ func every(interval time.Duration, n int, from time.Duration) (times []time.Dura
 	return times
 }
 
-// takeAllDown applies an outage to the endpoint of the step own, and to the endpoints of commonSteps.
+// takeAllDown plans the outage o for the given step's endpoint, and for the endpoints of all commonSteps.
 func (c *choice) takeAllDown(own vendorStep, o vendorOutage) {
 	for _, s := range append([]vendorStep{own}, commonSteps...) {
 		o.Feature, o.Step = c.feature, s.name
@@ -120,7 +121,7 @@ func (c *choice) takeAllDown(own vendorStep, o vendorOutage) {
 	}
 }
 
-// ownOutage returns the outage of a feature's own step, with its start and end.
+// ownOutage returns the first downstream outage that a feature has planned, with its start and end.
 func (s *simulation) ownOutage(feature string) (o vendorOutage, from, until time.Time) {
 	o = s.plan.Outages[slices.IndexFunc(s.plan.Outages, func(o vendorOutage) bool { return o.Feature == feature })]
 	return o, s.start.Add(o.From), s.start.Add(o.Until)
@@ -134,7 +135,8 @@ func (c *choice) scaleDuringOutage() {
 		Status: oneOf(c, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout), Takes: oneOf(c, 0, 0, c.time(second, 15*second)),
 	}
 	c.plan.Outages = append(c.plan.Outages, o)
-	// Some calls succeed just before the outage. A backlog follows, and then tasks that have no backoff yet.
+	// Submit two tasks just before the outage and eight at its start. Then submit one every ten seconds, so that
+	// there are always new tasks which are not backing off.
 	c.ownType(oneOf(c, goLists, yamlLists), s, slices.Concat(every(second, 2, from-2*second), every(0, 8, from), every(10*second, 12, from+10*second))...)
 	for n := range oneOf(c, 4, 10, maxFleet) {
 		at := max(from+c.time(-20*second, 80*second), 0)
@@ -199,7 +201,8 @@ func (s *simulation) sharedAt(taskType, state string) time.Time {
 	return time.Time{}
 }
 
-// knows reports whether, at the time at, a worker must be aware of an outage that was written at the time stored.
+// knows reports whether a worker must have learned of a shared outage. The first time is when the outage was written
+// to Cosmos DB, and the second is the moment in question.
 func (s *simulation) knows(worker string, stored, at time.Time) bool {
 	return s.h.lives[worker].started.After(stored) || at.Sub(stored) > defaultPoll+ownSuccess
 }
@@ -235,7 +238,7 @@ func (s *simulation) checkTrials() {
 			continue
 		}
 		trials++
-		allowed := intervalsBegun(v.sent.Sub(shared) + second) // the clock of Cosmos DB has whole seconds
+		allowed := intervalsBegun(v.sent.Sub(shared) + second) // add a second, because Cosmos DB rounds its timestamps
 		if v.step.checked() && !o.HidesHealth {
 			allowed = 0
 		}
@@ -262,8 +265,9 @@ func (s *simulation) checkTrials() {
 	}
 }
 
-// checkKept limits how often workers abandon a task's message. It allows one abandon for each call, because a call
-// may outlast the link of a stopping worker. It allows one more for a worker that stops while it writes the claim.
+// checkKept checks that workers without a retry queue rarely abandon a task's message. One abandon is allowed for
+// each call, because a stopping worker may close its link before the call ends. One more is allowed for a worker
+// that stops while it writes the claim.
 func (s *simulation) checkKept() {
 	if !s.plan.has(noRetryQueue) {
 		return
@@ -286,7 +290,7 @@ func (s *simulation) checkKept() {
 }
 
 func (s *simulation) checkHealth() {
-	passed := map[string]bool{} // by worker and endpoint
+	passed := map[string]bool{} // whether a health check has passed, by worker and endpoint
 	for _, v := range s.vendor.visited(func(v visit) bool { return v.step.checked() }) {
 		switch key := v.worker + " " + v.step.name; v.kind {
 		case visitHealth:
@@ -301,7 +305,7 @@ func (c *choice) breakCredential() {
 	c.plan.Workers = max(c.plan.Workers, 2)
 	s, from := oneOf(c, endpoints(wrongCredential)...), c.time(5*second, time.Minute)
 	broken, interval, lasts := c.anyWorker(), c.time(3*second, 12*second), c.time(6*time.Minute, 12*time.Minute)
-	if c.oneIn(3) { // a burst arrives while the broken worker is the only one
+	if c.oneIn(3) { // all tasks arrive at once, while only the worker with the wrong credential runs
 		interval = 0
 		away := oneOf(c, 15*second, c.time(4*time.Minute, 6*time.Minute))
 		lasts += away / 2
@@ -323,7 +327,7 @@ func (s *simulation) checkCredential() {
 	until = earliest(s.sharingWorks(wrongCredential, from, until), s.calm(wrongCredential, from, until))
 	visits := s.vendor.visited(func(v visit) bool { return v.step.name == o.Step })
 	excused := func(at time.Time) bool {
-		rejected := map[string]int{} // by process
+		rejected := map[string]int{} // the number of rejected requests, by worker process
 		for n, v := range visits {
 			if v.did != isDown || v.sent.After(at) {
 				continue
@@ -395,7 +399,7 @@ func (s *simulation) checkHeld() {
 			continue
 		}
 		held := message.Latest(e.At, shared).Add(30 * second)
-		since := message.Latest(held, back.Add(30*second)) // the others have started by then
+		since := message.Latest(held, back.Add(30*second)) // the other workers have restarted by then
 		due := message.Latest(held.Add(longest), since.Add(afterJoin))
 		if shared.IsZero() || !due.Before(until) || !s.h.lives[e.Client].spans(shared, due) || s.unhindered(wrongCredential, since, due).Before(due) {
 			continue

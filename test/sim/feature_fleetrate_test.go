@@ -15,8 +15,8 @@ const (
 	checkRateWrites = "RATEWRITES" // a worker writes a type's rate-limit item at most once a second
 )
 
-// lastReservation is how much reserved time of the shared rate limit a worker may leave unused when it runs out of
-// tasks.
+// lastReservation is how much of the shared rate limit, measured in time, a worker may have reserved and leave
+// unused when it runs out of tasks.
 const lastReservation = 2 * second
 
 // tokenLead is the longest time for which an authorised call may still wait for its token of the shared rate
@@ -140,7 +140,8 @@ func (s *simulation) checkRateUsed() {
 // checkRateWrites checks that a worker writes a rate-limit item at most once a second. It ignores writes during
 // and shortly after an injected fault, because they may arrive late or be repeated by the SDK.
 func (s *simulation) checkRateWrites() {
-	written, faulted := map[string]time.Time{}, map[string]time.Time{} // by worker and item
+	// The times of the last write and of the last injected fault, by worker and rate-limit item.
+	written, faulted := map[string]time.Time{}, map[string]time.Time{}
 	for _, e := range s.h.events {
 		switch key := e.Client + " " + e.Key; {
 		case e.Kind == "jump":

@@ -24,7 +24,7 @@ func init() {
 	})
 }
 
-// hoard receives one message, renews its lock for the step's duration, and abandons it.
+// hoard receives one message, renews its lock for the duration st.For, and abandons it.
 func (s *simulation) hoard(st step) {
 	ctx, stop := context.WithTimeout(s.ctx, st.For)
 	defer stop()

@@ -12,9 +12,9 @@ import (
 
 const executionList = "execution-list"
 
-// checkListed checks that the execution list is current, although the orchestrator suspends the change feed while
-// the list has no readers. The list may be older only after reading the feed has failed, and asOf then shows its
-// age. A list that is old or lacks an execution must have a warning.
+// checkListed checks that the API's execution list is current, even though the orchestrator stops reading the change
+// feed while no client reads the list. The list may be stale only if reading the feed has failed, and its field asOf
+// must then show its age. A stale or incomplete list must have a warning.
 const checkListed = "LISTED"
 
 const (
@@ -33,7 +33,7 @@ type listing struct {
 	}
 }
 
-type listings struct{ all []listing } // simulation.records guards it
+type listings struct{ all []listing } // guarded by the mutex simulation.records
 
 func init() {
 	register(feature{
@@ -92,9 +92,8 @@ func (s *simulation) checkListAge(l listing) {
 	s.expect(checkListed, l.Warning != "" || l.requested.Sub(l.AsOf) <= 12*second, "the list of %s is as of %s, without a warning", clockTime(l.requested), clockTime(l.AsOf))
 }
 
-// checkListRows checks that the list shows each execution in a state that it has had at or after the list's asOf.
-// With faults of Azure the check is looser: the read behind asOf may be slow, or older executions may not be
-// loaded.
+// checkListRows checks that no row of the execution list is older than the list's timestamp, AsOf. With faults of
+// Azure the check is looser, because the list's last read may have been slow, and older executions may be missing.
 func (s *simulation) checkListRows(l listing) {
 	lags := slices.ContainsFunc(s.plan.Steps, func(st step) bool { return st.Entity == "executions" })
 	// Without a change feed, changes are found by their _ts, so replica lag or a clock jump may hide one.

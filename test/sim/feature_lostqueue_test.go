@@ -22,7 +22,7 @@ const (
 
 const failover, recreatedQueue = "failover", "recreated-queue"
 
-// messagesLost is the kind of event that both faults record in the event log.
+// messagesLost is the kind of event that is logged when the queue is recreated or the namespace fails over.
 const messagesLost = "messages lost"
 
 func init() {
@@ -93,8 +93,8 @@ func (s *simulation) noteLoss(entity, how string) {
 	}
 }
 
-// lostSince reports whether the queue has lost its messages since a time. If set, how names the only fault that
-// counts.
+// lostSince reports whether the queue has lost its messages since the given time. The second argument restricts the
+// cause to recreatesQueue or failsOver; "" accepts both.
 func (s *simulation) lostSince(since time.Time, how string) bool {
 	stored, _ := stateOf[losses](s).latest.Load(how)
 	at, lost := stored.(time.Time)

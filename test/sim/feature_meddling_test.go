@@ -18,7 +18,7 @@ const meddling = "meddling"
 
 type meddler struct {
 	*choice
-	edited []string // tasks whose claims may have another payload than the producer's
+	edited []string // the tasks for which a message with an edited payload may have been sent
 }
 
 func init() {

@@ -23,8 +23,8 @@ const (
 	rejectsForGood = "middleware: rejects the call"
 )
 
-// middlewareHabits lists the middleware's behaviours. A task survives them if they hit it fewer than callAttempts
-// times. The last two are exceptions: waitsEarly leaves a slow call too little time, and rejectsForGood is final.
+// middlewareHabits lists the middleware's behaviours. Most cannot fail a task unless they hit it callAttempts times.
+// The last two can: waitsEarly leaves a slow call too little time, and rejectsForGood is a permanent error.
 var middlewareHabits = []string{postponesCall, failsEarly, exitsEarly, callsNextLate, blocksEarly, blocksLate, waitsEarly, rejectsForGood}
 
 const middleware = "middleware"
@@ -51,7 +51,7 @@ type unrulyMiddleware struct {
 
 	mu     sync.Mutex
 	random *rand.Rand
-	met    map[string][]habitMet // by task
+	met    map[string][]habitMet // what the middleware has done so far, by task
 }
 
 type habitMet struct {
@@ -59,7 +59,8 @@ type habitMet struct {
 	at          time.Time
 }
 
-// choose returns what to do to a call, or "", and a duration within the call's timeout.
+// choose picks a random entry of middlewareHabits for a call, or "" to leave the call alone. It also returns a
+// random duration that is shorter than the call's timeout.
 func (m *unrulyMiddleware) choose(task, step string) (habit string, d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -117,7 +118,7 @@ func (m *unrulyMiddleware) surround(ctx context.Context, c oneeffect.Call, next 
 	// overstay is how long the middleware ignores its cancelled context. A worker stops waiting for it after 10
 	// seconds, and a stopping worker exits with an error after 10 more.
 	overstay := d * 3 / 4
-	if m.plan.has(shortLock) { // a shorter message lock shortens both of the worker's waits
+	if m.plan.has(shortLock) { // with a shorter message lock, the worker waits less long for middleware
 		overstay = d / 10
 	}
 	block := func() { <-ctx.Done(); m.ignoreContext(overstay) }

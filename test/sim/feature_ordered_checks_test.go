@@ -12,9 +12,9 @@ const (
 
 // orderedState is what the processes of the feature "ordered-outbox" have committed to Cosmos DB.
 type orderedState struct {
-	applied   map[string]bool // by the id of an editCommit
-	revisions map[string]int  // by draft
-	unsent    map[string]bool // outbox entries
+	applied   map[string]bool // the ids of the batches that were committed
+	revisions map[string]int  // the projection's revision number, by draft
+	unsent    map[string]bool // the ids of the outbox entries that are not sent yet
 }
 
 func (s *simulation) orderedState() orderedState {
@@ -46,7 +46,7 @@ func (s *simulation) orderedState() orderedState {
 	return state
 }
 
-// checkOrdered compares the order in the queues with the order that the callers saw.
+// checkOrdered checks that messages reached their queues in the order in which their batches were committed.
 func (s *simulation) checkOrdered() {
 	state, first := s.orderedState(), s.firstEnqueued()
 	follows := func(later, earlier string) {
@@ -79,7 +79,8 @@ func (s *simulation) checkOrdered() {
 	}
 }
 
-// firstEnqueued returns, by MessageId, the event at which an edit or revision first reached its queue.
+// firstEnqueued returns, by MessageId, the position in the event log at which a message first reached the queue
+// "edits" or "revisions".
 func (s *simulation) firstEnqueued() map[string]uint64 {
 	first := map[string]uint64{}
 	for _, e := range s.h.events {

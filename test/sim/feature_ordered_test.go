@@ -17,7 +17,8 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
-// Several processes commit to the same partitions through ordered outboxes. One author's outbox is not ordered.
+// In the feature "ordered-outbox", several processes commit to the same partitions through ordered outboxes. They
+// are called authors and editors. One author uses an unordered outbox instead.
 //
 //	authors ─outbox─▶ edits ─ProjectAndSend of the editors─▶ revisions
 const (
@@ -37,21 +38,21 @@ var (
 	editors = []string{editor + "-1", editor + "-2"}
 )
 
-// editSessions has the session of each message of an author's batch.
+// editSessions has the session ids of the three messages that each committed batch sends.
 var editSessions = []string{"a", "b", "a"}
 
 type orderedRun struct {
-	authors sync.Map // runningProducer, by slot
+	authors sync.Map // maps a process name, such as "author-1", to its runningProducer
 
 	mu      sync.Mutex
 	commits []*editCommit
 }
 
-// editCommit is one batch, as its caller saw it.
+// editCommit records one call that commits an outbox batch, and whether the call reported success.
 type editCommit struct {
 	id, draft string
 	ordered   bool
-	after     []*editCommit // the ordered commits to its draft that had succeeded when it started
+	after     []*editCommit // the ordered commits to the same draft that had succeeded before this commit started
 	succeeded bool
 }
 
@@ -80,7 +81,8 @@ func init() {
 	})
 }
 
-// edits plans rounds of concurrent callers, while each process has faults and the replicas may lag.
+// edits plans four bursts of concurrent commits. During each burst, every committing process gets faults, and Cosmos
+// DB's replicas may lag.
 func (c *choice) edits() {
 	slots := slices.Concat(authors, editors)
 	c.plan.Others = append(c.plan.Others, slots...)
@@ -125,7 +127,7 @@ func (s *simulation) startEditor(r *running) {
 	})
 }
 
-// commitEdits commits to one draft through one author after another.
+// commitEdits commits four batches in sequence to the partition st.Target, rotating through the author processes.
 func (s *simulation) commitEdits(st step) {
 	run := stateOf[orderedRun](s)
 	for n := range 4 {

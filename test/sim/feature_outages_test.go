@@ -16,7 +16,7 @@ const (
 	longOutage  = "long-outage" // an outage past the tasks' deadline or, on an existing queue, their key window
 )
 
-const checkDeadline = "DEADLINE" // a task that an outage delays until its deadline starts no step then
+const checkDeadline = "DEADLINE" // a task that has waited out an outage until its deadline must not start then
 
 // heldBackType is a task type that gets so many tasks during a long outage that its circuit breaker is sure to
 // open.
@@ -59,8 +59,8 @@ func (c *choice) takeDown(s vendorStep, from, d time.Duration) {
 
 var refusedCall = regexp.MustCompile(`//(\w+)\.example[^{}]*connection refused`)
 
-// refusedBy returns the features whose outages have refused a task's connections. Only its claim shows that,
-// because no request reached the downstream.
+// refusedBy returns the features whose downstream outages gave a task the error "connection refused". It searches
+// the task's claim for that error, because the downstream saw no request.
 func (s *simulation) refusedBy(task string) (features []string) {
 	c := s.h.claim(s.claimID(task))
 	if c == nil {

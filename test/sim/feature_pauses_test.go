@@ -34,7 +34,7 @@ func init() {
 		generate: (*choice).pauseOverDeadline,
 		resume:   func(s *simulation) { s.resumeTypes(longPause) },
 		observe: func(s *simulation, r taskReport) {
-			// Skip plans that also have short pauses, whose resume may end the long pause early.
+			// Skip simulations that also have short pauses, because resuming from one may end the long pause early.
 			if s.spared(r.id) && !s.plan.has(shortPauses) && !s.cancelledWith(r.id) {
 				s.expect(checkPaused, r.status != "FAILED", "%s failed with %s after nothing but a pause", r.id, r.reason)
 			}

@@ -17,9 +17,10 @@ import (
 	"oneeffect/internal/deadletter"
 )
 
-// In the feature "postings", a projection rejects some events. They are then duplicated, replayed, resubmitted,
-// and edited to have another entity or key, which may be that of another event. At the end an operator repairs
-// every dead letter that allows it, and each event must have been applied once.
+// In the feature "postings", a projection rejects some events (postings to an account). The simulation then
+// duplicates, replays, resubmits and edits them. An edit may give an event another account or key, even those of a
+// different event. At the end an operator repairs every dead letter that allows it, and each event must have been
+// applied once.
 const (
 	bookkeeper    = "bookkeeper"
 	booksPosting  = "a posting that the projection rejects"
@@ -37,7 +38,7 @@ var (
 
 type postingsPlan struct {
 	Versioned bool
-	Originals []posting // the amount is the event's number, negated
+	Originals []posting // event number n has the amount -n, which the projection rejects
 }
 
 // books is the state of the feature "postings" during a simulation.
@@ -45,7 +46,7 @@ type books struct {
 	typeFrom
 	version atomic.Int64
 	started int                        // how many workers have started; player.mu guards started and states
-	states  *oneeffect.States[[]int64] // the numbers of the applied events
+	states  *oneeffect.States[[]int64] // the projection's state: for each account, the numbers of its applied events
 	sent    [postingEvents]atomic.Bool
 }
 
@@ -102,8 +103,8 @@ func (b *books) form(c *choice, amount int64) posting {
 	return c.posting(amount, postingEvents+b.version.Add(1))
 }
 
-// startBookkeeper starts a worker. Every third one accepts all events, so that an original can be
-// applied after it was rejected.
+// startBookkeeper starts a worker that runs the projection. Every third such worker also accepts negative amounts,
+// so an event that was rejected earlier can later be applied unchanged.
 func (s *simulation) startBookkeeper(r *running) {
 	b := stateOf[books](s)
 	b.started++

@@ -11,7 +11,7 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// The feature queueSignals is on in every plan that has both signals and an existing queue. The feature
+// The feature queueSignals is enabled whenever a simulation has both signals and an existing queue. The feature
 // signalFaults injects faults into the requests that send those signals.
 const queueSignals, signalFaults = "queue-signals", "queue-signal-faults"
 
@@ -45,7 +45,7 @@ func init() {
 	})
 }
 
-// waitsInPlace reports whether a wait keeps its message locked, and so is limited to an hour.
+// waitsInPlace reports whether a waiting workflow keeps its message locked, which limits the wait to an hour.
 func (p *plan) waitsInPlace() bool { return p.has(sessions) || p.has(noRetryQueue) }
 
 // signalQueue does what taskctl signal does, and returns the result as the API would.
@@ -72,7 +72,8 @@ func (s *simulation) signalQueue(sent sentSignal, value string) (status int, det
 	return http.StatusAccepted, ""
 }
 
-// unreadSignals returns what taskctl get shows about the signals that a workflow has not read, as the API's warnings.
+// unreadSignals returns a warning for each signal that a workflow has not consumed. "taskctl get" shows the same
+// signals, but the wording here is the API's.
 func unreadSignals(c *claim.Claim) (warnings []string) {
 	names := c.Ignored()
 	for _, s := range c.Unconsumed() {

@@ -17,7 +17,7 @@ func init() {
 	register(feature{
 		name: "races", chance: 0.2, requires: []string{orchestrated}, causes: azureFails, stage: stageSteps, counts: []string{cancelsAcquired, deadLettersLeased},
 		generate: func(c *choice) {
-			// The claim is stored, but its owner has had no response and has made no call.
+			// Delay the response to a claim's creation, so that the cancel arrives before the worker can make its call.
 			acquired := &control.Rule{
 				Match: control.Match{Service: "cosmos", Operation: "create", Entity: "claims", Body: map[string]any{"/status": "IN_PROGRESS", "/released": false}},
 				Do:    "delay", When: "after", Delay: control.Duration(8 * second), Times: 1,
@@ -33,7 +33,8 @@ func init() {
 	})
 }
 
-// race returns an action that waits until an operation reaches the step's rule, and then does the second action.
+// race returns an action that arms the fault rule st.Rule, waits until a request matches it, and then runs the
+// callback.
 func race(second func(*simulation, step, control.Op)) func(*simulation, step) {
 	return func(s *simulation, st step) {
 		name := s.armFor(st, "")
@@ -45,8 +46,8 @@ func race(second func(*simulation, step, control.Op)) func(*simulation, step) {
 	}
 }
 
-// deadLetterLeased isolates a worker during its call while a foreign receiver dead-letters
-// duplicates of the task. That leaves a dead letter whose claim is still leased.
+// deadLetterLeased disconnects a worker during its call. Meanwhile a receiver outside the product dead-letters
+// duplicates of the task's message. That leaves a dead letter whose claim is still leased.
 func (s *simulation) deadLetterLeased(st step, op control.Op) {
 	s.mu.Lock()
 	r := s.slots[slotOf(op.Client)]

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Steps that change the workflow function. A worker that is not restarted keeps its release.
+// The kinds of deployment that change the workflow function. A worker keeps its old code until it is restarted.
 const (
 	deploysPatch  = "a release adds a step behind Patched"
 	revertsPatch  = "the release with the patch is rolled back"
@@ -23,7 +23,7 @@ type releases struct {
 	canary string
 }
 
-// patchPlan may name a worker that has the patch from the start.
+// patchPlan optionally names a canary: a worker that runs the patched workflow function from the start.
 type patchPlan struct{ Canary string }
 
 func (r *releases) of(slot string) release {
@@ -94,9 +94,9 @@ func (s *simulation) release(st step, change func(*release)) {
 	s.count(st.Kind)
 }
 
-// breakages chooses an incompatible code change for each workflow, at its newest applied step. That step's result
-// may not be recorded yet. Changing a later step would be compatible, and the rollback would then break the
-// workflow.
+// breakages chooses an incompatible code change for each workflow. The change affects the newest applied step, whose
+// result may not be recorded yet. A step that has not run yet would not do: changing it is compatible, and the later
+// rollback would then be what breaks the workflow.
 func (s *simulation) breakages(st step) map[string]breakage {
 	broken := map[string]breakage{}
 	for n, t := range s.tasks() {

@@ -32,7 +32,8 @@ func (o *advisedOperator) repair(r taskReport) bool {
 	return true
 }
 
-// repaired sends a task's signals again with other keys after a repair, as the manual advises.
+// repaired queues a task's signals to be sent again with new idempotency keys, as the documentation advises after a
+// repair of the payload.
 func (sender *signalSender) repaired(task string, repairs int) {
 	sender.mu.Lock()
 	defer sender.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 )
 
 // continues is the feature that inserts wf.Continue into the generated workflows. Each round's payload lists the
-// outcomes of all earlier instructions, so their number is the position at which the round starts.
+// outcomes of all earlier instructions. The length of that list is therefore the index of the round's first
+// instruction.
 const continues = "continues"
 
 // The checks of workflow rounds. checkTrail and checkOnce already show that each round's step has exactly one
@@ -49,7 +50,8 @@ func init() {
 	})
 }
 
-// addRound inserts a Continue. A sleep may precede it, and the new round may repeat the step before it.
+// addRound inserts a Continue into a workflow. Sometimes it adds a sleep before the Continue, and sometimes the new
+// round starts by repeating the previous round's last step.
 func (c *choice) addRound(t *taskSpec) {
 	n := c.insert(t, instruction{Op: opContinue})
 	t.Program[n].Branch = false
@@ -61,7 +63,7 @@ func (c *choice) addRound(t *taskSpec) {
 	}
 }
 
-// roundStart returns the first position of the round that has position n.
+// roundStart returns the index of the first instruction in the round that contains instruction n.
 func roundStart(program []instruction, n int) int {
 	for n > 0 && program[n-1].Op != opContinue {
 		n--
@@ -69,9 +71,9 @@ func roundStart(program []instruction, n int) int {
 	return n
 }
 
-// journalName returns the name that the workflow function gives to the step or compensation at position n. Rounds
-// reuse names on purpose. For example, the second charge of each round is named after the program's first position
-// that is the second charge of a round.
+// journalName returns the name that the workflow function gives to the step or compensation of instruction n.
+// Different rounds use the same names on purpose. For example, the second charge of every round is named "charge:i",
+// where i is the index of the earliest instruction that is a round's second charge.
 func journalName(program []instruction, s vendorStep, n int) string {
 	uses := func(until int) (count int) {
 		for _, i := range program[roundStart(program, until) : until+1] {
@@ -88,8 +90,9 @@ func journalName(program []instruction, s vendorStep, n int) string {
 	return stepName(s, first)
 }
 
-// uniqueName reverses journalName for the round that begins at the position start: it returns a name that is
-// unique across rounds. It returns an unknown name unchanged.
+// uniqueName converts a step's name in the journal, which rounds may share (see journalName), to a name that is
+// unique in the task. The round is identified by the index of its first instruction. An unknown name is returned
+// unchanged.
 func uniqueName(program []instruction, start int, name string) string {
 	for n := start; start > 0 && n < len(program) && program[n].Op != opContinue; n++ {
 		for _, s := range []vendorStep{program[n].Step, program[n].Undo} {
@@ -101,7 +104,8 @@ func uniqueName(program []instruction, start int, name string) string {
 	return name
 }
 
-// readRound decodes the payload of a claim's round, and gives its steps their unique names.
+// readRound decodes the outcomes of earlier rounds from the payload of the claim's current round. It also renames
+// the claim's steps with uniqueName.
 func (d *document) readRound(program []instruction) error {
 	var payload vendorRequest
 	if err := json.Unmarshal([]byte(d.Rounds.Payload), &payload); err != nil {
@@ -117,7 +121,7 @@ func (d *document) readRound(program []instruction) error {
 	return nil
 }
 
-// appliedEarlier reports whether the function saw a step applied before the claim's round.
+// appliedEarlier reports whether the workflow function saw the named step succeed in an earlier round.
 func (d *document) appliedEarlier(step string) bool {
 	_, position, _ := strings.Cut(step, ":")
 	n, err := strconv.Atoi(position)
@@ -157,7 +161,8 @@ func (s *simulation) observeEarlierEffects(r taskReport) {
 	}
 }
 
-// checkRounds checks every version of a claim, because the operator sees only some.
+// checkRounds checks a workflow's rounds against every stored version of its claim, because the operator's reports
+// show only some versions.
 func (s *simulation) checkRounds(t *taskSpec) {
 	versions := s.claimsOf(t.ID)
 	for n := 1; n < len(versions); n++ {

@@ -18,7 +18,7 @@ const sends = "sends"
 // outgoingQueue receives the messages of wf.Send. It has no duplicate detection, which would hide a repeat.
 const outgoingQueue = "outgoing"
 
-// sendStep is a wf.Send. Its effect is a MessageId in outgoingQueue.
+// sendStep is a step that calls wf.Send. Each distinct MessageId that reaches outgoingQueue counts as one effect.
 var sendStep = vendorStep{name: "send", idempotent: true, items: 1}
 
 const interruptsSend = "a send loses its response, and the entity then refuses"
@@ -76,8 +76,8 @@ func kindsOf(service, operation string) (all []kind) {
 	return all
 }
 
-// interruptSend drops the connection of the next send that the broker accepts, as a failover or a
-// revoked role does, and arms the step's rule from that moment.
+// interruptSend lets Service Bus accept the next wf.Send, but drops the connection before the response, as a
+// failover or a revoked role can. From then on the fault rule st.Rule applies.
 func (s *simulation) interruptSend(st step) {
 	name, err := s.hub.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "send", Entity: outgoingQueue}, When: "after", Do: "hold", Times: 1})
 	if err != nil {
@@ -89,7 +89,7 @@ func (s *simulation) interruptSend(st step) {
 	}
 	s.actedOnRunning(st.Feature)
 	s.armFor(st, "")
-	_ = s.hub.Release(name, control.Release{Action: "drop"}) // the sender may have gone
+	_ = s.hub.Release(name, control.Release{Action: "drop"}) // fails harmlessly if the sender has already disconnected
 }
 
 // sendFrom calls wf.Send with the data that an HTTP step would put in its request. The data goes into the Subject,
@@ -99,7 +99,7 @@ func sendFrom(wf *goWorkflow, name string, n int, seen trail) error {
 	return wf.Send(name, outgoingQueue, &azservicebus.Message{CorrelationID: &wf.Payload.For, Subject: &subject, Body: []byte("{}")})
 }
 
-// readOutgoing adds each new MessageId of outgoingQueue to the downstream's ledger. The caller holds v.mu.
+// readOutgoing records each new MessageId in outgoingQueue as a downstream effect. The caller holds v.mu.
 func (v *vendor) readOutgoing() {
 	if v.sent == nil {
 		return

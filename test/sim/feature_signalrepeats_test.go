@@ -15,8 +15,8 @@ const (
 	repeatsAfterEnd  = "a signal is repeated after its task has ended"
 )
 
-// signalRepeater records, by signal, whether it was last repeated in a later round or after its task ended. Only
-// the operator's goroutine uses it.
+// signalRepeater records the occasion on which each signal was last repeated: repeatsNextRound or repeatsAfterEnd.
+// Only the operator's goroutine uses it.
 type signalRepeater struct{ done map[int]string }
 
 func init() {

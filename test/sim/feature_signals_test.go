@@ -24,7 +24,7 @@ const endlessWait = 100 * 24 * time.Hour
 // signalPlan is one signal. Value is also its Idempotency-Key.
 type signalPlan struct {
 	Task, Name, Value string
-	Malformed         bool // it does not decode into the function's type
+	Malformed         bool // the value cannot be decoded into the type that the workflow expects
 }
 
 type signalsPlan struct{ Signals []signalPlan }
@@ -37,7 +37,7 @@ type sentSignal struct {
 	accepted   time.Time // when a request first succeeded
 	refusal    string    // the detail of the latest response, if that was a 409
 	rev        int       // the revision of the task's payload for which the signal is meant
-	superseded bool      // the payload was repaired after it was sent
+	superseded bool      // the task's payload was repaired after the signal was sent
 }
 
 // signalSender is the system that sends the signals of a simulation.
@@ -114,7 +114,7 @@ func (c *choice) soonAfter(at time.Duration) time.Duration {
 	return at + oneOf(c, 0, c.time(0, 2*time.Minute), c.time(0, 6*time.Minute))
 }
 
-// signal sends a signal once or twice.
+// signal plans one or two requests that send the signal s.
 func (c *choice) signal(s signalPlan, at time.Duration) {
 	n := c.planSignal(s)
 	for range 1 + c.IntN(2) {
@@ -123,7 +123,7 @@ func (c *choice) signal(s signalPlan, at time.Duration) {
 	}
 }
 
-// planSignal gives a signal its value, and returns its number.
+// planSignal gives a signal a unique value, adds it to the planned signals, and returns its index there.
 func (c *choice) planSignal(s signalPlan) int {
 	p := planning[signalsPlan](c)
 	s.Value = fmt.Sprint("signal", len(p.Signals))
@@ -137,8 +137,8 @@ func (s *simulation) sendSignal(st step) {
 	}
 }
 
-// signalNearEnd sends a signal close to the timeout of the task's next wait, offset by st.Jump. If the step has a
-// fault rule, it arms the rule first.
+// signalNearEnd sends a signal close to the timeout of the task's next wait, offset by st.Jump. If st.Rule is set,
+// it activates that fault rule first.
 func (s *simulation) signalNearEnd(st step) {
 	for ; s.ctx.Err() == nil; time.Sleep(3 * second) {
 		c := s.h.claim(s.claimID(st.Target))
@@ -156,7 +156,7 @@ func (s *simulation) signalNearEnd(st step) {
 	}
 }
 
-// signal makes one request for a signal, and reports whether it succeeded.
+// signal sends the planned signal with index n once, and reports whether the request succeeded.
 func (s *simulation) signal(n int) bool {
 	sender := stateOf[signalSender](s)
 	sender.mu.Lock()
@@ -206,8 +206,9 @@ func (s *simulation) signalAPI(sent sentSignal, value string) (status int, detai
 	return status, detailOf(response)
 }
 
-// resendSignals repeats the signals of running tasks that have not been accepted, as a webhook's
-// sender does. One whose step was dropped from the plan is sent once the faults have ended.
+// resendSignals sends again each signal that a running task has not accepted yet, as a webhook's sender would. After
+// the faults it also sends signals that were never tried, because shortening a failed plan can remove their
+// requests.
 func (s *simulation) resendSignals() {
 	for n, sent := range stateOf[signalSender](s).all() {
 		if s.report(sent.Task).status == "RUNNING" && sent.accepted.IsZero() && (sent.requests > 0 || s.ctx.Err() != nil) {

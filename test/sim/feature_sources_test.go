@@ -21,7 +21,8 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
-// Where and how the tasks of an existing queue arrive. By default they are JSON in the queue "tasks".
+// The features that vary where and how tasks arrive in standalone mode. Without them, tasks are plain JSON messages
+// in the queue "tasks".
 const (
 	sessions       = "sessions"
 	subscriptions  = "subscription"   // workers read a subscription, and use "tasks" as its retry queue
@@ -70,7 +71,8 @@ func (s *simulation) adoptTypeFrom(st step) {
 	s.adoptTypeFromIn(s.workerSlots(), stateOf[typeFrom](s), st)
 }
 
-// adoptTypeFromIn kills every worker of a queue, because the old and the new setting must not run together.
+// adoptTypeFromIn restarts the named workers with -type-from. It kills them all first, because workers with and
+// without that flag must not run together.
 func (s *simulation) adoptTypeFromIn(slots []string, flag *typeFrom, st step) {
 	for _, slot := range slots {
 		s.mu.Lock()
@@ -142,8 +144,8 @@ func (p *plan) message(id, payload string) *azservicebus.Message {
 	return m
 }
 
-// sdkClient returns a Service Bus client such as a user would create, but wrapped in amqpfilter. Without the
-// filter, the SDK loops without blocking after a fault from the list closures, and virtual time cannot advance.
+// sdkClient returns a Service Bus client such as a user would create, but wrapped in amqpfilter. Without the filter,
+// the SDK busy-loops after some AMQP errors (see the variable closures), and virtual time cannot advance.
 func (s *simulation) sdkClient(id string) *azservicebus.Client {
 	client, err := azservicebus.NewClientFromConnectionString(fixture.ConnectionString, &azservicebus.ClientOptions{
 		ApplicationID: id,
@@ -174,7 +176,7 @@ func (s *simulation) produce(ctx context.Context, entity string, m *azservicebus
 	return sender.SendMessage(ctx, m, nil)
 }
 
-// tryProduce is produce for a message that may be lost.
+// tryProduce sends a message with a timeout, and reports whether the send succeeded.
 func (s *simulation) tryProduce(entity string, m *azservicebus.Message) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
@@ -186,7 +188,7 @@ func (s *simulation) queueOperator(source standalone.Source) *standalone.Operato
 	return &standalone.Operator{Source: source, Name: "operator", Bus: s.bus, Claims: s.db.Claims(), Records: s.db.Finder(), Timeout: storeTimeout}
 }
 
-// taskOperator is queueOperator for the source of the tasks.
+// taskOperator returns the standalone.Operator for the queue or subscription from which the workers receive tasks.
 func (s *simulation) taskOperator() *standalone.Operator {
 	op := s.queueOperator(standalone.Source{Queue: message.Tasks})
 	if op.Consumer = message.Tasks; s.plan.has(subscriptions) {

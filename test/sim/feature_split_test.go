@@ -11,24 +11,24 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// splitTypes gives the workers different handlers until the faults end.
+// splitTypes is the feature in which only one worker has the handler of certain task types, until the faults end.
 const splitTypes = "split-types"
 
 const (
-	checkHandOn = "HANDON" // a task reaches the worker that has its handler in seconds
+	checkHandOn = "HANDON" // within seconds, a task reaches the worker that has its handler
 	checkDeploy = "DEPLOY" // the API does not advise deploying a handler that a live worker has
 )
 
 const (
 	maxHops    = 5 // how often a task is passed to another worker, a second apart, before it backs off
 	handOnTime = 10 * second
-	missedTime = 45 * second // the limit if the worker with the handler is busy, or never gets the message
-	noticeTime = 15 * second // until the API knows of a new worker
+	missedTime = 45 * second // replaces handOnTime if the worker with the handler is busy or misses the message
+	noticeTime = 15 * second // how long the API may take to learn of a new worker
 )
 
 type splitPlan struct {
-	Only map[string]string // by task type: the only worker of the plan that has its handler
-	Busy bool              // the feature's tasks are slow, and five times as many as a worker runs at once
+	Only map[string]string // for each task type, the only worker that has its handler
+	Busy bool              // the tasks are slow, and there are five times as many as a worker has slots
 }
 
 func (p *plan) isSplit(taskType string) bool { return planned[splitPlan](p).Only[taskType] != "" }

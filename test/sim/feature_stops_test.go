@@ -43,8 +43,8 @@ func (c *choice) stopWorker(at time.Duration) {
 	c.add(step{At: at, For: c.time(second, 20*second), Kind: terminates, Target: c.anyWorker()})
 }
 
-// disturbProcess injects a fault into the step's process, and records that it affects the tasks which that process
-// holds.
+// disturbProcess injects a fault into the process st.Target. For the statistics, it records that the fault affects
+// the tasks whose claims that process holds.
 func (s *simulation) disturbProcess(st step) {
 	s.mu.Lock()
 	process := s.slots[st.Target].id

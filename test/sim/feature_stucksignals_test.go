@@ -11,8 +11,8 @@ import (
 
 const holdsSignal = "a signal stays in the outbox for several checks of the reconciler"
 
-// The orchestrators cannot write claims for minutes after an approval is sent, so the reconciler
-// finds a workflow that still waits.
+// In this feature, the orchestrators cannot write claims for minutes after a signal is sent. The signal stays in the
+// outbox, so the reconciler finds a workflow that is still waiting for it.
 func init() {
 	register(feature{
 		name: "stuck-signals", chance: 0.1, requires: []string{orchestrated, signalling}, causes: azureFails, stage: stageFaults, counts: []string{holdsSignal},

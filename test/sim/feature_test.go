@@ -24,17 +24,17 @@ var (
 type stage int
 
 const (
-	stageDeployment stage = iota // processes and sources
-	stageForms                   // task types, and a few tasks of each
-	stageTasks                   // further tasks
-	stagePrograms                // instructions of workflows; positions are final afterwards
-	stageScripts                 // what the downstream does with each request
-	stageSteps                   // requests of clients and operators, and faults
-	stageFaults                  // faults that depend on the other steps
+	stageDeployment stage = iota // chooses the processes, queues and subscriptions
+	stageForms                   // declares the task types, and adds a few tasks of each
+	stageTasks                   // adds further tasks
+	stagePrograms                // inserts instructions into workflows; no later stage may move them
+	stageScripts                 // chooses the downstream's response to each request
+	stageSteps                   // adds faults, and requests from clients and operators
+	stageFaults                  // adds faults whose timing depends on those requests
 )
 
-// trouble is a set of ways in which a feature may disturb any task. Some checks apply only to plans without
-// trouble.
+// trouble is a bit set of the ways in which a feature may disturb any task. Some checks are skipped or relaxed if an
+// enabled feature sets a bit.
 type trouble uint
 
 const (
@@ -42,44 +42,47 @@ const (
 	tasksFail                      // a task may fail although its taskSpec.MayFail is false
 )
 
-// feature is one thing that a seed may switch on: a part of the product, a fault, or a group of checks. Only name
-// is required. A hook runs only in simulations that have the feature.
+// feature is an optional ingredient of a random simulation: a part of the product, a fault, or a group of checks.
+// Every field but the name is optional. The function fields are hooks, which run only if the feature is enabled.
 type feature struct {
 	name     string
-	chance   float64 // how likely a seed is to enable it, before scaling; 0: always, if requires is met
-	steady   bool    // chance is not scaled by one of the densities
+	chance   float64 // the probability of being enabled; 0: whenever the required features are
+	steady   bool    // the probability is the same for every seed; see the variable densities
 	requires []string
 	excludes []string // features that the product cannot combine with this one
 	causes   trouble
-	taskless bool // it acts on no task, so the statistics of feature pairs omit it
-	ambient  bool // it affects every task; other features name their tasks with simulation.actedOn
+	taskless bool // the feature affects no task, so the statistics of feature pairs omit it
+	ambient  bool // the feature affects every task, and so need not call simulation.actedOn
 
 	stage    stage
 	generate func(*choice)
-	actions  map[string]func(*simulation, step) // by step kind; an action must not block. Other kinds go to player.inject
-	form     *taskForm                          // set if the feature declares task types
+	// actions maps a step.Kind to the function that performs such a step, which must not block. A step of any other
+	// kind is passed to player.inject.
+	actions map[string]func(*simulation, step)
+	form    *taskForm // set if the feature declares task types
 
 	entities     func(*plan, *brokeremulator.Config)
 	start        func(*simulation)               // called before the first process starts
 	worker       func(*simulation, *workerSetup) // player.mu is held for this hook and the next two
 	orchestrator func(*simulation, *orchestratorsvc.Config)
-	processes    map[string]func(*simulation, *running) // by role: starts one of plan.Others, and sets running.stop
-	recover      func(*simulation)                      // after the faults, while no process runs
-	resume       func(*simulation)                      // after the faults, once the orchestrators run again
+	// processes maps a kind of process, such as "producer", to a function that starts one and sets running.stop.
+	processes map[string]func(*simulation, *running)
+	recover   func(*simulation) // called after the faults, while no process runs
+	resume    func(*simulation) // called after the faults, once the orchestrators run again
 	// round is called each minute on the operator's goroutine. The simulation continues while work is pending.
 	round    func(*simulation) (pending bool)
-	atRest   func(*simulation) // when all work has ended and the processes still run
-	epilogue func(*simulation) // after every atRest
+	atRest   func(*simulation) // called when all work has finished, while the processes still run
+	epilogue func(*simulation) // called after the atRest hooks of all features
 
 	attend  func(*advisedOperator, taskReport) (handled bool) // may handle a task in place of the operator
 	observe func(*simulation, taskReport)                     // called for each report that the operator reads
 	check   func(*simulation)                                 // called at the end, when the event log is complete
 
-	checks []string // the names that it passes to simulation.expect
-	counts []string // the names that it passes to player.count
+	checks []string // the names that the feature passes to simulation.expect
+	counts []string // the names that the feature passes to player.count
 }
 
-// features has every feature, in the order of their generators.
+// features lists all registered features, in the order in which their generate hooks run.
 var features []*feature
 
 // register adds a feature. Call it from an init function.
@@ -99,18 +102,18 @@ func featureNamed(name string) *feature {
 	return features[i]
 }
 
-// stream returns the random numbers of a seed for one purpose.
+// stream returns a random number generator for a seed. Each purpose gets an independent sequence.
 func stream(seed uint64, purpose string) *rand.Rand {
 	hash := fnv.New64a()
 	fmt.Fprint(hash, seed, " ", purpose)
 	return rand.New(rand.NewPCG(seed, hash.Sum64()))
 }
 
-// densities are the factors, one chosen per seed, that scale the features' chances. With few features the
-// strictest checks apply, and with many, rare features occur together.
+// densities are factors for the probability that a feature is enabled. Each seed picks one factor. A simulation with
+// few features allows the strictest checks, and one with many lets rare features occur together.
 var densities = []float64{0.3, 0.6, 1, 1, 1.5}
 
-// featuresOf returns the names of a seed's features. At least one declares task types.
+// featuresOf returns the names of the features that a seed enables. At least one of them declares task types.
 func featuresOf(seed uint64) (names []string) {
 	random := stream(seed, "density")
 	density, forced := densities[random.IntN(len(densities))], withRequirements(commaSeparated(*with)...)
@@ -168,7 +171,7 @@ func (p *plan) active() []*feature {
 	return slices.DeleteFunc(slices.Clone(features), func(f *feature) bool { return !p.has(f.name) })
 }
 
-// causes reports whether the plan has any of the given kinds of trouble.
+// causes reports whether an enabled feature may disturb tasks in one of the given ways, such as azureFails.
 func (p *plan) causes(t trouble) bool { return p.Trouble&t != 0 }
 
 // planned returns the data of type T that a feature has stored in a plan, or a zero T. Only a feature's generate
@@ -180,14 +183,15 @@ func planned[T any](p *plan) *T {
 	return new(T)
 }
 
-// planning is like planned, but also stores the part in the plan, so that a generate function can fill it in.
+// planning returns a feature's data of type T, and adds it to the plan if necessary, so that the feature's generate
+// hook can fill it in.
 func planning[T any](c *choice) *T {
 	part := planned[T](c.plan)
 	c.plan.Parts[reflect.TypeFor[T]().Name()] = part
 	return part
 }
 
-// stateOf returns a feature's own state in a run, which starts as a zero T.
+// stateOf returns the simulation's single value of type T, in which a feature keeps its state. It starts as zero.
 func stateOf[T any](s *simulation) *T {
 	state, _ := s.states.LoadOrStore(reflect.TypeFor[T](), new(T))
 	typed, _ := state.(*T)

@@ -60,7 +60,8 @@ func init() {
 	})
 }
 
-// failTwice leaves the outcome of a mail unknown, and declines the charge that follows it.
+// failTwice makes a task's step "mail" end with an unknown outcome, and makes the downstream decline the later step
+// "charge". The integers are the item numbers of the two effects (see effectID).
 func (c *choice) failTwice(t *taskSpec, mail, charge int) {
 	t.MayFail = true
 	c.plan.Scripts[effectID(t.ID, mailStep.name, mail)] = []mishap{{Does: failsAfter}}
@@ -74,8 +75,8 @@ func behaviourNames(all []behaviour) (names []string) {
 	return names
 }
 
-// misbehave adds random downstream failures to three tasks in four. For each effect of such a task, it picks the
-// number of failures from numbers.
+// misbehave plans random downstream failures for three tasks in four. How often each call of such a task fails is
+// picked at random from the given numbers.
 func (c *choice) misbehave(behaviours []behaviour, numbers ...int) {
 	c.eachTask(func(c *choice, t *taskSpec) {
 		if t.Fixed || t.Compared || t.Slow || c.oneIn(4) {

@@ -8,13 +8,15 @@ import (
 	"time"
 )
 
-// renamed is the suffix that the next version of a handler adds to the name of its first step. A handler without
-// steps becomes one with a single step of that name. Both changes alter the idempotency key.
+// renamed is the suffix that the second version of a handler adds to the name of its first step. If the handler has
+// no named steps, its second version has one step with this suffix. Both changes alter the idempotency key.
 const renamed = "-v2"
 
 // rollout records which workers run the next version of the handlers.
 type rollout struct {
-	rounds atomic.Int32 // at 0 only the first worker runs it; after that, all if odd and none if even
+	// rounds counts the redeployments. At 0, only the first worker runs the next version. After that, all workers
+	// run it if the count is odd, and none if it is even.
+	rounds atomic.Int32
 	last   time.Time
 }
 
@@ -55,7 +57,7 @@ func init() {
 	})
 }
 
-// inVersion returns a type's YAML declaration, with its first step renamed if it is the next version.
+// inVersion returns the given YAML declaration of the type, with its first step renamed if t.Renamed is set.
 func (t *taskType) inVersion(file string) string {
 	if !t.Renamed {
 		return file
@@ -72,7 +74,7 @@ func (t *taskType) inVersion(file string) string {
 // with a colon appears in the idempotency key only as a hash.
 func renamedInWorkflow(name string) string { return strings.Replace(name, ":", ".", 1) + renamed }
 
-// originalName returns the name that the first version has for a step.
+// originalName returns a step's name in the first version of its handler, without the suffix "-v2".
 func originalName(step string) string {
 	if name, ok := strings.CutSuffix(step, renamed); ok {
 		return strings.Replace(name, ".", ":", 1)
@@ -88,8 +90,8 @@ func originalNames(steps []string) (names []string) {
 	return names
 }
 
-// rollOut puts all workers on each version in turn while a versioned task is unfinished. The
-// broker may otherwise deliver a waiting task to the wrong version until its deadline.
+// rollOut switches all workers back and forth between the two handler versions while a task of such a handler is
+// unfinished. Otherwise Service Bus might deliver that task only to the wrong version until its deadline.
 func (s *simulation) rollOut() (pending bool) {
 	r := stateOf[rollout](s)
 	waiting := slices.ContainsFunc(s.tasks(), func(t *taskSpec) bool {

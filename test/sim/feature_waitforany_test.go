@@ -25,7 +25,7 @@ func init() {
 	})
 }
 
-// signalNames returns the signal names for a WaitForAny: own, and up to two names that other waits also use. It
+// signalNames returns the signal names for a WaitForAny: the given name, and up to two that other waits also use. It
 // may plan a signal for each added name.
 func (c *choice) signalNames(t *taskSpec, own string) []string {
 	names := []string{own}
@@ -41,7 +41,7 @@ func (c *choice) signalNames(t *taskSpec, own string) []string {
 	return names
 }
 
-// awaits reports whether a signal of a name can end the instruction.
+// awaits reports whether the instruction waits for a signal with the given name.
 func (i instruction) awaits(name string) bool {
 	return i.Signal == name || slices.Contains(i.AnyOf, name)
 }
@@ -72,7 +72,8 @@ func (in interpreter) await(wf *goWorkflow, i instruction, n int) (string, error
 
 func anyWaitName(n int) string { return fmt.Sprint("any:", n) }
 
-// waitReads reports whether a wait, given by its name in the journal, accepts signals with the name signal.
+// waitReads reports whether a wait accepts a signal. The arguments are the wait's name in the journal and the
+// signal's name.
 func waitReads(program []instruction, wait, signal string) bool {
 	for n, i := range program {
 		if wait == anyWaitName(n) {

@@ -41,7 +41,7 @@ func init() {
 	})
 }
 
-// conditional gives some of the steps a compensation.
+// conditional returns a YAML task type with the given steps, a random subset of which have a compensation.
 func (c *choice) conditional(steps []vendorStep) *taskType {
 	t := &taskType{Form: conditionalLists, Steps: steps, SkipsBefore: c.IntN(len(steps) + 1)}
 	for range steps {
@@ -103,7 +103,8 @@ func (o *advisedOperator) investigateConditional(r taskReport, f *failureSeen) {
 	o.investigateCall(r, f, t.Undo[n].name, n)
 }
 
-// checkCompensated checks that only a failed task is compensated, and then wholly and in reverse.
+// checkCompensated checks that compensations run only for a failed task, that none is left out, and that they run in
+// reverse order.
 func (s *simulation) checkCompensated(id string) {
 	t, r, ledger := s.plan.typeOf(id), s.report(id), s.vendor.entries(id)
 	position := func(step vendorStep, item int) int {

@@ -14,15 +14,15 @@ import (
 	"oneeffect"
 )
 
-// vendorStep is one step of a task type, and the downstream's endpoint of the same name.
+// vendorStep describes a step of a task type. The step calls the simulated downstream's endpoint of the same name.
 type vendorStep struct {
 	name            string
 	idempotent      bool
 	polled          bool          // the downstream responds with 202 and an operation to poll
 	retried         bool          // the handler repeats a failed request, as an SDK does
-	items           int           // the handler makes one request, with one effect, per item
+	items           int           // how many requests one call of the step makes, each with its own effect
 	unchecked       bool          // the handler of a non-idempotent step declares no health check
-	lookup          bool          // the handler looks the effect up
+	lookup          bool          // the step has a lookup
 	window, timeout time.Duration // if zero, the constants keyWindow and callTimeout apply
 	condition       string        // the "success" or "rejected" condition for a YAML handler's response
 }
@@ -231,8 +231,8 @@ func registerGoList(w *oneeffect.Worker, name string, list *taskType) {
 	}
 }
 
-// declaration returns the idempotency and options of the step in a Go handler. item identifies the effect for a
-// lookup.
+// declaration returns the idempotency and options with which a Go handler declares the step. The item number tells
+// the step's lookup which effect to search for.
 func (s vendorStep) declaration(w *oneeffect.Worker, item int) (_ oneeffect.Idempotency, options []oneeffect.Option) {
 	if s.timeout > 0 {
 		options = append(options, oneeffect.WithTimeout(s.timeout))

@@ -91,7 +91,8 @@ func (c *choice) eachProgram(f func(*choice, *taskSpec)) {
 	})
 }
 
-// insert adds an instruction anywhere before the function fails or makes its last call, and returns its position.
+// insert adds an instruction to a workflow at a random index, which it returns. The index is before the workflow's
+// opFail instruction, if it has one, and otherwise before its last call.
 func (c *choice) insert(t *taskSpec, i instruction) int {
 	end := slices.IndexFunc(t.Program, func(i instruction) bool { return i.Op == opFail })
 	if end < 0 {
@@ -132,14 +133,15 @@ func programEffects(_ *plan, t *taskSpec) (all []plannedEffect) {
 	return all
 }
 
-// workflowEnded reports whether a FAILED workflow has nothing left to run. If the message of a later replay was
-// dead-lettered, the report has that dead letter's reason, and only the verdict "inert" shows that nothing is
-// left.
+// workflowEnded reports whether a FAILED workflow has nothing left to run. Usually the failure's reason shows that.
+// But if a later replay's message was dead-lettered, the report has that dead letter's reason instead, and only the
+// verdict "inert" shows it.
 func workflowEnded(r taskReport) bool {
 	return r.effect == "compensated" || r.failedStep == "" && (r.reason == "WorkflowFailed" || r.reason == "DownstreamRejected" || r.verdict == "inert")
 }
 
-// investigateWorkflow looks up the failed step or compensation in the downstream's ledger.
+// investigateWorkflow checks whether the downstream has applied a workflow's failed step or compensation, and then
+// resolves or replays the task.
 func (o *advisedOperator) investigateWorkflow(r taskReport, f *failureSeen) {
 	name := uniqueName(o.plan.Specs[r.id].Program, len(o.earlierTrail(r.id, r.run)), r.failedStep)
 	step, position, _ := strings.Cut(originalName(name), ":")

@@ -12,18 +12,18 @@ import (
 	"time"
 )
 
-// taskType is one handler.
+// taskType describes the handler of one generated task type.
 type taskType struct {
 	Form        string        // goLists, yamlLists, conditionalLists or workflows
 	Steps       []vendorStep  // nil for a workflow
 	Undo        []vendorStep  // for conditionalLists: each step's compensation, or a zero value for none
 	SkipsBefore int           // for conditionalLists: where to insert a step whose condition is false
 	Deadline    time.Duration // the deadline of a Go handler; 0: the default
-	FleetRate   rate          // zero: no limit
+	FleetRate   rate          // the rate limit that all workers share; zero for none
 	Late        bool          // the handler is deployed only during the simulation
 	Versioned   bool          // workers run two different versions of the handler
-	Renamed     bool          // it is the next version, whose first step has another name
-	Own         bool          // only the feature that declared it creates its tasks
+	Renamed     bool          // this is the handler's second version, whose first step has another name
+	Own         bool          // only the feature that declared this type may create tasks of it
 }
 
 // taskSpec describes one planned task. The parent of a fan-out has no taskSpec.
@@ -32,11 +32,11 @@ type taskSpec struct {
 	At               time.Duration // when the task is submitted
 	RunAt            time.Duration // when the task is scheduled to run; 0: at once
 	Program          []instruction // nil unless the task is a workflow
-	MayFail          bool          // the plan has a downstream response, instruction or middleware that may fail it
-	Fixed            bool          // other features must not change its instructions or downstream responses
-	Compared         bool          // its first run must match the other tasks of the feature "four-forms"
+	MayFail          bool          // a planned downstream response, instruction or middleware may fail the task
+	Fixed            bool          // other features must not change the task's instructions or downstream responses
+	Compared         bool          // the task's result is compared with those of equivalent handlers; see checkForms
 	Slow             bool          // the downstream takes some seconds for each request, and fails none
-	Dormant          bool          // it sleeps for days, and finishes only after all other work
+	Dormant          bool          // the task sleeps for days, and finishes only after all other work
 	Features         []string      // the features that have created or changed the task
 }
 
@@ -55,13 +55,14 @@ type taskForm struct {
 	investigate func(*advisedOperator, taskReport, *failureSeen)
 }
 
-// plannedEffect is an entry that a task may cause in the downstream's ledger.
+// plannedEffect is an effect that a task may have in the downstream.
 type plannedEffect struct {
 	step vendorStep
 	item int
 }
 
-// planOf runs the generators of a seed's features, each on a random stream of its own.
+// planOf generates the processes, tasks and faults for a seed. Each enabled feature adds its share, using its own
+// random number generator.
 func planOf(seed uint64) plan {
 	random := stream(seed, "processes")
 	p := plan{
@@ -86,7 +87,7 @@ func planOf(seed uint64) plan {
 
 func oneOf[T any](c *choice, all ...T) T { return all[c.IntN(len(all))] }
 
-// oneIn is true once in n times.
+// oneIn returns true with a probability of 1 in n.
 func (c *choice) oneIn(n int) bool { return c.IntN(n) == 0 }
 
 // eachTask calls f for every task, with a random stream that does not depend on the other tasks.
@@ -113,8 +114,8 @@ func (c *choice) anyType() string {
 	return oneOf(c, byForm[oneOf(c, slices.Sorted(maps.Keys(byForm))...)]...)
 }
 
-// shareType changes a random task type that other features also use, and marks all its tasks as allowed to fail.
-// The current feature counts as acting on those tasks that are submitted earlier than before.
+// shareType changes a random task type that other features also use, and marks all its tasks as allowed to fail. For
+// the statistics, the current feature affects only the tasks that are submitted before the given time.
 func (c *choice) shareType(before time.Duration, change func(*taskType)) {
 	name := c.anyType()
 	change(c.plan.Types[name])
@@ -128,7 +129,7 @@ func (c *choice) shareType(before time.Duration, change func(*taskType)) {
 	})
 }
 
-// submit adds a task and its submission. An id has no dot or colon.
+// submit plans a task and the request that submits it. The id must contain no dot or colon.
 func (c *choice) submit(id, taskType string, at time.Duration) *taskSpec {
 	c.add(step{At: at, Kind: submits, Target: id})
 	return c.addTask(id, taskType, at)
@@ -146,7 +147,7 @@ func (c *choice) addTask(id, taskType string, at time.Duration) *taskSpec {
 // shapes records that the current feature affects a task, for the statistics of feature pairs.
 func (c *choice) shapes(t *taskSpec) { t.Features = append(t.Features, c.feature) }
 
-// script lets the function change edit the planned downstream responses for each effect of a task.
+// script lets a callback edit the planned downstream responses for each effect of a task.
 func (c *choice) script(t *taskSpec, change func(vendorStep, []mishap) []mishap) {
 	for _, e := range c.plan.formOf(t.ID).effects(c.plan, t) {
 		id := effectID(t.ID, e.step.name, e.item)

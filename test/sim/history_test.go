@@ -16,24 +16,24 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// history is what happened in one run of a plan.
+// history is the record of everything that happened in one simulation.
 type history struct {
 	plan plan
 	*witness
 	events   []control.Event
-	logLines []logLine // for counts and reports; no invariant is checked against a log
+	logLines []logLine // used only for statistics and failure reports, never by a check
 	leaked   bool      // goroutines were left running at the end; see tolerateSDKLeak
 	bubble   string    // identifies this run's synctest bubble in goroutine stack dumps
 	lasted   time.Duration
 	faults   map[string]int
 	gone     map[string]uint64 // by process: the position of the event log when it was stopped or killed
-	lives    map[string]*life  // by worker process; player.mu guards it
+	lives    map[string]*life  // the lifetime of each worker process; guarded by player.mu
 	problems []string          // errors of the simulation itself, or of a process that exited
 }
 
 // life records when a worker process ran, and with which handlers.
 type life struct {
-	started, ended time.Time // ended: when it was stopped or killed; zero until then
+	started, ended time.Time // the end is zero until the worker is stopped or killed
 	types          map[string]*taskType
 }
 
@@ -49,7 +49,7 @@ type logLine struct {
 	record  slog.Record
 }
 
-// repeatCommand returns the command that repeats a plan until it fails.
+// repeatCommand returns the shell command that repeats this simulation until it fails.
 func (p plan) repeatCommand() string {
 	return fmt.Sprintf("go test ./test/sim -run '^TestOneHistory$' -v -seed=%d -with=%s -without=%s -healthy=%t", p.Seed, *with, *without, *healthy)
 }
@@ -58,7 +58,7 @@ func newHistory(p plan) *history {
 	return &history{plan: p, witness: newWitness(), faults: map[string]int{}, gone: map[string]uint64{}, lives: map[string]*life{}}
 }
 
-// inBubble starts new emulators in a synctest bubble, where time is virtual, and calls f with a player for them.
+// inBubble starts new emulators in a synctest bubble, where time is virtual, and runs f there.
 func (h *history) inBubble(t *testing.T, f func(*player), change ...func(*brokeremulator.Config)) {
 	defer h.tolerateSDKLeak()
 	defer failIfStalled(h.plan.Seed, h.plan.repeatCommand())()
@@ -75,9 +75,9 @@ func (h *history) inBubble(t *testing.T, f func(*player), change ...func(*broker
 	})
 }
 
-// tolerateSDKLeak lets a bubble end although azservicebus 1.11.0 has leaked goroutines in it. A
-// link that is recovered while its client closes restarts its token renewal, and nothing stops
-// that. Any other leaked goroutine is reported.
+// tolerateSDKLeak recovers from synctest's panic about goroutines that azservicebus 1.11.0 has leaked. If the SDK
+// recovers a link while its client closes, it restarts the link's token renewal, and nothing stops that. Any other
+// leaked goroutine is reported.
 func (h *history) tolerateSDKLeak() {
 	panicked := recover()
 	if panicked == nil {
@@ -96,8 +96,8 @@ func (h *history) tolerateSDKLeak() {
 	}
 }
 
-// abandonedSend recognises a call that go-amqp has blocked for ever and that the watchdog has
-// abandoned.
+// abandonedSend reports whether a goroutine's stack shows a send that is blocked for ever in go-amqp, and that
+// servicebus.Watchdog has given up on.
 func abandonedSend(stack string) bool {
 	return strings.Contains(stack, blockedSend) && strings.Contains(stack, "servicebus.(*Watchdog).run")
 }

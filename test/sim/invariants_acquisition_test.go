@@ -19,7 +19,7 @@ type acquisition struct {
 	excused  bool // a fault may have kept the writer from working on the task
 }
 
-// used records that the owner has called or written.
+// used records that the worker which acquired a claim has worked on it, with a downstream call or a claim write.
 func (i *inspection) used(id, by string) {
 	if g := i.claimOf(id).acquisition; g != nil && g.by == by {
 		if g.readBack && !g.used {
@@ -44,8 +44,9 @@ func (i *inspection) claimRead(e *control.Event) {
 	g.readBack = true
 }
 
-// disturbed records that a fault has hit a client, which then need not use the claims that it has acquired. A
-// write fault before the client has read the claim back is no excuse, because it may be the reason for that read.
+// disturbed records that a fault has hit a client. That excuses the client if it leaves an acquired claim unused
+// (see checkUsed). A fault in a claim write is no excuse until the client has read the claim back, because that
+// fault may be the very reason for the read.
 func (i *inspection) disturbed(client, operation string) {
 	for _, s := range i.claims {
 		if g := s.acquisition; g != nil && (client == "" || g.by == client) && (g.readBack || !slices.Contains(claiming, operation)) {
@@ -98,7 +99,7 @@ func (i *inspection) playerAction(e *control.Event) {
 		i.cancelReturned(e)
 	case "pause", "resume requested":
 		i.pauseChanged(e)
-	case messagesLost: // sequence numbers start again
+	case messagesLost: // the queue's sequence numbers restart, so forget the earlier deliveries
 		maps.DeleteFunc(i.events.delivered, func(handle string, _ uint64) bool { return e.Key == "" || strings.Contains(handle, " "+e.Key+" ") })
 	case assertionSent:
 		i.events.asserted[e.Key] = true
@@ -117,8 +118,8 @@ func (i *inspection) playerAction(e *control.Event) {
 	}
 }
 
-// An owner that confirms its acquisition by a read and then does nothing violates claim/C9. The inspection must
-// not report that if the acquisition may be a late write for which the owner had stopped waiting.
+// A worker must not acquire a claim, read it back and then leave it unused (claim/C9). That is no violation if the
+// claim may have been acquired by a delayed write that the worker had already given up on.
 func TestInspection_LateAbandonedAcquisitionHasNoOwner(t *testing.T) {
 	for _, abandoned := range []bool{false, true} {
 		i := newInspection(&history{witness: &witness{}})
@@ -140,8 +141,7 @@ func TestInspection_LateAbandonedAcquisitionHasNoOwner(t *testing.T) {
 	}
 }
 
-// An owner cannot use a lease that has expired before it reads the claim back, so that is no violation of
-// claim/C9.
+// A worker must use a claim that it has acquired and read back (claim/C9), unless the lease expired before that read.
 func TestInspection_ReadAfterTheLeaseConfirmsNothing(t *testing.T) {
 	for after, want := range map[time.Duration]int{8 * second: 1, 10 * second: 0} {
 		i := newInspection(&history{witness: &witness{}})

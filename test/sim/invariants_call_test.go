@@ -19,9 +19,10 @@ func (s vendorStep) oneRequest() bool { return !s.retried && s.items == 1 }
 // ownerMargin returns how long before a lease expires its holder stops trusting it.
 func ownerMargin(lease time.Duration) time.Duration { return min(lease/6, 10*second) }
 
-// latestCall returns how long after the holder's last write a request may start. A worker trusts its lease minus
-// ownerMargin. It starts a call only if the call's timeout, or half of the trusted time, still remains. A request
-// that a handler or middleware delays only has to start within the trusted time.
+// latestCall returns how long after the holder's last claim write a downstream request may start. A worker trusts
+// its lease until ownerMargin before it expires. It starts a call only if enough of that time remains: the call's
+// timeout or half of the trusted time, whichever is less. If a handler or middleware may delay the request, the
+// request only has to start while the lease is trusted.
 func (i *inspection) latestCall(c *call, d *document) time.Duration {
 	lease := time.Duration(d.Lease) * second
 	trusted := lease - ownerMargin(lease)
@@ -31,7 +32,7 @@ func (i *inspection) latestCall(c *call, d *document) time.Duration {
 	return trusted - min(c.step.callTimeout(), trusted/2) + second/2
 }
 
-// checkCall checks a call against the claim as it was at that moment.
+// checkCall checks that the task's claim, as stored at that moment, allowed a downstream call.
 func (i *inspection) checkCall(c *call) {
 	s := i.claimOfTask(c.For)
 	d := s.doc
@@ -122,8 +123,8 @@ func (i *inspection) checkIdempotentCall(c *call, s *claimSeen) {
 	}
 }
 
-// checkStepOrder checks that a step is called only when the claim has the results of all earlier
-// steps. A workflow's claim then names it as pending.
+// checkStepOrder checks that a step is called only when the claim has the results of all earlier steps. For a
+// workflow, it checks that the claim names the called step as pending.
 func (i *inspection) checkStepOrder(c *call, d *document) {
 	if form := i.h.plan.typeOf(c.For).Form; form == workflows || form == conditionalLists {
 		if i.exercise("C16"); len(d.Plan) != 1 || originalName(d.Plan[0].Name) != c.name() {
@@ -169,8 +170,9 @@ func (i *inspection) checkSchedule(c *call) {
 	}
 }
 
-// vendorResponded only counts polls and lookups. A repeated call after them would already fail the checks for at
-// most one call (W1) and at most one effect (ONE).
+// vendorResponded counts the downstream's responses to polls and lookups for the statistics. It checks nothing,
+// because a call that is repeated after them already fails the checks for at most one call (W1) and at most one
+// effect (ONE).
 func (i *inspection) vendorResponded(e *control.Event) {
 	switch {
 	case strings.Contains(e.Path, "/operations/"):

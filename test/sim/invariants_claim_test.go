@@ -11,17 +11,17 @@ import (
 type claimSeen struct {
 	doc         *document
 	at          time.Time // when the newest version was written
-	leased      time.Time // like at, but ignoring writes that do not extend the lease, such as a signal
-	stamp       int64     // the _ts of the write at the time leased
+	leased      time.Time // when the lease was last extended; storing a signal, for example, does not extend it
+	stamp       int64     // the _ts of the write that last extended the lease
 	changed     uint64    // the position of the newest version in the event log
 	firstAt     time.Time // when firstCallAt last changed
-	alive       time.Time // since when it has been leased, or waiting for its retry
+	alive       time.Time // since when the claim has been leased or waiting for a retry
 	completed   bool
 	failed      map[string]bool    // every reason for which the claim has failed
 	fences      map[int64][]string // failure reasons, by fence; a resolve may add a second reason
 	calls       map[string]int     // non-idempotent calls, by run and step
 	keys        map[string]string  // by step name: the step's part of the idempotency key
-	resting     uint64             // the last event at which a workflow was waiting or had failed
+	resting     uint64             // the last position in the event log at which the workflow was waiting or failed
 	digest      string
 	acquisition *acquisition
 	stopped     bool     // a request to cancel the task has succeeded
@@ -47,7 +47,7 @@ func (i *inspection) claimOfTask(task string) *claimSeen {
 	return i.claimOf(cmp.Or(i.claimIDs[task], task))
 }
 
-// checkClaim checks one version of a claim.
+// checkClaim checks a write of a claim against the claim's previous version.
 func (i *inspection) checkClaim(v version) {
 	if v.doc == nil {
 		i.violate("C2", "claim %s was deleted", v.id)
@@ -159,7 +159,8 @@ func (d *document) rests() bool {
 	return d != nil && d.Workflow.Carrier != "" && (d.Released || d.Status == "FAILED")
 }
 
-// annotation checks a write that adds a signal, a discard or a longer retention, and leaves the holder in place.
+// annotation checks a claim write that only adds a signal, records a discard or extends the retention. Such a write
+// must not change the claim's holder or progress.
 func (i *inspection) annotation(id string, old, next *document, by string) {
 	if old.Status == "FAILED" && next.Status == "FAILED" && next.Run == old.Run && next.Fence == old.Fence {
 		// This is a resolve, which stores the failed step's result. reportedEffect checks the claim afterwards
@@ -171,7 +172,8 @@ func (i *inspection) annotation(id string, old, next *document, by string) {
 	}
 }
 
-// payloadReplaced checks that only a repair changes a fingerprint, and only before any effect.
+// payloadReplaced checks a write that changes the hash of a claim's payload. Only a repair may do that, and only
+// before any effect.
 func (i *inspection) payloadReplaced(id string, old, next *document) {
 	if len(next.Repairs) == 0 || next.Repairs[len(next.Repairs)-1].Run != next.Run {
 		i.violate("C7", "claim %s has another fingerprint", id)
@@ -212,7 +214,7 @@ func (i *inspection) acquired(id string, old, next *document, by string) {
 	}
 }
 
-// ownWrite checks a version that the owner wrote.
+// ownWrite checks a write by the claim's current owner.
 func (i *inspection) ownWrite(id string, old, next *document, by string) {
 	i.exercise("C4")
 	i.used(id, by)
@@ -222,7 +224,8 @@ func (i *inspection) ownWrite(id string, old, next *document, by string) {
 	if by != pod(old.Owner) {
 		i.violate("C4", "%s writes claim %s, which is %s's", by, id, old.Owner)
 	}
-	// A workflow resets its count of starts whenever it makes progress.
+	// Whenever a workflow makes progress, it resets Starts, the claim's count of attempts that may have been
+	// interrupted.
 	progressed := next.Starts == 0 && (len(next.Workflow.Entries) > 0 || next.Workflow.Wait.Kind != "" || next.Rounds.Ended > 0)
 	if next.Released && next.Starts != old.Starts-1 && !progressed {
 		i.violate("C8", "%s releases claim %s without refunding its start: %s, was %s", by, id, next.short(), old.short())
@@ -232,14 +235,15 @@ func (i *inspection) ownWrite(id string, old, next *document, by string) {
 	}
 }
 
-// overWrite checks a version that changes the owner.
+// overWrite checks a write that gives the claim a new owner, such as a takeover.
 func (i *inspection) overWrite(id string, old, next *document, by string) {
 	i.checkUsed(id, old)
 	if next.Fence != old.Fence+1 {
 		i.violate("C3", "claim %s passes from fence %d to %d", id, old.Fence, next.Fence)
 	}
 	if next.Released {
-		// The claim is left to a worker whose handler has matching steps. Another check would report a repeated effect.
+		// The writer's handler has changed, so it has released the claim for a worker whose handler matches. Only
+		// count this case; another check would report a repeated effect.
 		i.exercise("C11")
 	}
 	if next.Status == "IN_PROGRESS" && !next.Released {

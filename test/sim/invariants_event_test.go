@@ -13,22 +13,22 @@ import (
 
 // eventsSeen is the state of the messages so far in the simulation.
 type eventsSeen struct {
-	delivered   map[string]uint64            // client, entity and sequence number → event of the first delivery
-	seen        map[string]time.Time         // entity and key → first delivery to any client
-	lastSent    map[string]map[string]uint64 // execution → client → its newest event or task message
-	failures    map[string]bool              // keys of TaskFailed events, and of the reconciler's failures
-	tasks       map[string]int               // execution → messages in the queue of tasks
-	sent        map[string]bool              // keys of messages that were not scheduled
+	delivered   map[string]uint64            // position of the first delivery in the event log, by client and message
+	seen        map[string]time.Time         // time of the first delivery to any client, by entity and MessageId
+	lastSent    map[string]map[string]uint64 // position of the last send in the event log, by execution and client
+	failures    map[string]bool              // ids of TaskFailed events, including those that the reconciler need not send
+	tasks       map[string]int               // number of messages in the task queue, by execution
+	sent        map[string]bool              // ids of the messages that were sent for immediate delivery
 	scheduled   map[string]bool
-	resent      map[string]bool            // keys of the reconciler's re-dispatches
-	forged      map[string]bool            // keys of messages with another payload than their execution's
+	resent      map[string]bool            // ids of the messages that the reconciler has resent
+	forged      map[string]bool            // ids of the messages whose payload differs from their execution's
 	asserted    map[string]bool            // tasks of an existing queue replayed with "nothing was applied"
-	duringPause map[string]bool            // task and worker → whether it knew of a pause at the first delivery
-	run         map[string]int             // by key: the earliest run that the message can have
-	held        map[string]map[string]bool // execution and client → keys of its unsettled deliveries
-	lastRetry   map[string]uint64          // execution and client → its newest task message
-	count       map[string]int             // client, entity and sequence number → latest delivery count
-	unreleased  map[string]bool            // client and key: the broker has rejected the release of this delivery
+	duringPause map[string]bool            // by task and worker: the worker knew of a pause when it first got the task
+	run         map[string]int             // the earliest run to which a message can belong, by MessageId
+	held        map[string]map[string]bool // ids of the delivered but unsettled messages, by execution and client
+	lastRetry   map[string]uint64          // like lastSent, but only for messages to the task queue
+	count       map[string]int             // the latest delivery count, by client and message
+	unreleased  map[string]bool            // by client and MessageId: the client's release of the message has failed
 }
 
 func newEventsSeen() eventsSeen {
@@ -47,7 +47,7 @@ func isWorker(client string) bool       { return strings.HasPrefix(client, "work
 func isOrchestrator(client string) bool { return strings.HasPrefix(client, "orchestrator-") }
 func isProjector(client string) bool    { return strings.HasPrefix(client, "projector-") }
 
-// messageOnlyReasons reject a message without failing its execution.
+// messageOnlyReasons are the dead-letter reasons that reject a message without failing its execution.
 var messageOnlyReasons = []string{"IdempotencyKeyReused", "TooOld", "InvalidMessage"}
 
 // queueOnlyReasons are further reasons that reject a message without failing its task, but only on an existing
@@ -141,7 +141,8 @@ func (i *inspection) sent(e *control.Event, id string) {
 			i.exercise("W3", "S4")
 			i.events.scheduled[e.Key] = true
 		}
-		// A retry whose send outlasts its delay is enqueued, not scheduled.
+		// Record unscheduled messages too: if a retry message is already due when it arrives, the emulator logs it
+		// as "enqueued" instead of "scheduled".
 		i.events.lastRetry[id+" "+e.Client] = e.Seq
 	case "task-events":
 		s := i.claimOf(id)
@@ -166,8 +167,8 @@ func (i *inspection) sent(e *control.Event, id string) {
 	by[e.Client] = e.Seq
 }
 
-// deadLettered checks the order: the claim fails, the event is published, the message is
-// dead-lettered.
+// deadLettered checks that a worker dead-letters a message only after it has failed the claim and published the
+// failure event. It also checks the dead letters of orchestrators and projectors.
 func (i *inspection) deadLettered(e *control.Event, id string) {
 	switch {
 	case i.h.plan.carriesTasks(e.Entity) && isWorker(e.Client):
@@ -238,14 +239,14 @@ func (i *inspection) mayRelease(e *control.Event) bool {
 	failed := slices.ContainsFunc(i.h.events, func(v control.Event) bool {
 		return v.Seq < e.Seq && v.Client == e.Client && (v.Service == "vendor" && v.Kind != string(succeeds) || v.Kind == "rule-reached" && v.Service == "servicebus")
 	})
-	// The event log has no refused connections, so look for such an outage in the plan.
+	// Refused connections do not appear in the event log, so check whether such an outage was planned and has started.
 	refused := slices.ContainsFunc(i.h.plan.Outages, func(o vendorOutage) bool {
 		return o.Status == 0 && !i.now.at.Before(i.h.events[0].At.Add(o.From))
 	})
 	return failed || refused
 }
 
-// mayDrop reports whether a worker may complete a message and send nothing.
+// mayDrop reports whether a worker may complete a message without having published an event or scheduled a retry.
 func (i *inspection) mayDrop(e *control.Event, s *claimSeen) bool {
 	d, delivered := s.doc, i.events.delivered[handle(e)]
 	switch {
@@ -260,7 +261,8 @@ func (i *inspection) mayDrop(e *control.Event, s *claimSeen) bool {
 	case i.h.plan.has(orchestrated) && i.events.run[e.Key] < d.Run:
 		return true // the message belongs to an earlier run than the claim
 	case d.Carrier != nil, i.h.plan.has(existingQueue) && d.signalCount() > 0 && (d.Status == "FAILED" || d.Run > 1):
-		// A signal's wake-up message has replaced this one, or this is a wake-up for a run that has ended (claim/C27).
+		// Either a signal's wake-up has replaced the message, or the message is a wake-up for a finished run
+		// (claim/C27).
 		return true
 	case d.rests() && d.Workflow.Carrier != e.Key, s.resting >= delivered:
 		i.exercise("C18") // another message will continue the workflow

@@ -17,7 +17,7 @@ type executionSeen struct {
 	settledOnce bool
 }
 
-// transition checks one version of an execution.
+// transition checks a write of an execution against the execution's previous version.
 func (i *inspection) transition(v version, c *commit) {
 	s, known := i.runs[v.id]
 	if !known {
@@ -136,8 +136,8 @@ func (i *inspection) outboxDeleted(v version) {
 	}
 }
 
-// redispatched checks that an active task is not sent again. A lagging replica may hide the claim,
-// and the extra message is then harmless.
+// redispatched checks that the reconciler does not resend a task that is leased or waiting for its retry. The check
+// is skipped with replica lag, which may hide the claim. The extra message is harmless then.
 func (i *inspection) redispatched(v version) {
 	s := i.claims[v.doc.ExecutionID]
 	if s == nil || len(i.jumps) > 0 || i.h.plan.claimsLag() {
@@ -205,7 +205,8 @@ func (i *inspection) joined(id string, s *executionSeen) {
 	i.exercise("E9")
 }
 
-// effects checks that no effect is repeated, and that a finished claim reports the right number.
+// effects checks that none of a task's effects was applied twice, and that its finished claim agrees with those
+// effects.
 func (i *inspection) effects(task string) {
 	counts := map[string]int{}
 	for _, e := range i.ledger[task] {

@@ -9,7 +9,7 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// These checks compare what an operator is told with the downstream's ledger.
+// The checks in this file compare what the product reports to an operator with what the downstream has really applied.
 
 // cancelRequested checks the write that sets cancelRequested in a leased claim.
 func (i *inspection) cancelRequested(id string, old, next *document, by string) {
@@ -35,7 +35,8 @@ func (i *inspection) cancelReturned(e *control.Event) {
 	}
 }
 
-// calledAfterCancel allows the requests of the one call that was authorised before a cancel.
+// calledAfterCancel reports a violation for a downstream request after a cancel, unless the request belongs to the
+// one call that was already authorised.
 func (i *inspection) calledAfterCancel(c *call, s *claimSeen) {
 	if !s.stopped && !s.doc.CancelRequested {
 		return
@@ -69,7 +70,7 @@ func (i *inspection) reportedEffect(d *document) {
 	}
 }
 
-// hasResult reports whether a claim has the result of a step, under its original name or with the suffix renamed.
+// hasResult reports whether a claim has the result of a step, under the step's name in either version of its handler.
 func (d *document) hasResult(step string) bool {
 	return d.Steps[step] != nil || d.Steps[step+renamed] != nil || claimVersion{document: d}.finished(step)
 }
@@ -78,7 +79,8 @@ func (d *document) hasResult(step string) bool {
 // applied.
 const assertionSent = "an assertion is sent"
 
-// replayed records that a run must make progress, if a safe replay has started it after the faults have ended.
+// replayed notes a replay that had the verdict "safe" and started after the faults ended. replayRan later checks
+// that its run made progress.
 func (i *inspection) replayed(s *claimSeen, run int) {
 	if d := s.doc; !i.faultsEnded.IsZero() && d != nil && d.Status == "FAILED" && d.Run == run-1 && d.replay(i.serverTime()) == claim.ReplaySafe {
 		s.mustRun = run
@@ -94,8 +96,8 @@ func (i *inspection) serverTime() time.Time {
 	return now
 }
 
-// replayRan checks, at the end, the safe replay that replayed has recorded. It must have made a call, completed
-// the task, or failed because the handler had changed.
+// replayRan checks that a safe replay after the faults made progress. Its run must have made a call, completed the
+// task, or failed because the handler had changed.
 func (i *inspection) replayRan(task string, s *claimSeen) {
 	if s.mustRun == 0 || s.stopped {
 		return
@@ -110,10 +112,10 @@ func (i *inspection) replayRan(task string, s *claimSeen) {
 	}
 }
 
-// pauseSeen is the first pause of a type.
+// pauseSeen tracks the first time that an operator pauses a task type.
 type pauseSeen struct {
 	over  bool           // a resume was requested, and may take effect at any time
-	reads map[string]int // by worker: consecutive undisturbed reads of the pauses
+	reads map[string]int // how many polls for pauses have succeeded in a row, by worker
 }
 
 func (i *inspection) pauseChanged(e *control.Event) {

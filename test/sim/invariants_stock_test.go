@@ -5,7 +5,7 @@ import "oneeffect/emulator/control"
 // stockSeen is the state of one SKU so far in the simulation.
 type stockSeen struct {
 	item     *document
-	receipts map[string]*document // by key
+	receipts map[string]*document // the SKU's receipts, by event key
 }
 
 func (i *inspection) stockOf(sku string) *stockSeen {
@@ -17,7 +17,7 @@ func (i *inspection) stockOf(sku string) *stockSeen {
 	return s
 }
 
-// inventory checks one commit of a receipt and its item.
+// inventory checks a Cosmos DB batch that writes a stock event's receipt and its inventory item.
 func (i *inspection) inventory(c *commit) {
 	var item, receipt *document
 	for _, v := range c.versions {
@@ -87,7 +87,7 @@ func (i *inspection) eventOf(key string) stockPlan {
 	return stockPlan{}
 }
 
-// contested reports whether a key is sent with two contents, either of which may be first.
+// contested reports whether two planned events have this key but different quantities. Either may arrive first.
 func (i *inspection) contested(key string) bool {
 	first := i.eventOf(key)
 	for _, e := range planned[stockEvents](&i.h.plan).Events {
@@ -159,7 +159,7 @@ func (i *inspection) stockDead(e *control.Event) {
 	}
 }
 
-// checkFinalStock checks that each SKU's stock is its last count plus the receipts since.
+// checkFinalStock checks that each SKU's stock equals its last stock count plus the changes in all later receipts.
 func (i *inspection) checkFinalStock() {
 	for sku, s := range i.stock {
 		switch {

@@ -13,11 +13,11 @@ import (
 // violation is an invariant that a simulation breaks, and where.
 type violation struct {
 	Invariant string
-	Seq       uint64 // the event at which it shows
+	Seq       uint64 // the position in the event log at which the violation was detected
 	Text      string
 }
 
-// moment is one event, commit or call.
+// moment is one thing that happened: an entry of the emulators' event log, a Cosmos DB commit or a downstream call.
 type moment struct {
 	seq    uint64
 	at     time.Time // the true time, without the injected clock jumps
@@ -46,8 +46,8 @@ type inspection struct {
 	wrote       map[string]control.Event // requests, by the ETag that they produced
 	ledger      map[string][]ledgerEntry // the effects that the downstream has applied, by task
 	claims      map[string]*claimSeen
-	claimIDs    map[string]string     // by task: the claim that was written last
-	pauses      map[string]*pauseSeen // by type
+	claimIDs    map[string]string     // for each task, the id of its most recently written claim
+	pauses      map[string]*pauseSeen // the pause of each task type
 	runs        map[string]*executionSeen
 	outbox      map[string]*document
 	stock       map[string]*stockSeen
@@ -70,7 +70,7 @@ func init() {
 			"E1", "E2", "E3", "E4", "E5", "E6", "E7", "E8", "E9", "O7", "O9", "PAUSE", "ONE",
 		},
 		round: func(s *simulation) bool {
-			s.keepEvents() // the operator may just have sent a message
+			s.keepEvents() // fetch the latest events, because the operator may just have sent a message
 			return s.recovered.Load() && len(stateOf[unsettled](s).due(s.h, s.hub.Now())) > 0
 		},
 		check: func(s *simulation) {
@@ -83,7 +83,7 @@ func init() {
 	})
 }
 
-// inspect checks every moment of the history, and then its final state.
+// inspect checks every recorded event, commit and call in order, and then the final state.
 func (i *inspection) inspect() {
 	h := i.h
 	for _, e := range h.events {
@@ -120,7 +120,7 @@ func (i *inspection) inspect() {
 	i.end()
 }
 
-// moments are events, commits and calls in the order in which they happened.
+// moments returns all events, Cosmos DB commits and downstream calls in the order in which they happened.
 func (h *history) moments() []moment {
 	all := make([]moment, 0, len(h.events)+len(h.commits)+len(h.calls))
 	var offset time.Duration
@@ -172,8 +172,8 @@ func (i *inspection) gone(process string) bool {
 	return stopped && seq <= i.now.seq
 }
 
-// jumped reports whether the emulators' clock has jumped forward (or back, if ahead is false) in the last duration
-// ago.
+// jumped reports whether the emulators' clock has jumped within the given duration before now. The boolean selects
+// forward jumps (true) or backward jumps (false).
 func (i *inspection) jumped(ago time.Duration, ahead bool) bool {
 	return slices.ContainsFunc(i.jumps, func(j jump) bool {
 		return (j.by > 0) == ahead && i.now.at.Sub(j.at) <= ago
@@ -200,7 +200,7 @@ func (i *inspection) commits(c *commit) {
 	}
 }
 
-// pod returns the process id in an owner's name.
+// pod returns the process id from a claim's owner: "worker-1" for "worker-1/5e/a0".
 func pod(owner string) string {
 	name, _, _ := strings.Cut(owner, "/")
 	return name

@@ -84,8 +84,8 @@ func TestWorker_DeadLettersTaskPastNotAfter(t *testing.T) {
 	})
 }
 
-// The downstream is unavailable for an hour. The task is neither dead-lettered nor redelivered.
-// Waiting spends neither deliveries (worker/W3) nor the claim's limited starts (claim/C8).
+// The downstream is unavailable for an hour. The task is neither dead-lettered nor redelivered. Waiting spends no
+// deliveries (worker/W3), and does not count towards the limit of interruptions (claim/C8).
 func TestOutage_IdempotentTaskWaits(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()

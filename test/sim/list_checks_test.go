@@ -32,14 +32,14 @@ func (s *simulation) observeList(r taskReport) {
 	}
 }
 
-// checkAllSteps checks a task of an execution that is COMPLETED.
+// checkAllSteps checks that the downstream has applied every step of a task whose execution is COMPLETED.
 func (s *simulation) checkAllSteps(execution, task string) {
 	for _, step := range s.plan.typeOf(task).Steps {
 		s.expect(checkSteps, len(s.vendor.missing(task, step)) == 0, "%s is COMPLETED, but the ledger lacks step %s of %s", execution, step.name, task)
 	}
 }
 
-// stepOf returns the name that a task's claim has for the step of an effect.
+// stepOf returns the name, as in the task's claim, of the step that caused the effect e.
 func (p *plan) stepOf(task string, e ledgerEntry) string {
 	switch t := p.typeOf(task); {
 	case t.Form == workflows:

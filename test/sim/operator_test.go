@@ -22,8 +22,8 @@ type taskReport struct {
 	notBefore                time.Time // from when an operator may assert that nothing was applied
 	deadline, finishedAt     time.Time
 	why                      string // explains the verdict
-	waiting                  string // why it is RUNNING
-	waitingText              string // the explanation of waiting that an operator reads
+	waiting                  string // the reason for which a RUNNING task is waiting
+	waitingText              string // that reason, as a sentence for the operator
 	warnings                 []string
 	repairAllowed, discarded bool
 	lackedHandler            bool // a replay is useless until the task's handler is deployed
@@ -51,13 +51,13 @@ type replayChoice struct{ newKey, asserted bool }
 // downstream.
 type resolution struct {
 	ref      string
-	step     string // optional
+	step     string // the name of the step to resolve; may be empty
 	all      bool   // the remaining steps were done by hand
-	mistyped bool   // its value lacks the id, and the operator forces it
-	blank    bool   // its value is an empty JSON object
+	mistyped bool   // the operator misspells the field "id" in the value, and forces the resolve
+	blank    bool   // the operator supplies an empty JSON object as the value
 }
 
-// listedLetter is a dead letter in a list.
+// listedLetter is one row of the dead-letter list that an operator sees.
 type listedLetter struct {
 	run             int
 	current         bool // the dead letter belongs to the task's last run
@@ -98,8 +98,8 @@ const (
 	replaysEnded   = "operator: replays a workflow that has ended in failure"
 )
 
-// advisedOperator follows the runbook. It decides from the product's reports, and reads the downstream's ledger
-// only before it resolves or asserts.
+// advisedOperator simulates an operator who follows the runbook. It decides from the product's reports, and checks
+// the downstream's real effects only before a resolve or an assertion.
 type advisedOperator struct {
 	*simulation
 	random    *rand.Rand
@@ -108,10 +108,10 @@ type advisedOperator struct {
 	replayed  map[string]time.Time  // when a replay of each task was last requested
 	doubted   time.Time             // when an action last failed in a way that may still take effect
 
-	resolved      map[string]bool // by task
-	asserted      map[string]bool // by effectID: the operator has asserted that it was not applied
-	replayedEnded map[string]bool // by task
-	leaves        map[string]bool // the failed tasks that the operator has left alone in this round
+	resolved      map[string]bool // the tasks for which the operator has requested a resolve
+	asserted      map[string]bool // the effects, by effectID, that the operator has asserted were not applied
+	replayedEnded map[string]bool // the failed tasks that were replayed although they had nothing left to run
+	leaves        map[string]bool // the failed tasks that the operator is deliberately leaving alone for now
 	bulkReplays   int
 	refusal       string // why the product refused the latest replay or resolve
 }
@@ -130,12 +130,12 @@ type failureSeen struct {
 	decided *resolution // a resolve that was requested, but has not succeeded yet
 }
 
-// maxBulkReplays limits the bulk replays, so that the simulation can finish. A workflow that always fails stays
-// safe to replay, and would produce traffic for ever. While a type has traffic and an open circuit breaker, its
-// lost tasks are not listed as overdue for 24 hours.
+// maxBulkReplays limits the bulk replays, so that the simulation can finish. A workflow that always fails stays safe
+// to replay, so unlimited replays would give its type traffic for ever. With traffic and an open circuit breaker, it
+// would then take 24 hours until that type's lost tasks are listed as overdue.
 const maxBulkReplays = 12
 
-// round looks at every task once, and reports whether any is unfinished.
+// round lets the operator inspect and handle every task once. It reports whether any task is unfinished.
 func (o *advisedOperator) round() (unfinished bool) {
 	if o.random.IntN(4) == 0 && !o.resolving() && len(o.leaves) == 0 && o.bulkReplays < maxBulkReplays {
 		o.bulkReplays++
@@ -197,7 +197,8 @@ func (o *advisedOperator) did(action, id string, ok bool) {
 	o.count(action)
 }
 
-// maxPlainReplays is how many runs of a task that is safe to replay may fail before the operator investigates.
+// maxPlainReplays is the number of failed runs after which the operator investigates an unknown effect, even if the
+// task is safe to replay.
 const maxPlainReplays = 4
 
 // follow acts on the verdict of a failed task.
@@ -247,7 +248,8 @@ func (o *advisedOperator) act(action string, r taskReport, request func() bool) 
 	return ok
 }
 
-// investigateList looks up the failed step in the downstream's ledger.
+// investigateList handles a failed task that has a fixed list of steps. It checks whether the downstream has applied
+// the failed step, and then resolves or replays the task.
 func (o *advisedOperator) investigateList(r taskReport, f *failureSeen) {
 	steps := o.plan.typeOf(r.id).Steps
 	steps = steps[max(slices.IndexFunc(steps, func(s vendorStep) bool { return s.name == r.failedStep }), 0):]

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// actedOn records that a feature has affected tasks, and ignores ids that are not tasks. A feature need not call
-// it for the Target of its step, or for a task that its fault rule hits: both are recorded automatically.
+// actedOn records, for the statistics of feature pairs, that a feature has affected tasks. It ignores ids that are
+// not tasks. Two cases are recorded without a call: the step.Target of a feature's step, and a task that its fault
+// rule hits.
 func (s *simulation) actedOn(feature string, tasks ...string) {
 	s.records.Lock()
 	defer s.records.Unlock()
@@ -41,7 +42,7 @@ func (d *document) held() bool { return d != nil && d.Status == "IN_PROGRESS" &&
 
 // pairs returns the pairs of features that have acted on the same task.
 func (s *simulation) pairs() (pairs []string) {
-	carriers := map[string]string{} // tasks, by MessageId
+	carriers := map[string]string{} // maps a MessageId to the id of its task
 	for _, e := range s.h.events {
 		if e.Kind == "enqueued" || e.Kind == "scheduled" {
 			carriers[e.Key] = e.CorrelationID
@@ -71,8 +72,8 @@ func (s *simulation) pairs() (pairs []string) {
 	return slices.Compact(pairs)
 }
 
-// possiblePairs returns the pairs of features that can act on the same task. That excludes two forms of handler,
-// such as goLists and workflows.
+// possiblePairs returns the pairs of features that can affect the same task. For example, goLists and workflows are
+// no such pair, because a task has only one handler.
 func possiblePairs() (pairs []string) {
 	for _, a := range features {
 		for _, b := range features {

@@ -21,7 +21,7 @@ var fastPace = pace{
 	replaySettle: 3 * time.Minute,
 }
 
-// The kinds of step that several features use.
+// The values of step.Kind that several features use.
 const (
 	submits     = "a request"
 	cancels     = "an operator cancels"
@@ -44,33 +44,33 @@ type step struct {
 	N         int           `json:",omitempty"`
 }
 
-// clockError is the error of a process's clock from its start.
+// clockError describes how wrong a process's clock is from the moment that the process starts.
 type clockError struct {
 	Skew  time.Duration
 	Drift int // parts per million by which its monotonic clock is slow
 }
 
-// plan is everything that a seed fixes: processes, requests and faults. It does not fix the
-// scheduler.
+// plan is the input of one simulation, generated from a seed: its processes, requests and faults. Two runs of a plan
+// can still differ, because goroutine scheduling is not fixed.
 type plan struct {
 	Seed                               uint64
 	Workers, Orchestrators, Projectors int
 	Slots                              int
 	Clocks                             map[string]clockError
 	Steps                              []step
-	Tasks                              map[string]string // execution → type
-	Payloads                           map[string]string // as submitted, by task
+	Tasks                              map[string]string // the type of each task, by task id
+	Payloads                           map[string]string // the payloads that differ from the default, by task id
 
 	Features    []string
-	Trouble     trouble  // the union of the features' causes
+	Trouble     trouble  // the union of feature.causes over all enabled features
 	Others      []string // the names of further processes, such as "producer-1"
 	Types       map[string]*taskType
 	Specs       map[string]*taskSpec
 	Children    map[string][]string // the children of each fan-out, by parent
 	Scripts     map[string][]mishap // the downstream's planned responses, by effectID
 	Outages     []vendorOutage
-	Morning     time.Duration  // if set, no process runs from the end of the faults until then
-	ResumeFirst bool           // the resume hooks run before the workers return
+	Morning     time.Duration  // if set, all processes stop after the faults, and restart at this offset from the start
+	ResumeFirst bool           // the feature.resume hooks run before the workers are restarted
 	Parts       map[string]any // each feature's own data; see the function planned
 }
 

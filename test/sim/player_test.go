@@ -17,8 +17,8 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// running is a position in the deployment, such as "worker-1", called a slot, and the process that currently fills
-// it.
+// running tracks one process of the deployment across its restarts. Its slot is a fixed name, such as "worker-1".
+// Its id names the current process, such as "worker-1.3".
 type running struct {
 	slot       string
 	id         string
@@ -29,7 +29,7 @@ type running struct {
 	api        http.Handler
 }
 
-// player performs the steps of a plan in virtual time.
+// player performs the planned actions and faults in virtual time.
 type player struct {
 	*world
 	h            *history
@@ -45,7 +45,7 @@ type player struct {
 	clocks       map[string]*atomic.Int64 // the wall clock error of each process
 	agenda       []due
 	armed        int
-	overstaying  atomic.Int32              // middleware that is ignoring its context
+	overstaying  atomic.Int32              // how many middleware calls are ignoring their cancelled context
 	overstayedAt atomic.Pointer[time.Time] // when such middleware last returned
 	launch       func(*running)            // starts the process r.id, and sets r.stop
 }
@@ -82,7 +82,7 @@ func (pl *player) count(kind string) {
 	pl.h.faults[kind]++
 }
 
-// note records an action of the player in the event log.
+// note adds one of the simulation's own actions, such as a kill, to the emulators' event log.
 func (pl *player) note(kind, key, reason string, status int) {
 	pl.hub.Record(control.Event{Service: "sim", Kind: kind, Key: key, Reason: reason, Status: status})
 }
@@ -92,7 +92,7 @@ func (pl *player) clockOf(id string) claim.Clock {
 	wrong := pl.h.plan.Clocks[slotOf(id)]
 	skew := new(atomic.Int64)
 	skew.Store(int64(wrong.Skew))
-	pl.clocks[id] = skew // startNext holds the lock
+	pl.clocks[id] = skew // pl.mu is already held, because this runs within startNext
 	begun := time.Now()
 	return func() claim.Reading {
 		now := time.Now()
@@ -132,7 +132,7 @@ func (pl *player) startAll() {
 	}
 }
 
-// playSteps does each step of the plan at its time, and then ends all faults.
+// playSteps performs each planned action or fault at its time, and then ends all faults.
 func (pl *player) playSteps(do func(step)) {
 	for _, s := range pl.h.plan.Steps {
 		pl.at(s.At, func() { do(s) })
@@ -197,8 +197,8 @@ func (pl *player) endFaults() {
 	pl.note("peace", "", "", 0)
 }
 
-// keepEvents copies new events from the emulators' log to the history. That log has a size limit, which a long,
-// throttled simulation can exceed.
+// keepEvents copies new entries of the emulators' event log to pl.h.events. The emulators' log has a size limit,
+// which a long, throttled simulation can exceed.
 func (pl *player) keepEvents() {
 	pl.h.events = append(pl.h.events, pl.hub.Events(uint64(len(pl.h.events)))...)
 }
@@ -229,7 +229,7 @@ func (pl *player) finish() {
 	pl.h.problems = append(pl.h.problems, pl.h.decodeErrors...)
 }
 
-// logger records a process's log in the history.
+// logger returns a logger that saves a process's output with the simulation's other records.
 func (pl *player) logger(id string) *slog.Logger {
 	return slog.New(&logRecorder{h: pl.h, process: id, hub: pl.hub})
 }

@@ -95,7 +95,7 @@ func TestProjectRepair_AnotherEventTakesItsPlace(t *testing.T) {
 		w.run(service, nil)
 		w.book(posting{For: "x", Account: "a", Cents: -1}, posting{For: "y", Account: "a", Cents: -2}, posting{For: "z", Account: "a", Cents: -3})
 		originals := w.inspectDead("orders")
-		w.repairTo(originals[0], posting{For: "y", Account: "a", Cents: -1}) // rejected again
+		w.repairTo(originals[0], posting{For: "y", Account: "a", Cents: -1}) // the projection rejects this repair too
 		w.drain(ordersQueue)
 		w.repairTo(originals[1], posting{For: "z", Account: "a", Cents: 20})
 		w.drain(ordersQueue)

@@ -26,7 +26,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
-// libraryWorker returns a worker on the queue orders.
+// libraryWorker creates a worker for the queue "orders" through the public Go API.
 func (w *world) libraryWorker(id string, cfg oneeffect.Config) *oneeffect.Worker {
 	var s process.Settings
 	deps := w.connect(&s, id)
@@ -74,7 +74,7 @@ func (p posting) message() *azservicebus.Message {
 	return &azservicebus.Message{MessageID: new(claim.Nonce()), Body: fmt.Appendf(nil, `{"for":%q,"account":%q,"cents":%d,"version":%d}`, p.For, p.Account, p.Cents, p.Version)}
 }
 
-// book sends each posting after the previous one is settled.
+// book sends the events to the queue "orders" one at a time, and waits until each is settled.
 func (w *world) book(all ...posting) {
 	for _, p := range all {
 		w.produce(ordersQueue, p.message())

@@ -12,10 +12,10 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// An event is rejected twice, and then its workers get -type-from, so its dead letters have the event's former
-// key.
-// Of the event, its duplicates and its repairs, only one is applied (receipt/R12, receipt/R13).
-func TestTypeFrom_AppliesOneFormOfARejectedEvent(t *testing.T) { // R12, R13: the event is applied once
+// An event is rejected twice. Its workers then get -type-from, which changes the event's key, but the two dead
+// letters keep the old key. Of the event, its duplicates and its repairs, only one is applied (receipt/R12,
+// receipt/R13).
+func TestTypeFrom_AppliesOneFormOfARejectedEvent(t *testing.T) {
 	overdraft, deposit := posting{For: "1", Account: "a", Cents: -5}, posting{For: "9", Account: "a", Cents: 20}
 	for name, edit := range map[string]posting{"in place": {For: "1", Account: "a", Cents: -4}, "moved": {For: "2", Account: "a", Cents: -4}} {
 		for order, test := range map[string]struct {
@@ -85,7 +85,7 @@ func TestTypeFrom_AppliesOneFormOfARejectedEvent(t *testing.T) { // R12, R13: th
 // After -type-from, a worker derives the original event's new key from the repaired body. That key is wrong if the
 // repair changes the event's type.
 // Even so, only one of the event and its repair may be applied (receipt/R13).
-func TestTypeFrom_RepairWithAnotherTypeAppliesOneForm(t *testing.T) { // R13: the event is applied once
+func TestTypeFrom_RepairWithAnotherTypeAppliesOneForm(t *testing.T) {
 	overdraft, deposit, edit := posting{For: "1", Account: "a", Cents: -5}, posting{For: "9", Account: "a", Cents: 20}, posting{For: "1", Account: "a", Cents: 4}
 	for name, test := range map[string]struct {
 		since  []posting
@@ -123,7 +123,7 @@ func TestTypeFrom_RepairWithAnotherTypeAppliesOneForm(t *testing.T) { // R13: th
 	}
 }
 
-// replayDead replays the first dead letter as taskctl does, if there is one, and returns why it could not.
+// replayDead replays the first dead letter, if any, as taskctl does. It returns an error if the replay is rejected.
 func (w *world) replayDead(body []byte) (refused error) {
 	fleet, err := w.db.Fleet(w.t.Context())
 	w.Must(err)

@@ -54,8 +54,8 @@ func (w *world) wantStock(stock, version int64) {
 
 var opening = inventory.StockCount{EventKey: "inventory:sku-42:count:1", SKU: "sku-42", Version: 9, Stock: 100}
 
-// An event is applied once under any message id (receipt/R1, receipt/R4, projector/P4), and an older version
-// changes nothing (receipt/R3). A message is completed only after its receipt is stored (projector/P1).
+// An event is applied once under any message id (receipt/R1, receipt/R4, projector/P4), and an older version changes
+// nothing (receipt/R3). The messages of applied, duplicate and stale events are all completed (projector/P1).
 func TestProjector_AppliesReservationOnceInVersionOrder(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
@@ -71,8 +71,8 @@ func TestProjector_AppliesReservationOnceInVersionOrder(t *testing.T) {
 		w.publish("other-content", reserve(10, 4))
 		w.settledAs("other-content", "dead-lettered")
 		w.wantStock(97, 10)
-		// One batch for each receipt, and a rejected one for each repeated key: a first delivery
-		// gives no hint that the receipt may exist.
+		// Each of the three new keys costs one batch. Each of the two repeated keys costs a rejected batch, because
+		// on a message's first delivery the projector has no reason to look for an existing receipt.
 		w.wantCount(3, "a batch is applied", request("projector-1", "inventory", "batch", http.StatusOK))
 		w.wantCount(2, "a batch is rejected", request("projector-1", "inventory", "batch", http.StatusMultiStatus))
 	})
@@ -133,7 +133,7 @@ func TestProjector_UnknownSKUWaitsForOpeningCount(t *testing.T) {
 
 // After a Cosmos DB outage, a SKU's first stock count may still be backing off when its reservation is delivered.
 // The reservation must wait as long as that backoff, and not be dead-lettered (projector/P2, projector/P3).
-func TestProjector_WaitsForOpeningCountDelayedByOutage(t *testing.T) { // P2, P3: an event waits for its item
+func TestProjector_WaitsForOpeningCountDelayedByOutage(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
 		w.Arm(control.Rule{Name: "outage", Match: control.Match{Service: "cosmos", Client: "projector-1"}, Do: "answer", Status: http.StatusServiceUnavailable})

@@ -20,9 +20,9 @@ const (
 
 // adviceWatch is the state of checkAdvice. Only the operator's goroutine uses it.
 type adviceWatch struct {
-	mistyped map[string]resolution // by task: the right form of a resolve that had a wrong value
-	stranded map[string]taskReport // by task: the report since which it has needed a handler that no worker has
-	followed map[int]taskReport    // by signal: the failure that was replayed for it
+	mistyped map[string]resolution // for each task that was resolved with a wrong value, the correct resolve
+	stranded map[string]taskReport // for each task, the report since which it has been waiting for a matching handler
+	followed map[int]taskReport    // for each rejected signal, the failed run that the operator then replayed
 }
 
 func init() {
@@ -40,8 +40,8 @@ func init() {
 	})
 }
 
-// checkAccepted checks that the product has not refused what its own report advised. A refusal
-// is right if the task has changed since.
+// checkAccepted checks that the product has not rejected an action that its own report r advised. A rejection is
+// allowed if the task has changed since that report.
 func (o *advisedOperator) checkAccepted(action string, r taskReport) (violated bool) {
 	detail := o.refusal
 	if detail != "" && !o.plan.has(replicaLag) && !o.clockJumped() && time.Since(o.doubted) > o.pace.replaySettle {
@@ -70,7 +70,7 @@ func (o *advisedOperator) mistypes(r taskReport, found resolution) bool {
 	return true
 }
 
-// correctValue resolves a step again when the value that it was given has failed the task.
+// correctValue resolves a step again with the right value, if the task has failed because of a mistyped one.
 func (o *advisedOperator) correctValue(r taskReport) bool {
 	w := stateOf[adviceWatch](o.simulation)
 	right := w.mistyped[r.id]
@@ -130,19 +130,21 @@ func (o *advisedOperator) signalAgain(r taskReport) bool {
 	return false
 }
 
-// observeStranded checks the advice to guard a change with Patched: once every worker has the
-// guarded change, no workflow waits for another function.
+// observeStranded checks that guarding a code change with Patched works as documented. Once every worker runs the
+// changed function, no workflow may still be waiting for a different version.
 func (s *simulation) observeStranded(r taskReport) {
 	t, w := s.plan.Specs[r.id], stateOf[adviceWatch](s)
 	if t == nil || !s.recovered.Load() || !slices.ContainsFunc(t.Program, func(i instruction) bool { return i.Patch }) || s.plan.typeOf(r.id).Versioned {
-		return // a Versioned type renames a step without Patched, so its tasks may have to wait
+		return // with taskType.Versioned, a step is renamed without Patched, so tasks may have to wait
 	}
-	// Restart the time limit unless the task needs another handler. A workflow that has ended is exempt, because the
-	// operator replays it only once, possibly while workers still run other code.
+	// The time limit below runs only while the task needs a different handler version. It does not apply to a
+	// workflow with nothing left to run: the operator replays that only once, possibly before all workers have the
+	// new code.
 	if r.waiting != "handler-changed" && r.reason != "HandlerChanged" || s.ended(r) || w.stranded[r.id].at.IsZero() {
 		w.stranded[r.id] = r
 	}
-	if v := s.claimsOf(r.id); len(v) > 0 && s.lostSince(v[len(v)-1].at, "") { // no worker can try before the task is resent
+	// If the task's message was lost, no worker can continue the task until it is resent.
+	if v := s.claimsOf(r.id); len(v) > 0 && s.lostSince(v[len(v)-1].at, "") {
 		w.stranded[r.id] = r
 	}
 	first := w.stranded[r.id]

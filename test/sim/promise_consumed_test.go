@@ -58,7 +58,8 @@ func (s *simulation) checkConsumed(task string, waiting []sentSignal) {
 	}
 }
 
-// checkIgnoredEarlier requires that the warning about an ignored signal outlasts its round. A repair clears warnings.
+// checkIgnoredEarlier checks that a finished workflow still warns about a signal that an earlier round has ignored.
+// Signals from before a repair are exempt, because a repair clears the warnings.
 func (s *simulation) checkIgnoredEarlier(r taskReport, versions []claimVersion) {
 	ignored := slices.ContainsFunc(versions, func(v claimVersion) bool {
 		last := versions[len(versions)-1]

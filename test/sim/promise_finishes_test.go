@@ -59,7 +59,7 @@ func (s *simulation) resendLost(w *overdueWatch) (sent bool) {
 	return sent
 }
 
-// overdue returns the claims in the second table of "taskctl standalone list".
+// overdue returns the ids of the claims that "taskctl standalone list" shows as overdue.
 func (s *simulation) overdue() (claims []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()

@@ -8,8 +8,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// checkForms checks that the same steps give the same result in each of allForms, apart from documented
-// differences.
+// checkForms checks that the same steps give the same result in every kind of handler (see allForms), apart from
+// documented differences.
 const checkForms = "FORMS"
 
 var allForms = []string{goLists, yamlLists, conditionalLists, workflows}
@@ -51,8 +51,9 @@ func (c *choice) anyList(steps []vendorStep) *taskType {
 	return t
 }
 
-// sameSteps submits the same steps in each of allForms. The downstream fails only one of the steps, because a list
-// limits the tries of the whole task, but a workflow limits those of each step.
+// sameSteps plans four tasks with the same steps, one for each kind of handler in allForms. The downstream fails
+// only one of the steps. Otherwise the results would differ, because a list of steps limits the tries of the whole
+// task, and a workflow limits the tries of each step.
 func (c *choice) sameSteps() {
 	steps := listTypes[oneOf(c, "order", "parcel", "invite")]
 	at, troubled := c.time(0, 8*time.Minute), c.IntN(len(steps))
@@ -63,7 +64,7 @@ func (c *choice) sameSteps() {
 	for _, form := range allForms {
 		declared, item := &taskType{Form: form, Steps: steps, Own: true}, 0
 		switch form {
-		case conditionalLists: // the compensation of the last step never runs
+		case conditionalLists: // only the last step gets a compensation, which can never run
 			declared.Undo, declared.SkipsBefore = append(make([]vendorStep, len(steps)-1), refundStep), c.IntN(len(steps)+1)
 		case workflows:
 			declared.Steps, item = nil, troubled

@@ -4,8 +4,8 @@ import "slices"
 
 const checkHalted = "HALTED" // no step starts after any cancel that covers its task has reported success
 
-// halts records, by task, the position of the event log at its first successful cancel. simulation.records guards
-// it.
+// halts records, for each task, the position in the event log of its first successful cancel. It is guarded by the
+// mutex simulation.records.
 type halts struct{ at map[string]uint64 }
 
 func init() {
@@ -40,7 +40,7 @@ func (s *simulation) checkHalted(task string, seq uint64) {
 	}
 }
 
-// claimAt returns the newest version before an event, or nil.
+// claimAt returns the claim as it was stored just before position seq of the event log, or nil.
 func claimAt(versions []claimVersion, seq uint64) *document {
 	for _, v := range slices.Backward(versions) {
 		if v.seq < seq {

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// checkIdle checks when an execution is marked idle, which makes the reconciler skip it. That is allowed only
-// during a wait that the claim has recorded. A signal must clear the mark, because its wake-up message may be
-// lost. checkFinishes covers the recovery of such a task.
+// checkIdle checks an execution's idleUntil, before which the reconciler skips the execution. It may be set only for
+// a wait that the claim has recorded. A signal must clear it, because the reconciler has to resend the task if the
+// wake-up is lost. checkFinishes covers that recovery.
 const checkIdle = "IDLE"
 
 func init() {
@@ -17,7 +17,7 @@ func init() {
 
 func (s *simulation) checkIdleTimes() {
 	waitEnds, runs := map[string]time.Time{}, map[string]int{}
-	// idle is keyed by execution. signalled maps the outbox entry of each signal to its execution.
+	// The first map has the executions that are idle. The second maps each signal's outbox entry to its execution.
 	idle, signalled := map[string]bool{}, map[string]string{}
 	for _, c := range s.h.commits {
 		for _, v := range c.versions {

@@ -10,20 +10,22 @@ import (
 
 const checkLetter = "LETTER" // every FAILED task that is not discarded has a dead letter with its current verdict
 
-// backlog leaves some failed tasks alone until their dead letters have been checked.
+// backlog is the feature in which the operator leaves some failed tasks alone until checkLetter has run for them.
 const backlog = "dead-letter-backlog"
 
 // letterDelay is how long a failure may lack its dead letter while Azure is healthy.
 const letterDelay = 8 * time.Minute
 
-// backlogPlan has the first run of each task whose failure the operator leaves alone.
+// backlogPlan has, for each task, the run from which the operator leaves its failures alone.
 type backlogPlan struct{ FromRun map[string]int }
 
-// letterWatch is used by the operator's goroutine.
+// letterWatch is the state of checkLetter. Only the operator's goroutine uses it.
 type letterWatch struct {
-	seen    map[string]taskReport // the first report of the latest failure since the faults ended
+	seen    map[string]taskReport // for each task, the first report of its latest failure after the faults ended
 	checked map[string]bool
-	prompt  map[string]int // the latest run that was checked at once, because Azure is healthy
+	// If Azure has no faults, a failed run must have its dead letter within seconds. prompt has, for each task, the
+	// latest run for which that was checked.
+	prompt map[string]int
 }
 
 func init() {
@@ -82,14 +84,16 @@ func (s *simulation) untouchedFailure(r taskReport) bool {
 	return n >= 0 && n == len(versions)-1 && r.at.Sub(versions[n].at) > 5*second && !s.operator.replayed[r.id].After(versions[n].at)
 }
 
-// checkLetter reports whether it could read the dead letters.
+// checkLetter checks that a failed task has a dead letter for its current run. It returns false if it could not read
+// the dead letters.
 func (s *simulation) checkLetter(r taskReport) bool {
 	letters, ok := s.console.deadLetters(r.id)
 	if !ok || r.discarded {
 		return ok
 	}
 	current := slices.ContainsFunc(letters, func(l listedLetter) bool {
-		// On an existing queue, a worker without the handler dead-letters a replay and leaves the claim in its run.
+		// On an existing queue, a worker that lacks the handler dead-letters a replay without starting its run. That
+		// dead letter then has a later run than the claim.
 		replayed := s.plan.has(existingQueue) && l.run > r.run && l.reason == message.UnknownTaskType
 		return l.current && (l.verdict == r.verdict || s.plan.has(existingQueue)) || l.unidentified && l.run == r.run || replayed
 	})
@@ -110,7 +114,9 @@ func (s *simulation) messageDeleted(task string) bool {
 		}
 	}
 	s.keepEvents()
-	var since uint64 // when the last holder received its message, which it may have retried in place since
+	// Find the delivery of the message to the claim's last holder. After retries in place, that delivery can be much
+	// older than the last acquisition.
+	var since uint64
 	for _, e := range s.h.events[:acquired.seq] {
 		if e.Kind == "delivered" && e.CorrelationID == task && e.Client == pod(acquired.Owner) {
 			since = e.Seq

@@ -10,13 +10,13 @@ import (
 
 const checkOvertime = "OVERTIME" // no task keeps waiting past the deadline that the API shows
 
-// longestBackoff is how long a task may outlive its deadline: "it fails at the end of its current backoff".
+// longestBackoff is how long a task may keep waiting after its deadline, because it fails only when its backoff ends.
 const longestBackoff = 6 * time.Minute
 
-// resendDelay is how long the runbook lets a task whose message was lost wait for the reconciler.
+// resendDelay is how long the reconciler may take, according to the runbook, to resend a task whose message was lost.
 const resendDelay = 15 * time.Minute
 
-// heldBack records, by task, the report since which the task has been waiting for its downstream or its handler.
+// heldBack records, for each task, the first report that showed it waiting for its downstream or its handler.
 type heldBack struct{ since map[string]taskReport }
 
 func init() {

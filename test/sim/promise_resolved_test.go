@@ -27,7 +27,8 @@ const (
 	blankValue            = "{}"
 )
 
-// resolvedWatch has the latest run of each task whose discard was previewed. It is used by the operator's goroutine.
+// resolvedWatch records, for each task, the last run for which the operator made a dry run of a discard. Only the
+// operator's goroutine uses it.
 type resolvedWatch struct{ previewed map[string]int }
 
 func init() {
@@ -54,7 +55,8 @@ func init() {
 	})
 }
 
-// losesFirstResponse leaves a task's first step, a mail, for the operator to resolve.
+// losesFirstResponse makes the downstream apply a task's first step, the non-idempotent "mail", and then break the
+// connection. The operator must therefore resolve that step.
 func (c *choice) losesFirstResponse(t *taskSpec) {
 	t.Fixed, t.MayFail = true, true
 	c.plan.Scripts[effectID(t.ID, mailStep.name, 0)] = []mishap{{Does: breaksAfter}}
@@ -98,7 +100,8 @@ func (o *advisedOperator) checkResolvedSteps(r taskReport) (handled bool) {
 	return false
 }
 
-// previewDiscard returns the advice on each dead letter of a task that a bulk discard would skip.
+// previewDiscard makes a dry run of a bulk discard for one task. It returns the product's explanation for each dead
+// letter that would be skipped, and whether the dry run succeeded and selected any dead letter.
 func (o *advisedOperator) previewDiscard(id string) (skipped []string, selected bool) {
 	if o.plan.has(orchestrated) {
 		var response wire.BulkResponse

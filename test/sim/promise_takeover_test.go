@@ -54,7 +54,7 @@ func init() {
 	})
 }
 
-// killHolder kills the next worker that is seen to hold the claim of the step's task.
+// killHolder waits until a worker holds the claim of the task st.Target, and kills that worker.
 func (s *simulation) killHolder(st step) {
 	for ; s.ctx.Err() == nil && time.Since(s.start) < st.At+3*time.Minute; time.Sleep(2 * second) {
 		c := s.h.claim(s.claimID(st.Target))
@@ -98,7 +98,8 @@ func (s *simulation) checkTakeover(t *taskSpec, kill control.Event) {
 		t.ID, kill.Key, written.Format(time.TimeOnly), due.Format(time.TimeOnly))
 }
 
-// undisturbed reports whether a worker was free to run a task from a kill until a time.
+// undisturbed reports whether nothing kept the other workers from taking over a task between the kill of its holder
+// and the given time.
 func (s *simulation) undisturbed(t *taskSpec, kill control.Event, until time.Time) bool {
 	from := kill.At.Add(-3 * time.Minute)
 	down := slices.ContainsFunc(s.plan.Outages, func(o vendorOutage) bool {
@@ -124,7 +125,7 @@ func (s *simulation) undisturbed(t *taskSpec, kill control.Event, until time.Tim
 			return false
 		}
 	}
-	running := 0 // other tasks, which may have occupied all concurrent handlers
+	running := 0 // counts the other running tasks, which may have occupied all slots
 	for _, other := range s.tasks() {
 		versions := s.claimsOf(other.ID)
 		for n, v := range versions {

@@ -85,10 +85,10 @@ func TestReconciler_RedispatchesLostMessage(t *testing.T) {
 		w.worker("worker-2")
 		again := w.until("it is sent again", redispatchOf("82f3"))
 		w.after(again.Seq, "the transition", transitionOf("82f3"))
-		time.Sleep(2 * time.Hour) // time for any further re-dispatch
+		time.Sleep(2 * time.Hour) // give the reconcilers time to resend the task again, which they must not do
 		synctest.Wait()
 		w.wantCount(1, "a re-dispatch", redispatchOf("82f3"))
-		w.wantLedger("/customers", 2, 1) // two calls with one key
+		w.wantLedger("/customers", 2, 1) // two calls with the same key have one effect
 		w.wantCount(1, "a transition", transitionOf("82f3"))
 		w.wantCompleted("82f3")
 		if c := w.claim("82f3"); c.Fence != 2 || c.Status != claim.StatusCompleted {

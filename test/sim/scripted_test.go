@@ -66,7 +66,7 @@ func TestTakeover_AfterCrashBeforeResultIsRecorded(t *testing.T) {
 		w.until("the redelivery", func(e control.Event) bool {
 			return by("worker-2", onBroker("delivered", message.Tasks, "82f3"))(e) && e.Delivery == 2
 		})
-		w.wantLedger("/customers", 2, 1) // two calls with one key
+		w.wantLedger("/customers", 2, 1) // two calls with the same key have one effect
 		c := w.claim("82f3")
 		if c.Status != claim.StatusCompleted || c.Fence != 2 || !strings.HasPrefix(c.Owner, "worker-2/") || len(c.Attempts) != 2 {
 			t.Errorf("claim: %s, fence %d, owner %s, %d attempts", c.Status, c.Fence, c.Owner, len(c.Attempts))
@@ -206,7 +206,7 @@ func TestNonIdempotent_FailureIsDeadLetteredAfterOneCall(t *testing.T) {
 	})
 }
 
-// A non-idempotent call is made at most once (worker/W1).
+// A successful non-idempotent task makes exactly one call (worker/W1).
 func TestNonIdempotent_SuccessHasOneEffect(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()
@@ -218,8 +218,8 @@ func TestNonIdempotent_SuccessHasOneEffect(t *testing.T) {
 	})
 }
 
-// Idempotent and non-idempotent children finish together. Each is sent (orchestrator/E6) and has one effect, and
-// the parent completes once (execution/E1).
+// A fan-out has idempotent and non-idempotent children. Each is sent (orchestrator/E6) and has one effect, and the
+// children and their parent become COMPLETED (execution/E1).
 func TestFanOut_ParentCompletesWithItsChildren(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()

@@ -27,7 +27,7 @@ func inSessionWorld(t *testing.T, test func(t *testing.T, w *world)) {
 
 // With sessions, a Cosmos DB outage does not reorder events (servicebus/S11). But the broker knows only the order
 // of sending, so the projector must still treat an older version as stale (receipt/R3).
-func TestSessions_KeepOrderButNeedVersionRule(t *testing.T) { // R3: versions only rise; S11: sessions keep order
+func TestSessions_KeepOrderButNeedVersionRule(t *testing.T) {
 	inSessionWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
 		w.projector("projector-2")
@@ -35,14 +35,14 @@ func TestSessions_KeepOrderButNeedVersionRule(t *testing.T) { // R3: versions on
 		w.settledAs("opening", "completed")
 		w.Arm(outage("projector-1"))
 		w.Arm(outage("projector-2"))
-		w.publish("ten", reserve(10, 3)) // sent in order
+		w.publish("ten", reserve(10, 3)) // versions 10 to 12 are sent in order
 		w.publish("eleven", reserve(11, 5))
 		w.publish("twelve", reserve(12, 1))
 		w.settledAs("twelve", "completed")
 		w.wantStock(91, 12)
 		w.wantOutcomes(map[int64]receipt.Outcome{10: receipt.OutcomeApplied, 11: receipt.OutcomeApplied, 12: receipt.OutcomeApplied})
 
-		w.publish("fourteen", reserve(14, 1)) // sent out of order
+		w.publish("fourteen", reserve(14, 1)) // version 14 is sent before version 13
 		w.publish("thirteen", reserve(13, 2))
 		w.settledAs("thirteen", "completed")
 		w.wantStock(90, 14)
@@ -56,7 +56,7 @@ func TestSessions_KeepOrderButNeedVersionRule(t *testing.T) { // R3: versions on
 func TestSessions_ReplayedDeadLetterIsStale(t *testing.T) {
 	inSessionWorld(t, func(t *testing.T, w *world) {
 		w.projector("projector-1")
-		w.publish("ten", reserve(10, 3)) // before the SKU's opening count
+		w.publish("ten", reserve(10, 3)) // this reservation precedes the SKU's first stock count
 		w.publish("opening", opening)
 		w.publish("eleven", reserve(11, 5))
 		w.settledAs("ten", "dead-lettered")

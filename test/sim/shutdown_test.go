@@ -22,8 +22,8 @@ const slowHandlers = `
   idempotency: { honoured: false }
 `
 
-// slowWorker starts a worker with slowHandlers. stop stands for SIGTERM and returns when the worker
-// has exited.
+// slowWorker starts a worker with slowHandlers. The returned function acts like SIGTERM, and waits for the worker to
+// exit.
 func (w *world) slowWorker(id string, grace time.Duration) (stop func()) {
 	w.t.Helper()
 	return w.workerWith(id, slowHandlers, 1, grace)
@@ -124,8 +124,8 @@ func TestShutdown_DeadLettersNonIdempotentCallAfterGrace(t *testing.T) {
 	})
 }
 
-// A task that has not started at SIGTERM goes to another worker at once, with its delivery count unchanged
-// (servicebus/S1, servicebus/S5).
+// A stopping worker receives no new task. A task that arrives after SIGTERM goes to another worker at once, with its
+// delivery count unchanged (servicebus/S1, servicebus/S5).
 func TestShutdown_LeavesUnstartedTaskToNextWorker(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()

@@ -32,8 +32,8 @@ var (
 	tallyIn  = flag.String("tally", "", "file for the counts")
 )
 
-// Numbers of simulations. `make test` plays few. In a run of plenty, every fault, action and check must occur. In
-// a run of exhaustive, every possible pair of features must also act on the same task.
+// Numbers of simulations in one test run. `make test` runs 10. In 1,000 or more, every fault, action and check must
+// occur. In 5,000 or more, every possible pair of features must also affect the same task.
 const (
 	few        = 10
 	plenty     = 1000
@@ -48,8 +48,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// simulateInProcesses plays histories in one process per CPU, because a bubble mostly runs one goroutine at
-// a time.
+// simulateInProcesses runs the simulations in one process per CPU, because a single simulation mostly runs one
+// goroutine at a time.
 func simulateInProcesses() int {
 	start := time.Now()
 	fmt.Printf("sim: playing from seed %d (again: make sim SEEDS=%d FIRST=%[1]d)\n", *first, max(*seeds, 1))
@@ -117,7 +117,7 @@ func children(histories, processes int) (*tally, error) {
 	return total, errors.Join(errs...)
 }
 
-// TestHistories plays random histories, each with some of the features, and runs every check that applies.
+// TestHistories runs random simulations, each with some of the features, and applies every check that fits.
 // It covers these invariants, which docs/internals/promises.md states: C1 C2 C3 C4 C5 C6 C7 C8 C9 C10 C11 C12
 // C13 C14 C16 C17 C18 C19 C20 C21 C22 D1 W1 W2 W3 W4 W5 E1 E2 E3 E4 E5 E6 E7 E8 E10 K11 R1 R2 R3 R4 R5 R6 R8 R13
 // P1 P2 P3 S4.
@@ -125,7 +125,7 @@ func TestHistories(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow: make test runs it")
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // a history allocates about 100 MB and retains little
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // a simulation allocates about 100 MB and retains little
 	total := newTally()
 	start := time.Now()
 	shares := 1
@@ -148,11 +148,12 @@ func TestHistories(t *testing.T) {
 	}
 }
 
-// play runs every nth seed, where n is shares, starting at the offset share.
+// play runs one goroutine's share of the seeds. For example, share 1 of 4 has the indexes 1, 5, 9 and so on.
 func (total *tally) play(t *testing.T, share, shares int) {
 	for n := share; n < cmp.Or(*seeds, few); n += shares {
 		number := *first + uint64(n)**stride
-		holds := t.Run(strconv.FormatUint(number, 10), func(t *testing.T) { // the name identifies a simulation that panics
+		// The subtest is named after the seed, so that a panic shows which simulation caused it.
+		holds := t.Run(strconv.FormatUint(number, 10), func(t *testing.T) {
 			i := planOf(number).run(t)
 			total.count(i)
 			t.Logf("%d events; features: %s", len(i.h.events), strings.Join(i.h.plan.Features, ","))
@@ -166,7 +167,8 @@ func (total *tally) play(t *testing.T, share, shares int) {
 	}
 }
 
-// Repeats one seed until it fails. A seed fixes the requests and faults, but not the scheduling.
+// TestOneHistory repeats the simulation of -seed until it fails. A seed fixes the requests and faults, but not the
+// scheduling of goroutines.
 func TestOneHistory(t *testing.T) {
 	if *seed == 0 {
 		t.Skip("requires -seed, which a failed history prints")
@@ -180,12 +182,13 @@ func TestOneHistory(t *testing.T) {
 	t.Logf("seed %d has not failed in %d runs", *seed, *tries)
 }
 
-// report lists a simulation's violations, the command that repeats it, and the file with its shortened form.
+// report describes a failed simulation: its violations and the command that repeats it. It also saves a minimised
+// version of the simulation to a file, and names that file.
 func (i *inspection) report(t *testing.T) string {
 	var text strings.Builder
 	shown := map[string]int{}
 	for _, v := range i.violations {
-		if shown[v.Invariant]++; shown[v.Invariant] <= 2 { // the saved history lists every violation
+		if shown[v.Invariant]++; shown[v.Invariant] <= 2 { // the saved file lists every violation
 			fmt.Fprintf(&text, "seed %d breaks %s at event %d: %s\n", i.h.plan.Seed, v.Invariant, v.Seq, v.Text)
 		}
 	}
@@ -206,8 +209,8 @@ func errOrNothing(err error) string {
 	return ""
 }
 
-// shortened removes steps that the violation does not need, in at most -shorten runs. Steps are
-// removed if the rest violates the same invariant in one of two runs.
+// shortened minimises a failed simulation, in at most -shorten runs. It removes a group of planned actions if the
+// same invariant is still violated without them, in at least one of two runs.
 func (i *inspection) shortened(t *testing.T) (shorter *inspection, runs int) {
 	invariant := i.violations[0].Invariant
 	shorter = i

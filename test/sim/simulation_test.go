@@ -17,7 +17,7 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// simulation is one run of a plan.
+// simulation is one run of the whole system with the tasks and faults of a generated plan.
 type simulation struct {
 	*player
 	plan      *plan
@@ -27,9 +27,9 @@ type simulation struct {
 	console   console
 	operator  *advisedOperator
 	recovered atomic.Bool // the faults have ended, and new processes run the final version of the handlers
-	states    sync.Map    // see stateOf
+	states    sync.Map    // each feature's own state, by Go type; see stateOf
 
-	records   sync.Mutex // guards the fields below, and checked; never held while waiting
+	records   sync.Mutex // guards the field checked and the fields below; never held while waiting
 	submitted map[string]bool
 	closed    map[string]bool       // tasks that are not read again, because their claims may expire
 	reports   map[string]taskReport // the latest report of each task and fan-out
@@ -37,7 +37,7 @@ type simulation struct {
 	acted     map[string][]string   // by task: the features that have affected it
 }
 
-// run plays a plan and checks its history.
+// run simulates the plan, and then runs the checks on what was recorded.
 func (p plan) run(t *testing.T) *inspection {
 	h := newHistory(p)
 	s := &simulation{
@@ -53,7 +53,7 @@ func (p plan) run(t *testing.T) *inspection {
 	return s.checked
 }
 
-// each calls one hook of every feature that has it.
+// each calls the selected hook of every enabled feature that has set it.
 func (s *simulation) each(hook func(*feature) func(*simulation)) {
 	for _, f := range s.features {
 		if call := hook(f); call != nil {
@@ -89,7 +89,7 @@ func (s *simulation) play(pl *player) {
 	s.each(func(f *feature) func(*simulation) { return f.atRest })
 	s.each(func(f *feature) func(*simulation) { return f.epilogue })
 	synctest.Wait()
-	s.vendor.entries("") // adds the last wf.Send messages to the downstream's ledger while time is still virtual
+	s.vendor.entries("") // records the last wf.Send messages as effects, which must happen in virtual time
 	s.finish()
 	if err := s.vendor.server.Close(); err != nil {
 		s.reportProblem(err.Error())
@@ -120,8 +120,8 @@ func (s *simulation) startProcess(r *running) {
 	}
 }
 
-// doStep performs one step of the plan. It looks up the action for the step's kind in the feature that added the
-// step, and then in all features. A step without an action is a fault for inject.
+// doStep performs one planned action or fault. It looks for a function for st.Kind in the feature that planned the
+// step, and then in all features. If there is none, the step is a fault, which player.inject causes.
 func (s *simulation) doStep(st step) {
 	s.actedOn(st.Feature, s.plan.tasksOf(st.Target)...)
 	for _, f := range append([]*feature{featureNamed(st.Feature)}, features...) {
@@ -133,7 +133,7 @@ func (s *simulation) doStep(st step) {
 	s.inject(st)
 }
 
-// inBackground wraps a blocking function as a step's action, which runs it on its own goroutine.
+// inBackground wraps a blocking function for use in feature.actions, by running it on its own goroutine.
 func inBackground(do func(*simulation, step)) func(*simulation, step) {
 	return func(s *simulation, st step) { s.background.Go(func() { do(s, st) }) }
 }
@@ -154,7 +154,7 @@ func (s *simulation) submitTask(st step) {
 	s.markSubmitted(st.Target)
 }
 
-// markSubmitted hands a task or fan-out to the operator and the checks.
+// markSubmitted records that a task or fan-out was submitted, so that the operator and the checks include it.
 func (s *simulation) markSubmitted(id string) {
 	s.records.Lock()
 	defer s.records.Unlock()

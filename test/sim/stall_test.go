@@ -19,8 +19,8 @@ var (
 	stallDemo  = flag.Bool("stall-on-purpose", false, "used by TestWatchdog for its child process")
 )
 
-// failIfStalled exits the process unless stop is called within -stall of real time.
-// Call it outside the bubble. A stalled bubble cannot be ended in any other way.
+// failIfStalled exits the process unless the returned function is called within the real time that -stall allows.
+// Call it outside the synctest bubble. Exiting is the only way to end a stalled bubble.
 func failIfStalled(seed uint64, again string) (stop func()) {
 	watchdog := time.AfterFunc(*stallAfter, func() {
 		fmt.Fprintf(os.Stderr, "goroutines that keep virtual time from advancing:\n\n%s\n\n", strings.Join(stalling(), "\n\n"))
@@ -30,11 +30,11 @@ func failIfStalled(seed uint64, again string) (stop func()) {
 	return func() { watchdog.Stop() }
 }
 
-// blockedSend is where go-amqp can wait for ever, while virtual time keeps advancing.
+// blockedSend is the stack frame in which go-amqp can block for ever, while virtual time keeps advancing.
 const blockedSend = "go-amqp.(*Sender).send("
 
-// stalling returns the stacks of the goroutines in bubbles that are not durably blocked,
-// and of those in blockedSend.
+// stalling returns the stacks of the goroutines that may stall a synctest bubble: those that are not durably
+// blocked, and those that are stuck in a send of go-amqp.
 func stalling() (all []string) {
 	stacks := make([]byte, 1<<24)
 	stacks = stacks[:runtime.Stack(stacks, true)]
@@ -58,7 +58,7 @@ func TestWatchdog_NamesTheSeedAndTheWait(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		failIfStalled(719, "the command")
-		select {} // until the watchdog exits
+		select {} // block until failIfStalled exits the process
 	}
 	self, err := os.Executable()
 	if err != nil {

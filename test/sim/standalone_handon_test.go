@@ -18,7 +18,7 @@ import (
 
 var handOnSources = map[string]standalone.Source{"queue": ordersQueue, "sessions": sessionQueue, "retry queue": shipping, "in place": billing}
 
-// earlierWorker starts a worker that has customer.create, and lacks letter.print.
+// earlierWorker starts a worker that has a handler for customer.create, but none for letter.print.
 func (w *world) earlierWorker(id string, s standalone.Source) (stop func()) {
 	w.t.Helper()
 	args, env, deps := w.commandLine(id)

@@ -29,8 +29,8 @@ func TestStandaloneResubmit_KeepsAKeyFromTheMessageID(t *testing.T) {
 	})
 }
 
-// A resubmitted dead letter that no worker has marked runs only if its key does not depend on the MessageId
-// (claim/C22).
+// Another tool resubmits a message that Service Bus itself dead-lettered, so the message does not name its claim. It
+// runs without an assertion only if its key does not depend on the MessageId (claim/C22).
 func TestStandaloneResubmit_OfAnUnmarkedDeadLetterNeedsAKnownKey(t *testing.T) {
 	for key, runs := range map[string]bool{".messageId": false, ".body.for": true} {
 		inStandaloneWorld(t, func(t *testing.T, w *world) {
@@ -108,7 +108,7 @@ func TestStandaloneRepair_OfAnExpiredMessage(t *testing.T) {
 			body := edited(l)
 			o := deadletter.ReplayOptions{Body: body}
 			if resend {
-				time.Sleep(15 * time.Minute) // until the retry would have been due
+				time.Sleep(15 * time.Minute) // wait until the throttled call's retry would have been due
 				m = plainOrder("7")
 				m.Body = body
 				w.produce(ordersQueue, m)

@@ -53,7 +53,7 @@ func (w *world) resolveOrder(l deadletter.Message, r claim.ResolveRequest) {
 	w.drain(ordersQueue)
 }
 
-// letterThenCustomer has a non-idempotent step, and one that needs its value.
+// letterThenCustomer declares a handler whose second step needs the result of its non-idempotent first step.
 const letterThenCustomer = `
 - type: welcome
   steps:
@@ -115,7 +115,8 @@ func customerHandler(field string, attempts int) string {
 `, field, attempts)
 }
 
-// A step that may have been applied is replayed only by a worker that declares it unchanged (claim/C11).
+// If a step may have been applied, a worker whose handler has changed that step does not replay it (claim/C11). The
+// replay runs after a rollback of the handler, or with an assertion.
 func TestStandalone_ReplayMeetsAChangedHandler(t *testing.T) {
 	for _, rollback := range []bool{false, true} {
 		inStandaloneWorld(t, func(t *testing.T, w *world) {
@@ -161,8 +162,9 @@ func TestStandalone_WaitForAChangedHandlerEnds(t *testing.T) {
 	})
 }
 
-// afterCrashInCall has Service Bus dead-letter a message whose worker died during its first
-// call, and then one that no worker has received. inspect returns the two.
+// afterCrashInCall makes Service Bus dead-letter two messages, and then runs the test. The first message's worker
+// died during its first call. No worker has received the second message. The test gets a function that returns both
+// dead letters.
 func afterCrashInCall(t *testing.T, queue engine.QueueConfig, test func(w *world, inspect func(consumer string) []deadletter.Message)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorldAt(t, fastPace, fixture.Options{}, func(c *brokeremulator.Config) {

@@ -24,17 +24,17 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
-// edited returns a dead letter's body with another field in its payload.
+// edited returns a dead letter's body with an extra, random field in its payload.
 func edited(l deadletter.Message) []byte {
 	return bytes.Replace(standalone.BodyText(l.Dead), []byte(`"for":`), fmt.Appendf(nil, `"%s":1,"for":`, claim.Nonce()), 1)
 }
 
-// portalCopy is a dead letter as another tool resubmits it.
+// portalCopy returns the message that a tool such as the Azure portal sends to resubmit a dead letter.
 func portalCopy(l deadletter.Message, body []byte) *azservicebus.Message {
 	return &azservicebus.Message{MessageID: new(claim.Nonce()), Subject: &l.Subject, SessionID: &l.SessionID, Body: body, ApplicationProperties: l.Properties}
 }
 
-// rejectedOrder returns the newest dead letter after the downstream has rejected a message's call.
+// rejectedOrder sends m, makes the downstream reject its call, and returns the resulting dead letter.
 func (w *world) rejectedOrder(s standalone.Source, m *azservicebus.Message) deadletter.Message {
 	w.failCalls(http.StatusBadRequest, 1)
 	w.produce(s, m)

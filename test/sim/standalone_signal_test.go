@@ -23,7 +23,7 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// approvals runs a workflow that waits for some signals, and then ships the order "a".
+// approvals is a test fixture for a workflow that waits for a number of signals, and then ships the order "a".
 type approvals struct {
 	*world
 	source  standalone.Source
@@ -110,7 +110,7 @@ func (a *approvals) want(status claim.Status, calls string) {
 	}
 }
 
-// wantLetters waits for every timer, and returns the dead letters.
+// wantLetters waits until the workflow's timeouts have passed, checks that there are n dead letters, and returns them.
 func (a *approvals) wantLetters(n int) []deadletter.Message {
 	a.t.Helper()
 	time.Sleep(a.timeout + time.Minute)
@@ -168,7 +168,7 @@ func TestQueueSignal_LeavesOneDeadLetterThatCanBeReplayed(t *testing.T) {
 		a.order()
 		stop()
 		a.signal("first", "1")
-		a.signal("first", "1") // a second wake-up, because no worker has noticed the first
+		a.signal("first", "1") // the repeat sends a second wake-up, because no worker has handled the first
 		a.worker("worker-2")
 		time.Sleep(time.Minute)
 		a.signal("second", "2")

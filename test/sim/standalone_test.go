@@ -23,12 +23,12 @@ func plainOrder(key string) *azservicebus.Message {
 	return foreign(standalone.FormatJSON, "customer.create", key)
 }
 
-// failCalls makes the downstream respond with a status to the next calls.
+// failCalls makes the downstream respond with the given status to the given number of calls.
 func (w *world) failCalls(status, times int) {
 	w.Arm(control.Rule{Match: control.Match{Service: "downstream", Operation: "call"}, Do: "answer", Status: status, Times: times})
 }
 
-// throttleCall makes the next call wait for longer than ten message locks.
+// throttleCall makes the downstream respond to the next call with 429, and a Retry-After of over ten lock durations.
 func (w *world) throttleCall() {
 	w.Arm(control.Rule{Match: control.Match{Service: "downstream", Operation: "call"}, Do: "answer", Status: http.StatusTooManyRequests, RetryAfter: control.Duration(12 * time.Minute), Times: 1})
 }
@@ -58,7 +58,8 @@ func TestStandalone_CostsTwoWritesNoReadNoSend(t *testing.T) {
 			w.produce(ordersQueue, foreign(format, "customer.create", "7"))
 			w.drain(ordersQueue)
 			for _, e := range w.hub.Events(from) {
-				if e.Service == "cosmos" && e.Kind == "request" && e.Key != "~paused" { // polled by time, not per message
+				// Ignore reads of "~paused", which a worker polls periodically and not per message.
+				if e.Service == "cosmos" && e.Kind == "request" && e.Key != "~paused" {
 					spent[e.Operation]++
 				}
 			}
@@ -168,8 +169,9 @@ func TestStandalone_RetriesInPlace(t *testing.T) {
 					releases++
 				}
 			}
-			// The limit allows one release, one more for each of the 8 link credits, and at each receive call one for each
-			// remaining credit, which the SDK may have used up.
+			// The worker releases the message once, and again for each of the link's 8 credits that brings it back.
+			// Between two receive calls, the SDK may also release it once for each remaining credit, which adds up
+			// to 8+7+...+1.
 			if releases > 1+8+8*9/2 {
 				t.Errorf("%s: %d releases", name, releases)
 			}
@@ -217,7 +219,7 @@ func TestStandalone_DeadLetterOutlivesItsClaim(t *testing.T) {
 		w.sleepDisconnected(31 * 24 * time.Hour)
 
 		w.standaloneWorker("worker-2", ordersQueue)
-		w.produce(ordersQueue, m) // resubmitted with another tool
+		w.produce(ordersQueue, m) // resubmit the dead letter as another tool would
 		w.drain(ordersQueue)
 		letters := w.wantDead("orders", deadletter.HorizonExpired, deadletter.HorizonExpired, deadletter.HorizonExpired)
 		w.wantLedger("/letters", 1, 0)

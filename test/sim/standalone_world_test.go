@@ -50,7 +50,7 @@ func inStandaloneWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	})
 }
 
-// commandLine returns what a service's command needs to reach this world.
+// commandLine returns the flags, environment and dependencies that connect a service to the test's emulators.
 func (w *world) commandLine(id string) ([]string, process.Environment, process.Deps) {
 	var s process.Settings
 	deps := w.connect(&s, id)
@@ -100,8 +100,7 @@ func foreign(format, messageType, key string) *azservicebus.Message {
 	return m
 }
 
-// foreignFormats maps each message format to the -key flag that a worker needs for messages from the function
-// foreign.
+// foreignFormats maps each message format to the -key flag that a worker needs for this file's test messages.
 var foreignFormats = map[string]string{
 	standalone.FormatJSON: ".body.for", standalone.FormatCloudEvents: "", standalone.FormatEventGrid: "", standalone.FormatMassTransit: "", standalone.FormatNServiceBus: "",
 }

@@ -30,8 +30,8 @@ func newTally() *tally {
 	return &tally{Faults: map[string]int{}, Verdicts: map[string]int{}, Invariants: map[string]int{}, Pairs: map[string]int{}}
 }
 
-// verdicts are the results of a delivery that the processes must log at least once. They are only
-// counted; no invariant relies on them. A contradiction must never occur, so it is not listed.
+// verdicts are the delivery results that must each be logged at least once in a long series of simulations. They are
+// only counted; no invariant relies on them. The result "contradiction" must never occur, so it is not listed.
 var verdicts = []string{
 	"worker: done", "worker: over", "worker: busy", "worker: withdrawn", "worker: refused", "worker: undecided",
 	"orchestrator: transition", "orchestrator: record", "orchestrator: no-op",
@@ -114,8 +114,8 @@ func (t *tally) sections() []tallySection {
 	return []tallySection{{"faults and actions", t.Faults, counts}, {"verdicts", t.Verdicts, verdicts}, {"checks", t.Invariants, checks}}
 }
 
-// never returns the faults, actions, verdicts and checks that did not occur. In an exhaustive run it
-// adds the pairs of features that did not meet.
+// never returns the faults, actions, verdicts and checks that occurred in no simulation. After 5,000 simulations or
+// more, it adds the pairs of features that never affected the same task.
 func (t *tally) never() (all []string) {
 	for _, of := range t.sections() {
 		for _, name := range of.wanted {
@@ -137,7 +137,7 @@ func (t *tally) apart() []string {
 	return slices.DeleteFunc(possiblePairs(), func(pair string) bool { return t.Pairs[pair] > 0 })
 }
 
-// print writes the table of all counts, and the pairs of features that have not met.
+// print writes the table of all counts, and the pairs of features that never affected the same task.
 func (t *tally) print(w io.Writer) {
 	fmt.Fprintf(w, "histories at whose end azservicebus left a link's renewals running: %d\n", t.Leaks)
 	for _, of := range t.sections() {

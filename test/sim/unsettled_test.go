@@ -20,9 +20,9 @@ func queueChange(e *control.Event) int {
 	return 0
 }
 
-// unsettled tracks the messages that the history's processes have yet to settle.
+// unsettled tracks the messages that the simulated processes have yet to settle.
 type unsettled struct {
-	read     int // events
+	read     int // how many entries of the event log have been processed
 	messages map[messageKey]messageCopies
 }
 
@@ -32,16 +32,16 @@ type messageCopies struct {
 	task   string
 	copies int
 	due    time.Time
-	sent   time.Time // of the newest copy
+	sent   time.Time // when the newest message with this id was sent
 }
 
-// consumed reports whether a process of the history receives from an entity.
+// consumed reports whether a simulated process receives from a queue or subscription.
 func (p *plan) consumed(entity string) bool {
 	return p.carriesTasks(entity) || slices.Contains([]string{subscription, reservations, placed, counted, edits, ordersQueue.Queue}, entity)
 }
 
-// due returns the messages that are active, or will be within the time that a history may take to
-// drain. A later one is the timer of a long wait.
+// due returns the unsettled messages that are active, or are scheduled within drainTimeout. It ignores later
+// messages, which are the timers of long waits.
 func (b *unsettled) due(h *history, now time.Time) (left []messageKey) {
 	if b.messages == nil {
 		b.messages = map[messageKey]messageCopies{}
@@ -86,9 +86,9 @@ func (s *simulation) drainMessages() {
 	}
 }
 
-// replayQueued reports whether a task has an unsettled message that may be its replay. In a session, a replay
-// waits behind another task's retry. taskctl sends a replay right after it records a failure. And an open
-// breaker can postpone a replay, while the claim stays FAILED.
+// replayQueued reports whether a failed task has an unsettled message that may be its replay. That happens in three
+// cases. In a session, the replay waits behind another task's retry. taskctl sends a replay right after it has
+// failed a claim itself. And an open circuit breaker can postpone a replay while the claim stays FAILED.
 func (s *simulation) replayQueued(task string) bool {
 	s.keepEvents()
 	b, c := stateOf[unsettled](s), s.h.claim(s.claimID(task))

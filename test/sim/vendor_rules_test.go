@@ -11,7 +11,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// respondByRules records a call, and applies the fault rules for the service "downstream" around it.
+// respondByRules records a downstream call and responds to it. Active fault rules may intervene before or after the
+// call is applied.
 func (v *vendor) respondByRules(r *http.Request, request vendorRequest) vendorResponse {
 	sent := moment{seq: v.hub.Last(), at: time.Now()}
 	if r.Method != http.MethodPost {
@@ -55,7 +56,8 @@ func faultyResponse(d control.Decision) (behaviour, vendorResponse) {
 	}
 }
 
-// arrived records a request in the order of sending, which a rule's delay does not change. The caller holds v.mu.
+// arrived records a request. It keeps the list sorted by the time of sending, even if a fault has delayed the
+// request. The caller holds v.mu.
 func (v *vendor) arrived(a arrival) {
 	all := v.arrivals[a.For]
 	n := len(all)

@@ -74,16 +74,16 @@ type mishap struct {
 // vendorOutage takes one endpoint down.
 type vendorOutage struct {
 	Feature, Step string
-	Status        int // 0: connections are refused
+	Status        int // the HTTP status during the outage; 0 refuses connections
 	From, Until   time.Duration
 
 	Takes       time.Duration // the delay of each response
 	Slot        string        // if set, the outage affects only this worker and its replacements
 	RetryAfter  bool          // each response has a Retry-After until the end of the outage
-	HidesHealth bool          // the health check passes
+	HidesHealth bool          // the health check still passes during the outage
 }
 
-// response returns the response to a request during the outage. since is the time since the simulation started.
+// response returns the response to a request during the outage, given the time since the simulation started.
 func (o vendorOutage) response(since time.Duration) vendorResponse {
 	r := vendorResponse{status: o.Status, after: o.Takes}
 	if o.RetryAfter {
@@ -92,7 +92,7 @@ func (o vendorOutage) response(since time.Duration) vendorResponse {
 	return r
 }
 
-// visit is one request of any kind, with its response.
+// visit records one downstream request of any kind (call, poll, lookup or health check), with its response.
 type visit struct {
 	worker, task    string
 	step            vendorStep
@@ -106,7 +106,8 @@ const visitCall, visitPoll, visitHealth = "call", "poll", "health check"
 
 const keyWindow = 24 * time.Hour
 
-// ledgerEntry is one effect. It is recorded at once, but lookups and operators see it only from the time visible.
+// ledgerEntry is one effect that the downstream has applied. It is recorded at once, but may become visible to
+// lookups and operators only later.
 type ledgerEntry struct {
 	step    string
 	item    int
@@ -115,9 +116,9 @@ type ledgerEntry struct {
 	seq     uint64 // the position of the event log when the effect was recorded
 }
 
-// arrival is one request for an effect.
+// arrival records one request that asks the downstream to apply an effect.
 type arrival struct {
-	step string // in a workflow, the step's own name
+	step string // the endpoint's name or, in a workflow, the step's unique name
 	at   time.Time
 	seq  uint64 // the position of the event log when the request was sent
 	vendorRequest
@@ -125,7 +126,7 @@ type arrival struct {
 }
 
 type vendorResponse struct {
-	status  int // 0: the connection breaks
+	status  int // the HTTP status; 0 breaks the connection instead
 	after   time.Duration
 	header  http.Header
 	body    vendorResult
@@ -160,11 +161,11 @@ type vendor struct {
 	scripts    map[string][]mishap // the scripted responses that are not used yet, by effectID
 	keys       map[string]storedResponse
 	operations []vendorOperation
-	ledger     map[string][]ledgerEntry // by task
-	arrivals   map[string][]arrival     // by task
+	ledger     map[string][]ledgerEntry // the applied effects, by task
+	arrivals   map[string][]arrival     // the requests for an effect, by task
 	sent       map[string]bool          // the MessageIds of outgoingQueue, true once enqueued; nil without that queue
 	read       uint64                   // the last event that readOutgoing has seen
-	jumped     time.Duration            // the error of the emulators' clock at that event
+	jumped     time.Duration            // the sum of the emulators' clock jumps up to that event
 	responded  map[string]time.Time     // by task: the last response to a call or poll
 	visits     []visit
 }
@@ -181,11 +182,11 @@ func newVendor(s *simulation) *vendor {
 		v.scripts[id] = script
 	}
 	v.server.Handler = v
-	go func() { _ = v.server.Serve(v) }() // until server.Close
+	go func() { _ = v.server.Serve(v) }() // Serve returns when the server is closed
 	return v
 }
 
-// Accept, Addr and Close make the vendor its server's listener.
+// Accept, Addr and Close implement net.Listener for v.server.
 func (v *vendor) Accept() (net.Conn, error) {
 	select {
 	case conn := <-v.accepted:
@@ -277,10 +278,11 @@ func (v *vendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(response.status)
-	_ = json.NewEncoder(w).Encode(response.body) // the caller may have gone
+	_ = json.NewEncoder(w).Encode(response.body) // fails harmlessly if the client has disconnected
 }
 
-// respond handles a request that was sent at the given time. A fault rule may have kept it from the downstream.
+// respond handles a downstream request. If a fault rule has intercepted it, the fault determines the response, and
+// nothing is applied.
 func (v *vendor) respond(r *http.Request, request vendorRequest, sent moment, fault control.Decision) (response vendorResponse) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -341,7 +343,8 @@ func (v *vendor) visited(selected func(visit) bool) []visit {
 	return all
 }
 
-// lookUp responds with the id of an effect if that is visible, and otherwise with none.
+// lookUp responds to a lookup. The response has the effect's id if the effect is visible by now, and otherwise an
+// empty id.
 func (v *vendor) lookUp(step vendorStep, task, id string) vendorResponse {
 	if !slices.ContainsFunc(v.ledger[task], func(e ledgerEntry) bool {
 		return effectID(task, step.name, e.item) == id && e.step == step.name && !e.visible.After(time.Now())
@@ -351,7 +354,8 @@ func (v *vendor) lookUp(step vendorStep, task, id string) vendorResponse {
 	return vendorResponse{status: http.StatusOK, body: vendorResult{ID: id}}
 }
 
-// post handles a request for an effect, with the next response that the plan has scripted for that effect.
+// post handles a POST, which asks the downstream to apply an effect. It uses the next response that is scripted for
+// that effect, if there is one.
 func (v *vendor) post(step vendorStep, key string, request vendorRequest) (behaviour, vendorResponse) {
 	id, next := effectID(request.For, step.name, request.Item), mishap{Does: succeeds, Takes: 10 * time.Second}
 	if t := v.tasks[request.For]; t != nil && t.Slow {
@@ -420,8 +424,7 @@ func (v *vendor) post(step vendorStep, key string, request vendorRequest) (behav
 	return next.Does, response
 }
 
-// apply writes the effect to the downstream's ledger, or starts its operation, and returns the response for a
-// success.
+// apply records a request's effect and returns the success response. For a polled step it also starts the operation.
 func (v *vendor) apply(step vendorStep, request vendorRequest, m mishap) vendorResponse {
 	result := vendorResult{ID: effectID(request.For, step.name, request.Item), Status: "Succeeded"}
 	entry := ledgerEntry{step: step.name, item: request.Item, visible: time.Now(), seq: v.hub.Last()}
@@ -455,7 +458,7 @@ func (v *vendor) requests(task string) []arrival {
 	return slices.Clone(v.arrivals[task])
 }
 
-// shows reports whether an operator finds an effect.
+// shows reports whether an operator who checks the downstream now would find the given effect.
 func (v *vendor) shows(task, step string, item int) bool {
 	return slices.ContainsFunc(v.entries(task), func(e ledgerEntry) bool { return e.step == step && e.item == item && !e.visible.After(time.Now()) })
 }

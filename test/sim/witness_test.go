@@ -73,7 +73,8 @@ type document struct {
 
 	earlier trail // the outcomes that the workflow saw in its earlier rounds; see readRound
 
-	// What the product reports about this version of a claim. The checks compare both with what really happens.
+	// The effect and the replay verdict that the product reports for this version of a claim. The checks compare
+	// them with what really happens.
 	effect string
 	replay func(time.Time) claim.Eligibility
 
@@ -118,14 +119,14 @@ type journalEntry struct {
 
 type jsonObject map[string]json.RawMessage
 
-// version is one item as one commit leaves it.
+// version is the content of a Cosmos DB item after one write.
 type version struct {
 	container, id string
-	doc           *document // nil: deleted
+	doc           *document // nil if the write deleted the item
 	text          []byte
 }
 
-// commit has the changes of one request, which are atomic.
+// commit has the items that one Cosmos DB request has changed atomically.
 type commit struct {
 	n        int       // the commit's position in the sequence of all commits and calls
 	seq      uint64    // the position of the event log at the commit
@@ -146,7 +147,8 @@ type call struct {
 	refused bool // the request was rejected with 409 before it was applied
 }
 
-// witness records what the emulators do. It uses nothing that the processes report.
+// witness records Cosmos DB writes and downstream calls where they arrive, so that the checks need not trust what
+// the product reports.
 type witness struct {
 	hub   *control.Hub
 	specs map[string]*taskSpec
@@ -155,9 +157,9 @@ type witness struct {
 	commits      []commit
 	calls        []call
 	newest       map[string]version // the newest version of each execution
-	claimIDs     map[string]string  // by task
-	created      map[string]bool    // claims, by id
-	outages      []sharedOutage     // in the order of storing
+	claimIDs     map[string]string  // the id of each task's claim
+	created      map[string]bool    // the ids of all claims created so far
+	outages      []sharedOutage     // in the order in which workers stored them
 	decodeErrors []string
 }
 
@@ -176,7 +178,7 @@ func newWitness() *witness {
 func (w *witness) committed(container string, versions []cosmosemulator.Version) {
 	if len(versions) == 1 && strings.HasPrefix(versions[0].ID, "~") {
 		w.committedState(versions[0])
-		return // the format version, pauses or breakers: not a claim
+		return // an id with "~" is not a claim, but shared state such as pauses or the format version
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -215,7 +217,7 @@ func (w *witness) committed(container string, versions []cosmosemulator.Version)
 	w.commits = append(w.commits, c)
 }
 
-// committedState records each outage that is stored for the first time.
+// committedState records the new downstream outages in a write of the item "~paused". It ignores other items.
 func (w *witness) committedState(v cosmosemulator.Version) {
 	if v.ID != "~paused" || v.Text == nil {
 		return
@@ -256,14 +258,16 @@ func (w *witness) claim(id string) *version {
 	return nil
 }
 
-// claimOfTask returns the id of the claim that a task of an existing queue has written last, or "".
+// claimOfTask returns the id of a task's most recently written claim, or "". On an existing queue, that id differs
+// from the task's.
 func (w *witness) claimOfTask(task string) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.claimIDs[task]
 }
 
-// called records a call. The caller calls ended when the worker stops waiting for it, and refused for a 409.
+// called records a downstream call, and returns two functions. Call the first when the worker stops waiting for the
+// response, and the second if the call is rejected with 409.
 func (w *witness) called(c call) (ended, refused func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -280,8 +284,8 @@ func (w *witness) called(c call) (ended, refused func()) {
 	return update(func(c *call) { c.ended = time.Now() }), update(func(c *call) { c.refused = true })
 }
 
-// task returns the id of the claim's task. On the tasks' existing queue that is the message's key, and otherwise
-// the claim's own id.
+// task returns the id of the claim's task. In standalone mode, a simulated task's id is its message's key. For any
+// other claim it is the claim's own id.
 func (d *document) task() string {
 	if d.Origin == nil || d.Origin.Consumer != message.Tasks {
 		return d.ID

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/service/workersvc"
 )
 
-// workerGrace leaves a worker the time for one call, but not for two.
+// workerGrace is the workers' shutdown grace period. It is long enough for one call, but not for two.
 const workerGrace = 65 * time.Second
 
 // workerSetup is a worker's configuration, which each feature may change before the worker starts.
@@ -20,8 +20,8 @@ type workerSetup struct {
 	slot     string
 	config   oneeffect.Config
 	types    map[string]*taskType      // a feature may remove or replace entries, but not change a taskType
-	register []func(*oneeffect.Worker) // Go handlers and middleware
-	override []func(*workersvc.Config) // settings that the public API lacks
+	register []func(*oneeffect.Worker) // these functions register the Go handlers and middleware
+	override []func(*workersvc.Config) // these functions change settings that the public API lacks
 }
 
 // startWorker starts a worker through the public API.

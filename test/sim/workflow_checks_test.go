@@ -11,14 +11,14 @@ import (
 
 // The checks of workflows.
 const (
-	checkTrail    = "TRAIL"    // every run of a function sees the same outcomes, and they agree with the downstream's ledger
+	checkTrail    = "TRAIL"    // each rerun of a workflow function sees the same step outcomes, and they are true
 	checkRejected = "REJECTED" // RunStep returns an error only after a final rejection, with no call in doubt
 	checkUndo     = "UNDO"     // compensations undo what was applied, in reverse, and no step follows them
-	checkEffect   = "EFFECT"   // the effect of every finished run agrees with the downstream's ledger
+	checkEffect   = "EFFECT"   // the effect that a finished run reports agrees with what the downstream applied
 	checkTimer    = "TIMER"    // no sleep or timeout ends early
 	checkSignal   = "SIGNAL"   // an accepted signal is stored once, and consumed at most once
 	checkOldest   = "OLDEST"   // a wait takes the oldest unconsumed signal that has one of its names
-	checkWins     = "WINS"     // a signal that was accepted well before the timeout wins
+	checkWins     = "WINS"     // a wait does not time out if its signal was accepted well before the timeout
 )
 
 // workflowRecord is what the downstream and Cosmos DB have recorded about one workflow.
@@ -28,9 +28,9 @@ type workflowRecord struct {
 	program  []instruction
 	ledger   []ledgerEntry
 	requests []arrival
-	claims   []claimVersion // every version
+	claims   []claimVersion // every stored version of the workflow's claim
 	signals  []sentSignal
-	trail    trail // the outcomes that the last request has reported
+	trail    trail // the outcomes of earlier instructions, as sent in the last downstream request
 }
 
 // claimVersion is one version of a claim.
@@ -73,7 +73,7 @@ func (s *simulation) claimsOf(task string) (claims []claimVersion) {
 	return claims
 }
 
-// applied reports whether the downstream's ledger has an effect that was visible by the given time.
+// applied reports whether the effect of step s in instruction n was visible in the downstream by the given time.
 func (r *workflowRecord) applied(s vendorStep, n int, by time.Time) bool {
 	return slices.ContainsFunc(r.ledger, func(e ledgerEntry) bool { return e.step == s.name && e.item == n && !e.visible.After(by) })
 }
@@ -82,8 +82,8 @@ func (r *workflowRecord) everApplied(s vendorStep, n int) bool {
 	return r.applied(s, n, r.start.Add(r.h.lasted))
 }
 
-// checkRequests checks the outcomes of earlier instructions that each request reports. They must agree with the
-// downstream's ledger, and with what earlier requests have reported.
+// checkRequests checks the workflow's downstream requests, each of which lists the outcomes of all earlier
+// instructions. That list must agree with what the downstream has applied, and with the lists in earlier requests.
 func (r *workflowRecord) checkRequests() {
 	undoing := false
 	for k, request := range r.requests {
@@ -117,7 +117,8 @@ func (r *workflowRecord) checkRequests() {
 	}
 }
 
-// checkRejection checks a step that the function has seen rejected.
+// checkRejection checks a step for which RunStep returned an error. The downstream must have rejected the step
+// permanently, and no call of it may have been applied or be in doubt.
 func (r *workflowRecord) checkRejection(n, rev int) {
 	s := r.program[n].Step
 	var responses []behaviour
@@ -131,7 +132,8 @@ func (r *workflowRecord) checkRejection(n, rev int) {
 	r.expect(checkRejected, final && !doubted && (!r.everApplied(s, n) || rev < r.report(r.id).repairs), "%s sees step %d rejected after %q", r.id, n, responses)
 }
 
-// checkCompensation requires that the function has failed, and that it has seen every effect.
+// checkCompensation checks the request of a compensation. The workflow function must have failed, the step to undo
+// must have been applied in the current round, and the compensations of later steps must already have run.
 func (r *workflowRecord) checkCompensation(request arrival, what string) {
 	last := len(r.trail) - 1
 	r.expect(checkUndo, !r.program[last].Optional && slices.Contains([]string{sawRejected, sawTimeout, sawFailure}, r.trail[last]), "%s, which is no failure", what)
@@ -144,7 +146,7 @@ func (r *workflowRecord) checkCompensation(request arrival, what string) {
 	}
 }
 
-// clockMargin allows for the whole seconds of Cosmos DB's clock.
+// clockMargin is the tolerance for comparing times, because Cosmos DB's timestamps have only whole seconds.
 const clockMargin = 2 * second
 
 // checkWaits checks that no sleep or timeout of the workflow ended early, and checks each wait for a signal.
@@ -193,9 +195,9 @@ func (c claimVersion) copiesOf(s sentSignal) (n int) {
 	return n
 }
 
-// due returns the time from which a signal must be in its claim. That is when the signal was accepted or, with
-// faults of Azure, when the outbox relay has run after the faults. If the claim had the signal earlier, due
-// returns that time.
+// due returns the time by which a signal must be stored in its claim. Normally that is when the signal was accepted.
+// With faults of Azure, the outbox relay gets time to run after the faults. If the signal was in fact stored
+// earlier, that time is returned.
 func (r *workflowRecord) due(s sentSignal) (at time.Time, accepted bool) {
 	if at = s.accepted; r.plan.causes(azureFails) {
 		at = message.Latest(at, r.start.Add(faultPhase+r.pace.relayAge+4*r.pace.relayPeriod))
@@ -225,7 +227,8 @@ func (r *workflowRecord) checkSignals() {
 	}
 }
 
-// checkEffects checks the effect in every claim of a finished run, and in the last report.
+// checkEffects compares the reported effect with what the downstream applied. It checks every FAILED or CANCELLED
+// version of the claim, and the operator's last report.
 func (r *workflowRecord) checkEffects() {
 	compensated := false
 	for _, c := range r.claims {
@@ -254,7 +257,7 @@ func (r *workflowRecord) checkEffect(where, effect string, c claimVersion, ledge
 	holds := map[string]bool{
 		"none":        len(ledger) == 0,
 		"compensated": len(ledger) > 0 && remaining == 0,
-		"partial":     len(ledger) > 0 && recorded, // until the function has ended, more compensations may follow
+		"partial":     len(ledger) > 0 && recorded, // allowed even if all is undone, because more compensations may follow
 		// A cancelled workflow reports "applied" if its last call finished after the cancel.
 		"applied": r.everApplied(r.program[len(r.program)-1].Step, len(r.program)-1),
 		"unknown": true,

@@ -24,21 +24,21 @@ const (
 	opSleep
 	opAwait    // a wait for a signal
 	opFail     // the function returns an error
-	opContinue // the next instruction starts a round
+	opContinue // a wf.Continue; the next instruction starts the new round
 )
 
-// instruction is one statement of a generated workflow function. In the downstream's ledger, its effect and its
-// compensation have the instruction's position as their item number.
+// instruction is one statement of a generated workflow function. Its index in the function serves as the item number
+// that identifies its effect, and its compensation's effect, in the downstream.
 type instruction struct {
 	Op       operation
 	Step     vendorStep
-	Undo     vendorStep // zero: no compensation
+	Undo     vendorStep // the step's compensation; zero for none
 	Lookup   bool
 	Blank    bool // the operator resolves the step with an empty JSON object
 	Optional bool // the function continues after a rejection or a timeout
-	Branch   bool // whether it runs depends on the outcome of the previous instruction
-	Added    bool // the other tasks of the feature "four-forms" lack this instruction
-	Patch    bool // a later release adds it, behind Patched
+	Branch   bool // the previous instruction's outcome decides whether this instruction runs
+	Added    bool // the equivalent handlers that checkForms compares lack this instruction
+	Patch    bool // only a later release has this instruction, guarded by wf.Patched
 	Lead     int  // if Patch is set: Patched is called this many instructions earlier
 	Signal   string
 	AnyOf    []string // if set, the wait is a WaitForAny for these names, which include Signal
@@ -49,7 +49,7 @@ type instruction struct {
 // signal is its value. Every downstream request carries the trail, so the checks need not rely on the journal.
 type trail []string
 
-// The outcomes in a trail that are not the value of a read or a signal.
+// The outcomes of a workflow's instructions, other than the value of a read-only step or a signal.
 const (
 	sawSkipped  = "-"
 	sawApplied  = "applied"
@@ -72,14 +72,14 @@ const (
 	failsAtStep = "fails before the step"
 )
 
-// release is the code that a worker runs.
+// release describes the version of the workflow function that a worker runs.
 type release struct {
 	patched      bool
-	renamesFirst bool                // the name of the first step gets the suffix renamed
-	broken       map[string]breakage // by task
+	renamesFirst bool                // the name of the first step gets the suffix "-v2"
+	broken       map[string]breakage // the incompatible change to each task's workflow
 }
 
-// interpreter runs the generated programs as one worker's workflow function.
+// interpreter is one worker's workflow function. It executes the instructions that were generated for each task.
 type interpreter struct {
 	release
 	worker *oneeffect.Worker
@@ -87,12 +87,13 @@ type interpreter struct {
 	quotes *quotes
 }
 
-// quotes numbers the results of read-only steps.
+// quotes is a counter that gives each call of a read-only step a different result.
 type quotes struct{ atomic.Int64 }
 
 type goWorkflow = oneeffect.Workflow[vendorRequest]
 
-// stepName identifies a step or compensation in all rounds of its task. See also journalName.
+// stepName returns a name for the step or compensation of instruction n that is unique across a task's rounds. The
+// journal may use another name; see journalName.
 func stepName(s vendorStep, n int) string { return fmt.Sprint(s.name, ":", n) }
 
 func (in interpreter) run(wf *goWorkflow) (string, error) {
@@ -133,8 +134,8 @@ func (in interpreter) run(wf *goWorkflow) (string, error) {
 	return "done", nil
 }
 
-// execute runs an instruction and returns its outcome. seen is a pointer, so that a compensation's request carries
-// the outcomes up to the function's return.
+// execute runs an instruction and returns its outcome. The earlier outcomes are passed by pointer, because a
+// compensation runs later and must report all outcomes up to the workflow function's return.
 func (in interpreter) execute(wf *goWorkflow, i instruction, n int, name string, seen *trail) (string, error) {
 	switch i.Op {
 	case opRead:

@@ -44,13 +44,13 @@ type pace struct {
 	replaySettle                  time.Duration // the wait before an operator may assert that nothing was applied
 }
 
-// diagramPace is the pace of the scripted tests.
+// diagramPace has the durations for the scripted tests, as opposed to the random simulations.
 var diagramPace = pace{
 	lock: lock, lease: lease, publish: 30 * time.Second, grace: 80 * time.Second,
 	reconcileAge: reconcileAge, reconcilePeriod: reconcilePeriod, relayAge: 30 * time.Second, relayPeriod: 30 * time.Second,
 }
 
-// Settings that do not depend on the pace.
+// Settings that are the same in all tests.
 const (
 	storeTimeout     = 10 * time.Second
 	settleTimeout    = 10 * time.Second
@@ -92,7 +92,7 @@ const handlers = `
       idempotency: { honoured: true, window: 24h }
 `
 
-// world is the fixture, with the test's own clients and the settings of its processes.
+// world is a test's environment: the emulators, the test's own clients, and the settings for the processes it starts.
 type world struct {
 	*fixture.Fixture
 	t   *testing.T
@@ -102,12 +102,12 @@ type world struct {
 	bus *servicebus.Client
 	api *api.Server // the API of the orchestrator that was started last
 
-	// These apply to processes that are started later.
+	// A change to the following fields affects only processes that are started afterwards.
 	pace    pace
 	traces  trace.TracerProvider              // nil: no tracing
 	calls   http.RoundTripper                 // the transport for downstream calls
-	loggers func(process string) *slog.Logger // nil: the test's output
-	onError func(error)                       // when a process exits with an error; nil: the test fails
+	loggers func(process string) *slog.Logger // if nil, processes log to the test's output
+	onError func(error)                       // called when a process exits with an error; if nil, the test fails
 	clock   func(process string) claim.Clock  // nil: every clock is correct
 }
 
@@ -134,7 +134,8 @@ func (w *world) openClients() {
 	w.Must(w.db.Setup(w.t.Context()))
 }
 
-// sleepDisconnected passes d with the test's clients closed. Days of keep-alives would be slow.
+// sleepDisconnected closes the test's clients, sleeps for d, and reconnects. Simulating days of keep-alives would be
+// slow.
 func (w *world) sleepDisconnected(d time.Duration) {
 	wake := time.Now().Add(d)
 	if err := (process.Connections{Cosmos: w.db, ServiceBus: w.bus}).Close(w.t.Context(), time.Minute); err != nil {
@@ -144,7 +145,7 @@ func (w *world) sleepDisconnected(d time.Duration) {
 	w.openClients()
 }
 
-// connect points a service's settings at this world and returns its dependencies.
+// connect points a service's settings at the test's emulators, and returns the service's dependencies.
 func (w *world) connect(s *process.Settings, id string) process.Deps {
 	deps := services.Connect(w.Fixture, s, id)
 	deps.Log, deps.HTTPTransport, deps.Telemetry.Traces = w.log(id), w.calls, w.traces
@@ -167,7 +168,7 @@ func (w *world) run(service interface{ Run(context.Context) error }, err error) 
 // worker starts a worker with the default settings.
 func (w *world) worker(id string) { w.workerWith(id, handlers, 4, w.pace.grace) }
 
-// workerWith starts a worker with other handlers, concurrency or time to drain.
+// workerWith starts a worker with the given YAML handlers, number of slots, and time to finish its tasks at shutdown.
 func (w *world) workerWith(id, file string, slots int, drain time.Duration, change ...func(*workersvc.Config)) (stop func()) {
 	cfg := workersvc.Defaults()
 	deps := w.connect(&cfg.Settings, id)
@@ -186,7 +187,7 @@ func (w *world) workerWith(id, file string, slots int, drain time.Duration, chan
 // orchestrator starts the orchestrator; its API is called directly.
 func (w *world) orchestrator() { w.orchestratorAs("orchestrator", true) }
 
-// orchestratorAs starts an orchestrator. It receives completion events only if listens is set.
+// orchestratorAs starts an orchestrator with the given id. The boolean decides whether it receives completion events.
 func (w *world) orchestratorAs(id string, listens bool, change ...func(*orchestratorsvc.Config)) (stop func()) {
 	cfg := orchestratorsvc.Defaults()
 	deps := w.connect(&cfg.Settings, id)
