@@ -12,7 +12,7 @@ import (
 	"oneeffect/measure"
 )
 
-// withOrchestrator runs do against a new orchestrator, with or without network latency.
+// withOrchestrator starts an orchestrator, with or without network latency, and passes it to the callback.
 func (b *bench) withOrchestrator(ctx context.Context, name string, remote bool, do func(*office) error) (err error) {
 	s, err := b.newSite(ctx, name)
 	if err != nil {

@@ -20,7 +20,7 @@ var kilobytes = [...]int{1, 10, 50, 200}
 // subscription is the name of the orchestrator's subscription in the emulator's event log.
 const subscription = message.TaskEvents + "/subscriptions/" + message.Orchestrator
 
-// kinds are the tasks whose cost is counted.
+// kinds returns the kinds of task whose cost is counted.
 func kinds() []kind {
 	all := []kind{
 		{"a keyed task", taskType, payload, false},
@@ -69,8 +69,8 @@ func (b *bench) measureCost(ctx context.Context) (err error) {
 	return nil
 }
 
-// charge adds the result rows for a kind of task. For a payload size it adds only the request units, because the
-// other counts do not depend on the size.
+// charge adds the result rows for a kind of task. If the kind differs only in its payload size (k.sized), it adds
+// only the request units, because the other counts do not depend on the size.
 func (b *bench) charge(k kind, total bill, tasks float64) {
 	row := func(what string, v float64) {
 		b.table.Row(k.name+": "+what, "per task", measure.Goal{}, "").Add(v / tasks)
@@ -100,7 +100,7 @@ func (b *bench) price(ctx context.Context, o *office, log *bills, k kind, tasks 
 	return log.next(ctx, tasks)
 }
 
-// bill is what tasks have cost.
+// bill counts the operations and request units that a number of tasks have cost.
 type bill struct {
 	operations                map[string]int     // Cosmos DB requests, by "worker" or "orchestrator"
 	units                     map[string]float64 // request units, with the same keys
@@ -108,8 +108,8 @@ type bill struct {
 	ended                     int // events that the orchestrator has settled
 }
 
-// uncounted is the disposition of a message that arrives as its receiver stops. No handler has seen the message,
-// so that does not count as a settlement.
+// uncounted is how the event log marks a message that was released because it arrived as its receiver stopped. No
+// handler has seen such a message, so it does not count as a settlement.
 const uncounted = "released"
 
 // bills reads the cost of tasks from the emulator's event log.

@@ -101,7 +101,7 @@ func (b *bench) compareLetters(run func(n int) ([]commandCost, error)) error {
 	return err
 }
 
-// failAll runs a worker until every message that the site has sent is a dead letter.
+// failAll runs a worker until every message that was sent to the emulator s is dead-lettered.
 func (b *bench) failAll(ctx context.Context, s *site, flags ...string) (err error) {
 	options := servicebus.Options{ConnectionString: s.connectionString()}
 	manager, err := servicebus.Manage(options)

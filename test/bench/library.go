@@ -53,16 +53,16 @@ func runLibrary(ctx context.Context, args []string, stdout, _ io.Writer) error {
 	return group.Wait()
 }
 
-// librarySetup runs this binary as a worker.
+// librarySetup returns the configuration that runs this binary as a worker; see runLibrary.
 func librarySetup(name string) (setup, error) {
 	self, err := os.Executable()
 	return setup{name: name, program: self, env: []string{libraryVariable + "=1"}}, err
 }
 
-// usage is what a program reports about its process.
+// usage is the memory and goroutine statistics that a worker process reports over HTTP.
 type usage struct {
-	MemStats   struct{ Mallocs, TotalAlloc, HeapAlloc float64 } `json:"memstats"`   // as expvar names them
-	Goroutines float64                                          `json:"goroutines"` // as measure.Goroutines counts them
+	MemStats   struct{ Mallocs, TotalAlloc, HeapAlloc float64 } `json:"memstats"`   // the field names are those of package expvar
+	Goroutines float64                                          `json:"goroutines"` // the result of measure.Goroutines
 }
 
 func serveUsage(w http.ResponseWriter, _ *http.Request) {

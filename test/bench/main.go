@@ -7,10 +7,10 @@
 //
 // # The guard
 //
-// make bench-guard checks library, telemetry, cost and outbox-cost against recorded.json. Counts have no
-// tolerance, request units 1 %, allocation ratios 3 to 5 % and the CPU ratio 30 %. A ratio fails only if
-// all six rounds exceed its limit, so a busy machine does not fail the guard. If an increase is
-// intended, record the new value and the reason.
+// make bench-guard compares the benchmarks library, telemetry, cost and outbox-cost with recorded.json.
+// Counts have no tolerance. Request units may rise by 1 %, allocation ratios by 3 to 5 % and the CPU
+// ratio by 30 %. A ratio fails only if all six rounds exceed its limit, so a busy machine does not
+// fail the guard. If an increase is intended, record the new value and the reason.
 package main
 
 import (
@@ -36,7 +36,7 @@ func main() {
 	do := run
 	switch {
 	case os.Getenv(libraryVariable) != "":
-		do = runLibrary // with Go's default GC settings, as in a user's binary
+		do = runLibrary // the library worker keeps Go's default GC settings, like a user's binary
 	default:
 		process.TuneGC(os.Environ()) // use the services' GC settings, because some of their code is measured here
 	}
@@ -119,7 +119,7 @@ func parse(args []string, stdout io.Writer) (b *bench, err error) {
 	return b, err
 }
 
-// start starts an emulator process and waits until it is ready. name is used for the file of its CPU profile.
+// start starts an emulator process and waits until it is ready. The name becomes part of its CPU profile's file name.
 func (b *bench) start(ctx context.Context, name string, more ...string) (*measure.Server, error) {
 	flags := []string{"-amqp", "127.0.0.1:0", "-cosmos", "127.0.0.1:0", "-downstream", "127.0.0.1:0", "-control", "127.0.0.1:0"}
 	if b.Profile != "" {

@@ -21,8 +21,8 @@ type network struct {
 	stops       []func()
 }
 
-// addLatency routes services that start later through proxies. The site's own client,
-// which fills the queues, stays on loopback.
+// addLatency makes the services that start afterwards connect through proxies that add latency. The benchmark's own
+// client, which fills the queues, still connects directly.
 func (s *site) addLatency(ctx context.Context, bus time.Duration) error {
 	s.network.cosmos.Set(cosmosTrip)
 	s.network.bus.Set(bus)

@@ -47,7 +47,7 @@ func (o *office) close() error {
 	return o.server.Stop()
 }
 
-// ask sends a request and returns the response body. A status other than want is an error.
+// ask sends a request and returns the response body. It returns an error unless the response has the wanted status.
 func (o *office) ask(ctx context.Context, method, path, body string, want int) ([]byte, error) {
 	r, err := http.NewRequestWithContext(ctx, method, "http://"+o.server.HTTP+path, strings.NewReader(body))
 	if err != nil {
@@ -68,7 +68,7 @@ func (o *office) ask(ctx context.Context, method, path, body string, want int) (
 	return text, err
 }
 
-// create submits n executions, atOnce at a time, and returns each request's duration. asked is the request body.
+// create posts the same submission n times, with atOnce requests in parallel, and returns each request's duration.
 func (o *office) create(ctx context.Context, n, atOnce int, asked string) ([]time.Duration, error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)

@@ -59,7 +59,7 @@ func (b *bench) withShop(ctx context.Context, do func(*shop) error) (err error) 
 	return do(s)
 }
 
-// Do is the transport of the shop's Cosmos DB clients.
+// Do sends and counts a Cosmos DB request. The benchmark's clients use it as their transport.
 func (s *shop) Do(r *http.Request) (*http.Response, error) {
 	s.requests.Add(1)
 	response, err := s.transport.RoundTrip(r)
@@ -81,7 +81,7 @@ func (s *shop) database() (*azcosmos.DatabaseClient, error) {
 	return client.NewDatabase("oneeffect")
 }
 
-// withOutbox calls do with a new outbox, which has its own Cosmos DB and Service Bus clients.
+// withOutbox passes the callback a new outbox, which has its own Cosmos DB and Service Bus clients.
 func (s *shop) withOutbox(ctx context.Context, o outbox.Options, do func(*outbox.Outbox, *azservicebus.Client) error) error {
 	database, err := s.database()
 	if err != nil {
@@ -189,7 +189,8 @@ func (s *shop) commitRate(ctx context.Context, n int) (float64, error) {
 	return rate, err
 }
 
-// drainRate leaves n messages in the outbox, and times the replicas until all are deleted.
+// drainRate leaves n unsent messages in the outbox. It then starts the given number of relays, and measures how fast
+// they send and delete them all.
 func (s *shop) drainRate(ctx context.Context, n, replicas int) (rate float64, duplicates int, err error) {
 	offline := outbox.Options{RelayAge: 2 * time.Second, Logger: slog.New(slog.DiscardHandler)}
 	if err := s.withOutbox(ctx, offline, func(box *outbox.Outbox, bus *azservicebus.Client) error {
@@ -221,7 +222,7 @@ func (s *shop) drainRate(ctx context.Context, n, replicas int) (rate float64, du
 	return rate, duplicates, errors.Join(err, errors.Join(errs...))
 }
 
-// duplicates checks that the subscription has received n new message ids, and counts the further messages.
+// duplicates checks that the subscription has received n new message ids, and returns how many messages were repeats.
 func (s *shop) duplicates(ctx context.Context, n int) (int, error) {
 	receiver, err := s.bus.NewReceiverForSubscription(outboxTopic, message.Orchestrator, nil)
 	if err != nil {

@@ -30,9 +30,9 @@ func (b *bench) measureOverhead(ctx context.Context) (err error) {
 	return b.compareWaiting(ctx, collector)
 }
 
-// compareWaiting measures the cost of telemetry for workers that have the default concurrency and a slow
-// downstream. The setups run one after another and not in time slices, because a call's delay would elapse while
-// its worker is paused.
+// compareWaiting measures the cost of telemetry for workers that have the default concurrency and a slow downstream.
+// Unlike compareSaturated, it does not pause workers to alternate between them, because a call's delay would elapse
+// during the pause.
 func (b *bench) compareWaiting(ctx context.Context, collector *measure.Server) (err error) {
 	off := "calls of " + callLatency.String() + ", telemetry off"
 	setups := []setup{

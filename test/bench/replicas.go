@@ -23,7 +23,7 @@ type crew struct {
 	name    string
 	site    *site
 	workers []*measure.Server
-	traced  bool   // its tasks come with a trace context
+	traced  bool   // the workers' tasks carry a trace context
 	entity  string // the entity whose settlements are counted; empty: the task queue
 }
 
@@ -75,7 +75,7 @@ func (b *bench) assemble(ctx context.Context, n int) (*crew, error) {
 	return c, nil
 }
 
-// delayCalls gives the downstream its latency.
+// delayCalls makes the downstream take callLatency to respond.
 func (c *crew) delayCalls(ctx context.Context) error {
 	rule := fmt.Sprintf(`{"name":"latency","match":{"service":"downstream"},"do":"delay","delay":%q}`, callLatency)
 	_, err := c.site.server.Ask(ctx, http.MethodPost, "/control/rules", rule)
@@ -114,7 +114,8 @@ func (c *crew) expect(ctx context.Context, tasks int, name string) (settled func
 	return c.expectMatch(ctx, fmt.Sprintf(`{"service":"servicebus","operation":"complete","entity":%q}`, cmp.Or(c.entity, "tasks")), tasks, name)
 }
 
-// expectMatch returns a function that waits for the nth further operation that matches.
+// expectMatch returns a function that waits until the emulator has seen nth more operations of a kind. The kind is
+// given as the JSON "match" of a fault rule.
 func (c *crew) expectMatch(ctx context.Context, match string, nth int, name string) (reached func(context.Context) error, err error) {
 	rule := fmt.Sprintf(`{"name":%q,"match":%s,"when":"after","do":"delay","delay":"1ms","nth":%d}`, name, match, nth)
 	if _, err := c.site.server.Ask(ctx, http.MethodPost, "/control/rules", rule); err != nil {

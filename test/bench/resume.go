@@ -20,8 +20,8 @@ const shortLock = `{"UserConfig":{"Namespaces":[{"Name":"sbemulatorns","Queues":
 
 const anyCall = `{"service":"downstream"}`
 
-// killAfter lists the operations after which a worker is killed, one per round: the call that
-// follows the acquisition, a lease renewal and a lock renewal.
+// killAfter lists the operations after which a worker is killed: its downstream call, a lease renewal and a lock
+// renewal. Each benchmark round uses one of them.
 var killAfter = []string{anyCall, `{"service":"cosmos","operation":"replace","entity":"claims"}`, `{"service":"servicebus","operation":"renew-lock"}`}
 
 // measureResume measures the time from a SIGKILL during a call until another worker repeats
@@ -42,7 +42,7 @@ func (b *bench) measureResume(ctx context.Context) error {
 	return nil
 }
 
-// sampleResume kills one worker of each setup. The waits for their successors overlap.
+// sampleResume kills one worker of each configuration, and times all the takeovers concurrently.
 func (b *bench) sampleResume(ctx context.Context, setups []setup, config, match string) (err error) {
 	var waits errgroup.Group
 	for _, s := range setups {
@@ -65,8 +65,8 @@ func (b *bench) sampleResume(ctx context.Context, setups []setup, config, match 
 	return errors.Join(err, waits.Wait())
 }
 
-// replaceWorker starts a task, kills its worker after the first operation that matches, and
-// starts another. resumed waits for the next call, and returns the time since the kill.
+// replaceWorker starts a task, kills its worker after the first matching operation, and starts another worker. The
+// returned function waits for the task's next call, and returns the time since the kill.
 func (b *bench) replaceWorker(ctx context.Context, c *crew, s setup, match string) (resumed func() (time.Duration, error), err error) {
 	victim, err := b.launch(ctx, c.site, s.program, s.env, s.flags...)
 	if err != nil {

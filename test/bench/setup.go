@@ -28,13 +28,13 @@ type setup struct {
 	than    string // the name of the setup to compare with; "" for none
 	goal    measure.Goal
 	program string
-	traced  bool   // its tasks come with a trace context
+	traced  bool   // the tasks carry a trace context
 	logs    string // the value of OTEL_LOGS_EXPORTER; "" turns all telemetry off
 
 	flags, env []string
-	plain      bool   // its messages have no envelope
-	bare       bool   // it has no YAML handlers, and no -id
-	remote     bool   // with network latency
+	plain      bool   // the messages are plain JSON, without the orchestrator's envelope
+	bare       bool   // the worker is started without YAML handlers and without -id
+	remote     bool   // the worker connects through proxies that add network latency
 	taskType   string // if empty, the constant taskType
 }
 
@@ -61,7 +61,8 @@ func (b *bench) sampleSaturated(ctx context.Context, collector *measure.Server, 
 	before := make([]struct{ worker, server float64 }, len(setups))
 	used := make([]usage, len(setups))
 	for _, i := range rand.Perm(len(setups)) {
-		// The setups share the time, so this interval exports metrics once per second of a worker's running time.
+		// Only one of the workers runs at a time. With this interval, each exports its metrics once per second that
+		// it runs.
 		env := setups[i].environment(collector, time.Duration(len(setups))*time.Second)
 		if crews[i], err = setups[i].start(ctx, b, env, min(tasks/fewer+1, warmUp), fmt.Sprint("-slots=", slots)); err != nil {
 			return err
@@ -108,8 +109,8 @@ func (s setup) row(b *bench, what, unit string) *measure.Row {
 	return b.table.Row(s.name+": "+what, unit, measure.Goal{}, than)
 }
 
-// share adds a row with the setup's throughput in each round, relative to that of s.than. It is a percentage,
-// because a ratio with two decimals would be too coarse.
+// share adds a result row with this setup's throughput in each round, as a percentage of the setup named in s.than.
+// A ratio with two decimals would be too coarse.
 func (s setup) share(b *bench) {
 	row := b.table.Row(s.name+", share of "+s.than, "%", s.goal, "")
 	for turn := range b.Repeat {
@@ -124,7 +125,7 @@ func (s setup) environment(collector *measure.Server, metrics time.Duration) []s
 	return exporting(collector, s.logs, metrics)
 }
 
-// start starts an emulator and one worker, and warms the worker up with the number of tasks in first.
+// start starts an emulator and one worker, and warms the worker up with the given number of tasks.
 func (s setup) start(ctx context.Context, b *bench, env []string, first int, flags ...string) (*crew, error) {
 	at, err := b.newSite(ctx, s.name)
 	if err != nil {
@@ -185,7 +186,7 @@ func (b *bench) launch(ctx context.Context, s *site, program string, env []strin
 	return s.launch(ctx, program, env, append([]string{"-id=bench", "-handlers=" + file}, flags...)...)
 }
 
-// launch starts a program that connects to the site.
+// launch starts a program that connects to this emulator.
 func (s *site) launch(ctx context.Context, program string, env []string, flags ...string) (*measure.Server, error) {
 	return measure.Launch(ctx, append(s.environment(), env...), program, append(flags, "-cosmos-endpoint="+s.cosmosURL())...)
 }

@@ -166,7 +166,7 @@ func (s *site) task(number int, payload string) (*azservicebus.Message, error) {
 // oneIn sets the sampling rate when telemetry is on: one trace in this many.
 const oneIn = 10
 
-// traceContext is what an orchestrator that samples one trace in ten writes into its messages.
+// traceContext returns the message properties that an orchestrator would set if it sampled one trace in ten.
 func traceContext(number int) map[string]any {
 	sampled := 0
 	if number%oneIn == 0 {

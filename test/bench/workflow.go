@@ -151,7 +151,7 @@ func (p *pipeline) timeSignal(ctx context.Context, id string) (time.Duration, er
 	return took, completed(ctx)
 }
 
-// compareSteps compares five steps of a workflow with five of a fixed list, CPU-bound.
+// compareSteps compares a workflow of five steps with a fixed list of five steps, while the CPUs are the bottleneck.
 func (b *bench) compareSteps(ctx context.Context, library setup) error {
 	fixed, workflow := library, library
 	fixed.name, fixed.taskType = "5 AddStep steps", fixedType
@@ -186,7 +186,7 @@ func (b *bench) compareSleeping(ctx context.Context, library setup) (err error) 
 	return nil
 }
 
-// sampleIdle counts a worker's requests for a period without messages, and then reads its usage.
+// sampleIdle counts a worker's requests during a period without messages, and then reads its memory and goroutine use.
 func (b *bench) sampleIdle(ctx context.Context, s setup, c *crew, period time.Duration) error {
 	events, err := c.site.server.Events(ctx, 0)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 const (
 	fixedType    = "steps.fixed"     // the steps in comparedSteps, as a fixed list (AddStep)
 	workflowType = "steps.workflow"  // the same steps in a workflow
-	loopType     = "workflow.loop"   // as many steps without a result as its payload specifies
+	loopType     = "workflow.loop"   // a loop of steps without results; the payload specifies how many
 	sleepType    = "workflow.sleep"  // one step, then a day's sleep
 	signalType   = "workflow.signal" // a wait for signalName, then one step
 )

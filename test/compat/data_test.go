@@ -19,12 +19,11 @@ func TestStoredData_FinishesAfterUpgrade(t *testing.T) {
 	eachRelease(t, func(t *testing.T, release version) { testStoredData(t, release, true) })
 }
 
-// keyed has a number, the last of its amounts, that release 0.1.0 rounded when it computed the payload's
-// fingerprint.
+// keyed is a submission whose last amount release 0.1.0 rounded when it computed the payload's fingerprint.
 const keyed = `{"type":"pay","payload":{"name":"keyed","amounts":[10.50,1e2,1.000000000000000001]}}`
 
-// storeWithRelease leaves executions in every state in the data directory. It
-// returns the API responses for the finished ones.
+// storeWithRelease uses an earlier release to store executions in every state in the data directory. It returns the
+// API's responses for the finished executions.
 func storeWithRelease(s *system, release version) (finished map[string]string) {
 	s.startEmulator(release)
 	s.taskctl(release, "setup")
@@ -122,8 +121,8 @@ func wantSuperset(t *testing.T, path string, got, want any) {
 	}
 }
 
-// roundedUp rounds a notBefore that a release has reported up to a whole second. The release reported it too
-// early: it rejected an operator's assertion until that second.
+// roundedUp rounds a notBefore time from an earlier release up to a whole second. That release reported the time too
+// early: it in fact rejected an operator's assertion until the next whole second.
 func roundedUp(t *testing.T, text string) string {
 	t.Helper()
 	at, err := time.Parse(time.RFC3339Nano, text)

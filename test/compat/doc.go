@@ -4,7 +4,7 @@
 //
 // Effects are counted at a downstream that also compares the key and body of every repeated call.
 //
-// For c56e1dc, c3542ac and 5082a43:
+// For 0.1.0 (c56e1dc), 0.2.0 (c3542ac) and 0.3.0 (5082a43):
 //
 //   - Stored executions in every state finish, with and without taskctl upgrade.
 //   - Old and new processes share a queue, and old ones finish what new ones started.
@@ -12,22 +12,22 @@
 //   - The requests in the release's documentation run on the current binaries.
 //   - taskctl workers wait sees a call that the release's worker has in flight.
 //
-// For c3542ac and 5082a43:
+// For 0.2.0 and 0.3.0:
 //
 //   - The release's example programs pass their tests, and its recipes are valid.
 //   - A poll, scheduled tasks and a pause continue after an upgrade and after a rollback.
 //   - YAML and Go workers on existing queues, and a projection, are killed and replaced by the other version.
 //
-// For c3542ac only:
+// For 0.2.0 only:
 //
 //   - Handlers that require format 3 make no call until taskctl upgrade, while the others run.
 //
-// For 5082a43 only:
+// For 0.3.0 only:
 //
 //   - Go and YAML workflows continue after an upgrade, after a rollback and in a mixed fleet. They are
 //     asleep, waiting for a signal, half compensated, behind a patch, or have a signal in the outbox.
-//   - Each version relays the outbox entries of the other, except that its relay sends no ordered entry.
-//   - A worker in a long call retains its lease while the current version signals and challenges it.
+//   - Each version relays the outbox entries of the other, except that 0.3.0 sends no ordered entry.
+//   - A 0.3.0 worker in a long call retains its lease while the current version sends signals and tries to take over.
 //   - taskctl has the same output and exit codes, apart from added JSON fields and a list of intended changes.
-//   - taskctl upgrade is rejected while its worker or projector is live.
+//   - taskctl upgrade is rejected while a 0.3.0 worker or projector is live.
 package compat

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Faults other than an error status.
+// The downstream faults that a test can set in place of an HTTP error status.
 const (
 	noResponse = -1 // the call is applied, and the caller waits until it disconnects
 	pending    = -2 // for "status/name": the polled operation has not finished

@@ -14,13 +14,14 @@ import (
 	"oneeffect/test/patch"
 )
 
-// testWith runs go test in v with one file replaced.
+// testWith runs go test in the source tree v, with one file's content replaced.
 func testWith(t *testing.T, v version, file, text string, args ...string) {
 	t.Helper()
 	goTest(t, v, overlay(t, map[string]string{v.path(file): tempFile(t, "replaced.go", text)}), args...)
 }
 
-// overlay returns the go command's flag that replaces files. "" deletes one.
+// overlay returns an -overlay flag for the go command that replaces the given files. An empty replacement deletes
+// the file.
 func overlay(t *testing.T, replace map[string]string) string {
 	t.Helper()
 	text, err := json.Marshal(map[string]map[string]string{"Replace": replace})

@@ -56,8 +56,8 @@ func TestUpgrade_WaitsForTheLiveProcessesOfTheThirdRelease(t *testing.T) {
 	s.taskctl(current, "upgrade", "--to=3")
 	s.stop(worker)
 	s.stop(projector)
-	// Restart the current worker. The release has erased the format version from that worker's registration,
-	// and only the worker's next write would restore it.
+	// Restart the worker of the current version. A process of the earlier release has erased the format version from
+	// that worker's registration, and only the worker's next write would restore it.
 	s.stop(s.running[1])
 	s.start(current, "worker")
 	s.taskctl(current, "upgrade")

@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// wantKept checks that every name which the function list finds in the release also exists in the current version.
+// wantKept checks that no name was removed since a release. The callback lists the names that a version has.
 func wantKept(t *testing.T, release version, what string, list func(version) []string) {
 	t.Helper()
 	before, now := list(release), list(current)
@@ -123,7 +123,8 @@ func testGoAPI(t *testing.T, release version) {
 	})
 }
 
-// handlerAPI is the part of internal/message that own.go handlers use.
+// handlerAPI matches the names in internal/message that users of release 0.1.0 needed for handlers in
+// cmd/worker/own.go.
 var handlerAPI = regexp.MustCompile(`^(Handler|Declaration|Step.*|Call|Effect.*|Outcome|Line|MaxRef|MaxDescription)$`)
 
 // describe lists an object and its exported fields and methods, with their types.
@@ -161,7 +162,7 @@ func shape(t types.Type) string {
 		t = unnamed
 	}
 	f, ok := t.(*types.Signature)
-	// Treat the internal wire types as their aliases in package client. describe checks those field by field.
+	// Name the internal wire types by their public aliases in package client. Their fields are compared separately.
 	if !ok {
 		return regexp.MustCompile(`internal/(wire|apierror)\.`).ReplaceAllString(t.String(), "client.")
 	}

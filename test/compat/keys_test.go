@@ -22,8 +22,8 @@ func TestUpgrade_FindsClaimsAndReceiptsOfTheRelease(t *testing.T) {
 	}
 }
 
-// 0.2.0 leaves messages completed, retrying and dead-lettered. The current version takes
-// over, and receives every message again.
+// testFormerIDs lets release 0.2.0 leave some messages completed, some retrying and some dead-lettered. The current
+// version then takes over, and receives every message again.
 func testFormerIDs(t *testing.T, typeFrom string) {
 	s := newSystem(t)
 	examples := t.TempDir()
@@ -36,7 +36,7 @@ func testFormerIDs(t *testing.T, typeFrom string) {
 			s.spawn(balance, append([]string{"-queue=transactions"}, flags...)...),
 		}
 	}
-	var described amqp.Message // go-amqp has no constructor for a described value
+	var described amqp.Message // decoded from bytes, because go-amqp cannot construct an AMQP described type
 	must(t, described.UnmarshalBinary([]byte("\x00\x53\x77\x00\xa3\x11com.microsoft:uri\xa1\x05urn:a")))
 	uri := described.Value
 	finished := func() {
@@ -94,7 +94,7 @@ func testFormerIDs(t *testing.T, typeFrom string) {
 	}
 }
 
-// produced is a message with its own Subject and MessageId.
+// produced is a test message, with methods that set its fields.
 type produced struct {
 	*azservicebus.AMQPAnnotatedMessage
 }
@@ -116,7 +116,7 @@ func (m produced) data(body string) produced {
 	return m
 }
 
-// text sets a body that 0.2.0 decoded twice: an AMQP string with a charset.
+// text sets the body to an AMQP string and declares a charset. Release 0.2.0 decoded such a body twice.
 func (m produced) text(body string) produced {
 	m.Body, m.Properties.ContentType = azservicebus.AMQPAnnotatedMessageBody{Value: body}, new("application/json; charset=iso-8859-1")
 	return m

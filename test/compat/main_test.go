@@ -59,7 +59,7 @@ func (v version) run(t *testing.T, name string, args ...string) string {
 
 var (
 	buildDir string   // where this test run builds its binaries
-	builds   sync.Map // by directory: a *sync.Once
+	builds   sync.Map // maps an output directory to the *sync.Once of its build
 )
 
 // build runs go build in the source tree, once for each name, and returns the directory of the binaries.

@@ -18,8 +18,8 @@ func (s *system) startOutbox(v version, options string, ids ...string) *measure.
 	return s.launch(s.environment("outbox"), dir+"/outbox", append([]string{"http://" + s.emulator.Cosmos, options}, ids...)...)
 }
 
-// relayUntil runs v's relay until the queue has the given messages. It returns the queue's
-// ordered messages, without duplicates.
+// relayUntil runs the outbox relay of version v until the queue has the given messages. It returns the messages in
+// the queue that came from an ordered outbox, without duplicates.
 func (s *system) relayUntil(v version, ids ...string) (ordered []string) {
 	s.t.Helper()
 	relay := s.startOutbox(v, "{}")
@@ -47,7 +47,8 @@ func TestOutbox_OnlyOrderedEntriesNeedTheCurrentRelay(t *testing.T) {
 	for ids := range slices.Chunk(want, 2) {
 		s.stop(s.startOutbox(current, `{"Ordered":true}`, ids...))
 	}
-	// These entries are newer, so once the relay has sent them, it has had its chance to send the ordered ones.
+	// Add two newer, unordered entries. Once the old release's relay has sent them, it must have skipped the ordered
+	// entries.
 	s.stop(s.startOutbox(current, "{}", "plain-1", "plain-2"))
 	if got := s.relayUntil(third, "plain-1", "plain-2"); len(got) > 0 {
 		t.Errorf("the released relay sent %v", got)

@@ -151,9 +151,9 @@ var intended = []rewrite{
 	// The reference pages have moved to docs/reference.
 	{``, `docs/reference/`, "docs/"},
 	// "taskctl find" now suggests a command to run next, and no longer suggests a hidden command.
-	{`^find [^n]`, `(?m)^next: .*\n`, ""}, // every find command except "find nothing"
+	{`^find [^n]`, `(?m)^next: .*\n`, ""}, // the pattern matches every find command except "find nothing"
 	{`^find nothing`, `dead-letters list --key=nothing`, "standalone list --key"},
-	// A timeline shows no key that was not recorded, and marks what it infers.
+	// A timeline now omits an idempotency key that was not recorded, and marks the events that it has inferred.
 	{`^timeline`, ` · Idempotency-Key: \S+|, inferred| \[inferred\]|│`, ""},
 	// The reasons in a dry run now come from the orchestrator. The release's dry run also predicted success for a
 	// replay that would be rejected.
@@ -161,7 +161,8 @@ var intended = []rewrite{
 	{`^dead-letters replay rejected --assert-not-applied --dry-run`, `would be replayed|left|(run 1 |detail: |dead-letters: ).*`, "$1"},
 }
 
-// Each version's taskctl and orchestrator get a copy of the release's data, and the same commands.
+// taskctl's output must match that of release 0.3.0. Both versions run the same commands, each on its own copy of
+// data that the release wrote.
 func TestOutput_IsThatOfTheRelease(t *testing.T) {
 	begin(t)
 	data, numbers := incident(t)
@@ -183,8 +184,8 @@ func TestOutput_IsThatOfTheRelease(t *testing.T) {
 	}
 }
 
-// incident returns a data directory in which the release has left completed, failed and waiting
-// tasks on both kinds of source, and the numbers of their dead letters.
+// incident returns a data directory in which release 0.3.0 has left completed, failed and waiting tasks, on the task
+// queue and on an existing queue. The replacer turns #NAME into the sequence number of that task's dead letter.
 func incident(t *testing.T) (data string, numbers *strings.Replacer) {
 	s := newSystem(t)
 	s.handlers += branching
@@ -244,7 +245,8 @@ type output struct {
 	exit, stdout, stderr string
 }
 
-// operatorOf starts a version's orchestrator on a copy of the data, and returns its taskctl.
+// operatorOf starts a version's orchestrator on a copy of the data, and returns a function that runs that version's
+// taskctl.
 func operatorOf(t *testing.T, v version, data string) func(args []string) output {
 	s := newSystem(t)
 	must(t, os.CopyFS(s.data, os.DirFS(data)))
@@ -260,7 +262,7 @@ func operatorOf(t *testing.T, v version, data string) func(args []string) output
 	}
 }
 
-// cleaner returns the function that applies a command's rewrites.
+// cleaner returns a function that masks the parts of a command's output that may differ between the versions.
 func cleaner(command string) func(string) string {
 	rewrites := slices.DeleteFunc(slices.Concat(varying, intended, varying), func(r rewrite) bool { return !regexp.MustCompile(r.commands).MatchString(command) })
 	patterns := make([]*regexp.Regexp, len(rewrites))
@@ -275,7 +277,7 @@ func cleaner(command string) func(string) string {
 	}
 }
 
-// differences compares with the release's output. JSON may have further fields.
+// differences lists how this output differs from the earlier release's. Additional JSON fields are allowed.
 func (o output) differences(command string, released output) (all []string) {
 	clean := cleaner(command)
 	all = slices.Concat(changedLines("exit", released.exit, o.exit), changedLines("stderr", clean(released.stderr), clean(o.stderr)))
@@ -291,7 +293,7 @@ func (o output) differences(command string, released output) (all []string) {
 	return all
 }
 
-// changedLines returns the lines that only one text has, or else a change of their order.
+// changedLines returns the lines that only one of two texts has. If there are none, it reports a change in their order.
 func changedLines(name, before, now string) (all []string) {
 	was, is := strings.Split(before, "\n"), strings.Split(now, "\n")
 	for _, line := range was {
@@ -310,7 +312,7 @@ func changedLines(name, before, now string) (all []string) {
 	return all
 }
 
-// jsonFields returns the values of a series of documents by their paths, or nil if the text is not JSON.
+// jsonFields flattens a series of JSON documents into a map from path to value. It returns nil if the text is not JSON.
 func jsonFields(text string) map[string]string {
 	fields := map[string]string{}
 	var add func(path string, value json.RawMessage)

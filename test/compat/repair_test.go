@@ -14,8 +14,8 @@ import (
 	emulator "oneeffect/emulator/cosmos"
 )
 
-// Release 0.2.0 must not apply an event that a repair has replaced. It can meet such an event, because no format
-// version keeps it from running a worker that has only projections.
+// Release 0.2.0 must not apply an event that a repair has replaced. It can receive such an event, because the
+// database format does not lock out a 0.2.0 worker that has only projections.
 func TestRepair_ReleaseSuppressesAReplacedEvent(t *testing.T) {
 	begin(t)
 	testReplacedEvent(t, second, second.bin("balance"), "")
@@ -29,7 +29,8 @@ func TestRepair_ReleaseFollowsAMarkToThePresentKey(t *testing.T) {
 	testReplacedEvent(t, third, filepath.Join(examples, "balance"), "deposit", "-type-from=none")
 }
 
-// testReplacedEvent repairs an event with a Subject, and sends it to a release with and without that Subject.
+// testReplacedEvent repairs an event with the current code. It then sends the original to an earlier release's
+// worker, once with its Subject and once without, and checks that neither is applied.
 func testReplacedEvent(t *testing.T, release version, balance, subject string, flags ...string) {
 	s := newSystem(t)
 	s.startEmulator(current, "-config="+tempFile(t, "config.json", queues))

@@ -10,7 +10,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
-// mixedSystem starts both orchestrators on a database that the release has used.
+// mixedSystem starts an old and a current orchestrator on a database that the earlier release has used.
 func mixedSystem(t *testing.T, release version) (s *system, oldAPI, newAPI string) {
 	s = newSystem(t)
 	s.startEmulator(current)

@@ -66,8 +66,8 @@ type system struct {
 	mu      sync.Mutex
 	faults  map[string]int      // a status to return, noResponse or pending, by "path/name"
 	calls   map[string][]string // key and body of each call, by "path/name"
-	effects map[string]int      // by "path/name"
-	applied map[string]bool     // by key
+	effects map[string]int      // the number of effects, by "path/name"
+	applied map[string]bool     // the idempotency keys that have been applied
 }
 
 func newSystem(t *testing.T) *system {
@@ -138,7 +138,7 @@ func (s *system) taskctl(v version, args ...string) string {
 	return string(out)
 }
 
-// request sends "METHOD /path". header lists names and values.
+// request sends an HTTP request. The route has the form "METHOD /path", and the headers alternate names and values.
 func (s *system) request(address, route, body string, header ...string) (int, string) {
 	s.t.Helper()
 	method, path, _ := strings.Cut(route, " ")

@@ -10,8 +10,8 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/messaging/azservicebus"
 )
 
-// bothWays runs test as an upgrade from the second and third releases, and as a rollback to each.
-// During a rolling upgrade, work passes between the versions in both directions.
+// bothWays runs a test as an upgrade from releases 0.2.0 and 0.3.0, and as a rollback to each. Both matter for a
+// rolling upgrade, in which work passes between the versions in both directions.
 func bothWays(t *testing.T, test func(t *testing.T, release, from, to version)) {
 	t.Helper()
 	parallel(t)
@@ -33,7 +33,7 @@ func testWaiting(t *testing.T, release, from, to version) {
 	s.handlers += polling
 	s.startEmulator(from)
 	s.taskctl(release, "setup")
-	s.stop(s.start(release, "worker")) // gives the database the release's format
+	s.stop(s.start(release, "worker")) // the first worker stores its release's format version in the database
 	api := s.start(from, "orchestrator").HTTP
 	s.want(200, api, "POST /v1/types/print/pause", `{"reason":"maintenance"}`)
 	s.fail(map[string]int{"status/polling": pending})

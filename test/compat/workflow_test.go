@@ -35,7 +35,7 @@ const branching = `
     - { name: ship, request: { url: "${API}/ship", timeout: 10s }, idempotency: { honoured: true } }
 `
 
-// workflowSystem returns a system whose database has the third release's format.
+// workflowSystem returns a system whose database has the format of release 0.3.0.
 func workflowSystem(t *testing.T) *system {
 	s := newSystem(t)
 	s.handlers = branching
@@ -83,7 +83,7 @@ func (s *system) awaitScheduled(ids ...string) {
 	})
 }
 
-// duringRule runs f with a fault rule armed, and fails unless the rule is reached.
+// duringRule runs f while a fault rule is active in the emulator. The test fails if no request matches the rule.
 func (s *system) duringRule(fields string, f func()) {
 	s.t.Helper()
 	s.want(201, s.emulator.Control, "POST /control/rules", `{"name":"rule",`+fields+`}`)
@@ -179,7 +179,8 @@ func testWorkflows(t *testing.T, from, to fleet, upgrade bool) {
 	}
 }
 
-// Each signal rewrites the claim while the holder is in a call that outlasts its lease.
+// A worker of release 0.3.0 must keep its claim during a call that outlasts its lease, even though signals keep
+// rewriting the claim and a current worker tries to take over.
 func TestRollingUpgrade_SignalsDoNotEndAReleasedHoldersLease(t *testing.T) {
 	begin(t)
 	const lease, margin = 6 * time.Second, time.Second

@@ -38,7 +38,7 @@ func TestBulkCancel(t *testing.T) {
 
 	s.await("/v1/overview", `"CANCELLED":3`)
 	s.ask(http.MethodDelete, s.control+"/control/rules/outage", "")
-	s.await("/v1/overview", `"COMPLETED":2`) // the local system runs one task at startup
+	s.await("/v1/overview", `"COMPLETED":2`) // the count includes the sample task that "local up" runs at startup
 	var ledger struct{ Effects int }
 	if err := json.Unmarshal(s.ask(http.MethodGet, s.downstream+"/ledger", ""), &ledger); err != nil || ledger.Effects != 2 {
 		t.Errorf("%d effects, want 2: %v", ledger.Effects, err)

@@ -42,7 +42,7 @@ func (c *carrier) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case err != nil, order.Postcode == "0000":
 		http.Error(w, "no such postcode "+hostileNote, http.StatusUnprocessableEntity)
-	case order.Postcode == "9999": // ships, and then fails
+	case order.Postcode == "9999": // the order is shipped, but the response is an error
 		c.shipments[order.OrderID]++
 		w.WriteHeader(http.StatusInternalServerError)
 	case c.suspended && order.OrderID >= 5000:
@@ -62,7 +62,7 @@ type programs struct {
 }
 
 func (p programs) command(name string, args ...string) *exec.Cmd {
-	path, _ := filepath.Abs(filepath.Join("../../bin", name)) // Start reports a wrong path
+	path, _ := filepath.Abs(filepath.Join("../../bin", name)) // if this fails, starting the command reports the wrong path
 	cmd := exec.Command(path, args...)
 	cmd.Dir, cmd.Env = p.dir, p.env
 	return cmd
@@ -224,7 +224,7 @@ func TestConsole_Incident(t *testing.T) {
 	}
 }
 
-// reloadUntil reloads a page without live updates until an element has a text.
+// reloadUntil reloads the page until an element has the wanted text. It is for pages that have no live updates.
 func (b *browser) reloadUntil(selector, want string) {
 	b.t.Helper()
 	for b.text(selector) != want {

@@ -76,7 +76,7 @@ func TestIncident(t *testing.T) {
 	b.says("main [role=status]", "97 to replay, 3 skipped") // tasks with an unknown outcome are not replayed in bulk
 	bulk(`#all button[formaction$=discard]`, "97 to discard, 3 skipped", "97 discarded, 0 skipped, 0 failed")
 	bulk(`#groups tr:first-child button[formaction$=discard]`, "3 to discard", "3 discarded, 0 skipped, 0 failed")
-	const completed = 400 + 1 // the local system runs one task at startup
+	const completed = 400 + 1 // "local up" runs one sample task at startup
 	s.await("/v1/overview", fmt.Sprintf(`"COMPLETED":%d`, completed))
 	b = open(t, s.page+"/dead-letters")
 	b.says(".none", "No dead letters")

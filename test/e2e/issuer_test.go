@@ -39,13 +39,13 @@ type user struct {
 type issuer struct {
 	*httptest.Server
 	t         *testing.T
-	authority string // path of its certificate
+	authority string // path of the issuer's TLS certificate
 	users     map[string]user
 	signer    jose.Signer
 	public    jose.JSONWebKey
 
 	mu      sync.Mutex
-	codes   map[string]asked // by authorization code; each can be redeemed once
+	codes   map[string]asked // the pending sign-ins, by authorization code; a code can be redeemed once
 	granted map[string]int   // number of tokens issued, by user
 }
 

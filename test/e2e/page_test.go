@@ -122,7 +122,7 @@ func (s *system) replay() {
 		chromedp.Click(chromedp.CSS("#letters button")))
 	b.until(`document.querySelector(".done")?.innerText.includes("A new run of customer-9")`)
 	b.do(chromedp.Navigate(s.page + "/executions/customer-9"))
-	b.until(`document.querySelector("h1 .status.completed")`) // it may still be running, so wait for the live update
+	b.until(`document.querySelector("h1 .status.completed")`) // the execution may still be running, so wait for the live update
 	if picture := evaluate[string](b, `document.querySelector("svg.diagram").textContent`); !strings.Contains(picture, "replayed by anonymous · the downstream is mended") {
 		s.t.Errorf("the picture does not show the replay: %s", picture)
 	}

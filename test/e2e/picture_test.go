@@ -21,7 +21,7 @@ func TestOverviewPicture(t *testing.T) {
 	if *picturePath == "" {
 		t.Skip("takes five minutes: pass -picture FILE")
 	}
-	const outageAt, pauseAt, end = 215, 265, 300 // seconds
+	const outageAt, pauseAt, end = 215, 265, 300 // in seconds from the start
 	s := up(t)
 	random := rand.New(rand.NewPCG(1, 1))
 	tick := time.NewTicker(time.Second)

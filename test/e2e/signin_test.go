@@ -16,8 +16,8 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// guarded starts a second orchestrator on the same emulators, which requires sign-in at i. It
-// returns its URL.
+// guarded starts a second orchestrator on the same emulators, and returns its URL. That orchestrator requires users
+// to sign in with the OpenID Connect provider i.
 func (s *system) guarded(i *issuer) string {
 	s.t.Helper()
 	address := free(s.t)
@@ -84,7 +84,7 @@ func free(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// signIn waits for the issuer's form and signs in as who.
+// signIn waits for the issuer's form, and signs in as the named user.
 func (b *browser) signIn(i *issuer, who string) {
 	b.t.Helper()
 	b.until(`document.querySelector("#user")`)

@@ -30,12 +30,12 @@ type system struct {
 	page    string // the orchestrator's URL
 	control string
 	store   string
-	broker  string // address of the Service Bus emulator; set only by up
+	broker  string // address of the Service Bus emulator; set only for `local up`
 
-	downstream string // URL of the downstream; set only by up
+	downstream string // URL of the downstream; set only for `local up`
 }
 
-// start runs bin/local until the test ends. It returns once a line of the output contains until.
+// start runs bin/local until the test ends. It returns once a line of the output contains the given text.
 func start(t *testing.T, until string, args ...string) *system {
 	t.Helper()
 	s := &system{t: t}
@@ -129,7 +129,8 @@ func (s *system) submit(body string, header ...string) {
 	s.ask(http.MethodPost, s.page+"/v1/executions", body, header...)
 }
 
-// answers adds a fault rule that makes the downstream respond to path with status, until the rule is deleted.
+// answers adds a fault rule that makes the downstream respond to a URL path with the given status, until the rule is
+// deleted.
 func (s *system) answers(name, path string, status int) {
 	s.t.Helper()
 	s.ask(http.MethodPost, s.control+"/control/rules", fmt.Sprintf(`{"name":%q,"match":{"service":"downstream","entity":%q},"do":"answer","status":%d}`, name, path, status))

@@ -13,7 +13,7 @@ import (
 // A binary is the compiled tests of one package.
 type binary struct {
 	pkg, dir, path string
-	startup        time.Duration // how long the binary runs without any test, as in TestMain
+	startup        time.Duration // the time that the binary spends outside its tests, such as in TestMain
 }
 
 var testName = regexp.MustCompile(`(?m)^(Test|Example|Fuzz)\S*$`)

@@ -21,7 +21,7 @@ import (
 type options struct {
 	packages []string
 	run      string
-	count    int // 0: quickRuns or slowRuns
+	count    int // runs per test; if 0, quickRuns or slowRuns applies
 	limit    time.Duration
 	timeout  time.Duration
 	jobs     int
@@ -49,7 +49,7 @@ func main() {
 	}
 }
 
-// run reports whether at least one test ran and none failed.
+// run builds and repeats the selected tests. It reports whether at least one ran and none failed.
 func run(ctx context.Context, o options, out io.Writer) (bool, error) {
 	if o.count < 0 || o.jobs < 1 || o.timeout <= 0 {
 		return false, fmt.Errorf("-count=%d -jobs=%d -timeout=%v: give positive values", o.count, o.jobs, o.timeout)

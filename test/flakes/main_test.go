@@ -34,7 +34,7 @@ func TestRepeat_ReportsEachKindOfResult(t *testing.T) {
 			if c.timeout > 0 {
 				o.timeout = c.timeout
 			}
-			// Whatever the machine's load, the first run counts as quick.
+			// Pretend that startup takes an hour, so that the test counts as quick even on a busy machine.
 			b := *built[0].binary
 			b.startup = time.Hour
 			tests := []*test{{binary: &b, name: c.name}}

@@ -24,7 +24,7 @@ const (
 type test struct {
 	*binary
 	name         string
-	quick        bool // at least one process has run it in under quickTime per run
+	quick        bool // in at least one process, the test took less than quickTime per run
 	runs         int
 	failures     int
 	firstFailure string
@@ -47,8 +47,8 @@ func (t *test) due(count int) int {
 	return min(perRound, wanted-t.runs)
 }
 
-// repeat plays rounds until no test is due, the time limit has passed or ctx is cancelled.
-// At the time limit, running tests finish, so that they stop the processes that they started.
+// repeat runs the tests in rounds, until each has had all its runs, the time limit has passed or ctx is cancelled.
+// At the time limit, running tests may finish, so that they stop the processes that they started.
 func repeat(ctx context.Context, tests []*test, o options, out io.Writer) {
 	start := time.Now()
 	stopped := func() bool { return ctx.Err() != nil || o.limit > 0 && time.Since(start) > o.limit }
@@ -74,8 +74,8 @@ func repeat(ctx context.Context, tests []*test, o options, out io.Writer) {
 	}
 }
 
-// underLoad calls f for each test, from jobs goroutines. A goroutine with no test left
-// keeps a CPU busy until the others finish, so that the last tests run under load too.
+// underLoad calls f for each test, on the given number of goroutines. A goroutine with no test left keeps a CPU busy
+// until the others finish, so that the last tests run under load too.
 func underLoad(jobs int, tests []*test, f func(*test)) {
 	queue := make(chan *test, len(tests))
 	for _, t := range tests {

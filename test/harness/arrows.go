@@ -24,8 +24,8 @@ const (
 	subscription   = message.TaskEvents + "/subscriptions/" + message.Orchestrator
 )
 
-// arrow is one message of the demo's sequence diagram. observe finds proof of it in Service Bus, Cosmos DB or
-// the downstream's ledger. It never relies on what a worker reports.
+// arrow is one message of the demo's sequence diagram. Its observe function finds proof of that message in the
+// records of Service Bus, Cosmos DB or the downstream. It never relies on what a worker reports.
 type arrow struct {
 	between string
 	text    string

@@ -74,7 +74,7 @@ func (c *child) watch(stdout io.Reader, ready chan struct{}) {
 			continue
 		}
 		select {
-		case <-ready: // start has returned, so its caller may be reading addresses
+		case <-ready: // after "ready", other goroutines may read c.addresses, so do not write to it
 		default:
 			if name, address, ok := strings.Cut(lines.Text(), " "); ok {
 				c.addresses[name] = address
@@ -91,7 +91,7 @@ func (c *child) watch(stdout io.Reader, ready chan struct{}) {
 
 // stop sends SIGTERM, and kills the child if it has not exited after stopGrace.
 func (c *child) stop() {
-	_ = c.cmd.Process.Signal(syscall.SIGTERM) // it may have exited already
+	_ = c.cmd.Process.Signal(syscall.SIGTERM) // fails harmlessly if the child has already exited
 	timer := time.NewTimer(stopGrace)
 	defer timer.Stop()
 	select {

@@ -92,14 +92,14 @@ func (c *controller) count(match func(event) bool) int {
 // waitForMore is how long one request waits for the next event.
 const waitForMore = 10 * time.Second
 
-// more appends the new events to c.seen. If there are none, it waits up to wait for one.
+// more appends the emulators' new events to c.seen. If there are none, it waits for one, at most for the given time.
 func (c *controller) more(ctx context.Context, wait time.Duration) error {
 	events, err := c.next(ctx, wait)
 	c.seen = append(c.seen, events...)
 	return err
 }
 
-// next is like more, but returns the new events instead of retaining them. Long runs use it to save memory.
+// next returns the emulators' new events without adding them to c.seen. Long runs use it to save memory.
 func (c *controller) next(ctx context.Context, wait time.Duration) (events []event, err error) {
 	body, _, err := c.ask(ctx, http.MethodGet, "/control/events?wait="+wait.String()+"&after="+strconv.FormatUint(c.last, 10), nil)
 	if ctx.Err() != nil {
@@ -195,15 +195,16 @@ func (c *controller) switchOff(ctx context.Context, name string) error {
 	return err
 }
 
-// maxAnswer limits the size of a response body. It is enough for a full ledger in which each
-// key was used once or twice.
+// maxAnswer limits the size of a response body. It is enough for the downstream's largest list of effects (GET
+// /ledger), if each key was used once or twice.
 const maxAnswer = 128 << 20
 
 func (c *controller) ask(ctx context.Context, method, path string, body []byte) ([]byte, http.Header, error) {
 	return ask(ctx, &c.http, method, "http://"+c.address+path, body)
 }
 
-// askBound is the timeout of one request. It exceeds waitForMore and the time to read a full ledger.
+// askBound is the timeout of one request. It is longer than a long poll (waitForMore), and than reading the
+// downstream's largest list of effects.
 const askBound = 30 * time.Second
 
 // ask sends a request with an optional JSON body. A status other than 2xx is an error that

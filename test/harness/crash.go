@@ -73,7 +73,7 @@ type crashing struct {
 	bin    string
 	folder string
 	keep   bool
-	record *proof.Run // nil if evidence is disabled
+	record *proof.Run // the evidence log, which records each test case's result; nil if disabled
 
 	mu     sync.Mutex
 	out    io.Writer
@@ -93,7 +93,7 @@ type verdict struct {
 
 func (v verdict) passed() bool { return v.err == nil && same(v.saw, v.cell.want) }
 
-// run runs the chosen test cases, up to parallel at a time, until all have finished or ctx is done.
+// run runs the chosen test cases on the given number of goroutines, until all have finished or ctx is done.
 func (r *crashing) run(ctx context.Context, chosen []cell, parallel int) {
 	work := make(chan cell)
 	var players sync.WaitGroup
@@ -150,7 +150,7 @@ func (r *crashing) stage(c cell, dir string) *stage {
 	return &stage{system: &system{bin: r.bin, dir: dir}, cell: c, id: "cell-1", events: &controller{}}
 }
 
-// tell appends a test case's result to the evidence and prints it.
+// tell prints a test case's result, and appends it to the evidence log.
 func (r *crashing) tell(v verdict) {
 	if r.record != nil {
 		v.err = errors.Join(v.err, r.record.Append(v.record())) // a test case fails if it cannot be recorded
@@ -171,8 +171,8 @@ func (r *crashing) tell(v verdict) {
 	fmt.Fprintf(r.out, "  logs, events and rules are in %s\n", v.dir)
 }
 
-// closeRecord closes and verifies the evidence, and writes its HTML report. It prints the head of the hash
-// chain, which is needed to detect later changes to the records.
+// closeRecord closes and verifies the evidence log, and writes its HTML report. The log's records form a hash chain.
+// The last hash is printed, because it is needed to detect later changes to the records.
 func (r *crashing) closeRecord() error {
 	if r.record == nil {
 		return nil
@@ -216,7 +216,7 @@ func (r *crashing) conclude(ctx context.Context, wanted int) error {
 	return nil
 }
 
-// String describes the outcome for the output and the evidence.
+// String describes the outcome, for printing and for the evidence log.
 func (o outcome) String() string {
 	if o.Status == "" {
 		return plural(o.Effects, "effect")

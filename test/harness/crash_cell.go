@@ -198,7 +198,7 @@ func (s *stage) ask(path, body string) {
 	}()
 }
 
-// answered waits until the request that ask sent has succeeded or failed.
+// answered waits until the background request from stage.ask has succeeded or failed.
 func (s *stage) answered() error {
 	if s.asked == nil {
 		return nil
@@ -216,7 +216,7 @@ func (s *stage) leave() {
 	if s.gateway != nil {
 		s.gateway.Close()
 	}
-	_ = s.answered() // finish has already checked the error, if it matters
+	_ = s.answered() // stage.finish has already checked the error, if it matters
 }
 
 // armFirst adds the rules for any faults that must occur before the crash point.
@@ -273,7 +273,7 @@ func (s *stage) failFirst(ctx context.Context) error {
 	return s.events.until(ctx, func(seen []event) bool { return over(seen, endsExecution(s.id), 1) })
 }
 
-// neverFired is how much longer the method arrive waits for the crash point once the task has finished without it.
+// neverFired is how long the harness still waits for the crash point if the task has finished without reaching it.
 const neverFired = 5 * time.Second
 
 var errNeverFired = errors.New("the fault rule never fired, so the crash point was not tested")

@@ -13,8 +13,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// counted returns the task's outcome. It reads effects from the downstream's ledger, transitions from the
-// execution's history and dead letters from the event log. It fails if claim and execution disagree.
+// counted returns the task's outcome. It reads the effects from the downstream, the status changes from the
+// execution's history, and the dead letters from the event log. It fails if claim and execution disagree.
 func (s *stage) counted(ctx context.Context) (outcome, error) {
 	effects, err := s.effects(ctx)
 	if err != nil {
@@ -59,7 +59,7 @@ func agree(e execution.Execution, c claim.Claim) error {
 	return nil
 }
 
-// effects returns the ledger's total. No other test case uses this downstream.
+// effects returns how many effects the downstream has applied in total. No other test case uses this downstream.
 func (s *stage) effects(ctx context.Context) (int, error) {
 	l, err := s.ledger(ctx)
 	return l.Effects, err

@@ -48,7 +48,7 @@ func promisedRows(t *testing.T) []promisedRow {
 	return rows[1:]
 }
 
-// outcomes maps each phrase of the table to the outcomes that it allows.
+// outcomes maps each phrase of the crash matrix table in doc.go to the outcomes that it allows.
 var outcomes = map[string][]outcome{
 	"1/1":                                 {once},
 	"1 transition":                        {once},
@@ -60,7 +60,8 @@ var outcomes = map[string][]outcome{
 	"dead-letter, effect 0 or 1, never 2": {unknown(0), unknown(1)},
 }
 
-// allowed returns the outcomes that an entry of the table allows in each mode, or nil for "–".
+// allowed returns the outcomes that an entry of the table in doc.go allows, for each mode (killed, paused and so
+// on). It returns nil for "–".
 func allowed(t *testing.T, column string) map[mode][]outcome {
 	t.Helper()
 	if column == "–" {
@@ -91,8 +92,8 @@ func allowed(t *testing.T, column string) map[mode][]outcome {
 // never lists the rows that need no SIGKILL test case, because they test another signal.
 var never = []string{"paused past the lease around the call, then resumed", "renewal in flight at SIGTERM"}
 
-// The crash matrix has exactly the rows of the documented table, and each test case expects an outcome that its
-// row allows. A row also needs a test case that kills the process, unless it is listed in never. A row with a lost
+// The crash matrix has exactly the rows of the table in doc.go, and each test case expects an outcome that its row
+// allows. Every row needs a test case that kills the process, except the two rows listed above. A row with a lost
 // response also needs a test case in which the process survives.
 func TestMatrix_MatchesDocumentation(t *testing.T) {
 	rows := promisedRows(t)
@@ -132,7 +133,8 @@ func TestMatrix_MatchesDocumentation(t *testing.T) {
 	}
 }
 
-// gaps returns the problems with the test cases for one entry of the table: missing modes and wrong outcomes.
+// gaps compares test cases with their entry in the crash matrix in doc.go. It reports missing cases and wrong
+// expected outcomes.
 func gaps(row string, may map[mode][]outcome, have []cell) []string {
 	var problems []string
 	with := map[mode]bool{}
@@ -143,7 +145,7 @@ func gaps(row string, may map[mode][]outcome, have []cell) []string {
 		}
 	}
 	for m := range may {
-		if len(may) < len(modes) && !with[m] { // the table names particular modes, so each needs a test case
+		if len(may) < len(modes) && !with[m] { // the entry names modes such as "paused", so each needs a test case
 			problems = append(problems, fmt.Sprintf("no cell is %s", m))
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// signals maps each mode to its description in the evidence.
+// signals describes, for the evidence log, what is done to the process in each mode.
 var signals = map[mode]string{sigkill: "SIGKILL", sigstop: "SIGSTOP, SIGCONT", alive: "none (an answer lost, or late)", sigterm: "SIGTERM"}
 
 // openRecord creates the evidence log, which records each test case's result, under dir. It returns nil if dir is
@@ -60,7 +60,7 @@ func counts(o, want outcome) proof.Counts {
 	return proof.Counts{Effects: o.Effects, Completions: o.Completions, DeadLetters: dead, Failures: o.Failures}
 }
 
-// fields fills in the test case's evidence record from its outcome, its claim and the event log.
+// fields fills in the test case's record for the evidence log, from its outcome, its claim and the emulators' events.
 func (s *stage) fields(saw outcome, failed error) proof.Fields {
 	p := s.cell.point
 	f := proof.Fields{
@@ -94,7 +94,7 @@ func (s *stage) fields(saw outcome, failed error) proof.Fields {
 	return f
 }
 
-// observations lists the outcome, the event at the crash point and any error, as evidence.
+// observations lists the outcome, the event at the crash point and any error, for the evidence log.
 func (s *stage) observations(saw outcome, failed error) proof.Evidence {
 	e := proof.Evidence{
 		VendorFacts: []proof.VendorFact{},

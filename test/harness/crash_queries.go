@@ -45,8 +45,8 @@ var queryRows = []crossing{
 	},
 }
 
-// collection returns the path to which the handler posts. Each test case has a new downstream, so the call always
-// creates that downstream's first resource, which has the number 1001.
+// collection returns the URL path to which the handler posts. The created resource is always this path plus "/1001",
+// because each test case has a new downstream, whose numbers start there.
 func (s *stage) collection() string {
 	if s.cell.isKeyed {
 		return "/customers"

@@ -44,8 +44,9 @@ func (s *stage) letGo(ctx context.Context, action string) error {
 	return nil
 }
 
-// release releases the operation that a rule holds. Unless the operation is dropped or was already applied,
-// release waits for it to finish, because its sender may be dead or paused.
+// release unblocks the operation that a fault rule has intercepted. It then waits for the emulator to finish the
+// operation, because its sender may be dead or paused. It does not wait if the operation is dropped or was already
+// applied.
 func (s *stage) release(ctx context.Context, name, service, action string, applied bool) error {
 	if err := s.events.release(ctx, name, action); err != nil || action == "drop" || applied {
 		return err
@@ -172,7 +173,7 @@ func (s *stage) terminate(ctx context.Context) error {
 // end sends SIGTERM and waits for the process to exit. The exit status must be 0, unless the test case killed the
 // process.
 func (s *stage) end(ctx context.Context, c *child) error {
-	_ = c.cmd.Process.Signal(syscall.SIGTERM) // it may have exited already
+	_ = c.cmd.Process.Signal(syscall.SIGTERM) // fails harmlessly if the process has already exited
 	select {
 	case <-c.ended:
 	case <-ctx.Done():

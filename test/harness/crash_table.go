@@ -26,8 +26,8 @@ var modes = []mode{sigkill, sigstop, alive, sigterm}
 // point is a crash point: an operation at which an emulator's fault rule stops a process. The process itself
 // contains no test hooks.
 type point struct {
-	program string // the victim: worker, orchestrator or projector
-	at      match  // the operation; arm adds the client and the key
+	program string // the process under test: worker, orchestrator or projector
+	at      match  // the operation to stop at; stage.arm adds the client and the key
 	suffix  string // if set, the operation's key is the execution ID plus this suffix
 	after   bool   // stop after the operation is applied instead of before
 	late    bool   // apply the held operation only after the task has moved on without it
@@ -47,7 +47,7 @@ type point struct {
 
 // outcome is what the harness counts at the end of a test case.
 type outcome struct {
-	Effects     int      `json:"effects"`     // from the downstream's ledger, or from the stock for a projector
+	Effects     int      `json:"effects"`     // as counted by the downstream; for a projector, derived from the stock
 	Status      string   `json:"status"`      // the execution's final status
 	Completions int      `json:"completions"` // transitions to COMPLETED in the execution's history
 	Failures    int      `json:"failures"`    // transitions to FAILED
@@ -79,8 +79,8 @@ func all(o outcome, of ...mode) ends {
 	return e
 }
 
-// crossing is one way to reach a row of the table in doc.go, with the expected outcomes for an idempotent
-// (keyed) and a non-idempotent (keyless) handler.
+// crossing is a crash point with its expected outcomes, for an idempotent (keyed) and a non-idempotent (keyless)
+// handler. It belongs to one row of the crash matrix in doc.go.
 type crossing struct {
 	row            string // the row's title; see cellSpelling in crash_docs_test.go
 	how            string // distinguishes several ways to reach the same row

@@ -120,7 +120,7 @@ func TestCrash_DetectsFaultyWorker(t *testing.T) {
 	}
 }
 
-// brokenWorker returns a directory of binaries in which the worker has the bugs that the variable doubling lists.
+// brokenWorker returns a directory of binaries whose worker has two deliberate bugs that double effects.
 func brokenWorker(t *testing.T, good string) (bin string) {
 	t.Helper()
 	bin = buildBroken(t, "./cmd/worker", doubling)
@@ -132,8 +132,8 @@ func brokenWorker(t *testing.T, good string) (bin string) {
 	return bin
 }
 
-// buildBroken builds a command into a new directory. broken maps files under internal/ to the text to replace
-// in them and its replacement.
+// buildBroken builds a command with modified source into a new directory. The map's keys are files under internal/,
+// and each value is a text to replace and its replacement.
 func buildBroken(t *testing.T, program string, broken map[string][2]string) (bin string) {
 	t.Helper()
 	bin = t.TempDir()

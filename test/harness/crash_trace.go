@@ -76,8 +76,7 @@ func endsExecution(id string) func(event) bool {
 	}
 }
 
-// over reports whether the predicate what matches at least the given number of events, and no message is
-// unsettled.
+// over reports whether at least the given number of events match the predicate, and no message is unsettled.
 func over(events []event, what func(event) bool, times int) bool {
 	for _, e := range events {
 		if what(e) {

@@ -40,7 +40,7 @@ var demoOrchestrator = []string{
 // Timeouts for the whole demo, for one step (arrow) of its sequence diagram, and for a step after one was missed.
 const (
 	demoBound       = 28 * time.Second
-	arrowBound      = 9 * time.Second // covers the 5 s message lock and the busy wait
+	arrowBound      = 9 * time.Second // covers the 5 s message lock, and worker 2's wait for the lease to expire
 	arrowBoundAfter = time.Second
 )
 
@@ -190,8 +190,8 @@ func (d *demonstration) prepare(ctx context.Context) error {
 	return err
 }
 
-// at returns a listen address. With KEEP=1 it is the default address, which taskctl uses, if that is free.
-// Otherwise the system picks a port.
+// at returns an address to listen on. With KEEP=1 it returns the given default address if that is free, so that
+// taskctl works without flags. Otherwise the operating system picks a port.
 func (d *demonstration) at(ctx context.Context, usual string) string {
 	if !d.keep {
 		return anywhere
@@ -221,7 +221,7 @@ func (d *demonstration) submit(ctx context.Context, request string) (string, err
 	return header.Get("ETag"), nil
 }
 
-// observe waits for an arrow and prints it, or prints why it was not observed.
+// observe waits for one step (arrow) of the demo's sequence diagram and prints it, or prints why it was not observed.
 func (d *demonstration) observe(ctx context.Context, number int, a arrow, bound time.Duration) bool {
 	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("timed out after %v", bound))
 	defer cancel()
@@ -263,7 +263,7 @@ func (d *demonstration) note(ctx context.Context, bound time.Duration) error {
 	return nil
 }
 
-// calls adds up the ledger's entries of one path.
+// calls adds up the calls and effects that the downstream has recorded for one URL path.
 func (d *demonstration) calls(ctx context.Context, path string) (entry, error) {
 	l, err := d.ledger(ctx)
 	if err != nil {
@@ -278,7 +278,7 @@ func (d *demonstration) calls(ctx context.Context, path string) (entry, error) {
 	return sum, nil
 }
 
-// totals counts the effects in the downstream's ledger and the completions in the execution's history.
+// totals counts the effects that the downstream has applied, and the completions in the execution's history.
 func (d *demonstration) totals(ctx context.Context) (effects, transitions int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, arrowBound) // separate from the demo's timeout, which may have expired
 	defer cancel()

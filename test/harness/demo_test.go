@@ -65,7 +65,8 @@ func programs(t *testing.T) string {
 	return built.dir
 }
 
-// programsOnly is like programs, but skips the test under -race. It is for tests that only run the binaries.
+// programsOnly builds the binaries, or skips the test under -race. It is for tests that do nothing but run the
+// binaries.
 func programsOnly(t *testing.T) string {
 	t.Helper()
 	race.Skip(t, "the binaries are built without the race detector")
@@ -92,8 +93,8 @@ func runDemo(t *testing.T, bin string, env []string, args ...string) (lines []st
 	return strings.Split(strings.TrimSpace(string(out)), "\n"), status
 }
 
-// keepDemo runs the demo with KEEP=1, calls meanwhile with the taskctl command that the demo suggests, and
-// interrupts it. The returned lines omit the hints that KEEP=1 adds.
+// keepDemo runs the demo with KEEP=1, which leaves it running. It passes the callback the taskctl command that the
+// demo suggests, and then interrupts the demo. The returned lines omit the hints that KEEP=1 adds.
 func keepDemo(t *testing.T, bin string, env []string, meanwhile func(t *testing.T, bin, command string)) (lines []string, status int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*demoBound)
@@ -155,7 +156,8 @@ func drawn(t *testing.T, bin, command string) {
 	}
 }
 
-// The demo observes all 14 arrows of its diagram. With a fault from -lie, it must fail at the expected arrow.
+// The demo must observe all 14 steps (arrows) of its sequence diagram. With a defect that the flag -lie injects, it
+// must fail at the expected step.
 func TestDemo_ObservesEveryArrowAndDetectsFaults(t *testing.T) {
 	t.Parallel()
 	bin := programsOnly(t)
@@ -176,7 +178,7 @@ func TestDemo_ObservesEveryArrowAndDetectsFaults(t *testing.T) {
 			t.Errorf("last line %q, exit status %d", last, status)
 		}
 	})
-	for lie, missed := range map[string]int{ // the first arrow that cannot be observed
+	for lie, missed := range map[string]int{ // for each defect, the first step of the demo that must fail
 		lieForgetful:    9,
 		lieNoKill:       5,
 		lieLock:         6,

@@ -35,8 +35,9 @@ const (
 // message lock, and at least the shutdown grace period (constraints/H24).
 var drillRule = scaleRule{target: 8, most: 8, cooldown: loadGrace, settle: 5 * time.Second}
 
-// takeoverBound is the longest allowed time from a worker's kill to the takeover of its task. It adds up the
-// expiry of lock and lease, one busy wait or scheduled retry, and one poll of the autoscaler.
+// takeoverBound is the longest allowed time from a worker's kill to the takeover of its task. It is the sum of three
+// waits: for the lock and lease to expire, for the next worker to try the claim again, and for one poll of the
+// autoscaler.
 const takeoverBound = max(loadLock, loadLease+loadMargin+time.Second) + max(loadBusy, time.Second) + drillPoll
 
 // drill scales workers out during a downstream outage. On new emulators, it then scales them out
@@ -81,7 +82,7 @@ type drilling struct {
 	badly    []error        // workers that exited with an error after SIGTERM
 }
 
-// round scales from zero workers to the maximum and back.
+// round is one part of the drill, which scales from zero workers to the maximum and back.
 type round struct {
 	name   string
 	signal syscall.Signal // sent to a worker to scale in

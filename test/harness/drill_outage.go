@@ -18,8 +18,8 @@ const (
 	outageLength = 15 * time.Second // ends between the circuit breaker's second and third trial call
 	outageRate   = 5                // tasks per second
 
-	// outageHandlers declares a single task type. The backlog stays active, and so visible to the autoscaler,
-	// only if the circuit breakers of all of a worker's types are open.
+	// outageHandlers declares only one task type. With a second, healthy type, workers would keep receiving and
+	// reschedule the backlog, and the autoscaler does not see scheduled messages.
 	outageHandlers = `- type: letter.print
   request: { url: "${PRINT_URL}/letters", timeout: 3s }
   idempotency: { honoured: false }
@@ -85,7 +85,7 @@ func (d *drilling) scaleDuringOutage(ctx context.Context) (time.Time, error) {
 			if err := message.Pause(running, time.Duration(i)*time.Second/outageRate); err != nil {
 				return err
 			}
-			// Every task whose number is a multiple of the constant keyless is non-idempotent.
+			// Choose a task number for which crew.submit creates a non-idempotent task.
 			return d.submit(running, (i+1)*keyless)
 		})
 	}
@@ -112,14 +112,14 @@ type outageCount struct {
 	shared      bool // a worker stored the outage in Cosmos DB
 	deadLetters int
 	earlyCalls  int // calls that started before the breaker was shared
-	intervals   int // trial intervals that started during the outage
-	added       int // workers that started during the outage; if shared, only after it was stored
+	intervals   int // the circuit breaker's intervals, each allowing one trial call, that started in the outage
+	added       int // workers that started during the outage (after it was stored, if it was)
 }
 
-// countOutage returns the counts of an outage that lasted from the first call in events until restored. A call is
-// "early" if its worker could not yet know of the outage. A running worker has one poll interval to read the
-// stored outage, and a worker that starts later must read it before any call. If the outage was never stored, it
-// counts as stored at the first call.
+// countOutage counts what happened during an outage, which lasted from the first call until the given time. A call
+// is "early" if its worker could not yet know of the outage. A running worker has one poll interval to read the
+// outage from Cosmos DB, and a worker that starts later must read it before any call. If no worker stored the
+// outage, it counts as stored at the first call.
 func countOutage(events []event, restored time.Time) outageCount {
 	var c outageCount
 	var since time.Time

@@ -33,7 +33,7 @@ func TestOutage_CountsEvents(t *testing.T) {
 			[]event{read(9, "w3"), stored, read(11, "w1"), read(11, "orchestrator"), read(13, "w4"), call(13, "w1")}, 12, outageCount{shared: true, earlyCalls: 1, intervals: 1}},
 		"intervals start after 0, 5, 10 and 20 seconds": {
 			[]event{stored}, 50, outageCount{shared: true, earlyCalls: 1, intervals: 4}},
-		"intervals stop growing at 5 minutes": { // 0, 5, 10, 20, 40, 80, 160, 320, 620 and 920 seconds
+		"intervals stop growing at 5 minutes": { // they start at 0, 5, 10, 20, 40, 80, 160, 320, 620 and 920 seconds
 			[]event{stored}, 931, outageCount{shared: true, earlyCalls: 1, intervals: 10}},
 		"an outage that is not stored counts from the first call": {
 			[]event{read(2, "w3"), call(3, "w3"), call(5, "w1"), stored}, 7, outageCount{earlyCalls: 1, intervals: 2, added: 1}},

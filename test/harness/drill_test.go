@@ -14,7 +14,7 @@ func TestScaler_DecidesLikeKEDA(t *testing.T) {
 	var m scaleMemory
 	running := 0
 	for _, step := range []struct {
-		at           int // seconds
+		at           int // in seconds from the start
 		length, want int
 		why          string
 	}{

@@ -19,7 +19,8 @@ import (
 // emulators.
 const elsewhere = "ONEEFFECT_TASKCTL_COSMOS_ENDPOINT"
 
-// evidence runs `taskctl evidence run`. It starts emulators for the run unless the variable elsewhere is set.
+// evidence runs `taskctl evidence run`. It starts emulators for that run unless ONEEFFECT_TASKCTL_COSMOS_ENDPOINT is
+// set.
 func evidence(ctx context.Context, bin string, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("local evidence", flag.ContinueOnError)
 	flags.SetOutput(stderr)
@@ -38,7 +39,7 @@ func evidence(ctx context.Context, bin string, args []string, stdout, stderr io.
 		if err != nil {
 			return err
 		}
-		defer os.RemoveAll(logs) // only the emulators' logs; the probes' results are in the evidence
+		defer os.RemoveAll(logs) // this removes only the emulators' logs; taskctl writes its results elsewhere
 		s := &system{bin: bin, dir: logs}
 		defer s.stop()
 		if err := s.forProbes(ctx, *entra); err != nil {
@@ -67,8 +68,9 @@ func flagOf(word string) string {
 	return word
 }
 
-// forProbes starts the emulators. With entra it also creates the database, using the account key, because a
-// Microsoft Entra identity cannot create one, either in Azure or in the emulator.
+// forProbes starts the emulators for `taskctl evidence run`. If that run will use Microsoft Entra ID, it also
+// creates the database with the account key. An Entra identity cannot create one, either in Azure or in the
+// emulator.
 func (s *system) forProbes(ctx context.Context, entra bool) error {
 	args := []string{"-amqp=127.0.0.1:0", "-cosmos=127.0.0.1:0", "-downstream=127.0.0.1:0", "-control=127.0.0.1:0"}
 	if !entra {

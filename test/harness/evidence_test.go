@@ -36,8 +36,8 @@ func program(t *testing.T, name string, args ...string) (out string, status int)
 
 func lastLine(text string) string { return text[strings.LastIndex(text, "\n")+1:] }
 
-// The probes run against real processes. They pass with the projector, and fail if its version rule is
-// removed.
+// The probes of `taskctl evidence run` pass against real processes. They must fail if the projector is changed to
+// apply events with stale versions.
 func TestEvidence_PassesAndDetectsFaultyProjector(t *testing.T) {
 	t.Parallel()
 	bin := programsOnly(t)
@@ -68,8 +68,8 @@ func TestEvidence_PassesAndDetectsFaultyProjector(t *testing.T) {
 	})
 }
 
-// verifyRun checks that the only run in dir passes `taskctl evidence verify`, and fails it
-// after one value is changed.
+// verifyRun checks that the evidence log in dir passes `taskctl evidence verify`, and no longer passes once a value
+// in it is changed.
 func verifyRun(t *testing.T, taskctl, dir string) {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(dir, "*", "records.jsonl"))

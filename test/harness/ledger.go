@@ -14,7 +14,7 @@ type ledger struct {
 	Entries []entry `json:"entries"`
 }
 
-// entry is the ledger's record for one path and idempotency key.
+// entry is the downstream's record of the calls with one path and idempotency key.
 type entry struct {
 	Path    string `json:"path"`
 	Key     string `json:"key"`
@@ -22,7 +22,7 @@ type entry struct {
 	Effects int    `json:"effects"`
 }
 
-// ledger fetches the downstream's ledger.
+// ledger fetches the downstream's record of calls and effects.
 func (s *system) ledger(ctx context.Context) (ledger, error) {
 	answer, _, err := ask(ctx, http.DefaultClient, http.MethodGet, "http://"+s.downstream+"/ledger", nil)
 	if err != nil {

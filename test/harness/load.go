@@ -62,14 +62,14 @@ type crew struct {
 	*system
 	handlers    string
 	workerFlags []string
-	log         *controller // read only by the tally
+	log         *controller // reads the emulators' event log, only on behalf of the field tally
 	rules       *controller
 	tally       *tally
 	hired       int
 }
 
-// withCrew starts the emulators and the orchestrator, calls work, and kills all processes. The logs are retained
-// if there is an error.
+// withCrew starts the emulators and the orchestrator, runs the callback, and kills all processes. The logs are
+// retained if there is an error.
 func withCrew(ctx context.Context, bin string, s settings, work func(*crew) error) error {
 	dir, err := logFolder("")
 	if err != nil {
@@ -112,14 +112,14 @@ func (c *crew) hire(ctx context.Context, args ...string) (*child, error) {
 	return c.worker(ctx, fmt.Sprintf("w%d", c.hired), c.handlers, slices.Concat(c.workerFlags, args)...)
 }
 
-// watched calls play while c.tally counts the events in the emulators' log.
+// watched runs the callback while c.tally counts the events in the emulators' log.
 func (c *crew) watched(ctx context.Context, play func(context.Context) error) error {
 	following, stop := context.WithCancel(ctx)
 	defer stop()
 	parts, running := errgroup.WithContext(following)
 	parts.Go(func() error { return c.tally.follow(running, c.log) })
 	parts.Go(func() error {
-		defer stop() // makes follow return
+		defer stop() // ends the goroutine that reads the event log
 		return play(running)
 	})
 	if err := parts.Wait(); err != nil {
@@ -131,7 +131,7 @@ func (c *crew) watched(ctx context.Context, play func(context.Context) error) er
 	return nil
 }
 
-// count stops the services, and compares the tally with the downstream's ledger.
+// count stops the services, and compares the effects in the event log with the downstream's own record.
 func (c *crew) count(ctx context.Context) (sum, error) {
 	if err := c.retire(ctx); err != nil {
 		return sum{}, err
@@ -174,7 +174,7 @@ func (c *crew) submit(ctx context.Context, number int) error {
 		id, kind = fmt.Sprintf("letter-%d", number), "letter.print"
 	}
 	var random [24]byte
-	_, _ = rand.Read(random[:]) // it never fails
+	_, _ = rand.Read(random[:]) // rand.Read never fails
 	trace := hex.EncodeToString(random[:16])
 	c.tally.add(id, trace, kind == "customer.create")
 	body := fmt.Sprintf(`{"executionId":%q,"type":%q,"payload":{"name":"Ada Lovelace","number":%d}}`, id, kind, number)
@@ -195,7 +195,8 @@ const (
 	submitBound = 10 * time.Second
 )
 
-// submitter reuses its connections, or an overload would exhaust the ports.
+// submitter is the HTTP client that submits tasks. It retains many idle connections, or an overload would exhaust
+// the local ports.
 var submitter = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: maxOffering, IdleConnTimeout: time.Minute}}
 
 func (c *crew) post(ctx context.Context, body, traceparent string) error {

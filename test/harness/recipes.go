@@ -55,7 +55,7 @@ func recipes(ctx context.Context, bin string, args []string, stdout, stderr io.W
 	return os.RemoveAll(logs)
 }
 
-// recipeRun is one recipe with its own emulators, orchestrator, worker and stand-in.
+// recipeRun is the test of one YAML recipe, with its own emulators, orchestrator, worker and fake API.
 type recipeRun struct {
 	*system
 	links
@@ -155,8 +155,8 @@ func (r *recipeRun) play(ctx context.Context, f recipeFault, g *gateway) error {
 	}
 }
 
-// skipBackoff moves the emulators' clock to a scheduled retry. It waits until the original message is settled, so that
-// no lock or lease expires.
+// skipBackoff advances the emulators' clock to the time of a scheduled retry. It does so only once the original
+// message is settled, so that the jump expires no lock or lease.
 func (r *recipeRun) skipBackoff(ctx context.Context) error {
 	events, err := r.events.next(ctx, 0)
 	if err != nil {

@@ -93,7 +93,7 @@ func serveSquare(r standInRequest) (int, string) {
 	var body struct {
 		Key string `json:"idempotency_key"`
 	}
-	_ = json.Unmarshal([]byte(r.body), &body) // expect reports an invalid body
+	_ = json.Unmarshal([]byte(r.body), &body) // r.expect below reports an invalid body
 	r.expect("POST /v2/payments", `{"amount_money":{"amount":1050,"currency":"EUR"},"idempotency_key":"`+body.Key+`","source_id":"card-1"}`)
 	r.expectHeader("Authorization", "Bearer "+recipeSecret)
 	if r.fault == rejection {
@@ -158,7 +158,8 @@ func serveTickets(r standInRequest) (int, string) {
 
 var uuidPattern = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
-// serveOperation sends an email for every request: the API declares no deduplication.
+// serveOperation fakes an email API with long-running operations. Every POST sends an email, because the API does
+// not deduplicate.
 func serveOperation(r standInRequest) (int, string) {
 	monitor := func() string { return "/emails/operations/" + r.ref + "?api-version=2023-03-31" }
 	operation := func(state string) string { return `{"id":"` + r.ref + `","status":"` + state + `"}` }

@@ -52,8 +52,8 @@ func (g gatewayFault) name() recipeFault {
 	return recipeFault(name)
 }
 
-// gatewayErrors pairs every status with both JSON bodies, which a recipe's conditions can parse, and
-// alternately with an HTML or empty body.
+// gatewayErrors returns three errors for each status. Two have the JSON bodies, which a recipe's conditions can
+// parse. The third alternates between an HTML and an empty body.
 func gatewayErrors(statuses ...int) (all []gatewayError) {
 	for i, status := range statuses {
 		for _, body := range []string{gatewayBodies[0], gatewayBodies[1], gatewayBodies[2+i%2]} {
@@ -146,7 +146,7 @@ func (r *recipeRun) playGateway(ctx context.Context, g gatewayFault) error {
 type gateway struct {
 	gatewayFault
 	responses map[gatewayError]*recordedResponse
-	seen      map[string]bool // keyed by method and path
+	seen      map[string]bool // the requests seen so far, by method and path
 	calls     int             // calls that got an error
 	reads     int             // polls and lookups that got an error
 }

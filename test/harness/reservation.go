@@ -16,8 +16,8 @@ const demoSKU = "SKU-1"
 
 var demoProjector = []string{"-lock=5s", "-settle-timeout=500ms", "-store-timeout=2s", "-grace=8s"}
 
-// reserve acts as an inventory system. It publishes a stock count and then the same reservation twice, in the
-// task's trace, and waits until the projector has settled each message.
+// reserve acts as an inventory system. It publishes a stock count and then the same reservation twice, and waits
+// until the projector has settled each message. The messages carry the trace context of the demo's task.
 func (d *demonstration) reserve(ctx context.Context, bound time.Duration) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("timed out after %v", bound))
 	defer cancel()

@@ -26,7 +26,7 @@ type soakPlan struct {
 	seed    uint64        // seeds the kill times, the choice of victims and the fault rules
 
 	credits  int     // the Service Bus namespace's credits per second
-	overload float64 // the load as a multiple of the namespace's capacity; 0: rate applies
+	overload float64 // the load as a multiple of the namespace's capacity; if 0, the field rate sets the load
 }
 
 // maxUnderWay limits the number of unfinished tasks. drainBound is how long they may take to finish after the
@@ -155,7 +155,7 @@ func (s *soaking) soak(ctx context.Context) error {
 		return err
 	}
 	if err != nil {
-		fmt.Fprintf(s.out, "soak: %v\n", err) // conclude counts the unfinished tasks as lost
+		fmt.Fprintf(s.out, "soak: %v\n", err) // not fatal here: soaking.conclude counts the unfinished tasks as lost
 	}
 	return s.whole()
 }
@@ -163,7 +163,7 @@ func (s *soaking) soak(ctx context.Context) error {
 // submitting is the maximum number of concurrent submissions.
 const submitting = 8
 
-// submitAll submits tasks at a constant rate until load is done, and waits for the requests in flight.
+// submitAll submits tasks at a constant rate until the first context is done, and waits for the requests in flight.
 func (s *soaking) submitAll(load, ctx context.Context) error {
 	requests, running := errgroup.WithContext(ctx)
 	requests.SetLimit(submitting)
@@ -187,7 +187,7 @@ func (s *soaking) submitAll(load, ctx context.Context) error {
 	}
 }
 
-// killSome kills and replaces a random worker at random intervals, until load is done.
+// killSome kills and replaces a random worker at random intervals, until the first context is done.
 func (s *soaking) killSome(load, ctx context.Context) error {
 	for {
 		if message.Pause(load, s.kill/2+time.Duration(s.chance.Int64N(int64(s.kill)))) != nil {

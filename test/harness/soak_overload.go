@@ -12,8 +12,8 @@ import (
 const (
 	usualRate = 10 // tasks per second
 
-	// taskCredits is the cost of a task: its message is sent and received, and its event is sent,
-	// evaluated by one filter and received.
+	// taskCredits is the cost of a task in Service Bus throttling credits. Its message is sent and received, and its
+	// event is sent, evaluated by one filter and received.
 	taskCredits = 5
 
 	maxOffering = 512 // requests in flight during an overload
@@ -24,8 +24,9 @@ func (p soakPlan) overloaded() bool { return p.overload > 0 }
 // capacity is how many tasks a second the namespace's credits allow.
 func (p soakPlan) capacity() float64 { return float64(p.credits) / taskCredits }
 
-// settings returns the crew's settings. An overload run uses the default timeouts and one-minute locks,
-// because a throttled request takes seconds. Its concurrency is high enough for the credits to be the limit.
+// settings returns the entity configuration and flags for the soak test. An overload run uses the default timeouts
+// and one-minute locks, because a throttled request takes seconds. Its concurrency is so high that the namespace's
+// credits limit the throughput.
 func (p soakPlan) settings() settings {
 	s := scaledDown()
 	if p.overloaded() {

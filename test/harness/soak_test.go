@@ -55,7 +55,8 @@ func TestSoak_DetectsDoubledEffects(t *testing.T) {
 func TestSoak_InterruptLeavesNoProcess(t *testing.T) {
 	t.Parallel()
 	bin, dir := programsOnly(t), t.TempDir()
-	if left := running(t, dir); len(left) > 0 { // running skips the test if there is no /proc, so call it before a process starts
+	// Without /proc this call skips the test, so make it before any process starts.
+	if left := running(t, dir); len(left) > 0 {
 		t.Fatalf("before anything runs: %q", left)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), drainBound)

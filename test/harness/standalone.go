@@ -69,7 +69,8 @@ func standaloneCheck(ctx context.Context, bin string, args []string, stdout, std
 	return os.RemoveAll(module)
 }
 
-// buildOutside builds the consumer and installs the producer in module.
+// buildOutside builds examples/orders as a separate Go module in the given directory, and installs the JavaScript
+// producer there.
 func buildOutside(ctx context.Context, checkout, module string) error {
 	checkout, err := filepath.Abs(checkout)
 	if err != nil {
@@ -119,7 +120,7 @@ type formatCheck struct {
 	mu      sync.Mutex
 	calls   int
 	keys    map[string]bool
-	effects map[string]int // by order id
+	effects map[string]int // the number of shipments, by order id
 }
 
 // ServeHTTP ships an order once per idempotency key. After some of the effects it has

@@ -23,7 +23,7 @@ type system struct {
 	dir      string // directory of the logs
 	children []*child
 
-	amqp, cosmos, downstream, control, api, webhooks string // addresses
+	amqp, cosmos, downstream, control, api, webhooks string // the listen addresses of the emulators and services
 
 	// With an identity, the services connect to Service Bus and Cosmos DB as in Azure: with TLS and tokens,
 	// and without keys.

@@ -43,8 +43,8 @@ type tally struct {
 	mu        sync.Mutex
 	jobs      map[string]*job
 	traces    map[string]*job      // by trace ID, which identifies a call even if its idempotency key is wrong or absent
-	open      map[string]*job      // by unsettled message
-	kills     map[string]time.Time // by worker
+	open      map[string]*job      // the task of each unsettled message
+	kills     map[string]time.Time // when each worker was killed
 	takeovers []takeover
 	pending   int      // unfinished tasks
 	throttled int      // operations that Service Bus throttled for lack of credits
@@ -136,7 +136,7 @@ func (t *tally) follow(ctx context.Context, log *controller) error {
 	}
 }
 
-// take applies events to their tasks, and wakes drained.
+// take updates the tasks' counts from events, and wakes any caller of tally.drained.
 func (t *tally) take(events []event) {
 	if len(events) == 0 {
 		return
@@ -237,7 +237,7 @@ type sum struct {
 	twice           int            // executions that finished more than once
 	wrong           []string       // descriptions of the first problems found
 	keyed           map[string]int // effects of each idempotent task
-	lettersInLedger int            // total effects of the non-idempotent tasks, which the ledger must match
+	lettersInLedger int            // total effects of the non-idempotent tasks; the downstream must agree
 }
 
 // sum returns the totals of all tasks.
@@ -294,7 +294,7 @@ func (s *sum) find(format string, args ...any) {
 	}
 }
 
-// compare checks the effects in the event log against those in the downstream's ledger.
+// compare checks the effects in the event log against the downstream's own record.
 func (s *sum) compare(entries []entry) {
 	letters := 0
 	for _, e := range entries {

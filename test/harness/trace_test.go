@@ -66,8 +66,8 @@ func (r *receiver) wantOneTrace(t *testing.T) {
 	if r.err != nil {
 		t.Fatal(r.err)
 	}
-	traces := map[string]map[string]int{} // trace → process and name → spans
-	links := map[string][]string{}        // process and name → traces that are linked to
+	traces := map[string]map[string]int{} // the number of spans, by trace id and then by process and span name
+	links := map[string][]string{}        // the ids of the linked traces, by process and span name
 	begun := ""                           // the trace of the demo's first task
 	known := map[string]bool{}
 	for process, spans := range r.spans {

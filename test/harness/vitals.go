@@ -19,7 +19,7 @@ import (
 // vitals holds the memory and goroutine samples of one process during a soak test.
 type vitals struct {
 	child   *child
-	profile string // base URL of its pprof endpoint, once it has logged that
+	profile string // base URL of the process's pprof endpoint; empty until the process has logged it
 	since   time.Time
 	seen    []vital
 	missed  int // samples that timed out, as they may on a busy machine
@@ -28,7 +28,7 @@ type vitals struct {
 // vital is one sample of a process's resource use.
 type vital struct {
 	after      time.Duration
-	goroutines float64 // excluding renewals
+	goroutines float64 // not counting the goroutines in the next field
 	renewals   float64 // SDK goroutines that renew a link's token; see ofRenewal
 	heap       float64 // live heap bytes after a garbage collection
 	resident   float64 // resident set size in bytes

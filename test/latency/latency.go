@@ -46,7 +46,7 @@ func (l *Line) Proxy(ctx context.Context, target string) (address string, stop f
 			relays.Go(func() {
 				defer client.Close()
 				defer context.AfterFunc(ctx, func() { _ = client.Close() })()
-				time.Sleep(time.Duration(l.roundTrip.Load())) // the TCP handshake
+				time.Sleep(time.Duration(l.roundTrip.Load())) // simulate the round trip of the TCP handshake
 				if server, err := (&net.Dialer{}).DialContext(ctx, "tcp", target); err == nil {
 					l.relay(client, server)
 				}

@@ -1,6 +1,7 @@
 package mutation
 
-// authorityMutants let a message, an execution or a declaration overrule the claim.
+// authorityMutants break rules under which the claim takes precedence over a message, an execution or a handler's
+// declaration.
 var authorityMutants = []mutant{
 	{
 		"C23", "a signal extends a dead worker's lease", "claim/manager.go",

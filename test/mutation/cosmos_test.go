@@ -1,6 +1,6 @@
 package mutation
 
-// cosmosMutants break the recovery of the Cosmos DB adapter.
+// cosmosMutants break the ways in which package cosmos recovers from failed or rejected requests.
 var cosmosMutants = []mutant{
 	{
 		"K11", "the plain form of a patch ignores its condition", "cosmos/patch.go",

@@ -26,10 +26,10 @@ const timeout = 4 * time.Minute
 
 // mutant is one change to the code that breaks an invariant.
 type mutant struct {
-	invariants  string // IDs, separated by spaces
+	invariants  string // the IDs of the invariants that the mutant breaks, separated by spaces
 	description string // what the mutant does wrong
-	file        string // relative to internal/
-	original    string // must occur exactly once in the file
+	file        string // the file to change, relative to internal/
+	original    string // the code to replace, which must occur exactly once in the file
 	replacement string
 	test        string // package (relative to internal/) and name of the test that catches it
 }
@@ -125,7 +125,7 @@ func TestMutants_AreCaught(t *testing.T) {
 	}
 }
 
-// A test that always fails would appear to catch every mutant.
+// Each mutant's test must pass on the unmodified code. A test that always fails would appear to catch every mutant.
 func TestTable_TestsPassWithoutMutants(t *testing.T) {
 	if !*all {
 		t.Skip("make variants runs them, and make test runs all tests")
@@ -149,7 +149,7 @@ var coveredPackages = []string{"claim", "worker", "httpcall", "execution", "orch
 
 var invariantID = regexp.MustCompile(`(?m)^//\s{1,4}([A-Z][0-9]+)\s`)
 
-// Without a mutant, nothing shows that a test enforces the invariant.
+// Every invariant of coveredPackages must have a mutant. Otherwise nothing shows that a test enforces it.
 func TestTable_CoversEveryInvariant(t *testing.T) {
 	covered := map[string]bool{}
 	for _, m := range table {

@@ -1,6 +1,6 @@
 package mutation
 
-// outcomeMutants break deploys, cancel, effects, replay, poll and lookup.
+// outcomeMutants break the rules for changed handlers, cancels, reported effects, replays, polls and lookups.
 var outcomeMutants = []mutant{
 	{
 		"C11", "a changed handler continues the task", "claim/acquire.go",

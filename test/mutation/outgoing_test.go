@@ -1,6 +1,6 @@
 package mutation
 
-// outgoingMutants break the order of an outbox.
+// outgoingMutants break the order in which an ordered outbox sends its messages.
 var outgoingMutants = []mutant{
 	{
 		"Q1", "a stream continues after a rejected message", "outgoing/stream.go",

@@ -1,6 +1,7 @@
 package mutation
 
-// recordedMutants mislead an operator about a key or a value.
+// recordedMutants break the invariants on the idempotency key that a step shows, and on the value that a resolve
+// stores.
 var recordedMutants = []mutant{
 	{
 		"C25", "a replaced key is shown as the step's", "claim/sent.go",

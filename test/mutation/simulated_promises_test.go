@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// promiseMutant breaks a guarantee that test/sim/promise_* checks. Few random seeds would expose it, so its
-// simulations force on the features listed in the field with, and have no other fault of Azure.
+// promiseMutant breaks a guarantee that test/sim/promise_* checks. Few random seeds would expose it, so it names the
+// simulation features to force on (the simulation's flag -with). Its simulations have no other fault of Azure.
 type promiseMutant struct {
 	mutant
 	with string
@@ -116,7 +116,7 @@ var promiseMutants = []promiseMutant{
 	}, "schedules,failover"},
 }
 
-// featureFlags returns the flags that select the features of a mutant's histories.
+// featureFlags returns the flags that select the features of a mutant's simulations.
 func (m mutant) featureFlags() []string {
 	for _, p := range slices.Concat(promiseMutants, fleetMutants, roundHistoryMutants) {
 		if p.mutant == m {
@@ -137,7 +137,7 @@ func (m mutant) featureFlags() []string {
 	}
 }
 
-// rareFeatures lists, by invariant, the simulation features to force on, because few random seeds exercise it.
+// rareFeatures lists the simulation features to force on for each invariant that few random seeds exercise.
 var rareFeatures = map[string]string{
 	"C6": "wrong-clocks,replicas", "C7": "forgeries", "C9": "claim-faults", "C11": "mixed-versions", "C14": "orchestrator,short-key-window",
 	"D1": "orchestrator,servicebus-faults", "E6": "command-faults,servicebus-faults", "W1": "claim-faults", "W5": "lookups,killed-holders",

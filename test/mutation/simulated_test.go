@@ -30,7 +30,7 @@ const maxHistories = 150
 // the mutant. A failure of another check does not count.
 const only = "ONLY "
 
-// simulatedFromTable selects, by description, the mutants of the table that are also simulated.
+// simulatedFromTable selects, by description, the mutants in table_test.go's list that the simulation also runs.
 var simulatedFromTable = []string{
 	"a valid lease is taken over",
 	"two deliveries in one process share the claim",
@@ -139,7 +139,7 @@ var simulationOnlyMutants = []mutant{
 // simResult is the outcome of simulating one mutant.
 type simResult struct {
 	mutant
-	histories int // the number of the first history that failed; 0 if none did
+	histories int // the seed of the first simulation that failed; 0 if none did
 	invariant string
 }
 
@@ -151,7 +151,7 @@ var (
 // panicked is reported in place of an invariant when the mutant crashes a process.
 const panicked = "PANIC"
 
-// simulate builds the simulation with the mutant and runs histories until one fails.
+// simulate builds test/sim with the mutant, and runs random simulations until one fails.
 func (m mutant) simulate(ctx context.Context, dir string) (simResult, error) {
 	overlay, err := m.writeAll(dir)
 	if err != nil {
@@ -179,7 +179,7 @@ func (m mutant) simulate(ctx context.Context, dir string) (simResult, error) {
 	return simResult{m, seed, invariant}, nil
 }
 
-// firstFailure returns the history that failed and the invariant that it violated.
+// firstFailure returns the seed of the simulation that failed, and the invariant that it violated.
 func firstFailure(output string) (seed int, invariant string, caught bool) {
 	if found := violationLine.FindStringSubmatch(output); found != nil {
 		seed, err := strconv.Atoi(found[1])
@@ -233,7 +233,8 @@ func TestSimulation_CatchesMutants(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				// A mutant that a history caught must stay caught, unless -rewrite records a new set of histories.
+				// A mutant must be caught if it has no test of its own. It must also be caught if simulated.md says
+				// that it was, unless -rewrite is recording new results.
 				if c.histories == 0 && (m.test == "" || known[m.description].histories > 0 && !*rewrite) {
 					t.Fatalf("not caught by %d histories", maxHistories)
 				}
@@ -293,7 +294,7 @@ func writeTable(t *testing.T, known map[string]simResult) {
 
 var tableRow = regexp.MustCompile("(?m)^\\| [A-Z][0-9A-Z ]* \\| (.*) \\| ([A-Z0-9]*) ?\\| `?([0-9]+|[a-z./]+\\.Test\\w+)`? \\|$")
 
-// documented reads from simulated.md which history or test catches each mutant.
+// documented reads from simulated.md which simulation seed or test catches each mutant.
 func documented(t *testing.T) map[string]simResult {
 	t.Helper()
 	text, err := os.ReadFile(results)
@@ -329,10 +330,11 @@ func documented(t *testing.T) map[string]simResult {
 	return known
 }
 
-// minCaught is how many mutants the histories must catch.
+// minCaught is how many mutants the random simulations must catch.
 const minCaught = 25
 
-// simulated.md must list exactly the simulated mutants, and each must still apply.
+// simulated.md must list every simulated mutant, and at least minCaught as caught. Each mutant must still apply to
+// the code.
 func TestSimulation_ResultsMatchMutants(t *testing.T) {
 	known, caught := documented(t), 0
 	for _, m := range simulatedMutants(t) {

@@ -46,7 +46,7 @@ type lexeme struct {
 
 func (l lexeme) end() int { return l.offset + len(l.text) }
 
-// tokenize drops comments and line ends.
+// tokenize splits Go code into tokens, without comments and line ends.
 func tokenize(code string) (all []lexeme) {
 	file := token.NewFileSet().AddFile("", -1, len(code))
 	var s scanner.Scanner

@@ -29,10 +29,10 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// This file has all the scenarios' uses of internal packages. They do what the commands do and no public API
-// offers.
+// The scenarios use internal packages only through this file. Its helpers do what the commands can do, but the
+// public Go API cannot.
 
-// site is the namespace and account of one system.
+// site is the Service Bus namespace and Cosmos DB account on which a scenario runs.
 type site struct {
 	prefix     string        // starts the name of each Service Bus entity
 	patience   time.Duration // the longest wait for a condition
@@ -41,11 +41,11 @@ type site struct {
 	openBus    func() *azservicebus.Client
 	openClaims func() *azcosmos.ContainerClient
 
-	fixture        *fixture.Fixture // nil in a live run; scenarios use system.emulators
+	fixture        *fixture.Fixture // nil under "make test-live"; scenarios access it through system.emulators
 	needsEmulators string           // why the scenario needs the emulators; empty if it does not
 }
 
-// emulated returns a site on new emulators.
+// emulated starts new emulators for one scenario.
 func emulated(t *testing.T) *site {
 	f := fixture.New(t, fixture.Options{ServiceBus: servicebus.Config{Namespace: namespace()}})
 	return &site{
@@ -60,7 +60,7 @@ func emulated(t *testing.T) *site {
 	}
 }
 
-// connection returns the connection fields of a process.
+// connection returns the Config that connects the named process to the scenario's queue, topic and database.
 func (s *system) connection(id string) oneeffect.Config {
 	var at process.Settings
 	deps := s.reach(&at, id)
@@ -75,7 +75,8 @@ func (s *system) connection(id string) oneeffect.Config {
 // defaultTransport returns the transport of a worker that is not given one.
 func defaultTransport() *http.Transport { return httpcall.NewPool(0) }
 
-// newOrchestrator returns what the orchestrator command runs, and a transport to its API.
+// newOrchestrator creates an orchestrator as its command does. It returns a function that runs it, and a transport
+// to its API.
 func (s *system) newOrchestrator(id, notifyTopic string) (run func(context.Context) error, api *inprocess.RoundTripper) {
 	cfg := orchestratorsvc.Defaults()
 	deps := s.reach(&cfg.Settings, id)

@@ -4,8 +4,8 @@ import "time"
 
 const maxDeliveries = "MaxDeliveryCountExceeded"
 
-// brokerScenarios check the advice on messages that Service Bus dead-lettered, with no worker
-// to record why.
+// brokerScenarios check the advice for messages that Service Bus itself has dead-lettered, so that no worker
+// recorded the reason.
 var brokerScenarios = []scenario{
 	{
 		name: "after a non-idempotent call started, resolved", handler: steps(ship, mail), want: done("ship mail"),
@@ -73,7 +73,7 @@ func (s *system) exhaustDeliveries() {
 	s.connect()
 }
 
-// expectUnknown checks that the task "a" needs a check of the downstream.
+// expectUnknown checks that the task "a" has failed with an unknown outcome, which an operator must investigate.
 func (s *system) expectUnknown(applied string) {
 	s.Helper()
 	reason := "OutcomeUnknown"

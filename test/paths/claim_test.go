@@ -184,7 +184,7 @@ func (s *system) submitAndCopy(order string) *azservicebus.Message {
 	return m
 }
 
-// wantAfter checks that a step's one request carried the id of an earlier result.
+// wantAfter checks that a route got exactly one request, whose body has the given id from an earlier step's result.
 func (s *system) wantAfter(route, id string) {
 	s.Helper()
 	sent := s.wantCalls(route, 1)[0].body

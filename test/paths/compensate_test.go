@@ -236,7 +236,8 @@ func undone(effects string) outcome {
 	return outcome{failed, "DownstreamRejected", "compensated", inert, effects}
 }
 
-// shipsAfterReplay checks that a response dead-letters the task without a refund.
+// shipsAfterReplay checks that the given response to the step "ship" dead-letters the task without a refund. It then
+// replays the task.
 func shipsAfterReplay(first reply) func(*system) {
 	return func(s *system) {
 		replies("ship", first, ok)(s)

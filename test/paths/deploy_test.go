@@ -154,7 +154,8 @@ var deployScenarios = []scenario{
 	},
 }
 
-// changeAfter deploys next while the task "a" waits to retry a route.
+// changeAfter makes a route's first call get the given reply, and deploys another handler while the task "a" waits
+// to retry that call.
 func changeAfter(route string, first reply, next handler) func(*system) {
 	return func(s *system) {
 		replies(route, first, ok)(s)
@@ -163,7 +164,7 @@ func changeAfter(route string, first reply, next handler) func(*system) {
 	}
 }
 
-// waitsForPrevious deploys the handler next, and checks that it makes no call for a task whose last call may have
+// waitsForPrevious deploys a changed handler, and checks that it makes no call for a task whose last call may have
 // been applied. It then deploys the previous handler again.
 func waitsForPrevious(route string, next handler) func(*system) {
 	return func(s *system) {

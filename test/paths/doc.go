@@ -13,7 +13,7 @@
 //
 // make test-live runs the scenarios in real time, on the namespace and account in taskctl's
 // variables. The services and the downstream run in the test's process. It has never been run on
-// Azure, with Entra ID or az, or by .github/workflows/live.yml for Microsoft's emulators.
+// Azure, nor with Entra ID or az. Nor has .github/workflows/live.yml, which uses Microsoft's emulators.
 //
 //   - Service Bus, Standard or Premium: set SERVICEBUS_CONNECTION_STRING with the Manage right, or
 //     ONEEFFECT_TASKCTL_SERVICEBUS_NAMESPACE with Data Owner on the namespace.
@@ -27,7 +27,8 @@
 // The run removes what it created, also after a failure or Ctrl-C. After a crash or SIGKILL the
 // entities expire in an hour, and you must delete the database oneeffect-live-RANDOM.
 //
-// LANES (8) scenarios run at once, each in two containers. ONLY=replay/ selects scenarios by a regular
-// expression. A rehearsal in virtual time leaves out those that need our emulators' faults or event
-// log, or take longer than LIMIT (90s). The report lists each scenario, and why it was left out.
+// The make variable LANES (default 8) sets how many scenarios run at once, each in two containers.
+// ONLY selects scenarios by a regular expression, as in ONLY=replay/. Each scenario first runs in virtual
+// time. It is left out if it needs our emulators' faults or event log, or takes longer than LIMIT
+// (default 90s). The report lists each scenario, and the reason for any that was left out.
 package paths

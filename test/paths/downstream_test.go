@@ -37,10 +37,11 @@ type api struct {
 
 // request is a request that reached the downstream.
 type request struct {
-	at                  time.Time
-	route, order, key   string
-	body, worker        string
-	reused, interrupted bool // reused: its connection had carried another request; interrupted: the caller hung up
+	at                time.Time
+	route, order, key string
+	body, worker      string
+	// Whether the request's connection had carried an earlier request, and whether the caller hung up.
+	reused, interrupted bool
 }
 
 // effect is one thing that the downstream did.
@@ -62,7 +63,7 @@ func newAPI() *api {
 	a := &api{accepted: make(chan net.Conn), closed: make(chan struct{}), scripts: map[string][]reply{}, cut: map[string]bool{}}
 	a.server.Handler = a
 	a.server.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) }
-	go func() { _ = a.server.Serve(a) }() // it returns after server.Close
+	go func() { _ = a.server.Serve(a) }() // Serve returns when the server is closed
 	return a
 }
 
@@ -82,7 +83,7 @@ func (a *api) Close() error {
 	return nil
 }
 
-// transport returns a worker's default transport, with in-memory connections to a.
+// transport returns a worker's default transport, with in-memory connections to this downstream.
 func (a *api) transport(worker string) *http.Transport {
 	t := defaultTransport()
 	t.Proxy = nil
@@ -106,7 +107,7 @@ func (a *api) transport(worker string) *http.Transport {
 	return t
 }
 
-// refuseConnections closes every connection and refuses new ones, or accepts them again.
+// refuseConnections(true) closes every connection and refuses new ones. refuseConnections(false) accepts them again.
 func (a *api) refuseConnections(down bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -171,8 +172,8 @@ func (a *api) calls(route string) []request {
 	return slices.DeleteFunc(slices.Clone(a.requests), func(r request) bool { return r.route != route })
 }
 
-// applied lists the effects of an order and its children, such as "charge ship". A second
-// effect repeats a name.
+// applied lists the steps that had an effect for an order or its child tasks, such as "charge ship". A step that was
+// applied twice is listed twice.
 func (a *api) applied(order string) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -293,23 +294,23 @@ func result(text string) reply {
 	}
 }
 
-// accept starts an operation that will take effect.
+// accept applies the request, and responds with 202 and an operation to poll.
 func accept(x *exchange) {
 	x.apply()
 	acceptOnly(x)
 }
 
-// acceptOnly starts an operation that has no effect.
+// acceptOnly responds with 202 and an operation to poll, but applies nothing.
 func acceptOnly(x *exchange) {
 	x.respond(http.StatusAccepted, "running", "Operation-Location", apiURL+"/"+x.route+"/poll?order="+x.order)
 }
 
-// operation responds to a poll.
+// operation responds to a poll with the given state of the operation.
 func operation(state string, headers ...string) reply {
 	return func(x *exchange) { x.respond(http.StatusOK, state, headers...) }
 }
 
-// only gives one reply to the orders with a prefix, and another to the rest.
+// only uses the first reply for orders whose id has the prefix, and the second reply for all other orders.
 func only(prefix string, theirs, others reply) reply {
 	return func(x *exchange) {
 		if strings.HasPrefix(x.order, prefix) {

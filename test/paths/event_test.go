@@ -131,7 +131,7 @@ var (
 	rejectedOnce = outcome{failed, "DownstreamRejected", none, safe, ""}
 )
 
-// replies scripts a route and submits the task "a".
+// replies returns a scenario that sets the downstream's replies for a route, and submits the task "a".
 func replies(route string, script ...reply) func(*system) {
 	return func(s *system) {
 		s.api.script(route, script...)
@@ -154,7 +154,7 @@ func grantToken(x *exchange) {
 	fmt.Fprint(x.w, `{"access_token":"a-test-token","token_type":"Bearer","expires_in":3600}`)
 }
 
-// awaitSlowToken submits the task "a", and returns while its step waits for a token.
+// awaitSlowToken submits the task "a", and returns while its step waits for an OAuth 2 token.
 func awaitSlowToken(s *system) {
 	replies("token", func(x *exchange) { x.wait(3 * time.Second); grantToken(x) })(s)
 	s.awaitCalls("token", 1)
@@ -174,7 +174,7 @@ func (s *system) crashDuring(route string) {
 	s.crashWorker()
 }
 
-// wantOneKey checks that a route had n equal requests.
+// wantOneKey checks that a route got n requests, all with the same idempotency key and body.
 func (s *system) wantOneKey(route string, n int) {
 	s.Helper()
 	calls := s.wantCalls(route, n)

@@ -7,8 +7,8 @@ import (
 	"oneeffect/client"
 )
 
-// fanOutScenarios check that a parent follows its children, and that its cancel is final.
-// The task "a" is the parent.
+// fanOutScenarios check that a parent's status follows those of its children, and that cancelling the parent is
+// final. The task "a" is the parent.
 var fanOutScenarios = []scenario{
 	{
 		name: "parent follows a replayed child", needs: needs(fanOut), handler: steps(ship), want: done("ship ship"),

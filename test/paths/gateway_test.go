@@ -64,7 +64,7 @@ var gatewayScenarios = []scenario{
 	},
 }
 
-// gateway responds without forwarding the request.
+// gateway returns a reply in which a gateway responds with an error, so that the downstream applies nothing.
 func gateway(code int, body downstream.GatewayBody) reply {
 	return func(x *exchange) { downstream.GatewayError{Status: code, Body: body}.Write(x.w) }
 }

@@ -14,7 +14,7 @@ import (
 
 // handler describes a task type once, for Go and for YAML. Zero fields select the defaults.
 type handler struct {
-	steps    []step                        // one step is declared as a single call
+	steps    []step                        // a handler with only one step is declared as a plain call
 	workflow func(*flow) (resource, error) // Go only: replaces steps
 
 	attempts, concurrency, perMinute int
@@ -24,7 +24,7 @@ type handler struct {
 type step struct {
 	name       string
 	idempotent bool
-	version    string // a change to the request: the URL's query, and in Go also WithVersion
+	version    string // set it to change the step: it goes into the URL's query, and in Go into WithVersion
 	timeout    time.Duration
 	after      string // an earlier step, whose id the request carries
 
@@ -181,7 +181,7 @@ func (h handler) asWorkflow(w *oneeffect.Worker) func(*flow) (resource, error) {
 	}
 }
 
-// undoOptions returns the lookup of a compensation, which has no result.
+// undoOptions returns the options for a compensation: its lookup, if it has one. That lookup returns no value.
 func (s step) undoOptions() []oneeffect.Option {
 	if !s.lookup {
 		return nil

@@ -30,15 +30,16 @@ func (r *remote) openAccount() (*azcosmos.Client, error) {
 	return azcosmos.NewClientWithKey(r.Endpoint, key, nil)
 }
 
-// lane returns the settings of lane n, which runs scenarios one after another. They share two containers, because
-// Azure creates containers slowly, and bills each provisioned one for at least an hour.
+// lane returns the settings of lane n. Lanes run in parallel, and each runs its scenarios one after another. A
+// lane's scenarios share two containers, because Azure creates containers slowly, and bills each provisioned one for
+// at least an hour.
 func (r *remote) lane(n int) process.Settings {
 	s := r.Settings
 	s.Containers = cosmos.ContainerNames{Claims: fmt.Sprint("claims-", n), Executions: fmt.Sprint("executions-", n)}
 	return s
 }
 
-// laneContainers returns the containers that a lane's scenarios use.
+// laneContainers returns the definitions of the claims and executions containers that s names.
 func laneContainers(s process.Settings) (containers []cosmos.Container) {
 	names := map[string]string{"claims": s.Containers.Claims, "executions": s.Containers.Executions}
 	for _, c := range cosmos.Table() {
@@ -92,7 +93,7 @@ func ignoreNotFound(err error) error {
 	return err
 }
 
-// reset leaves a lane's containers as taskctl setup creates them.
+// reset restores the two containers that s names to the state in which "taskctl setup" creates them.
 func (r *remote) reset(ctx context.Context, s process.Settings) error {
 	for _, c := range laneContainers(s) {
 		if err := r.empty(ctx, c); err != nil {
@@ -131,7 +132,7 @@ func (r *remote) empty(ctx context.Context, c cosmos.Container) error {
 	return nil
 }
 
-// azAccount returns the arguments that name the endpoint's account for az.
+// azAccount returns the Azure CLI arguments that select a Cosmos DB account. The resource ID must match the endpoint.
 func azAccount(resourceID, endpoint string) ([]string, error) {
 	id, err := arm.ParseResourceID(resourceID)
 	if err != nil || !strings.HasPrefix(endpoint, "https://"+strings.ToLower(id.Name)+".") {

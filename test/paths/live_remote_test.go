@@ -31,19 +31,19 @@ const (
 // remote is the Service Bus namespace and Cosmos DB account of a live run. It deletes only resources that it
 // created.
 type remote struct {
-	process.Settings // Database is the run's unique name, and starts every entity's name
+	process.Settings // the name in Settings.Database is unique to the run, and prefixes every entity's name
 	credential       azcore.TokenCredential
 	manager          *servicebus.Manager
 	account          *azcosmos.Client
-	azAccount        []string // the account as arguments of az; nil with COSMOS_KEY
+	azAccount        []string // the Azure CLI arguments that select the account; nil with COSMOS_KEY
 
 	sites    atomic.Int64
-	creating sync.RWMutex // remove waits for the creations in progress
+	creating sync.RWMutex // lets remote.remove wait for resources that are still being created
 	removed  atomic.Bool
 	created  sync.Map // by resource name: the function that deletes the resource
 }
 
-// newRemote reads the variables that taskctl reads.
+// newRemote configures a live run from the same environment variables as taskctl.
 func newRemote(env process.Environment) (_ *remote, err error) {
 	r := &remote{Settings: process.Defaults("live")}
 	r.Database = "oneeffect-live-" + strings.ToLower(rand.Text()[:10])
@@ -129,7 +129,8 @@ func (r *remote) createQueue(e servicebus.Entity) error {
 		func(ctx context.Context) error { return r.manager.DeleteQueue(ctx, e.Name) })
 }
 
-// createEntities creates those entities of namespace() that a path uses, until the test ends.
+// createEntities creates the queues and topics that the way of using oneeffect p needs. They are deleted when the
+// test ends.
 func (r *remote) createEntities(t *testing.T, prefix string, p path) (err error) {
 	// An error is ignored here, because r.remove tries again and reports it.
 	deleteLater := func(name string) { t.Cleanup(func() { _ = r.delete(name) }) }
@@ -156,7 +157,7 @@ func (r *remote) createEntities(t *testing.T, prefix string, p path) (err error)
 	return err
 }
 
-// site returns new entities and the emptied containers of a lane.
+// site prepares Azure for one scenario. It creates new queues and topics, and empties the containers that it reuses.
 func (r *remote) site(t *testing.T, lane int, p path, patience time.Duration) *site {
 	must := func(err error) {
 		if err != nil {
@@ -198,11 +199,11 @@ func (r *remote) openBus() (*azservicebus.Client, error) {
 	return azservicebus.NewClient(r.Namespace, r.credential, nil)
 }
 
-// sharedTokens caches tokens for all clients. AzureCLICredential would start az for each.
+// sharedTokens caches Entra ID tokens for all clients. Otherwise AzureCLICredential would run az once for each client.
 type sharedTokens struct {
 	from   azcore.TokenCredential
 	mu     sync.Mutex
-	tokens map[string]azcore.AccessToken // by scope
+	tokens map[string]azcore.AccessToken // the cached token for each OAuth scope
 }
 
 func (c *sharedTokens) GetToken(ctx context.Context, o policy.TokenRequestOptions) (_ azcore.AccessToken, err error) {

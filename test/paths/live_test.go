@@ -131,8 +131,8 @@ func selectCells(t *testing.T, only *regexp.Regexp) (cells []*cell) {
 	return cells
 }
 
-// rehearse runs a cell in virtual time, which shows how long it takes and whether it needs our
-// emulators. It reports whether the cell can run live.
+// rehearse runs a scenario in virtual time, which shows how long it takes and whether it needs our emulators. It
+// reports whether the scenario can also run on Azure.
 func (l *liveRun) rehearse(t *testing.T, c *cell) bool {
 	var took time.Duration
 	var why string
@@ -173,7 +173,7 @@ func (l *liveRun) record(c *cell, state, why string, took time.Duration) {
 	c.state, c.why, c.took = state, why, took
 }
 
-// report lists every cell, failures last.
+// report lists the result of every scenario, failures last.
 func (l *liveRun) report() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

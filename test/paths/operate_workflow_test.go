@@ -28,7 +28,8 @@ func (s step) compensate(wf *flow) {
 	})
 }
 
-// chargeThen charges, registers a refund that is not idempotent, and continues with rest.
+// chargeThen returns a workflow that runs the step "charge", registers a non-idempotent refund as its compensation,
+// and then calls the given function.
 func chargeThen(rest func(*flow) (resource, error)) handler {
 	return workflow(func(wf *flow) (resource, error) {
 		if r, err := charge.run(wf); err != nil {

@@ -21,7 +21,7 @@ type operator interface {
 	show(order string) report
 	replay(order string, o replay) error
 	resolve(order string, o resolution) (remaining []string, err error)
-	repairs(order string) string // as "before > after: reason", one per line
+	repairs(order string) string // lists a task's repairs as "before > after: reason", one per line
 	closeClients()
 }
 
@@ -72,7 +72,7 @@ func (o queueOperator) show(order string) report {
 
 func (o queueOperator) closeClients() { _ = o.close() } // the broker may have closed an idle connection
 
-// apiOperator uses the orchestrator's HTTP API. An order is its execution's id.
+// apiOperator uses the orchestrator's HTTP API. It uses an order's id as the execution id.
 type apiOperator struct {
 	*client.Client
 	s         *system
@@ -106,7 +106,7 @@ func (o apiOperator) show(order string) report {
 	o.s.must(err)
 	r := report{status: string(e.Status), effect: e.Effect, verdict: e.Replay.Verdict, waiting: e.Waiting.Reason, ref: e.Result.Ref}
 	r.value, r.attempts, r.why = string(e.Result.Value), e.Attempts, e.Replay.Why
-	if r.status == failed { // a resolved execution keeps its failure
+	if r.status == failed { // check the status, because a resolved execution still has its old Failure
 		r.reason = e.Failure.Reason
 	}
 	return r

@@ -117,7 +117,7 @@ func (s *system) claimWrites() (n int) {
 	return n
 }
 
-// lookupScenarios check how an unknown outcome is settled by asking the downstream.
+// lookupScenarios check how a lookup finds out whether a call with an unknown outcome was applied.
 var lookupScenarios = []scenario{
 	{
 		name: "finds a lost response", handler: steps(foundShip, step{name: "mail", idempotent: true, after: "ship"}), want: done("ship mail"),

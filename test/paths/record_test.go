@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// recordScenarios check what a claim retains, and that no limit loses an effect.
+// recordScenarios check which results a claim stores, and that an effect stays recorded even if its result exceeds a
+// limit.
 var recordScenarios = []scenario{
 	{
 		name: "exact numbers", handler: steps(ship), want: done("ship"),

@@ -123,7 +123,8 @@ var replayScenarios = []scenario{
 			s.await("a")
 			repeat := s.interruptReplay(replay{newKey: true})
 			s.rejected("a new key for the earlier run", repeat())
-			if s.path.queue { // replaying the earlier run's dead letter turns it into one of the last run
+			// Replay the earlier run's dead letter, so that it comes back as a dead letter of the last run.
+			if s.path.queue {
 				s.must(s.replay("a", replay{}))
 				time.Sleep(time.Minute)
 			}

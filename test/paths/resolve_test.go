@@ -74,7 +74,7 @@ var resolveScenarios = []scenario{
 		},
 	},
 	{
-		name: "all", handler: steps(ship, mail), want: done("ship"), // the operator has done the step mail by hand
+		name: "all", handler: steps(ship, mail), want: done("ship"), // the operator has done the step "mail" by hand
 		play: func(s *system) {
 			s.loseShipment()
 			s.wantRemaining(resolution{ref: "parcel-7", all: true}, "")

@@ -50,7 +50,7 @@ func namespace() broker.Config {
 	}
 }
 
-// system is one deployment on one path. Its methods fail the test on any error.
+// system is the deployment on which one scenario runs. Its methods fail the test on any error.
 type system struct {
 	*testing.T
 	operator
@@ -140,7 +140,7 @@ func (s *system) startWorker() {
 	cfg.HTTPTransport = transport
 	if s.path.queue {
 		cfg.Format, cfg.Key, cfg.EventsTopic = oneeffect.FormatJSON, ".body.order", ""
-		cfg.Consumer = existingQueue // the default, but without the site's prefix
+		cfg.Consumer = existingQueue // the queue's name, as by default, but without a live run's prefix
 	}
 	handlers := map[string]handler{otherType: steps(step{name: otherType, idempotent: true})}
 	if len(s.handler.steps) > 0 || s.handler.workflow != nil {
@@ -222,10 +222,11 @@ func (s *system) arm(r control.Rule) (disarm func()) {
 	return func() { f.Disarm(name) }
 }
 
-// hub returns the emulators' event log.
+// hub returns the emulators' control hub, which has their event log.
 func (s *system) hub() *control.Hub { return s.emulators("reads the emulators' event log").Hub }
 
-// emulators returns the fixture, and records why the scenario cannot run without one.
+// emulators returns the emulators' fixture. It records why the scenario needs them, which excludes it from runs on
+// Azure.
 func (s *system) emulators(why string) *fixture.Fixture {
 	s.require(s.fixture != nil, "the scenario %s, which it did not in virtual time", why)
 	s.needsEmulators = cmp.Or(s.needsEmulators, why)

@@ -15,7 +15,7 @@ import (
 	"oneeffect/test/race"
 )
 
-// path is one way of using oneeffect.
+// path is one way of using oneeffect: Go or YAML handlers, with the orchestrator or on an existing queue.
 type path struct {
 	name, title string
 	yaml, queue bool
@@ -32,7 +32,7 @@ func inGo(p path) bool             { return !p.yaml }
 func inYAML(p path) bool           { return p.yaml }
 func withOrchestrator(p path) bool { return !p.queue }
 
-// feature is something that not every path has. docs/reference/guarantees.md shows the same table.
+// feature is a capability that only some ways of using oneeffect have. docs/reference/guarantees.md has the same list.
 type feature struct {
 	name      string
 	has       func(path) bool
@@ -122,8 +122,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// TestScenarios runs every scenario on every path that supports it. With -short or -race it picks one path for
-// each.
+// TestScenarios runs every scenario with each way of using oneeffect that supports it. With -short or -race, it
+// picks only one way for each scenario.
 func TestScenarios(t *testing.T) {
 	for group, scenarios := range table {
 		for i, sc := range scenarios {
@@ -141,7 +141,7 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// paths returns the paths that have the scenario's features, and logs why the others do not.
+// paths returns the ways of using oneeffect that support the scenario, and logs what the others lack.
 func (sc scenario) paths(t *testing.T) []path {
 	having := slices.Clone(paths)
 	for _, f := range sc.needs {
@@ -203,8 +203,8 @@ func (s *system) await(order string) (r report) {
 	return r
 }
 
-// drain waits until no message is left that could cause a call. A live run cannot wait for a
-// workflow's timer, which stays scheduled if a signal ends the wait.
+// drain waits until no message is left that could cause a call. A run on Azure ignores messages that are scheduled
+// too far ahead to wait for, such as the timer of a wait that a signal has already ended.
 func (s *system) drain() {
 	s.Helper()
 	tooLate := func(m *azservicebus.ReceivedMessage) bool {
@@ -227,7 +227,7 @@ func (s *system) expect(order string, want outcome) {
 	}
 }
 
-// expectWaiting checks that a task is still running after d, and why.
+// expectWaiting checks that after the time d a task is still running, and waits for the given reason.
 func (s *system) expectWaiting(order string, d time.Duration, why string) {
 	s.Helper()
 	time.Sleep(d)

@@ -9,8 +9,8 @@ import (
 
 var checkedShip = step{name: "ship", health: true}
 
-// waitScenarios check that a worker starts only what can finish, and that waiting is fair and
-// bounded.
+// waitScenarios check that a worker holds back tasks that cannot finish yet, and that their wait is fair and has a
+// time limit.
 var waitScenarios = []scenario{
 	{name: "breaker holds tasks back", handler: steps(checkedShip), play: outage, want: done("ship")},
 	{
@@ -151,7 +151,7 @@ var waitScenarios = []scenario{
 			s.expectWaiting("a", time.Second, "no-handler")
 			for _, d := range []time.Duration{time.Hour, 2 * time.Hour, 4 * time.Hour, 8 * time.Hour} {
 				s.downtime(d)
-				time.Sleep(6 * time.Minute) // a round of the reconciler
+				time.Sleep(6 * time.Minute) // long enough for one sweep of the reconciler
 			}
 			n := len(s.messages())
 			s.require(n <= 2, "the task has %d messages", n)

@@ -5,7 +5,8 @@ package race
 
 import "testing"
 
-// Fewer returns how many seeds or repeats a test runs: all of them, or some under the race detector.
+// Fewer returns its second argument under the race detector, and otherwise its first. Tests use it for their number
+// of seeds or repeats.
 func Fewer(all, some int) int {
 	if Enabled {
 		return some

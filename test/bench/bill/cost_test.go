@@ -13,8 +13,8 @@ import (
 	"oneeffect/measure"
 )
 
-// The load under which the cost per task is measured. At a higher rate, background work would add less to each
-// task.
+// These constants set the load under which the cost per task is measured. At a higher rate, the fixed cost of
+// background work would be spread over more tasks.
 const (
 	tasks        = 600
 	taskInterval = 250 * time.Millisecond
@@ -63,7 +63,8 @@ func measureIdle(t *testing.T, table *measure.Table) {
 	}
 }
 
-// measureTasks divides everything that a deployment spends under load by its tasks.
+// measureTasks measures the cost per task: everything that a deployment spends under load, divided by the number of
+// tasks.
 func measureTasks(t *testing.T, table *measure.Table) {
 	withSite(t, func(s site) {
 		s.startInitWorker("worker", idempotent, initSlots(t))
@@ -90,8 +91,9 @@ func measureTasks(t *testing.T, table *measure.Table) {
 	}
 }
 
-// priceTasks submits tasks to each orchestrator in turn. No client lists executions.
-// If queued, the worker starts two minutes after the last submission.
+// priceTasks returns the usage of a load that is spread evenly over several orchestrators. No client lists
+// executions. With queued set, the tasks wait in the queue: the worker starts only two minutes after the last
+// submission.
 func priceTasks(t *testing.T, orchestrators int, queued bool) (u usage) {
 	withSite(t, func(s site) {
 		var apis []http.Handler

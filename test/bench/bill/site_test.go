@@ -29,7 +29,7 @@ const (
 	startupTime = 10*time.Minute + time.Second // after this time, an idle process does only periodic work
 )
 
-// site is a deployment's namespace and account.
+// site is the emulated Service Bus namespace and Cosmos DB account of one deployment.
 type site struct {
 	*fixture.Fixture
 	t *testing.T
@@ -103,7 +103,7 @@ func (s site) startWorker(cfg oneeffect.Config) *oneeffect.Worker {
 	return w
 }
 
-// send puts n messages into the queue of the init project, one per interval.
+// send sends n messages, one per interval, to the queue of the worker that startInitWorker starts.
 func (s site) send(n int, interval time.Duration) {
 	sender, err := s.ServiceBusSDK("producer").NewSender(initQueue, nil)
 	s.Must(err)
@@ -120,7 +120,7 @@ type usage struct {
 	completed, deadLetters int
 }
 
-// meter returns the usage during work.
+// meter runs the callback, and returns what Cosmos DB and Service Bus charged meanwhile.
 func (s site) meter(work func()) (u usage) {
 	s.t.Helper()
 	before, credits := s.Hub.Last(), s.ServiceBus.CreditsSpent()

@@ -45,8 +45,8 @@ func measureSleepers(t *testing.T, table *measure.Table) {
 	}
 }
 
-// priceWaiting returns the request units that waiting executions cost: first during the period firstChecks, and
-// later during the period sample that follows it.
+// priceWaiting returns the request units that waiting executions cost in two consecutive periods. The constants
+// firstChecks and sample are the lengths of those periods.
 func priceWaiting(t *testing.T, orchestrators int, scheduled bool) (first, later float64) {
 	withSite(t, func(s site) {
 		var api http.Handler
@@ -91,7 +91,8 @@ func (s site) startSleepingWorker() (stop func()) {
 	return s.Go(w.Run)
 }
 
-// unitsForTasks sums the requests of a period, except those that an idle deployment makes too.
+// unitsForTasks sleeps for a period, and returns the request units spent meanwhile. It leaves out the requests that
+// an idle deployment also makes.
 func (s site) unitsForTasks(period time.Duration) (units float64) {
 	before := s.Hub.Last()
 	s.meter(func() { time.Sleep(period) }) // meter fails the test if the event log overflows

@@ -23,7 +23,8 @@ func (s site) addLatency() {
 	s.delay(control.Match{Service: "servicebus", Operation: "complete"}, networkLatency)
 }
 
-// measureThroughput has one replica work on a backlog. CPU time does not count in virtual time.
+// measureThroughput measures how fast one worker processes a backlog. It runs in virtual time, so CPU time does not
+// count.
 func measureThroughput(t *testing.T, table *measure.Table) {
 	const warmUp, window, backlog = 2 * time.Second, 4 * time.Second, 1400
 	rate := func(slots int) (perSecond float64) {

@@ -51,8 +51,8 @@ func measureStorage(t *testing.T, table *measure.Table) {
 	}
 }
 
-// expireTask deletes the only completed item of a container, as its TTL would.
-// It returns the item's size times its retention, and the charge.
+// expireTask deletes the only completed item of a container, as its TTL would. It returns the item's size multiplied
+// by its retention in days, and the request units of the delete.
 func (s site) expireTask(name string) (byteDays, units float64) {
 	container, err := s.CosmosSDK("reader").NewContainer(cosmos.DefaultDatabase, name)
 	s.Must(err)

@@ -94,7 +94,7 @@ func connect(endpoint string, slots int) (*loop, error) {
 	return l, errors.Join(err1, err2)
 }
 
-// run requests as many messages as there are idle goroutines.
+// run is the receive loop. Each time, it requests as many messages as there are idle goroutines.
 func (l *loop) run(ctx context.Context, slots int) error {
 	messages, idle := make(chan *azservicebus.ReceivedMessage, slots), make(chan struct{}, slots)
 	for range slots {
