@@ -39,6 +39,8 @@ func (s signature) hasLimitedForm() bool {
 // addLimits rewrites a query, and defines each builtin that it calls as the limited form.
 // The query's own definitions come last, so they still take precedence.
 func addLimits(query *gojq.Query) {
+	visit(reflect.ValueOf(query), separateSteps)
+	visit(reflect.ValueOf(query), markCondition)
 	rewrite(query)
 	visit(reflect.ValueOf(query), limitRecursion)
 
@@ -67,5 +69,8 @@ func addLimits(query *gojq.Query) {
 		if called[signature{f.Name, len(f.Args)}] {
 			define(f)
 		}
+	}
+	if hasAlternativePatterns(query) {
+		define(&gojq.FuncDef{Name: limitedPrefix + "shouldCut", Body: fill(`false`)})
 	}
 }

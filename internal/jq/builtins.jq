@@ -14,7 +14,7 @@ def __range($to): __range(0; $to; 1);
 def __recurse: __iterating | __each(recurse);
 def __combinations: __combining | __each(combinations) | __new;
 def __repeat(f): repeat(f, empty); # a comma releases what was computed from its left side
-def __combinations(n): [limit(n; __repeat(.))] | __combinations;
+def __combinations(n): [n] as $counts | __repeating($counts) | __each(combinations($counts[])) | __new;
 
 # These leave a point to backtrack to, several calls deep.
 def __first(f): __fork | __frame | first(f);
@@ -23,10 +23,10 @@ def __nth(n; f): __fork | __frame | __frame | __frame | nth(n; f);
 
 # Loops. Indexing a literal fails only within a path expression.
 def __loop($r): (try ([0][0] | empty) catch (__inPath($r) | empty)), .;
-def __until(condition; f): __open as $r | __loop($r) | until(condition; f | __round($r)) | __leave($r);
-def __while(condition; f): __open as $r | __loop($r) | while(condition; f | __round($r)) | ., empty;
-def __recurse(f; condition): __open as $r | __loop($r) | recurse(f | __round($r); condition) | ., empty;
-def __recurse(f): __recurse(f; true);
+def __until(condition; f): __open as $r | def next: __round($r); __loop($r) | until(condition; __cut(f) | next) | __leave($r);
+def __while(condition; f): __open as $r | def next: __round($r); __loop($r) | while(condition; __cut(f) | next) | ., empty;
+def __recurse(f): __open as $r | def next: __round($r); __loop($r) | recurse(__cut(f) | next) | ., empty;
+def __recurse(f; condition): __recurse(f | select(condition));
 def __last(f): __open as $r | __loop($r) | last(f | __carry($r)) | __close($r);
 
 # Conditions. The array ends the generator, which releases its memory.
@@ -38,13 +38,13 @@ def __any(f): __any(.[]; f);
 def __all(f): __all(.[]; f);
 def __any: __any(.);
 def __all: __all(.);
-def __IN(a; b): __any(a == b; .);
-def __IN(a): __IN(a; .);
+def __IN(a; b): __any(b as $v | IN(a | __equating($v); $v); .);
+def __IN(a): . as $v | [IN(a | __equating($v))][0];
 
 # Collections.
-def __map(f): [.[] | f];
-def __map_values(f): .[] |= f;
-def __add(f): [f] | __add;
+def __map(f): __open as $r | __iterating | map(__rewind($r) | f | __collect($r)) | __close($r);
+def __map_values(f): __open as $r | __iterating | __new | map_values(__rewind($r) | f | __collect($r)) | __close($r);
+def __add(f): __open as $r | __rewind($r) | add(f | __collect($r) | __adding($r)) | __close($r) | __new;
 def __with_entries(f): [__to_entries[] | f] | __from_entries;
 def __walk(f):
   def visit: type as $t | if $t == "object" then .[] |= visit elif $t == "array" then [.[] | visit] end | f;

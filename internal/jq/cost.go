@@ -293,6 +293,19 @@ func combinationsCost(v Value, _ []Value) (c cost) {
 	return c
 }
 
+// repeatedCombinationsCost is combinationsCost for combinations(n), where every row is v.
+// The argument lists the outputs of n.
+func repeatedCombinationsCost(v Value, args []Value) cost {
+	rows := 0
+	for _, n := range args[0].([]Value) {
+		if gojq.Compare(n, 0) > 0 {
+			rows = min(rows+magnitude(n)+1, tooMuch)
+		}
+	}
+	row := iterationCost(v, nil).plus(cost{memory: frameBytes + times(rows, slotBytes/2)})
+	return cost{times(rows, row.memory), times(rows, row.steps)}
+}
+
 func containsCost(whole, part Value) cost {
 	if _, ok := whole.(string); ok {
 		return scan(whole)

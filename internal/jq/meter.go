@@ -94,6 +94,10 @@ type meter struct {
 	fixed   int // bytes in use until the end: the input and regular expressions
 	used    int // bytes in all regions
 	regions []region
+	holders []int // the indexes of the regions that are charged for values, in ascending order
+	trial   trial
+	roots   []root
+	older   olderValues
 	sliced  bool // see slicing
 
 	input  Value

@@ -26,7 +26,11 @@ func newProgram(limited *gojq.Query) (_ *program, err error) {
 	options := []gojq.CompilerOption{withRequired}
 	define := func(name string, f native) {
 		options = append(options, gojq.WithFunction(limitedPrefix+name, 0, 3, func(v Value, args []Value) Value {
-			if v = f(v, args); !p.meter.allow(cost{steps: 1}) {
+			if t := &p.meter.trial; t.hasOutput && name != "endTrial" {
+				t.unfinished = true
+				return errResumed
+			}
+			if v = f(v, args); !p.meter.allow(cost{steps: 8}) {
 				return p.meter.err
 			}
 			return v
@@ -65,35 +69,64 @@ func (p *program) hooks() map[string]native {
 		return func(v Value, args []Value) Value { p.meter.charge(p.meter.top(), estimate(v, args)); return v }
 	}
 	return map[string]native{
-		"open":    func(Value, []Value) Value { return p.meter.open() },
-		"rewind":  onRegion((*meter).rewind),
-		"close":   onRegion((*meter).close),
-		"tested":  onRegion((*meter).tested),
-		"drop":    onRegion((*meter).drop),
-		"inPath":  onRegion((*meter).inPath),
-		"collect": onOutput((*meter).collect),
-		"carry":   onOutput((*meter).carry),
-		"round":   onOutput((*meter).round),
-		"leave":   onOutput((*meter).leave),
-		"fork":    func(v Value, _ []Value) Value { p.meter.fork(); return v },
+		"open":      func(v Value, _ []Value) Value { p.meter.noteRoot(v); return p.meter.open(regionBytes + forkBytes) },
+		"bind":      func(v Value, _ []Value) Value { p.meter.noteRoot(v); return v },
+		"rewind":    onRegion((*meter).rewind),
+		"close":     onRegion((*meter).close),
+		"tested":    onRegion((*meter).tested),
+		"drop":      onRegion((*meter).drop),
+		"inPath":    onRegion(func(m *meter, r int) { m.regions[r].inPath = true }),
+		"collect":   onOutput((*meter).collect),
+		"carry":     onOutput((*meter).carry),
+		"leave":     onOutput((*meter).leave),
+		"leaveCall": func(v Value, _ []Value) Value { return p.meter.leaveCall(v) },
+		"fork":      func(v Value, _ []Value) Value { p.meter.fork(); return v },
+
+		// The last argument of these hooks is the size of a stack frame. Builtin loops omit it.
+		"keepFrame": func(v Value, args []Value) Value { p.meter.keepFrame(args[0].(int)); return v },
+		"enterCall": func(v Value, args []Value) Value { p.meter.enterCall(args[0].(int)); return v },
+		"round": func(v Value, args []Value) Value {
+			frame := callBytes
+			if len(args) > 1 {
+				frame = args[1].(int)
+			}
+			return p.meter.round(args[0].(int), frame, v)
+		},
+
+		// These hooks are for cutTemplate.
+		"shouldCut":  func(Value, []Value) Value { return p.meter.shouldCut() },
+		"startTrial": func(v Value, _ []Value) Value { p.meter.startTrial(); return v },
+		"store":      func(v Value, _ []Value) Value { p.meter.store(v); return v },
+		"endTrial":   func(Value, []Value) Value { return p.meter.endTrial() },
+		"resume":     func(v Value, _ []Value) Value { p.meter.resume(); return v },
+		"unfinished": func(Value, []Value) Value { return p.meter.trial.unfinished },
+		"stored":     func(Value, []Value) Value { return p.meter.takeOutput() },
 
 		"frame":     scratch(func(Value, []Value) cost { return cost{memory: frameBytes} }),
 		"iterating": scratch(iterationCost),
 		"counting":  scratch(rangeCost),
 		"combining": scratch(combinationsCost),
+		"repeating": scratch(repeatedCombinationsCost),
+		"equating":  scratch(func(v Value, args []Value) cost { return compareCost(nil, []Value{v, args[0]}) }),
 		"keying":    scratch(keysCost),
 		"comparing": scratch(func(key Value, _ []Value) cost { return cost{steps: times(expand(key).steps, 16)} }),
 		"matching":  scratch(p.matchCost),
 
 		"new":       values(func(v Value, _ []Value) cost { return cost{memory: ownSize(v)} }),
-		"newTree":   values(func(v Value, _ []Value) cost { return cost{memory: treeSize(v, tooMuch, maxDepth)} }),
+		"newTree":   values(func(v Value, _ []Value) cost { return cost{memory: treeSize(v, nil, tooMuch, maxDepth)} }),
 		"indexing":  values(func(v Value, args []Value) cost { return p.meter.indexCost(v, args[0]) }),
 		"following": values(func(v Value, args []Value) cost { return p.meter.getPathCost(v, args[0]) }),
 
 		"assigning": func(v Value, args []Value) Value {
 			m, r, path := p.meter, args[0].(int), args[1].([]Value)
-			m.charge(r, updateCost(v, path, m.regions[r].path, args[2]))
-			m.regions[r].path = path
+			m.charge(r, updateCost(v, path, m.loop(r).path, args[2]))
+			m.loop(r).path = path
+			return v
+		},
+		"adding": func(v Value, args []Value) Value {
+			if c := joinCost([]Value{v}, nil); p.meter.allow(c) {
+				p.meter.add(args[0].(int), 0, c.memory)
+			}
 			return v
 		},
 		"inserting": func(v Value, args []Value) Value { // for each replacement, sub may copy the earlier ones
@@ -113,6 +146,10 @@ func (p *program) operation(name string) native {
 		run = func(_ Value, args []Value) Value { return holds[gojq.Compare(args[0], args[1])+1] }
 	}
 	limited := func(v Value, args []Value) Value {
+		if result, ok := integerArithmetic(name, args); ok {
+			p.meter.add(p.meter.top(), ownSize(result), 0)
+			return result
+		}
 		if name == "+" && TypeOf(args[0]) == "string" && TypeOf(args[1]) == "string" {
 			return p.meter.concatenate(args[0].(string), args[1].(string))
 		}
@@ -129,7 +166,7 @@ func (p *program) operation(name string) native {
 		if c.memory > 0 {
 			size := ownSize(result)
 			if op.nested {
-				size = max(size, treeSize(result, c.memory, maxDepth))
+				size = max(size, treeSize(result, nil, c.memory, maxDepth))
 			}
 			m.add(m.top(), size, 0)
 		}
@@ -139,6 +176,23 @@ func (p *program) operation(name string) native {
 		return p.searching(name, search, limited)
 	}
 	return limited
+}
+
+// integerArithmetic adds or subtracts integers that cannot overflow. Loop counters do that in
+// every round, and a call of gojq's implementation starts another interpreter.
+func integerArithmetic(operator string, args []Value) (_ Value, ok bool) {
+	if operator != "+" && operator != "-" {
+		return nil, false
+	}
+	a, isInt := args[0].(int)
+	b, alsoInt := args[1].(int)
+	if !isInt || !alsoInt || max(a, b) > tooMuch || min(a, b) < -tooMuch {
+		return nil, false
+	}
+	if operator == "-" {
+		return a - b, true
+	}
+	return a + b, true
 }
 
 // comparisons has each operator's results for less, equal and greater.

@@ -13,6 +13,11 @@ import (
 // The functions whose names start with __ are in program.go and builtins.jq.
 func rewrite(query *gojq.Query) {
 	root := reflect.ValueOf(query)
+	visit(root, func(q *gojq.Query) {
+		if q.Op != 0 && operations[q.Op.String()].estimate != nil && mayFork(q) {
+			q.Left, q.Right = scoped(q.Left), scoped(q.Right)
+		}
+	})
 	visit(root, func(t *gojq.Term) {
 		if t.Str != nil && len(t.Str.Queries) > 0 {
 			*t = gojq.Term{Type: gojq.TermTypeQuery, Query: concatenation(t.Str, t.Format), SuffixList: t.SuffixList}
@@ -25,15 +30,8 @@ func rewrite(query *gojq.Query) {
 	})
 	visit(root, func(field *gojq.ObjectKeyVal) { field.Val = scoped(field.Val) })
 	visit(root, func(q *gojq.Query) {
-		if q.Op == gojq.OpAlt && isLookup(q.Left) { // an if leaves no point to backtrack to
-			test := q.Left.String()
-			if strings.Contains(test, "?") { // it may have no output
-				test = "[" + test + "][0]"
-			}
-			*q = gojq.Query{FuncDefs: q.FuncDefs, Term: fill(`if A then B else C end`, fill(test), q.Left, q.Right).Term}
-		}
 		if len(q.Patterns) > 0 {
-			q.Left = scoped(q.Left)
+			q.Left = fill(`A | __bind`, scoped(q.Left))
 		}
 		if len(q.Patterns) > 1 { // ?//
 			q.Left = fill(`A | __fork`, q.Left)
@@ -51,6 +49,11 @@ func rewrite(query *gojq.Query) {
 			*q = gojq.Query{FuncDefs: q.FuncDefs, Term: limited.Term}
 		}
 	})
+	visit(root, func(t *gojq.Term) {
+		if t.Func != nil && t.Func.Name == limitedPrefix+"cut" {
+			*t = *fill(cutTemplate, t.Func.Args[0]).Term
+		}
+	})
 }
 
 // scoped lets a pipeline such as (map(f) | length) release its intermediate values.
@@ -63,51 +66,6 @@ func scoped(q *gojq.Query) *gojq.Query {
 		}
 	}
 	return q
-}
-
-// limitRecursion charges a function that calls itself for its stack frames. gojq needs none if
-// the function has no parameters and makes only tail calls, so that is a loop.
-func limitRecursion(f *gojq.FuncDef) {
-	calls := 0
-	visit(reflect.ValueOf(f.Body), func(c *gojq.Func) {
-		if c.Name == f.Name && len(c.Args) == len(f.Args) {
-			calls++
-		}
-	})
-	switch {
-	case calls == 0:
-	case calls > tailCalls(f.Body, f):
-		f.Body = fill(`__open as $__r | __frame | A | __leave($__r)`, f.Body)
-	case len(f.Args) > 0: // with __leave, each output would pay for every frame
-		f.Body = fill(`__frame | A`, f.Body)
-	default:
-		loop := &gojq.Query{
-			FuncDefs: []*gojq.FuncDef{{Name: f.Name, Body: fill(`__round($__r) | A`, f.Body)}},
-			Term:     &gojq.Term{Type: gojq.TermTypeFunc, Func: &gojq.Func{Name: f.Name}},
-		}
-		f.Body = fill(`__open as $__r | __loop($__r) | A | __leave($__r)`, loop)
-	}
-}
-
-// tailCalls counts the calls of f whose outputs are directly those of q.
-func tailCalls(q *gojq.Query, f *gojq.FuncDef) (n int) {
-	if q == nil {
-		return 0
-	}
-	switch t := q.Term; {
-	case q.Op == gojq.OpPipe || q.Op == gojq.OpComma:
-		return tailCalls(q.Right, f)
-	case t == nil || len(t.SuffixList) > 0:
-		return 0
-	case t.If != nil:
-		for _, branch := range t.If.Elif {
-			n += tailCalls(branch.Then, f)
-		}
-		return n + tailCalls(t.If.Then, f) + tailCalls(t.If.Else, f)
-	case t.Func != nil && t.Func.Name == f.Name && len(t.Func.Args) == len(f.Args):
-		return 1
-	}
-	return tailCalls(q.Term.Query, f)
 }
 
 // fill parses a template, in parentheses, and replaces A, B and C by the given queries.
@@ -204,18 +162,6 @@ func isLiteral(term *gojq.Term) bool {
 	return is
 }
 
-// isLookup reports whether a query only selects one value, as in $rows[.i].id.
-func isLookup(query *gojq.Query) bool {
-	is, root := true, reflect.ValueOf(query)
-	visit(root, func(q *gojq.Query) { is = is && q.Term != nil })
-	visit(root, func(s *gojq.Suffix) { is = is && !s.Iter })
-	visit(root, func(t *gojq.Term) {
-		isVariable := t.Func != nil && t.Func.Name[0] == '$'
-		is = is && (t.Type == gojq.TermTypeIdentity || t.Index != nil || isVariable || isLiteral(t))
-	})
-	return is
-}
-
 // limitedSuffix applies a suffix to q. It returns nil if the suffix needs no limit.
 func limitedSuffix(q *gojq.Query, s *gojq.Suffix) *gojq.Query {
 	switch i := s.Index; {
@@ -243,9 +189,11 @@ func limitedOperator(left *gojq.Query, op gojq.Operator, right *gojq.Query) *goj
 	switch {
 	case left == nil:
 	case op == gojq.OpComma:
-		return fill(`__open as $__r | A, (__drop($__r) | B)`, left, right)
+		return fill(`__open as $__r | A, (C | B)`, left, right, inOwnFrame(fill(`__drop($__r)`)))
 	case op == gojq.OpAlt:
-		return fill(`__fork | A // B`, left, right)
+		return fill(`__open as $__r | __fork | A // (__drop($__r) | B)`, left, right)
+	case op == gojq.OpAssign && plainPath(left) != nil: // gojq also compiles this case to setpath
+		return call("setpath", fill(pathLiteral(plainPath(left))), right)
 	case op == gojq.OpAssign:
 		return fill(`A as $__x | B`, right, fill(assignment, left, fill(`A = $__x`, left), fill(`$__x`)))
 	case op == gojq.OpModify:

@@ -2,6 +2,7 @@ package jq
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,6 +57,61 @@ func TestRewrite_SyntaxMatchesGojq(t *testing.T) {
 		`reduce range(200) as $i ({v: .}; .l += [$i]) ¦ map([("x" * 9000)[-1:], .])`, " ¦ ") {
 		assertMatchesGojq(t, source)
 	}
+}
+
+// Each step runs in a recursion that is deep enough for the step to be cut.
+func TestCut_MatchesGojq(t *testing.T) {
+	for step := range strings.SplitSeq(`.[] ¦ .[]? ¦ .. ¦ first(.[]) ¦ limit(2; .[]) ¦ .a // .k ¦ (.[]? // 1) ¦ empty ¦ null, false ¦ ., error ¦ `+
+		`try (., error) catch 7 ¦ ., break $out ¦ break $out ¦ label $in | ., break $in ¦ repeat(.) ¦ range(1) ¦ .[] | select(. != 1) ¦ `+
+		`foreach .[] as $x (0; . + 1) ¦ . as [$x] ?// $x | $x ¦ .[] |= (1, 2) ¦ splits(",") ¦ recurse(.[]?)`, " ¦ ") {
+		deep := fmt.Sprintf(`label $out | def f($n): if $n > 0 then f($n - 1) elif $n > -2 then (%s) | f($n - 1) end; f(%d)`, step, cutDepth)
+		for _, use := range []string{`@`, `path(@)`, `@ | .[0]`} {
+			assertMatchesGojq(t, strings.Replace(use, "@", deep, 1))
+		}
+	}
+	assertMatchesGojq(t, `[0 | recurse(. + 1, . + 15; . < 25) | first(until(. > 40; . + 1, 0)) + .]`)
+}
+
+// The limit is a hundredth of MaxMemory, so that short loops show how much each round is charged.
+func TestEval_LoopsKeepLittleOfEachRound(t *testing.T) {
+	rounds := map[string]int{
+		`0 | until(. == N; STEP)`:                                    3000,
+		`last(0 | while((. <= N)?; STEP))`:                           3000,
+		`nth(N; 0 | recurse(STEP))`:                                  3000,
+		`def f: if . < N then (STEP) | f end; 0 | f`:                 3000,
+		`def f: if . < N then 1 + ((STEP) | f) else 0 end; 0 | f`:    2000,
+		`def f($n): if $n > 0 then (STEP) | f($n - 1) end; 0 | f(N)`: 2000,
+		`first(0 | until(. == N; (STEP), 0))`:                        2000,
+	}
+	for loop, n := range rounds {
+		for _, step := range []string{`first(. + 1)`, `[. + 1][]`, `try (. + 1)`, `(. + 1) // 0`, `range(. + 1; . + 2)`} {
+			source := strings.NewReplacer("N", strconv.Itoa(n), "STEP", step).Replace(loop)
+			if got, err := evalWithin(t, MaxMemory/100, source); got != n {
+				t.Errorf("%s = %v, %v; want %d", source, got, err, n)
+			}
+		}
+	}
+}
+
+func TestEval_ChargesOnceForAValueThatManyRowsShare(t *testing.T) {
+	for _, source := range []string{
+		`[range(500)] as $table | [range(4000) | {$table} | .a = 1 | .b = 2 | .c = 3] | length`,
+		`[range(500)] as $table | reduce range(4000) as $i ([]; .[$i % 20] += [$table]) | add | length`,
+	} {
+		if got, err := evalWithin(t, MaxMemory/12, source); got != 4000 {
+			t.Errorf("%s = %v, %v; want 4000", source, got, err)
+		}
+	}
+}
+
+// evalWithin evaluates an expression with the given limit of memory.
+func evalWithin(t *testing.T, limit int, source string) (Value, error) {
+	t.Helper()
+	p, err := newProgram(mustCompile(t, source).limited)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p.run(&meter{Context: t.Context(), limit: limit, stepsLeft: MaxSteps, regions: make([]region, 1)})
 }
 
 // unlimitedBuiltins are not available, or allocate a constant amount themselves.

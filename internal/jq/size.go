@@ -37,8 +37,12 @@ func ownSize(v Value) int {
 	return digits(v)
 }
 
-// treeSize is at least the memory of a clone of v. It returns most if v is larger or too deep.
-func treeSize(v Value, most, depth int) int {
+// treeSize returns at least the memory that clone(v, except) allocates. It returns most if
+// v is larger than that, or has more levels than depth.
+func treeSize(v Value, except valueSet, most, depth int) int {
+	if except.has(v) {
+		return 0
+	}
 	size := ownSize(v)
 	switch v := v.(type) {
 	case []Value:
@@ -46,34 +50,37 @@ func treeSize(v Value, most, depth int) int {
 			if size >= most || depth == 0 {
 				return most
 			}
-			size += treeSize(element, most-size, depth-1)
+			size += treeSize(element, except, most-size, depth-1)
 		}
 	case map[string]Value:
 		for name, field := range v {
 			if size += len(name); size >= most || depth == 0 {
 				return most
 			}
-			size += treeSize(field, most-size, depth-1)
+			size += treeSize(field, except, most-size, depth-1)
 		}
 	}
 	return min(size, most)
 }
 
-// clone returns a copy that shares no string, array or object with v.
-func clone(v Value) Value {
+// clone returns a copy that shares no string, array or object with v, other than those in except.
+func clone(v Value, except valueSet) Value {
+	if except.has(v) {
+		return v
+	}
 	switch v := v.(type) {
 	case string:
 		return strings.Clone(v)
 	case []Value:
 		array := make([]Value, len(v))
 		for i, element := range v {
-			array[i] = clone(element)
+			array[i] = clone(element, except)
 		}
 		return array
 	case map[string]Value:
 		object := make(map[string]Value, len(v))
 		for name, field := range v {
-			object[strings.Clone(name)] = clone(field)
+			object[strings.Clone(name)] = clone(field, except)
 		}
 		return object
 	}

@@ -84,6 +84,19 @@ func arrayIndex(i *gojq.Index) string {
 	return sign + t.Number
 }
 
+// pathLiteral returns a result of plainPath as a JSON array, such as ["a",0].
+func pathLiteral(path []*gojq.Index) string {
+	var steps []string
+	for _, i := range path {
+		if name, named := constantName(i); named {
+			steps = append(steps, string(Encode(name)))
+		} else {
+			steps = append(steps, arrayIndex(i))
+		}
+	}
+	return "[" + strings.Join(steps, ",") + "]"
+}
+
 // requirePaths replaces each plain path that selected accepts by a call of required, in
 // the places that CompileStrict describes.
 func requirePaths(query *gojq.Query, selected func(*gojq.Query) bool) {
@@ -93,15 +106,14 @@ func requirePaths(query *gojq.Query, selected func(*gojq.Query) bool) {
 			return otherwise
 		}
 		var text string
-		var steps []string
 		for _, i := range p {
 			if name, named := constantName(i); named {
-				text, steps = text+Selector(name), append(steps, string(Encode(name)))
+				text += Selector(name)
 			} else {
-				text, steps = text+"["+arrayIndex(i)+"]", append(steps, arrayIndex(i))
+				text += "[" + arrayIndex(i) + "]"
 			}
 		}
-		call, _ := gojq.Parse(fmt.Sprintf("%s(%s; [%s])", requiredFunc, Encode(text), strings.Join(steps, ","))) // only literals vary
+		call, _ := gojq.Parse(fmt.Sprintf("%s(%s; %s)", requiredFunc, Encode(text), pathLiteral(p))) // only literals vary
 		return call
 	}
 	visit(reflect.ValueOf(query), func(field *gojq.ObjectKeyVal) {
