@@ -36,7 +36,8 @@ func (s signature) hasLimitedForm() bool {
 	})
 }
 
-// addLimits rewrites a query, and defines each builtin that it calls as the limited form.
+// addLimits rewrites a query so that it reports to the meter. For each builtin that the query calls,
+// it adds a definition that calls the builtin's limited form instead, such as __map for map.
 // The query's own definitions come last, so they still take precedence.
 func addLimits(query *gojq.Query) {
 	visit(reflect.ValueOf(query), separateSteps)

@@ -1,27 +1,30 @@
-# The limited forms of the builtins that take a filter or have several outputs. An
-# expression's call of map runs __map. In this file, a name without __ is gojq's own.
-# rewrite.go also rewrites these definitions. Each may call only those above it.
+# This file defines the limited forms of the builtins that take a filter or have several outputs.
+# A limited form reports to the meter: when an expression calls map, __map runs.
+# In this file, a name without __ is gojq's builtin. __cut is explained in cut.go, and the other
+# undefined names are the hooks in program.go and the operations in cost.go.
+# rewrite.go also rewrites these definitions. A definition may call only the definitions above it.
 
-# For rewrite.go.
+# The templates in rewrite.go call these functions.
 def __path(f): path(f) | __new;
 def __scoped(f): __open as $r | f | __leave($r);
 
-# Generators. The argument of __each must not call the meter.
+# Generators. __each drops the regions of its argument, so the argument must not need them after its first output.
 def __each(outputs): __open as $r | outputs | __rewind($r);
 def __range($from; $to; $by): __counting($from; $to; $by) | __each(range($from; $to; $by));
 def __range($from; $to): __range($from; $to; 1);
 def __range($to): __range(0; $to; 1);
 def __recurse: __iterating | __each(recurse);
 def __combinations: __combining | __each(combinations) | __new;
-def __repeat(f): repeat(f, empty); # a comma releases what was computed from its left side
+def __repeat(f): repeat(f, empty); # the rewritten comma releases the memory of each round
 def __combinations(n): [n] as $counts | __repeating($counts) | __each(combinations($counts[])) | __new;
 
-# These leave a point to backtrack to, several calls deep.
+# Each of these builtins leaves a point to backtrack to. __frame charges for the calls that stay on the stack.
 def __first(f): __fork | __frame | first(f);
 def __limit(n; f): __fork | __frame | __frame | limit(n; f);
 def __nth(n; f): __fork | __frame | __frame | __frame | nth(n; f);
 
-# Loops. Indexing a literal fails only within a path expression.
+# Loops. __loop detects whether it runs within a path expression, because [0][0] fails only there.
+# next is a separate function so that its variables do not stay on the stack with each round.
 def __loop($r): (try ([0][0] | empty) catch (__inPath($r) | empty)), .;
 def __until(condition; f): __open as $r | def next: __round($r); __loop($r) | until(condition; __cut(f) | next) | __leave($r);
 def __while(condition; f): __open as $r | def next: __round($r); __loop($r) | while(condition; __cut(f) | next) | ., empty;
@@ -29,7 +32,7 @@ def __recurse(f): __open as $r | def next: __round($r); __loop($r) | recurse(__c
 def __recurse(f; condition): __recurse(f | select(condition));
 def __last(f): __open as $r | __loop($r) | last(f | __carry($r)) | __close($r);
 
-# Conditions. The array ends the generator, which releases its memory.
+# Conditions. Collecting the result in an array ends the generator, which releases its memory.
 def __select(f): __open as $r | select(f) | __tested($r);
 def __isempty(f): [isempty(f)][0];
 def __any(outputs; f): [any(outputs; f)][0];
@@ -76,7 +79,7 @@ def __fromstream(events):
     $event as [$at, $leaf] |
     if ($event | length) != 2 then {(if ($at | length) == 1 then "whole" else "part" end): .}
     elif ($at | type) == "array" and $at != [] then {part: __setpath($at; $leaf)}
-    else {whole: fromstream($event)} end; # a value by itself, or an invalid event
+    else {whole: fromstream($event)} end; # gojq handles a top-level value, and reports an invalid event
   foreach events as $event ({}; .part | apply($event)) | select(has("whole")).whole;
 
 # Regular expressions.

@@ -22,7 +22,8 @@ func (e CharacterError) Error() string {
 	return fmt.Sprintf("character %d is %s (%U): %s", e.Position, name, e.Char, fix)
 }
 
-// lookalike returns empty strings for a character that is not easily mistaken for another.
+// lookalike describes a character that is easily mistaken for jq syntax, and how to correct it.
+// It returns empty strings for any other character.
 func lookalike(r rune) (name, fix string) {
 	switch {
 	case r == '\'':

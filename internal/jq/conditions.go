@@ -7,8 +7,8 @@ import (
 	"github.com/itchyny/gojq"
 )
 
-// Alternatives splits a condition at each or that decides its result, such as both in
-// ".a or (.b | .c or .d)". The condition holds if one of the parts does.
+// Alternatives splits a condition at its "or" operators, so that the condition is true if any part is true.
+// For example, ".a or (.b | .c or .d)" has the parts ".a", ".b | .c" and ".b | .d".
 func (e *Expr) Alternatives() []*Expr {
 	parts := alternatives(e.query)
 	if len(parts) == 1 {
@@ -52,7 +52,8 @@ type Compared struct {
 
 // Compares returns the comparisons of a field of the input with integer literals.
 func (e *Expr) Compares(field string) (c Compared) {
-	if !e.MayRead(field) { // in .body | .status, it is the body's field
+	// A field with the same name may belong to another object, as status does in ".body | .status".
+	if !e.MayRead(field) {
 		return c
 	}
 	visit(reflect.ValueOf(e.query), func(q *gojq.Query) {

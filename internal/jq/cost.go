@@ -26,7 +26,7 @@ type operation struct {
 	nested   bool // the elements or fields of its result may be new too
 }
 
-// operations has, by name, those whose cost depends on their operands.
+// operations lists, by name, every operation whose cost depends on its operands.
 var operations = func() map[string]operation {
 	const flat, nested = false, true
 	all := map[string]operation{}
@@ -126,7 +126,7 @@ func magnitude(v Value) int {
 
 func lengthCost(v Value, _ []Value) cost { return scan(v).plus(cost{memory: digits(v)}) }
 
-// iterationCost is that of .[], which lists all elements before it yields the first.
+// iterationCost is the cost of .[], for which gojq lists all elements before it yields the first.
 func iterationCost(v Value, _ []Value) cost {
 	n := length(v)
 	if _, sorted := v.(map[string]Value); sorted {
@@ -149,7 +149,8 @@ func multiplyCost(_ Value, args []Value) cost {
 			return cost{}
 		}
 	}
-	if c := read(args[1]); c.steps < tooMuch { // this also limits the recursion below
+	// read returns tooMuch for a deeply nested value, which limits the recursion of mergeCost.
+	if c := read(args[1]); c.steps < tooMuch {
 		return c.plus(mergeCost(args[0], args[1]))
 	}
 	return cost{memory: tooMuch}
@@ -176,7 +177,7 @@ func splitCost(v, separator Value) cost {
 	return scan(v).plus(cost{memory: times(strings.Count(text, by)+1, 3*slotBytes)})
 }
 
-// joinCost is doubled, because the result grows by reallocation.
+// joinCost is the cost of add and join. It counts the result twice, because the result grows by reallocation.
 func joinCost(v Value, separator []Value) cost {
 	c := cost{steps: length(v)}
 	switch v := v.(type) {
@@ -237,7 +238,7 @@ func formatCost(factor int) estimator {
 	}
 }
 
-// rangeCost rejects very long numbers, because the meter does not see each output.
+// rangeCost rejects a very long start or increment, because the outputs of range are not charged by their size.
 func rangeCost(_ Value, args []Value) cost {
 	if max(digits(args[0]), digits(args[2])) > 128 {
 		return cost{memory: tooMuch}
@@ -246,7 +247,7 @@ func rangeCost(_ Value, args []Value) cost {
 }
 
 func timeCost(_ Value, args []Value) cost {
-	const widest = 1024 // of one directive
+	const widest = 1024 // the most bytes that one % directive produces
 	format, _ := args[0].(string)
 	return cost{memory: len(format) + times(strings.Count(format, "%"), widest)}
 }
@@ -272,7 +273,8 @@ func sortCost(v Value, _ []Value) cost {
 	return cost{n * 6 * slotBytes, times(expand(v).steps, bits.Len(uint(n)))}
 }
 
-// keysCost is that of the lists that a builtin such as min_by makes. The argument is whether it sorts.
+// keysCost is the cost of the lists of keys that a builtin such as min_by or sort_by allocates.
+// args[0] is true if the builtin sorts.
 func keysCost(v Value, args []Value) cost {
 	if args[0] == true {
 		return cost{memory: times(length(v), arrayBytes+6*slotBytes)}
@@ -284,7 +286,8 @@ func entriesCost(v Value, _ []Value) cost {
 	return iterationCost(v, nil).plus(cost{memory: times(length(v), objectBytes)})
 }
 
-// combinationsCost is that of iterating over all rows at once, each with a partial result.
+// combinationsCost is the cost of combinations, which iterates over all rows at once and keeps
+// a partial result for each row.
 func combinationsCost(v Value, _ []Value) (c cost) {
 	rows, _ := v.([]Value)
 	for i, row := range rows {
@@ -313,7 +316,7 @@ func containsCost(whole, part Value) cost {
 	return cost{steps: times(expand(whole).steps/2, expand(part).values)}
 }
 
-// searchCost is that of indices, which turns a string into an array first.
+// searchCost is the cost of indices, index and rindex, for which gojq first turns a string into an array.
 func searchCost(v, part Value) cost {
 	return cost{times(length(v)+length(part), 2*slotBytes), times(length(v), expand(part).steps)}
 }
@@ -355,8 +358,8 @@ func (m *meter) getPathCost(v, keys Value) cost {
 	return c
 }
 
-// updateCost is that of copying the arrays and objects along a path, except for those that
-// the same assignment has copied for its previous path.
+// updateCost is the cost of copying the arrays and objects along a path. If an assignment has several
+// paths, gojq copies each array or object only once, so the part shared with the previous path is free.
 func updateCost(v Value, path, previous []Value, assigned Value) (c cost) {
 	if len(path) > maxDepth {
 		return cost{memory: tooMuch}
@@ -410,7 +413,8 @@ func deletePathsCost(v Value, args []Value) cost {
 	return c
 }
 
-// existing cuts a path at an index beyond its array, where nothing is deleted.
+// existing shortens a path for deletePathsCost. It ends the path before an index that is out of range,
+// because deleting such an element does not grow the array.
 func existing(v Value, path []Value) []Value {
 	for i, key := range path {
 		if index, ok := gojq.ToInt(key); ok && index >= length(v) {

@@ -13,7 +13,7 @@ import (
 // Inputs describes the object that an expression is evaluated on.
 type Inputs struct {
 	Fields []string // every field that the object can have
-	Data   string   // the field with the user's data, which errors suggest
+	Data   string   // the field with the user's data; errors suggest a path below this field
 }
 
 // Check returns an error if the expression reads a field that the object never has.
@@ -65,7 +65,7 @@ type rootReads struct {
 	defined []string // the expression's own functions, which may shadow builtins
 }
 
-// passesInput has the arity of builtins that evaluate their first argument on their input.
+// passesInput lists the builtins that evaluate their first argument on their own input, with their arity.
 var passesInput = map[string]int{"select": 1, "first": 1, "last": 1, "any": 2, "all": 2}
 
 func (r *rootReads) query(queries ...*gojq.Query) {
@@ -82,7 +82,7 @@ func (r *rootReads) query(queries ...*gojq.Query) {
 	}
 }
 
-// assignments may create the field that they name.
+// assignments lists the operators that Check skips, because they may create the field that they name.
 var assignments = []gojq.Operator{
 	gojq.OpAssign, gojq.OpModify, gojq.OpUpdateAdd, gojq.OpUpdateSub, gojq.OpUpdateMul, gojq.OpUpdateDiv, gojq.OpUpdateMod, gojq.OpUpdateAlt,
 }

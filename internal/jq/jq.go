@@ -21,8 +21,8 @@
 //
 // gojq has no limits of its own, and only its public API is used to add them. rewrite.go and
 // builtins.jq make the parsed query report to a meter, cost.go estimates each operation before
-// it runs, and regions.go releases garbage. need.go finds the parts of a large input that
-// must be decoded at all.
+// it runs, and regions.go releases garbage. cut.go and recursion.go keep long loops small.
+// need.go finds the parts of a large input that must be decoded at all.
 package jq
 
 import (
@@ -54,9 +54,9 @@ func CompileStrict(source string) (*Expr, error) {
 	return compile(source, func(*gojq.Query) bool { return true })
 }
 
-// CompileKey is like CompileStrict for an expression that identifies a message. It requires
-// only the paths that gojq prints as bare names and indexes, which excludes .a1.b and .a[-1]. Stored
-// claims have keys with "null" for any other missing path: never change its results.
+// CompileKey is like CompileStrict, for an expression that identifies a message. A path must exist only
+// if gojq prints it as bare names and indexes, which excludes .a1.b and .a[-1]. Any other missing path
+// yields null. Never change these results: the keys of stored claims already contain that "null".
 func CompileKey(source string) (*Expr, error) {
 	return compile(source, func(path *gojq.Query) bool { return !strings.ContainsAny(path.String(), ` "(-`) })
 }
@@ -74,7 +74,7 @@ func compile(source string, requires func(path *gojq.Query) bool) (_ *Expr, err 
 		return nil, fmt.Errorf("invalid jq expression: %w", err)
 	}
 	e := &Expr{source: source, query: query, reads: needOf(query)}
-	e.limited, _ = gojq.Parse(source) // a second copy
+	e.limited, _ = gojq.Parse(source) // addLimits modifies the syntax tree, so it needs its own copy
 	if requires != nil {
 		requirePaths(query, requires)
 		requirePaths(e.limited, requires)
@@ -138,7 +138,7 @@ func (p *program) run(m *meter) (output Value, err error) {
 	outputs := p.code.RunWithContext(m, m.input)
 	for n := 0; ; n++ {
 		next, ok := outputs.Next()
-		if m.err != nil { // the expression may have caught it
+		if m.err != nil { // checked first, because a try in the expression may have caught the meter's error
 			return nil, m.err
 		}
 		if !ok {
@@ -156,7 +156,7 @@ func (p *program) run(m *meter) (output Value, err error) {
 	if remaining(output, MaxOutput, maxDepth) < 0 || encoded > maxEncoded {
 		return nil, fmt.Errorf("%w: the output is larger than %d bytes or nested too deeply", ErrLimit, MaxOutput)
 	}
-	if encoded > m.limit { // the caller is about to encode it
+	if encoded > m.limit { // the caller will encode the output, which must also fit in this lane's memory
 		return nil, errMemory
 	}
 	return output, nil

@@ -8,7 +8,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// The results of Lazy.
+// Lazy returns a lazyJSON for valid JSON, and a lazyText for any other data.
 type (
 	lazyJSON []byte
 	lazyText []byte
@@ -24,8 +24,8 @@ func Lazy(data []byte) (v Value, isJSON bool) {
 	return lazyText(data), false
 }
 
-// Use decodes a result of Lazy within MaxWithInput, and passes it to f, which must not
-// wait or retain it. Like Eval, it waits for the memory.
+// Use decodes a result of Lazy and passes the value to f. f must not block or retain the value.
+// The value may take up to MaxWithInput bytes. Like Eval, Use waits until that memory is available.
 func Use(ctx context.Context, lazy Value, f func(Value) error) error {
 	return metered(ctx, func(m *meter) error {
 		v, err := m.resolve(lazy, whole)
@@ -79,7 +79,7 @@ type decoder struct {
 	text []byte
 }
 
-// decode reads the next value. With whole, the result is that of Decode.
+// decode reads the next value, and decodes the parts that n needs. If n is whole, the result equals Decode's.
 func (m *meter) decode(d decoder, n *need) (Value, error) {
 	m.values++
 	kind := d.PeekKind()
@@ -114,8 +114,8 @@ func unquote(raw jsontext.Value) string {
 	return string(text)
 }
 
-// Only a list of very short elements can be too long to decode, and such elements repeat.
-// So beyond sharedAfter elements, those with the same short text share one value.
+// An array of very short elements takes the most memory for its text, but such elements tend to repeat.
+// So after the first sharedAfter elements, elements with the same short text share one decoded value.
 const (
 	sharedAfter = 1024 // also the number of texts remembered
 	sharedText  = 16   // bytes
@@ -138,7 +138,7 @@ func (m *meter) decodeArray(d decoder, n *need) (Value, error) {
 			}
 		}
 		if err == nil {
-			err = m.hold(slotBytes * 5 / 4) // append leaves room
+			err = m.hold(slotBytes * 5 / 4) // append reserves up to a quarter of extra capacity
 		}
 		if err != nil {
 			return nil, err

@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// Each expression would use hundreds of megabytes or more. Everything that it allocates
-// before the error, including garbage, is an upper limit of its peak.
+// Without limits, each expression would use hundreds of megabytes or more. The test measures all
+// allocations before the error, including garbage, because the peak memory cannot be higher than that.
 func TestEval_RejectsLargeValuesBeforeAllocatingThem(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many expressions up to their limits")
@@ -73,8 +73,8 @@ func liveHeap() uint64 {
 	return stats.HeapAlloc
 }
 
-// Plain gojq would keep hundreds of megabytes in use for each expression. Those with a
-// result store only a small part of each large value.
+// Plain gojq would keep hundreds of megabytes in use for each expression. The expressions that must
+// succeed store only a small part of each large value. A nil result means that ErrLimit is expected.
 func TestEval_KeepsTheLiveHeapWithinTheLimit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many expressions up to their limits")

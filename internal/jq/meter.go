@@ -11,9 +11,9 @@ import (
 // Limits of one evaluation.
 const (
 	MaxInstructions = 10_000_000
-	MaxSteps        = 500_000_000 // within instructions: a step visits a value or copies 16 bytes
+	MaxSteps        = 500_000_000 // work inside builtins and operators: a step visits a value or copies 16 bytes
 	MaxMemory       = 48 << 20    // bytes in use, besides the decoded input
-	MaxWithInput    = 144 << 20   // bytes in use, including it
+	MaxWithInput    = 144 << 20   // bytes in use, including the decoded input
 	MaxOutput       = 4 << 20     // bytes
 
 	// Each decoded value adds to MaxInstructions and MaxMemory, so that a pass over a long
@@ -21,7 +21,7 @@ const (
 	instructionsPerValue = 50
 	memoryPerValue       = 64
 
-	maxEncoded = 3 * MaxOutput // the output with escapes and the longest form of each number
+	maxEncoded = 3 * MaxOutput // bytes of output, counting escapes and the longest form of each number
 	maxDepth   = 10_000
 )
 
@@ -40,9 +40,10 @@ var (
 	errMemory       = fmt.Errorf("%w: more than %d MiB of memory, %d MiB with the decoded input, or %d levels", ErrLimit, MaxMemory>>20, MaxWithInput>>20, maxDepth)
 )
 
-// lanes limit the memory of all evaluations in the process. An evaluation starts in the
-// first lane and starts again in the next if it needs more, so it holds no memory while
-// it waits. A lane is never held around I/O, so waiting cannot stop virtual time.
+// lanes limit the total memory of all evaluations in the process. Each lane runs a fixed number of
+// evaluations at once, with its own limits. An evaluation that exceeds them restarts in the next lane,
+// so it uses no memory while it waits. No evaluation does I/O while it is in a lane, so waiting
+// for a lane cannot stall the virtual clock of a test.
 var lanes = []struct {
 	memory, steps int
 	running       chan struct{}
@@ -65,7 +66,7 @@ func metered(ctx context.Context, evaluate func(*meter) error) (err error) {
 			if err = interrupted(ctx); err == nil {
 				m := &meter{Context: ctx, limit: lane.memory, stepsLeft: lane.steps, regions: make([]region, 1, 4)}
 				if err = evaluate(m); m.fixed > MaxMemory/2 {
-					runtime.GC() // or the next large input would be decoded on top of this one
+					runtime.GC() // frees this large input before the next evaluation decodes another
 				}
 			}
 		}()
@@ -98,10 +99,10 @@ type meter struct {
 	trial   trial
 	roots   []root
 	older   olderValues
-	sliced  bool // see slicing
+	sliced  bool // some value may be a slice of a larger string or array
 
 	input  Value
-	values int // decoded for input
+	values int // the number of JSON values that were decoded for input
 	text   strings.Builder
 }
 

@@ -9,12 +9,12 @@ import (
 	"github.com/itchyny/gojq"
 )
 
-// need describes the parts of a value that an expression can observe. The zero need
-// covers a scalar, and only the type of an array or object. A nil need covers nothing.
+// need describes the parts of a value that an expression can observe, and that must therefore be decoded.
+// The zero need covers the value of a scalar, but only the type of an array or object. A nil need covers nothing.
 type need struct {
 	whole  bool
 	fields map[string]*need
-	items  *need // of every element and field; also implies the length and the names
+	items  *need // what is needed of every element or field; if set, the length and field names are needed too
 }
 
 var (
@@ -52,7 +52,7 @@ func (n *need) element() *need {
 }
 
 // MayRead reports whether the expression can observe the part of its input at a path of
-// field names and array indexes. It errs towards true.
+// field names and array indexes. It returns true if it cannot be sure.
 func (e *Expr) MayRead(path ...string) bool {
 	n := e.reads
 	for _, name := range path {
@@ -65,12 +65,13 @@ func (e *Expr) MayRead(path ...string) bool {
 }
 
 // NamedFields returns, sorted, the names that the expression looks up in a field of its
-// input. It errs towards fewer.
+// input, such as id in .payload.id. It may miss some names.
 func (e *Expr) NamedFields(field string) (names []string) {
 	if e.reads != nil && e.reads.fields[field] != nil {
 		names = slices.Collect(maps.Keys(e.reads.fields[field].fields))
 	}
-	visitSource(e, func(t *gojq.Term) { // in syntax that needOf does not follow
+	// Also find the names in syntax that needOf does not analyse.
+	visitSource(e, func(t *gojq.Term) {
 		if first, _ := constantName(t.Index); first == field && len(t.SuffixList) > 0 {
 			if name, ok := constantName(t.SuffixList[0].Index); ok && e.MayRead(field, name) {
 				names = append(names, name)
@@ -87,10 +88,11 @@ type Index struct {
 	Element bool
 }
 
-// Paths returns the paths that the expression names below a path of its input. It errs
-// towards fewer.
+// Paths returns the paths that the expression names below a path of its input. It may miss some paths.
 func (e *Expr) Paths(below ...string) (paths [][]Index) {
-	for _, part := range e.Fields() { // one that reads a value whole would hide the names in the others
+	// Each field is analysed separately. A field that reads a whole value would otherwise hide
+	// the paths that other fields read within that value.
+	for _, part := range e.Fields() {
 		n := part.reads
 		for _, name := range below {
 			if n != nil {
@@ -112,7 +114,8 @@ func (n *need) appendPaths(paths [][]Index, path []Index) [][]Index {
 	for _, name := range slices.Sorted(maps.Keys(n.fields)) {
 		paths = n.fields[name].appendPaths(paths, append(path, Index{Name: name}))
 	}
-	if n.items != nil && (n.items.fields != nil || n.items.items != nil) { // otherwise it may be the length of an object
+	// length and keys also set items, even for an object. So report elements only if a path continues below them.
+	if n.items != nil && (n.items.fields != nil || n.items.items != nil) {
 		paths = n.items.appendPaths(paths, append(path, Index{Element: true}))
 	}
 	return paths
@@ -159,7 +162,7 @@ func (n *need) query(q *gojq.Query) *need {
 }
 
 func (n *need) term(t *gojq.Term) *need {
-	var computed *need // by indexes, which are evaluated on the term's input
+	var computed *need // what computed indexes, such as .k in .a[.k], need of the term's input
 	for i := len(t.SuffixList) - 1; i >= 0; i-- {
 		switch suffix := t.SuffixList[i]; {
 		case suffix.Iter:
@@ -168,7 +171,7 @@ func (n *need) term(t *gojq.Term) *need {
 			var key *need
 			n, key = n.index(suffix.Index)
 			if key != nil && key != surface && i+1 < len(t.SuffixList) && t.SuffixList[i+1].Optional {
-				return whole // gojq evaluates the index in .a[f]? on .a
+				return whole // in .a[f]?, the input of f is .a and not the term's input
 			}
 			computed = union(computed, key)
 		}
@@ -211,7 +214,7 @@ func (n *need) primary(t *gojq.Term) *need {
 	return whole
 }
 
-// index returns the need of the indexed value, and that of the index's own input.
+// index returns what .[f] needs of the indexed value, and what f needs of its own input.
 func (n *need) index(i *gojq.Index) (indexed, key *need) {
 	switch name, constant := constantName(i); {
 	case constant:

@@ -19,17 +19,19 @@ type pattern struct {
 	*regexp.Regexp
 	states    int
 	groups    int
-	chargedTo int // the last run that used it
+	chargedTo int // the number of the last run that was charged for this pattern
 }
 
-// stateBytes covers one state in this package's copy of a pattern and in gojq's two.
+// stateBytes is the memory for one state of a compiled pattern. It covers three copies of the
+// pattern: one in this package and two in gojq.
 const stateBytes = 512
 
-// reusable is false once patterns, which may come from payloads, have filled the cache.
+// reusable reports whether the cache is small enough to keep the program for another evaluation.
+// Patterns may come from payloads, so the cache could otherwise grow without limit.
 func (c *patterns) reusable() bool { return c.bytes < 1<<20 }
 
-// matchCost is that of a search by test, match, capture, scan, splits or sub. The arguments
-// are the pattern, the flags, and whether it is only a test.
+// matchCost is the cost of a search by test, match, capture, scan, splits or sub. The arguments
+// are the pattern, the flags, and whether the builtin is test, which builds no matches.
 func (p *program) matchCost(v Value, args []Value) cost {
 	if pair, ok := args[0].([]Value); ok { // as in test([pattern, flags])
 		args = []Value{child(pair, 0), child(pair, 1), args[2]}
@@ -42,7 +44,7 @@ func (p *program) matchCost(v Value, args []Value) cost {
 		return cost{}
 	}
 	re := p.pattern(source, flags)
-	if re == nil { // gojq or the meter reports why
+	if re == nil { // gojq reports an invalid pattern, and the meter reports a pattern that is too large
 		return cost{memory: len(source) * stateBytes}
 	}
 	c := cost{steps: times(len(text)/4+1, re.states)}
@@ -59,7 +61,8 @@ func (p *program) matchCost(v Value, args []Value) cost {
 	return c.plus(scan(v)).plus(cost{times(matches, each), times(matches*groups, len(text)/stepBytes)})
 }
 
-// pattern charges each evaluation for a pattern once, whether it is cached or not.
+// pattern returns a compiled pattern, or nil if it is invalid or too large. Each evaluation is
+// charged once for the pattern even if it is cached, so that the cache cannot change a result.
 func (p *program) pattern(source, flags string) *pattern {
 	key := flags + "/" + source
 	if strings.Contains(flags, "i") {

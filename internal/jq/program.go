@@ -48,8 +48,8 @@ func newProgram(limited *gojq.Query) (_ *program, err error) {
 	return p, nil
 }
 
-// hooks are the functions that only report to the meter. Except for open, each returns
-// its input or a copy.
+// hooks returns the jq functions through which a rewritten query reports to the meter. Most of them
+// return their input or a copy. open returns the index of a new region, which other hooks take as an argument.
 func (p *program) hooks() map[string]native {
 	onRegion := func(f func(*meter, int)) native {
 		return func(v Value, args []Value) Value { f(p.meter, args[0].(int)); return v }
@@ -82,7 +82,7 @@ func (p *program) hooks() map[string]native {
 		"leaveCall": func(v Value, _ []Value) Value { return p.meter.leaveCall(v) },
 		"fork":      func(v Value, _ []Value) Value { p.meter.fork(); return v },
 
-		// The last argument of these hooks is the size of a stack frame. Builtin loops omit it.
+		// The last argument of these three hooks is the size of a stack frame. It is optional for round.
 		"keepFrame": func(v Value, args []Value) Value { p.meter.keepFrame(args[0].(int)); return v },
 		"enterCall": func(v Value, args []Value) Value { p.meter.enterCall(args[0].(int)); return v },
 		"round": func(v Value, args []Value) Value {
@@ -138,8 +138,8 @@ func (p *program) hooks() map[string]native {
 	}
 }
 
-// operation returns a function that runs one of operations if its estimate is within the
-// limits, and charges for the result.
+// operation returns the limited form of the named entry in operations. That function runs the
+// operation only if its estimated cost is within the limits, and then charges for the result.
 func (p *program) operation(name string) native {
 	op, run := operations[name], p.original(name)
 	if holds, ok := comparisons[name]; ok {
@@ -159,7 +159,7 @@ func (p *program) operation(name string) native {
 		}
 		if name == "/" {
 			m.slicing(args[0])
-		} else if TypeOf(v) == "string" { // as in split and trim
+		} else if TypeOf(v) == "string" { // builtins such as split and trim return slices of their input
 			m.slicing(v)
 		}
 		result := run(v, args)
@@ -201,7 +201,7 @@ var comparisons = map[string][3]bool{
 	">=": {false, true, true}, "!=": {true, false, true}, "<=": {true, true, false},
 }
 
-// original returns gojq's implementation of an operation, so that results and errors are its own.
+// original returns gojq's implementation of an operation, so that results and error messages match gojq's.
 func (p *program) original(name string) native {
 	var byArity [3]*gojq.Code
 	return func(v Value, args []Value) Value {
@@ -213,7 +213,7 @@ func (p *program) original(name string) native {
 			}
 			var err error
 			if byArity[n], err = gojq.Compile(fill(source), gojq.WithVariables([]string{"$a", "$b"}[:n])); err != nil {
-				panic(err) // an error would be blamed on the input
+				panic(err) // becomes ErrInternal; a returned error would be blamed on the input
 			}
 		}
 		result, _ := byArity[n].RunWithContext(p.meter, v, args...).Next()

@@ -18,7 +18,7 @@ func countCalls(q *gojq.Query, functions ...*gojq.FuncDef) (n int) {
 	return n
 }
 
-// tailCalls counts the calls of f whose outputs are directly those of q.
+// tailCalls counts the calls of f in q whose outputs q returns without further processing.
 func tailCalls(q *gojq.Query, f *gojq.FuncDef) (n int) {
 	if q == nil {
 		return 0

@@ -2,22 +2,22 @@ package jq
 
 import "slices"
 
-// region is the memory that was allocated since an evaluation entered a loop.
+// region counts the memory that was allocated since an evaluation entered a loop or a generator.
 //
 // jq backtracks: when a generator such as .[] moves on, everything that was computed from its
 // previous output is garbage, unless an array, an assignment or a reduce has stored it. So
-// the meter has a stack of regions, and charges the top one. A generator drops the regions
-// above its own. Whatever stores a value first moves the charge down to its own region.
+// the meter has a stack of regions, and charges the top region. A generator that moves on drops the regions
+// above its own. An array, assignment or reduce first moves the charge for a stored value to its own region.
 //
-// Wherever gojq may backtrack, the rewritten query opens a region or calls fork. Without such
-// a point, the earlier rounds of a loop and the calls that have returned are garbage too.
+// A fork is a point to which gojq can backtrack. At every fork, the rewritten query opens a region or
+// calls meter.fork. If a round of a loop or a call leaves no fork, its intermediate values are garbage too.
 type region struct {
 	values  int // bytes that an output may refer to
 	scratch int // other bytes, such as stack frames
 	loop    *loop
 
-	roundOf int32 // the region of the loop that ended a round here, or 0 if a fork has followed
-	depth   uint8 // the rounds and recursive calls that gojq keeps up to this region, at most cutDepth
+	roundOf int32 // identifies the loop that last ended a round in this region; meter.fork resets it to 0
+	depth   uint8 // how many rounds and recursive calls are on gojq's stack, counted up to cutDepth
 	forked  bool  // gojq may backtrack to a point within this region
 	kind    regionKind
 	inPath  bool // the region belongs to a loop within a path expression
@@ -99,7 +99,8 @@ func (m *meter) keepFrame(bytes int) {
 	m.add(m.top(), 0, bytes)
 }
 
-// fork notes that gojq may backtrack to here, as for a try, and so keeps the present values.
+// fork records that gojq may backtrack to this point, as it does for try. Until then, gojq keeps
+// the current values and stack frames in memory.
 func (m *meter) fork() {
 	top := &m.regions[m.top()]
 	top.forked, top.roundOf = true, 0
@@ -140,13 +141,15 @@ func (m *meter) rewind(r int) {
 // close ends a loop that has no further output. The values that it stored stay charged.
 func (m *meter) close(r int) { m.merge(r, m.regions[r].values+arrayBytes) }
 
-// leave ends r if v is its last output, and returns the value to continue with.
+// leave handles an output v of the expression that opened r. If gojq cannot backtrack into that
+// expression, leave ends r. It returns v or a copy.
 func (m *meter) leave(r int, v Value) Value {
 	if m.mayBacktrack(r) {
 		return v
 	}
 	size := m.regions[r].values
-	if kind := TypeOf(v); kind != "array" && kind != "object" { // a copy of these would be invalid in a path
+	// compact may copy v, and a path expression cannot continue from a copy of an array or object.
+	if kind := TypeOf(v); kind != "array" && kind != "object" {
 		v, size = m.compact(v, size, nil)
 	}
 	m.merge(r, size)
@@ -188,7 +191,8 @@ func (m *meter) round(r, frame int, v Value) Value {
 	return m.carry(m.top(), v)
 }
 
-// tested ends a condition. Its values may still be in use, but no output refers to them.
+// tested ends the condition of a select, which opened r. No output refers to the values that the
+// condition computed. They are released, or charged as scratch if gojq may backtrack into the condition.
 func (m *meter) tested(r int) {
 	if !m.mayBacktrack(r) {
 		m.drop(r)
@@ -284,8 +288,9 @@ func (m *meter) worthwhile(charged int) int {
 	return charged
 }
 
-// compact returns the size of v, if that is clearly less than was charged for computing it.
-// If v may contain a slice, it returns a copy, because only that frees the rest.
+// compact measures v without the older values in it. It returns that size if it is sufficiently below
+// the bytes charged for computing v, and otherwise returns charged. With the smaller size it returns a copy
+// if v may contain a slice, because a slice keeps the whole original string or array in memory.
 func (m *meter) compact(v Value, charged int, older valueSet) (_ Value, size int) {
 	worthwhile := m.worthwhile(charged)
 	size = treeSize(v, older, worthwhile, maxDepth)

@@ -23,7 +23,7 @@ func rewrite(query *gojq.Query) {
 			*t = gojq.Term{Type: gojq.TermTypeQuery, Query: concatenation(t.Str, t.Format), SuffixList: t.SuffixList}
 		}
 	})
-	visit(root, func(name *gojq.String) { // of a field
+	visit(root, func(name *gojq.String) { // the remaining interpolated strings are field names
 		if len(name.Queries) > 0 {
 			*name = gojq.String{Queries: []*gojq.Query{fill(`A`, concatenation(name, ""))}}
 		}
@@ -33,12 +33,14 @@ func rewrite(query *gojq.Query) {
 		if len(q.Patterns) > 0 {
 			q.Left = fill(`A | __bind`, scoped(q.Left))
 		}
-		if len(q.Patterns) > 1 { // ?//
+		if len(q.Patterns) > 1 { // the ?// operator leaves a fork for its next pattern
 			q.Left = fill(`A | __fork`, q.Left)
 		}
 	})
 	visit(root, rewriteTerm)
-	inLiteral := map[*gojq.Query]bool{} // the elements of any other array are now in parentheses
+	// The commas of a literal array such as [1, 2] need no limit. Only literal arrays match here,
+	// because rewriteTerm has wrapped the elements of every other array.
+	inLiteral := map[*gojq.Query]bool{}
 	visit(root, func(a *gojq.Array) {
 		for q := a.Query; q != nil && q.Op == gojq.OpComma; q = q.Left {
 			inLiteral[q] = true
@@ -84,7 +86,7 @@ func fill(template string, parts ...*gojq.Query) *gojq.Query {
 
 // concatenation turns @uri "a\(.b)" into "a" + (.b | @uri).
 func concatenation(s *gojq.String, format string) (sum *gojq.Query) {
-	prefix, _, _ := strings.Cut(s.String(), `"`) // since gojq 0.12.21, the string has the format
+	prefix, _, _ := strings.Cut(s.String(), `"`) // since gojq 0.12.21, s prints its format, such as @uri, before the quote
 	for _, part := range s.Queries {
 		if part.Term.Str == nil {
 			part = fill(`A | `+cmp.Or(format, prefix, "tostring"), part)
@@ -182,9 +184,10 @@ var updates = map[gojq.Operator]gojq.Operator{
 	gojq.OpUpdateDiv: gojq.OpDiv, gojq.OpUpdateMod: gojq.OpMod,
 }
 
-// limitedOperator returns nil if an operator needs no limit.
+// limitedOperator returns the form of "left op right" that reports to the meter, or nil if op needs no limit.
 func limitedOperator(left *gojq.Query, op gojq.Operator, right *gojq.Query) *gojq.Query {
-	// An assignment is charged for all its paths first. It reports an invalid path itself.
+	// This template charges for every path in A before it runs the assignment B. C is the assigned value.
+	// The try ignores an invalid path, so that B reports gojq's own error.
 	const assignment = `__open as $__r | ((try __path(A)) as $__p | __assigning($__r; $__p; C) | empty), B | __close($__r)`
 	switch {
 	case left == nil:

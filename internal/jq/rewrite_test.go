@@ -114,7 +114,7 @@ func evalWithin(t *testing.T, limit int, source string) (Value, error) {
 	return p.run(&meter{Context: t.Context(), limit: limit, stepsLeft: MaxSteps, regions: make([]region, 1)})
 }
 
-// unlimitedBuiltins are not available, or allocate a constant amount themselves.
+// unlimitedBuiltins need no limit: expressions cannot use them, or they allocate only a constant amount.
 var unlimitedBuiltins = strings.Fields(`
 	debug env input inputs localtime modulemeta now strflocaltime builtins
 	empty error halt halt_error has in not type utf8bytelength toboolean mktime first/0 last/0 skip

@@ -32,7 +32,7 @@ func codePointAt(text string, offset int) Value {
 	return utf8.RuneCountInString(text[:offset])
 }
 
-// searching returns a function that uses search for text, and otherwise the general one.
+// searching returns a function that calls search if both operands are text, and otherwise calls general.
 func (p *program) searching(name string, search func(text, part string) Value, general native) native {
 	return func(v Value, args []Value) Value {
 		text, isText := v.(string)
@@ -41,7 +41,8 @@ func (p *program) searching(name string, search func(text, part string) Value, g
 			return general(v, args)
 		}
 		c := cost{steps: len(text)}
-		if name == "indices" { // matches that overlap start within one that does not
+		// strings.Count skips overlapping matches. At most len(part) matches start within each match that it counts.
+		if name == "indices" {
 			matches := min(times(strings.Count(text, part), len(part)), len(text))
 			c = c.plus(cost{times(matches, 2*slotBytes), times(matches, len(part)/stepBytes)})
 		}

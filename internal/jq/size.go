@@ -100,8 +100,8 @@ func times(a, b int) int {
 // extent is the size of a value as a tree, in which a shared value counts every time.
 type extent struct {
 	values int
-	bytes  int // at most, as JSON
-	steps  int // to read all of it
+	bytes  int // an upper limit of the value's length as JSON
+	steps  int // the steps needed to read the whole value
 }
 
 func expand(v Value) extent {
@@ -154,7 +154,7 @@ func escapedLen(s string) int {
 	return n
 }
 
-// digits is at least the length of a number as text, and 0 for any other value.
+// digits returns an upper limit of the length of a number as text, and 0 for any other value.
 func digits(v Value) int {
 	switch v := v.(type) {
 	case int:

@@ -113,7 +113,7 @@ func requirePaths(query *gojq.Query, selected func(*gojq.Query) bool) {
 				text += "[" + arrayIndex(i) + "]"
 			}
 		}
-		call, _ := gojq.Parse(fmt.Sprintf("%s(%s; %s)", requiredFunc, Encode(text), pathLiteral(p))) // only literals vary
+		call, _ := gojq.Parse(fmt.Sprintf("%s(%s; %s)", requiredFunc, Encode(text), pathLiteral(p))) // cannot fail: the arguments are valid JSON
 		return call
 	}
 	visit(reflect.ValueOf(query), func(field *gojq.ObjectKeyVal) {
@@ -165,7 +165,7 @@ func required(v Value, args []Value) Value {
 
 // visitSource is visit for the expression as it was written, without the calls of required.
 func visitSource[T any](e *Expr, f func(*T)) {
-	query, _ := gojq.Parse(e.source) // it has been compiled
+	query, _ := gojq.Parse(e.source) // cannot fail: compile has parsed the same source
 	visit(reflect.ValueOf(query), f)
 }
 
@@ -194,10 +194,10 @@ func (e *Expr) HandlesNull() (handles bool) {
 	return handles
 }
 
-// Fields splits an expression that constructs an object, at any depth, into the strict
-// expressions of its values. Any other expression is its own only field.
+// Fields splits an expression that constructs an object into one strict expression per value.
+// It also splits nested objects. For any other expression, it returns only e.
 func (e *Expr) Fields() (fields []*Expr) {
-	query, _ := gojq.Parse(e.source) // it has been compiled
+	query, _ := gojq.Parse(e.source) // cannot fail: compile has parsed the same source
 	if len(query.FuncDefs) > 0 || query.Term == nil || query.Term.Object == nil || len(query.Term.SuffixList) > 0 {
 		return []*Expr{e}
 	}

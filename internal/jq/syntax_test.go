@@ -12,7 +12,8 @@ import (
 	"github.com/itchyny/gojq"
 )
 
-// randomPath returns a path in a random spelling, an input that has 7 there, and one that ends earlier.
+// randomPath returns a path in a random spelling, an input with the value 7 at that path, and
+// an input that lacks the path.
 func randomPath(r *rand.Rand) (path string, present, missing Value) {
 	names := []string{"a", "address1", "x2y", "_", "_9", "if", "null", "b-c", "a.b", "0", "", "é", `q"\`, "a b"}
 	var steps []Value
@@ -57,7 +58,8 @@ func randomPath(r *rand.Rand) (path string, present, missing Value) {
 }
 
 func TestCompileStrict_RequiresEverySpellingOfAPath(t *testing.T) {
-	released := regexp.MustCompile(`^\.[A-Za-z_]\w*(\.[A-Za-z_]\w*|\[\d+\])*$`) // the printed paths that keys require
+	// CompileKey requires a path to exist only if gojq prints the path in this form.
+	released := regexp.MustCompile(`^\.[A-Za-z_]\w*(\.[A-Za-z_]\w*|\[\d+\])*$`)
 	places := []string{`%s`, `{k: %s}`, `[{k: {l: %s}}]`, `"a\(%s)"`, `@uri "\(%s)"`, `{"k\(%s)": 1}`}
 	for seed := range uint64(500) {
 		r := rand.New(rand.NewPCG(seed, 0))
