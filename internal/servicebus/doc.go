@@ -1,5 +1,4 @@
-// Package servicebus is the adapter to Azure Service Bus. No other product package
-// imports the SDK, and none of its types leave this one.
+// Package servicebus is the adapter through which the services use the Azure Service Bus SDK.
 //
 // A [Sender] sends messages. A [Receiver] takes each message through three stages:
 //

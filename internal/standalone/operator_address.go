@@ -45,6 +45,9 @@ func (o *Operator) SignalKey(ctx context.Context, setup registry.Setup, to Addre
 	if target.Claim.ID == receipt.ExecutionID {
 		return receipt, nil
 	}
+	if target.Claim.FindSignal(receipt.SignalID) == nil { // the task has just finished, or has no room: a repeat reports which
+		return receipt, SignalError{Err: errors.New("the signal is stored, but its task has not accepted it"), Incomplete: true}
+	}
 	receipt.ExecutionID, receipt.Warning = target.Claim.ID, ""
 	return receipt, o.wake(ctx, &target.Claim)
 }
@@ -125,7 +128,7 @@ func (l *locator) startedTasks(ctx context.Context) (tasks []Found, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	found, err := Find(ctx, l.Records, []registry.Setup{l.setup}, l.to.Key, l.to.MessageType)
+	found, err := Find(ctx, l.Records, []registry.Setup{l.setup}, l.to.Key, append(l.handlersOf(l.messageType), l.to.MessageType)...)
 	if err != nil {
 		return nil, err
 	}

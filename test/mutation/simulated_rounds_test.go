@@ -30,4 +30,8 @@ var roundHistoryMutants = []promiseMutant{
 		invariants: only + "REPEAT", description: "a finished task rejects the repeat of a signal", file: "standalone/operator_signal.go",
 		original: `c.FindSignal(s.ID) != nil, ""`, replacement: `c.FindSignal(s.ID) != nil && c.Status == claim.StatusInProgress, ""`,
 	}, "worker-signals,signal-repeats"},
+	{mutant{
+		invariants: only + "REACHED", description: "a sender ignores the key index", file: "standalone/operator_address.go",
+		original: `range entries {`, replacement: `range entries[:0] {`,
+	}, "worker-signals,type-from,envelopes,signal-streams"},
 }

@@ -6,14 +6,19 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"oneeffect"
+	"oneeffect/emulator/control"
 	"oneeffect/internal/standalone"
 )
 
 // workerSignals sends the signals of an existing queue with Worker.Signal, by business key, in place of taskctl.
 const workerSignals = "worker-signals"
+
+// checkReached checks that Worker.Signal succeeds only if a claim that waits for a wake-up has the signal (claim/C30).
+const checkReached = "REACHED"
 
 const (
 	signalsByKey   = "Worker.Signal succeeds"
@@ -21,13 +26,19 @@ const (
 	signalsOnRetry = "Worker.Signal succeeds on a repeat after an error"
 )
 
-// signallingWorker is the newest process of the first worker's slot, and one with its settings
-// that never runs. player.mu guards it.
+// signallingWorker has the two workers on which Signal is called: the newest process of worker-1, and a
+// worker with the same settings whose Run is never called. player.mu guards both fields.
 type signallingWorker struct{ running, idle *oneeffect.Worker }
 
 func init() {
 	register(feature{
 		name: workerSignals, chance: 0.6, steady: true, requires: []string{queueSignals}, stage: stageSteps, counts: []string{signalsByKey, signalsEarly, signalsOnRetry},
+		checks: []string{checkReached},
+		start: func(s *simulation) {
+			if s.plan.has(adoptsTypeFrom) { // a signal must find a former claim even if no worker has recorded its message type
+				s.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Key: "~scopes"}, Do: "answer", Status: http.StatusForbidden})
+			}
+		},
 		generate: func(c *choice) {
 			for n, st := range c.plan.Steps {
 				if st.Kind == signals && c.oneIn(4) {
@@ -45,10 +56,13 @@ func init() {
 	})
 }
 
-// signalByKey calls Worker.Signal, and returns the result as the API would. It meets the faults of its worker.
+// signalByKey calls Worker.Signal, and returns the result as the API would. The faults injected into worker-1 affect it too.
 func (s *simulation) signalByKey(sent sentSignal, value string) (status int, detail string) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
+	if s.stoppedUnindexed(sent.Task) {
+		return s.signalQueue(sent, value)
+	}
 	signal := oneeffect.Signal{Name: sent.Name, Value: json.RawMessage(value), IdempotencyKey: sent.Value}
 	s.mu.Lock()
 	signal.MessageType, signal.Key = s.addressOf(sent.Task)
@@ -70,6 +84,7 @@ func (s *simulation) signalByKey(sent sentSignal, value string) (status int, det
 		return http.StatusServiceUnavailable, err.Error()
 	}
 	s.count(signalsByKey)
+	s.checkReached(sent)
 	if !slices.Contains(s.executions(), sent.Task) {
 		s.count(signalsEarly)
 	}
@@ -77,6 +92,28 @@ func (s *simulation) signalByKey(sent sentSignal, value string) (status int, det
 		s.count(signalsOnRetry)
 	}
 	return http.StatusAccepted, ""
+}
+
+// stoppedUnindexed reports whether a task from before -type-from has stopped without ever waiting for a wake-up, and
+// its type cannot be guessed or a replica may lag. Worker.Signal then treats it as a task whose message is yet to arrive.
+func (s *simulation) stoppedUnindexed(task string) bool {
+	versions := s.claimsOf(task)
+	if !stateOf[typeFrom](s).adopted.Load() || len(versions) == 0 || slices.ContainsFunc(versions, func(v claimVersion) bool { return v.Workflow.Message.ID != "" }) {
+		return false
+	}
+	last := versions[len(versions)-1]
+	return last.Status != "IN_PROGRESS" && (strings.HasPrefix(last.Origin.Type, "urn:message:") || s.plan.claimsLag())
+}
+
+func (s *simulation) checkReached(sent sentSignal) {
+	versions := s.claimsOf(sent.Task)
+	if len(versions) == 0 {
+		return
+	}
+	if last := versions[len(versions)-1]; last.Status == "IN_PROGRESS" && last.Released && last.Waiting.Reason == "signal" && last.Workflow.Message.ID != "" {
+		stored := slices.ContainsFunc(versions, func(v claimVersion) bool { return v.copiesOf(sent) > 0 })
+		s.expect(checkReached, stored, "Worker.Signal has accepted %s, but the waiting claim of %s lacks it", sent.Value, sent.Task)
+	}
 }
 
 // addressOf returns the type and key that the workers derive from a task's message.
