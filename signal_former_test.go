@@ -1,6 +1,7 @@
 package oneeffect_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -8,6 +9,8 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/control"
+	"oneeffect/internal/registry"
+	"oneeffect/internal/standalone"
 )
 
 // startUnrecorded starts a task whose message has the Subject "order 7". It prevents workers from recording that
@@ -30,6 +33,13 @@ func TestSignal_WakesAFormerClaimOfAnUnrecordedType(t *testing.T) { // claim/C30
 				r.Must(r.deploy("t", typeFrom).Signal(r.Context(), signalOf("cancel", "e1")))
 				time.Sleep(2 * time.Minute)
 				r.expect("order 7", "1/charge = too dear")
+				if err := r.newWorker("t", typeFrom).Signal(r.Context(), signalOf("cancel", "e2")); !errors.Is(err, oneeffect.ErrSignalRejected) {
+					r.t.Errorf("a new signal for the finished task: %v", err)
+				}
+				found, err := standalone.Find(r.Context(), r.OpenCosmos("taskctl").Finder(), []registry.Setup{{Consumer: "in"}}, "7")
+				if err != nil || len(found) != 1 || found[0].Type != "order 7" {
+					r.t.Errorf("a search for the key finds %v, %v", found, err)
+				}
 			})
 		}
 	}
@@ -43,7 +53,7 @@ func (r *renewals) disconnectFor(d time.Duration) {
 	r.bus = r.ServiceBusSDK("test")
 }
 
-func TestSignal_OutlastsTheSleepOfAFormerClaimButNotTheClaim(t *testing.T) {
+func TestSignal_OutlastsTheSleepOfAFormerClaimAndIsReadOnce(t *testing.T) {
 	const day = 24 * time.Hour
 	withRenewals(t, func(r *renewals) {
 		r.workflow = func(wf *oneeffect.Workflow[renewal]) (string, error) {
@@ -57,8 +67,6 @@ func TestSignal_OutlastsTheSleepOfAFormerClaimButNotTheClaim(t *testing.T) {
 		r.deploy("t", "none")
 		r.expect("order 7", " = too dear")
 
-		r.disconnectFor(60 * day)
-		r.deploy("t", "none")
 		r.produce("7", `{"month":0}`)
 		r.expect("", "") // the new task with the same key gets no signal
 	})

@@ -95,6 +95,5 @@
 //	     the key. The key index lists the claims of each key. A worker adds its claim to the index before
 //	     it waits for a wake-up, and before it copies the signals that are stored under the new id. A
 //	     sender that has stored a signal under the new id reads the index again. So the worker finds the
-//	     signal, or the sender finds the claim. Once they are copied, the signals under the new id expire
-//	     before the workflow's claim does.
+//	     signal, or the sender finds the claim. Once they are copied, the signals under the new id are deleted.
 package claim

@@ -44,7 +44,11 @@ func (m *Manager) readPrimary(ctx context.Context, record Record) (*Stored, erro
 	}
 	stored, err := m.read(ctx, record)
 	if err == nil && stored == nil {
-		err = message.ErrTransient // the claim has just expired, or the replica lags
+		// Either the replica lags, or the claim has just expired or been deleted.
+		if exists, err := record.Exists(limited); err != nil || !exists {
+			return nil, err
+		}
+		err = message.ErrTransient
 	}
 	return stored, err
 }

@@ -71,9 +71,9 @@ func TestContinue_RemembersTheLastSignalsInALimitedSize(t *testing.T) {
 		t.Error("a consumed signal was stored again")
 	}
 	var early claim.Claim
-	early.Signals = []journal.Signal{signal("skip", 100), {ID: "new", At: requested.Add(time.Minute)}}
-	if next, _ := claim.CopySignals(c, claim.Execution{}, &early, policy); next.FindSignal("skip100") != nil || next.FindSignal("new") == nil {
-		t.Errorf("after a forgotten and a new signal were copied from another id: %v", next.Signals)
+	early.Signals = []journal.Signal{signal("skip", 400), {ID: "new", At: requested}} // as old as the consumed signals
+	if next, _ := claim.CopySignals(c, claim.Execution{}, &early, policy); len(next.Signals) != len(c.Signals)+1 || next.FindSignal("new") == nil {
+		t.Errorf("after a consumed and a new signal were copied from another id: %v", next.Signals)
 	}
 }
 
@@ -181,9 +181,8 @@ func TestAcceptsSignal_UnreadSignalsDoNotExcludeTheAwaitedOne(t *testing.T) {
 	}
 }
 
-// A placeholder claim whose signals were copied to the task's claim expires before that claim does. It keeps its
-// TTL if it also has a signal that was not copied (claim/C30).
-func TestCopySignals_ExpiresOnlyWhatItCopied(t *testing.T) {
+// A claim that only holds signals is deleted once they are copied, unless it has got another signal (claim/C30).
+func TestMoveSignals_DeletesOnlyWhatItCopied(t *testing.T) {
 	for _, newer := range []bool{false, true} {
 		withEnv(t, func(t *testing.T, w *env) {
 			m, present := w.manager("a"), claim.Execution{ID: "present", Origin: &claim.Origin{Key: "7"}, Run: 1}
@@ -196,10 +195,9 @@ func TestCopySignals_ExpiresOnlyWhatItCopied(t *testing.T) {
 				_, err = m.Signal(t.Context(), present, journal.Signal{ID: "2", Name: "go"})
 				w.Must(err)
 			}
-			_, err = m.CopySignals(t.Context(), claim.Execution{ID: task().ID, Run: 1}, early)
+			err = m.MoveSignals(t.Context(), claim.Execution{ID: task().ID, Run: 1}, early)
 			w.Must(err)
 
-			w.hub.Jump(22 * 24 * time.Hour)
 			left, err := m.ReadPrimary(t.Context(), present.ID)
 			if copied := w.stored().Claim.Signals; err != nil || len(copied) != 1 || (left != nil) != newer {
 				t.Errorf("newer signal %t: copied %v, left %v, error %v", newer, copied, left, err)

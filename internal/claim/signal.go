@@ -179,14 +179,7 @@ func (m *Manager) Signal(ctx context.Context, e Execution, s journal.Signal) (*C
 //
 // If both claims are placeholders, early has the former id. Its signals are then older, and are placed first.
 func CopySignals(current *Claim, e Execution, early *Claim, p Policy) (next Claim, write bool) {
-	if current != nil {
-		next = *current
-	}
 	for _, s := range early.Signals {
-		// Skip an old signal that an earlier delivery has copied, and that a finished round has consumed and removed.
-		if current != nil && current.MayHaveForgotten(s) {
-			continue
-		}
 		var added bool
 		next, added = Signal(current, e, s, p)
 		current, write = &next, write || added
@@ -201,31 +194,31 @@ func CopySignals(current *Claim, e Execution, early *Claim, p Policy) (next Clai
 	return next, write
 }
 
-// CopySignals stores the result of the function CopySignals, and returns the claim. Repeating it is harmless.
-func (m *Manager) CopySignals(ctx context.Context, e Execution, early *Stored) (Claim, error) {
-	current, err := m.update(ctx, e.ID, func(current *Claim, _ time.Duration, _ string) (Claim, bool, error) {
+// MoveSignals stores the result of CopySignals, and then deletes the placeholder claim (early). Otherwise
+// another task with the same key could receive those signals again. Repeating it is harmless.
+func (m *Manager) MoveSignals(ctx context.Context, e Execution, early *Stored) error {
+	if early.Claim.ID == e.ID {
+		return nil
+	}
+	_, err := m.update(ctx, e.ID, func(current *Claim, _ time.Duration, _ string) (Claim, bool, error) {
 		next, write := CopySignals(current, e, &early.Claim, m.Policy)
 		return next, write, nil
 	})
 	if err == nil {
-		err = m.expireCopied(ctx, early)
+		err = m.deletePlaceholder(ctx, early)
 	}
 	if err != nil {
-		return Claim{}, fmt.Errorf("copy the signals of claim %s to claim %s: %w", early.Claim.ID, e.ID, err)
+		return fmt.Errorf("move the signals of claim %s to claim %s: %w", early.Claim.ID, e.ID, err)
 	}
-	return current, nil
+	return nil
 }
 
-// expireCopied shortens the TTL of a placeholder claim whose signals were copied, so that it expires before the
-// task's own claim. Otherwise a later task with the same key would receive those signals again.
-func (m *Manager) expireCopied(ctx context.Context, early *Stored) error {
-	next := early.Claim
-	if next.TTL = seconds(message.TaskLifetime); next.TTL == early.Claim.TTL {
-		return nil
-	}
-	_, err := m.write(ctx, m.Store.Record(next.ID), early, next)
-	if errors.Is(err, message.ErrConflict) {
-		return nil // another process has shortened the TTL, or has added a signal that must still be copied
+func (m *Manager) deletePlaceholder(ctx context.Context, early *Stored) error {
+	ctx, cancel := context.WithTimeout(ctx, m.Timeout)
+	defer cancel()
+	err := m.Store.Record(early.Claim.ID).Delete(ctx, early.ETag)
+	if errors.Is(err, message.ErrNotFound) || errors.Is(err, message.ErrConflict) {
+		return nil // another process has deleted it, or has added a signal and will move that itself
 	}
 	return err
 }

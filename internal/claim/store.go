@@ -71,4 +71,7 @@ type Record interface {
 	Create(ctx context.Context, c Claim) (ETag, error)
 	// Replace overwrites the version with the given ETag, or returns message.ErrConflict.
 	Replace(ctx context.Context, c Claim, unchanged ETag) (ETag, error)
+	// Delete removes the version with the given ETag, or returns message.ErrConflict. It is used only for a claim
+	// that holds nothing but signals.
+	Delete(ctx context.Context, unchanged ETag) error
 }

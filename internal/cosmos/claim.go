@@ -116,6 +116,17 @@ func (r *claimRecord) Replace(ctx context.Context, c claim.Claim, unchanged clai
 	})
 }
 
+func (r *claimRecord) Delete(ctx context.Context, unchanged claim.ETag) error {
+	condition, err := ifMatch(string(unchanged))
+	if err != nil {
+		return fmt.Errorf("delete claim %s: %w", r.id, err)
+	}
+	return r.do(ctx, operation{name: "delete claim", write: true}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
+		_, err := items.DeleteItem(ctx, r.key, r.id, &azcosmos.ItemOptions{IfMatchEtag: condition})
+		return err
+	})
+}
+
 // write sends one version of the claim and returns its ETag.
 func (r *claimRecord) write(ctx context.Context, o operation, c claim.Claim, send func(context.Context, *azcosmos.ContainerClient, []byte) (azcosmos.ItemResponse, error)) (claim.ETag, error) {
 	document, err := encode(c.ForStorage())

@@ -52,3 +52,10 @@ func (s *ClaimStore) KeyEntries(ctx context.Context, consumer, key string) ([]cl
 	}
 	return document.Entries, err
 }
+
+// KeyEntries reads the entries of a key from any replica, which needs only the right to read.
+func (f Finder) KeyEntries(ctx context.Context, consumer, key string) ([]claim.KeyEntry, error) {
+	index := &listItem[claim.KeyEntry]{d: f.d, id: keyIndexItem(consumer, key)}
+	list, err := index.read(ctx)
+	return list.entries, err
+}

@@ -57,13 +57,6 @@ func (j *Journal) NextRound(payload string, now time.Time) {
 	w.StartedAt, w.Entries, w.Routes = now, nil, nil
 }
 
-// MayHaveForgotten reports whether s is so old that it may have been consumed and then dropped from
-// Rounds.Signals. SignalByID would not find such a signal.
-func (j *Journal) MayHaveForgotten(s Signal) bool {
-	r := &j.Rounds
-	return r.Removed > len(r.Signals) && slices.ContainsFunc(r.Signals, func(later RemovedSignal) bool { return later.At >= s.At.Unix() })
-}
-
 // ResolvedEarlier reports whether an operator has resolved a step of an earlier round with this name and reference.
 // The empty name stands for any step.
 func (j *Journal) ResolvedEarlier(step, ref string) bool {

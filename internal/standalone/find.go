@@ -24,6 +24,7 @@ type FindStore interface {
 	Scopes(ctx context.Context) ([]registry.Scope, error)
 	// Claim returns message.ErrNotFound if no claim has the id.
 	Claim(ctx context.Context, id string) (claim.Stored, error)
+	KeyEntries(ctx context.Context, consumer, key string) ([]claim.KeyEntry, error)
 	ReceiptFinder
 }
 
@@ -41,13 +42,15 @@ type Found struct {
 // Find returns the claims and receipts that standalone workers have stored under a message key, however old they are.
 // It scans no container, but computes the possible ids. An id also depends on the message type, so Find tries
 // messageTypes, the handlers' names, and the types and key prefixes that workers have recorded (registry.Scope).
-// If a read fails, Find returns the error together with what the other reads found.
+// Failing that, it reads the key index. If a read fails, Find returns the error together with
+// what the other reads found.
 func Find(ctx context.Context, store FindStore, setups []registry.Setup, key string, messageTypes ...string) ([]Found, error) {
 	recorded, err := store.Scopes(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var claims []Found
+	consumers := map[string]bool{}            // those that may have claims
 	receipts := map[string]map[string]Found{} // by container and receipt key
 	for _, setup := range setups {
 		if !setup.Standalone() {
@@ -55,7 +58,7 @@ func Find(ctx context.Context, store FindStore, setups []registry.Setup, key str
 		}
 		for _, candidate := range candidates(setup, recorded, key, messageTypes) {
 			if hasHandlers := len(setup.Types) > 0 || len(setup.Projections) == 0; hasHandlers && !slices.Contains(claims, candidate) {
-				claims = append(claims, candidate)
+				claims, consumers[setup.Consumer] = append(claims, candidate), true
 			}
 			for _, p := range setup.Projections {
 				if receipts[p.Container] == nil {
@@ -77,11 +80,35 @@ func Find(ctx context.Context, store FindStore, setups []registry.Setup, key str
 		return nil
 	})
 	found := slices.DeleteFunc(claims, func(f Found) bool { return f.Claim == nil })
+	for _, consumer := range slices.Sorted(maps.Keys(consumers)) {
+		found, err = appendIndexed(ctx, store, found, consumer, key)
+		errs = append(errs, err)
+	}
 	for _, container := range slices.Sorted(maps.Keys(receipts)) {
 		more, err := findReceipts(ctx, store, container, receipts[container])
 		found, errs = append(found, more...), append(errs, err)
 	}
 	return found, cmp.Or(errs...)
+}
+
+// appendIndexed appends the claims that the key index lists, if no started task of the consumer has been found.
+func appendIndexed(ctx context.Context, store FindStore, found []Found, consumer, key string) ([]Found, error) {
+	if slices.ContainsFunc(found, func(f Found) bool { return f.Consumer == consumer && !f.Claim.Claim.AwaitsMessage() }) {
+		return found, nil
+	}
+	entries, err := store.KeyEntries(ctx, consumer, key)
+	for _, e := range entries {
+		if slices.ContainsFunc(found, func(f Found) bool { return f.Claim.Claim.ID == e.ClaimID }) {
+			continue
+		}
+		switch stored, err := store.Claim(ctx, e.ClaimID); {
+		case err == nil:
+			found = append(found, Found{Consumer: consumer, Type: stored.Claim.Origin.Type, Key: key, Claim: &stored})
+		case !errors.Is(err, message.ErrNotFound):
+			return found, err
+		}
+	}
+	return found, err
 }
 
 // candidates returns each combination of message type and key, with and without a recorded key prefix, under which

@@ -29,27 +29,7 @@ func (o *Operator) SignalKey(ctx context.Context, setup registry.Setup, to Addre
 	if l.setup.Projections = nil; setup.TypeFrom == NoType {
 		l.messageType = ""
 	}
-	var target claim.Stored
-	receipt, err := o.signal(ctx, r, func() (_ claim.Stored, err error) {
-		target, err = l.find(ctx)
-		return target, err
-	})
-	if started := target.ETag != "" && !target.Claim.AwaitsMessage(); started || err != nil {
-		return receipt, err
-	}
-	// The signal was stored for a task that had not started. Meanwhile, a worker may have continued the task under
-	// an id from an earlier release or configuration, and missed the signal. So search again (claim/C30).
-	if target, err = l.find(ctx); err != nil {
-		return receipt, SignalError{Err: fmt.Errorf("the signal is stored, but may not have reached its task: %w", err), Incomplete: true}
-	}
-	if target.Claim.ID == receipt.ExecutionID {
-		return receipt, nil
-	}
-	if target.Claim.FindSignal(receipt.SignalID) == nil { // the task has just finished, or has no room: a repeat reports which
-		return receipt, SignalError{Err: errors.New("the signal is stored, but its task has not accepted it"), Incomplete: true}
-	}
-	receipt.ExecutionID, receipt.Warning = target.Claim.ID, ""
-	return receipt, o.wake(ctx, &target.Claim)
+	return o.signal(ctx, r, to.Key, func() (claim.Stored, error) { return l.find(ctx) })
 }
 
 // SignalRegistered is like SignalKey, but with the setup that the source's workers have registered.
@@ -105,13 +85,16 @@ func (l *locator) find(ctx context.Context) (claim.Stored, error) {
 		return present, err
 	}
 	if i := slices.IndexFunc(tasks, func(f Found) bool { return f.Type == l.to.MessageType && f.Key == l.to.Key }); i >= 0 {
-		return l.withEarlySignals(ctx, tasks[i])
+		tasks = tasks[i : i+1]
+	}
+	if unfinished := slices.DeleteFunc(slices.Clone(tasks), func(f Found) bool { return f.Claim.Claim.Status == claim.StatusCompleted }); len(unfinished) > 0 {
+		tasks = unfinished
 	}
 	switch {
 	case len(tasks) > 1:
 		return present, l.reject("%d tasks have this key: pass the message type and the full key of one, which taskctl find shows", len(tasks))
 	case len(tasks) == 1:
-		return l.withEarlySignals(ctx, tasks[0])
+		return l.moveSignals(ctx, l.presentID(tasks[0].Key), tasks[0].Claim.Claim.ID) // so that the new signal cannot overtake earlier ones
 	case present.Claim.AwaitsMessage():
 		return present, nil
 	}
@@ -152,21 +135,11 @@ func (l *locator) startedTasks(ctx context.Context) (tasks []Found, _ error) {
 	return tasks, nil
 }
 
-// withEarlySignals returns the claim of f. If that claim has a former id, earlier signals may be stored under the
-// task's present id. They are first copied to the claim, so that a new signal cannot overtake them.
-func (l *locator) withEarlySignals(ctx context.Context, f Found) (claim.Stored, error) {
-	stored, c := *f.Claim, &f.Claim.Claim
-	early, err := l.manager().StoredOnPrimary(ctx, l.presentID(f.Key))
-	if early != nil && early.Claim.AwaitsMessage() {
-		stored.Claim, err = l.manager().CopySignals(ctx, claim.Execution{ID: c.ID, TaskType: c.TaskType, Origin: c.Origin, Run: c.Run}, early)
-	}
-	return stored, err
-}
-
 // isTask reports whether f, a claim with the address's key, also has the address's message type. Comparing the types
 // is not enough: a claim that was created before -type-from was set records the type as it was derived then.
 func (l *locator) isTask(ctx context.Context, f Found, entries []claim.KeyEntry) (bool, error) {
-	switch c := &f.Claim.Claim; {
+	c := &f.Claim.Claim
+	switch {
 	case c.AwaitsMessage():
 		return false, nil
 	case f.Type == l.messageType, l.setup.TypeFrom == NoType, slices.Contains(entries, claim.KeyEntry{TaskID: l.presentID(f.Key), ClaimID: c.ID}):
@@ -175,20 +148,21 @@ func (l *locator) isTask(ctx context.Context, f Found, entries []claim.KeyEntry)
 		return false, fmt.Errorf("cannot signal task %q: the workflow with this key has no message type: omit the type, and use the workers' -type-from", storable(l.to.Key))
 	case l.setup.TypeFrom == "":
 		return false, nil
-	case c.AwaitsSignal() && c.Workflow.Message.ID != "":
-		messageType, err := l.typeOfStored(ctx, c)
-		return messageType == l.messageType, err
-	case c.Status == claim.StatusInProgress:
-		// This task needs no wake-up. If the signal is meant for it, its next delivery copies the signal.
-		return false, nil
-	default: // a stopped task has no stored message, so compare handlers, unless one handler runs every type
-		return slices.Contains(l.handlersOf(l.messageType), c.TaskType) && (f.Type == "" || l.setup.Type == ""), nil
 	}
+	if messageType, err := l.typeOfStored(ctx, c); !errors.Is(err, message.ErrNotFound) {
+		return messageType == l.messageType, err
+	}
+	if c.Status == claim.StatusInProgress {
+		return false, nil // it needs no wake-up: if the signal is meant for it, its next delivery fetches the signal
+	}
+	// The handler identifies a stopped task, unless one handler runs every type.
+	return slices.Contains(l.handlersOf(l.messageType), c.TaskType) && (f.Type == "" || l.setup.Type == ""), nil
 }
 
-// typeOfStored returns the type that -type-from gives the stored message of a waiting workflow, or "".
+// typeOfStored returns the type that -type-from gives the message that a workflow stored for its last wait, or "".
+// The error is message.ErrNotFound if no message is stored.
 func (l *locator) typeOfStored(ctx context.Context, c *claim.Claim) (string, error) {
-	stored, err := l.StoredMessage(ctx, c)
+	stored, err := l.lastStoredMessage(ctx, c)
 	if err != nil {
 		return "", err
 	}

@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,7 +46,7 @@ func (e SignalError) Unwrap() error { return e.Err }
 // (claim/C17). The result has Repeated set if the claim already had a signal with the same name and idempotency key,
 // even if the task has finished since.
 func (o *Operator) Signal(ctx context.Context, claimID string, r SignalRequest) (wire.SignalReceipt, error) {
-	return o.signal(ctx, r, func() (claim.Stored, error) {
+	return o.signal(ctx, r, "", func() (claim.Stored, error) {
 		read, err := o.Claims.Record(claimID).Read(ctx)
 		if origin := read.Claim.Origin; errors.Is(err, message.ErrNotFound) || err == nil && (origin == nil || origin.Consumer != o.ConsumerName()) {
 			return read, cannotSignal(claimID, fmt.Errorf("consumer %q has no such claim: check the source, and that the message has run", o.ConsumerName()))
@@ -55,7 +56,8 @@ func (o *Operator) Signal(ctx context.Context, claimID string, r SignalRequest) 
 }
 
 // signal sends a signal to the claim that find returns, which need not be stored yet.
-func (o *Operator) signal(ctx context.Context, r SignalRequest, find func() (claim.Stored, error)) (wire.SignalReceipt, error) {
+// key is the task's business key, or "" for the one that the claim records.
+func (o *Operator) signal(ctx context.Context, r SignalRequest, key string, find func() (claim.Stored, error)) (wire.SignalReceipt, error) {
 	s, err := journal.NewSignal(r.Name, r.Value, r.Key, o.Name)
 	if err != nil {
 		return wire.SignalReceipt{}, SignalError{Err: err}
@@ -78,6 +80,12 @@ func (o *Operator) signal(ctx context.Context, r SignalRequest, find func() (cla
 		if misfit := wire.CheckSignal(c.Expected(), s.Name, []byte(s.Value)); misfit != nil && warning == "" {
 			warning = "the signal was accepted, but " + misfit.Error()
 		}
+	}
+	if c.AwaitsMessage() {
+		if c, err = o.forward(ctx, c, cmp.Or(key, c.Origin.Key), s); err != nil {
+			return wire.SignalReceipt{}, SignalError{Err: fmt.Errorf("the signal may not have reached its task: %w", err), Incomplete: true}
+		}
+		warning = c.SignalWarning(s)
 	}
 	stored := *c.FindSignal(s.ID)
 	switch {
@@ -107,7 +115,15 @@ func (o *Operator) Waiting(ctx context.Context, limit int) (tasks []claim.Stored
 // StoredMessage returns the message of a workflow that waits for a signal, so that an operator can see
 // what they approve. The error is message.ErrNotFound if the worker has stored none.
 func (o *Operator) StoredMessage(ctx context.Context, c *claim.Claim) (delivery.Dead, error) {
-	if !c.AwaitsSignal() || c.Workflow == nil || c.Workflow.Message.ID == "" {
+	if !c.AwaitsSignal() {
+		return delivery.Dead{}, message.ErrNotFound
+	}
+	return o.lastStoredMessage(ctx, c)
+}
+
+// lastStoredMessage is like StoredMessage, but also returns the message of a wait that has ended.
+func (o *Operator) lastStoredMessage(ctx context.Context, c *claim.Claim) (delivery.Dead, error) {
+	if c.Workflow == nil || c.Workflow.Message.ID == "" {
 		return delivery.Dead{}, message.ErrNotFound
 	}
 	encoded, err := o.Claims.Message(ctx, c.Workflow.Message.ID)

@@ -38,7 +38,7 @@ func (a *attempt) findFormer(ctx context.Context) error {
 	}
 	task := claim.Execution{ID: a.task.ExecutionID, TaskType: a.task.Type, Origin: a.task.Origin, Run: 1}
 	for _, c := range early {
-		if _, err := a.Claims.CopySignals(ctx, task, c); err != nil {
+		if err := a.Claims.MoveSignals(ctx, task, c); err != nil {
 			return err
 		}
 	}

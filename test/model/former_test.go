@@ -132,9 +132,20 @@ func (r formerRecord) Read(context.Context) (stored claim.Stored, err error) {
 	return stored, err
 }
 
+func (r formerRecord) Delete(_ context.Context, unchanged claim.ETag) (conflict error) {
+	err := r.request(func() string {
+		if r.claims[r.id].ETag == unchanged {
+			delete(r.claims, r.id)
+		} else {
+			conflict = message.ErrConflict
+		}
+		return fmt.Sprint(conflict)
+	})
+	return errors.Join(err, conflict)
+}
+
 func (r formerRecord) Exists(ctx context.Context) (bool, error) {
-	// An existing claim is never deleted here, so the search need not interleave this request with others.
-	if r.claims[r.id].ETag != "" {
+	if r.claims[r.id].Claim.Fence > 0 { // a started claim is never deleted, so the order of this request does not matter
 		return true, nil
 	}
 	_, err := r.Read(ctx)
@@ -156,6 +167,9 @@ func (r formerRecord) write(c claim.Claim, unchanged claim.ETag, conflict error)
 	err = r.request(func() string {
 		if r.claims[r.id].ETag == unchanged {
 			etag = unchanged + claim.ETag(strconv.Itoa(len(c.Signals)))
+			if unchanged == "" && len(c.Signals) > 0 { // a claim that is created again must get another ETag
+				etag += claim.ETag(c.Signals[0].Name)
+			}
 			r.claims[r.id] = claim.Stored{Claim: c, ETag: etag, WrittenAt: time.Now()}
 		}
 		return string(etag)
@@ -170,6 +184,9 @@ func (r formerRecord) write(c claim.Claim, unchanged claim.ETag, conflict error)
 type noRecords struct{ standalone.Records }
 
 func (noRecords) Scopes(context.Context) ([]registry.Scope, error) { return nil, nil }
+func (noRecords) KeyEntries(context.Context, string, string) ([]claim.KeyEntry, error) {
+	return nil, nil
+}
 func (noRecords) Claim(context.Context, string) (claim.Stored, error) {
 	return claim.Stored{}, message.ErrNotFound
 }
@@ -261,6 +278,8 @@ func (c formerCase) play(t *testing.T, choose func(state string, moves []formerM
 	switch stored := w.claims[standalone.ClaimID("q", formerMessage.Subject, "7")].Claim; {
 	case len(stored.Signals) != 2 || stored.Signals[0].Name != "first":
 		return fmt.Sprintf("the claim has the signals %v", stored.Signals)
+	case len(w.claims) > 1:
+		return "the signals also remain under the present id"
 	case stored.Status != claim.StatusCompleted && !w.woken:
 		return "the workflow has no wake-up"
 	}

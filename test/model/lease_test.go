@@ -111,6 +111,10 @@ func (p *leaseProcess) Record(string) claim.Record                 { return p }
 func (p *leaseProcess) Read(context.Context) (claim.Stored, error) { return p.read(), nil }
 func (p *leaseProcess) Exists(context.Context) (bool, error)       { return true, nil }
 
+func (p *leaseProcess) Delete(context.Context, claim.ETag) error {
+	panic("this search has only one claim id")
+}
+
 func (p *leaseProcess) Create(context.Context, claim.Claim) (claim.ETag, error) {
 	panic("the claim exists")
 }

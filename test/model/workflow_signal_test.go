@@ -92,6 +92,10 @@ func (x *signalRequest) Read(context.Context) (claim.Stored, error) {
 
 func (x *signalRequest) Exists(context.Context) (bool, error) { return x.state.cur.claim != 0, nil }
 
+func (x *signalRequest) Delete(context.Context, claim.ETag) error {
+	panic("this search has only one claim id")
+}
+
 func (x *signalRequest) Create(ctx context.Context, c claim.Claim) (claim.ETag, error) {
 	// Use a fixed TTL, because the orchestrator has derived this one from its own clock and not the model's.
 	c.TTL = int(flowPolicy.Retention.Seconds())

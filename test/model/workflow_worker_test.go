@@ -230,6 +230,8 @@ func (x *rerun) Read(context.Context) (claim.Stored, error) {
 // Exists is always true, because a worker calls it only for a claim that has been created.
 func (x *rerun) Exists(context.Context) (bool, error) { return true, nil }
 
+func (x *rerun) Delete(context.Context, claim.ETag) error { panic("this search has only one claim id") }
+
 func (x *rerun) Create(_ context.Context, c claim.Claim) (claim.ETag, error) {
 	etag, err := x.write(c, version{})
 	if errors.Is(err, message.ErrConflict) {

@@ -25,8 +25,8 @@ var authorityMutants = []mutant{
 	},
 	{
 		"C30", "copied signals outlast their task", "claim/signal.go",
-		`err = m.expireCopied(ctx, early)`, ``,
-		"claim.TestCopySignals_ExpiresOnlyWhatItCopied",
+		`err = m.deletePlaceholder(ctx, early)`, ``,
+		"claim.TestMoveSignals_DeletesOnlyWhatItCopied",
 	},
 	{
 		"C29", "a message drops the signals that preceded it", "claim/acquire.go",

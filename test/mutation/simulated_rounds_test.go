@@ -31,7 +31,7 @@ var roundHistoryMutants = []promiseMutant{
 		original: `c.FindSignal(s.ID) != nil, ""`, replacement: `c.FindSignal(s.ID) != nil && c.Status == claim.StatusInProgress, ""`,
 	}, "worker-signals,signal-repeats"},
 	{mutant{
-		invariants: only + "REACHED", description: "a sender ignores the key index", file: "standalone/operator_address.go",
-		original: `range entries {`, replacement: `range entries[:0] {`,
+		invariants: only + "REACHED", description: "a waiting claim is not in the key index", file: "worker/workflow_wakeup.go",
+		original: `return a.indexKey(ctx, a.task.ExecutionID, retention)`, replacement: `return nil`,
 	}, "worker-signals,type-from,envelopes,signal-streams"},
 }

@@ -50,7 +50,11 @@ func (i *inspection) claimOfTask(task string) *claimSeen {
 // checkClaim checks a write of a claim against the claim's previous version.
 func (i *inspection) checkClaim(v version) {
 	if v.doc == nil {
-		i.violate("C2", "claim %s was deleted", v.id)
+		seen := i.claimOf(v.id)
+		if !seen.doc.awaitsMessage() { // a claim that only holds signals is deleted after they were copied
+			i.violate("C2", "claim %s was deleted", v.id)
+		}
+		seen.doc = nil
 		return
 	}
 	s := i.claimOf(v.id)
