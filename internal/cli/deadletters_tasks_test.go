@@ -133,7 +133,7 @@ func TestSignal_RejectsAValueWithoutAnExpectedField(t *testing.T) {
 	s := startSystem(t, nil, "")
 	s.setUp(t)
 	runCases(t, append(s.env, env...), []commandCase{
-		{"get order", command.ExitOK, `expected signal approval {"approved":false}`},
+		{"get order", command.ExitOK, `expected signal approval {"approved":<true|false>}`},
 		{"find order", command.ExitOK, `(VALUE is like {"approved":<true|false>}): taskctl signal order approval VALUE`},
 		{`signal order approval {"approve":true}`, command.ExitUsage, `write it like {"approved":<true|false>} next: nothing was sent: correct the value, or pass --force`},
 	})

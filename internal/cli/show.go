@@ -19,6 +19,7 @@ import (
 	"oneeffect/internal/execution"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/shape"
 	"oneeffect/internal/wire"
 )
 
@@ -193,7 +194,7 @@ func factRows(sent []wire.StepSent, expected *wire.Expected) (rows [][]string) {
 	case expected == nil:
 	case expected.Signal != "":
 		for _, e := range append([]wire.ExpectedSignal{{Signal: expected.Signal, Example: expected.Example}}, expected.Others...) {
-			rows = append(rows, []string{"expected signal", plain(e.Signal + " " + string(e.Example))})
+			rows = append(rows, []string{"expected signal", plain(e.Signal + " " + shape.Example{JSON: string(e.Example)}.Template())})
 		}
 	default:
 		rows = append(rows, []string{"expected value", plain(string(expected.Example))})

@@ -107,6 +107,7 @@ func TestSignal_FinishesAnApprovalOnAnExistingQueue(t *testing.T) {
 		{"signal 8 approval --early --message-type=ordre" + source, command.ExitFailed, `message type "ordre" has no handler`},
 		{"signal 8 approval --early --message-type=order" + source, command.ExitOK, "the signal waits for one for 387 days"},
 		{"get 8" + source, command.ExitOK, "waiting message"},
+		{`smoke --subject=order --message={"id":9}` + source, command.ExitOK, "up to a wait: taskctl get"},
 	})
 	s.Must(sales.Send(t.Context(), message.Message{ID: "m2", Subject: "order", Body: []byte(`{"id":8}`)}))
 	key = "8"

@@ -191,6 +191,9 @@ func (a *app) sendSmoke(ctx context.Context, bus *servicebus.Client, s registry.
 			return finding{}, keepMessageID(command.EndpointError(a.Endpoint, fmt.Errorf("message %s was sent: %w", m.ID, err)), m.ID)
 		case status == claim.StatusCompleted:
 			return finding{Check: "message", State: stateHolds, Detail: fmt.Sprintf("handler %s completed message %s, with claim %s", stored.Claim.TaskType, m.ID, id)}, nil
+		case suspendedBeyond(stored, timeout):
+			detail := fmt.Sprintf("workflow %s ran message %s up to a wait: %s shows how it continues", stored.Claim.TaskType, m.ID, commandLine("get", []string{id}, sourceOf(s).Flags()))
+			return finding{Check: "message", State: stateHolds, Detail: detail}, nil
 		case status == claim.StatusFailed:
 			return finding{"message", stateBroken, fmt.Sprintf("the handler failed message %s, with claim %s", m.ID, id), commandLine("dead-letters list", nil, sourceOf(s).Flags()) + " shows its dead letter"}, nil
 		case message.Pause(wait, smokePoll) != nil:
@@ -198,6 +201,12 @@ func (a *app) sendSmoke(ctx context.Context, bus *servicebus.Client, s registry.
 			return finding{"message", stateBroken, detail, "read the worker's log, and run " + commandLine("dead-letters list", nil, sourceOf(s).Flags())}, nil
 		}
 	}
+}
+
+// suspendedBeyond reports whether a workflow sleeps, or waits for a signal, for longer than the timeout.
+func suspendedBeyond(s claim.Stored, timeout time.Duration) bool {
+	w := s.Claim.WaitingFor()
+	return w != nil && (w.Reason == claim.WaitSignal || w.Reason == claim.WaitSleeping) && s.Claim.NotBefore.Sub(s.WrittenAt) > timeout
 }
 
 // keepMessageID advises repeating the command with the same --message-id, after a send that may have succeeded. If
