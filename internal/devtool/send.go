@@ -22,9 +22,8 @@ import (
 
 const (
 	sendUsage   = "oneeffect send [flags] QUEUE_OR_TOPIC BODY|@FILE..."
-	sendTimeout = 10 * time.Second
-	timePerBody = 100 * time.Millisecond
-	maxBodyFile = 100 << 20 // the largest message of any Service Bus tier
+	sendTimeout = 15 * time.Second // for each message
+	maxBodyFile = 100 << 20        // the largest message of any Service Bus tier
 )
 
 // send stands in for the producer of an existing queue. It accepts only an emulator's
@@ -53,25 +52,31 @@ func (t Tool) send(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, sendTimeout+time.Duration(len(bodies))*timePerBody)
-	defer cancel()
-	defer func() { _ = bus.Close(ctx) }() // every send has already been acknowledged or reported
+	defer func() {
+		limited, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_ = bus.Close(limited) // every send has already been acknowledged or reported
+	}()
 	sender, err := bus.Sender(flags.Arg(0))
 	if err != nil {
 		return err
 	}
-	for _, body := range bodies {
+	for i, body := range bodies {
 		m := &azservicebus.Message{
 			MessageID: new(cmp.Or(*id, rand.Text())), Subject: optional(*subject), SessionID: optional(*session),
 			ContentType: optional(contentType(body)), Body: body,
 		}
-		switch err := sender.SendMessage(ctx, m); {
+		limited, cancel := context.WithTimeout(ctx, sendTimeout)
+		err := sender.SendMessage(limited, m)
+		cancel()
+		switch {
 		case errors.Is(err, message.ErrNotFound):
 			return fmt.Errorf(`queue or topic %q does not exist: correct the name, or create it with -queue or -subscription of "oneeffect dev"`, flags.Arg(0))
 		case err != nil && *session == "" && strings.Contains(err.Error(), "SessionId"):
 			return fmt.Errorf("%s requires sessions: pass -session", flags.Arg(0))
 		case err != nil:
-			return fmt.Errorf(`%w: check that "oneeffect dev" is running with this -queue or -subscription`, err)
+			advice := cmp.Or(servicebus.WhyUnavailable(err), `check that "oneeffect dev" is running with this -queue or -subscription`)
+			return fmt.Errorf("stopped at message %d of %d: %w: %s", i+1, len(bodies), err, advice)
 		}
 		fmt.Fprintln(t.Stdout, "sent", *m.MessageID)
 	}
