@@ -214,7 +214,8 @@ func TestBodies_ProjectionAppliesEveryFormOnce(t *testing.T) {
 		}, func(n int, _ parcel) (int, error) { return n + 1, nil })
 	}, func(t *testing.T, p *parcels) {
 		p.send(bodiesOf("Zürich")...)
-		// The data section is decoded as release 0.2.0 decoded the string. The string itself is then a duplicate.
+		// The first body, an AMQP data section, gets the garbled key that release 0.2.0 derived from an AMQP string. The
+		// second body is that string, and must be recognised as a duplicate.
 		p.send(dataBody(`{"city":"Malmö"}`), amqpBody{Value: `{"city":"Malmö"}`})
 		p.want(t, 0)
 		if n, _, err := counts.Get(t.Context(), "all"); n != 2 || err != nil {

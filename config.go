@@ -32,7 +32,7 @@ type Config struct {
 	ServiceBusConnectionString string // takes precedence over ServiceBusNamespace
 	ServiceBusWebSockets       bool   // -servicebus-websockets: use port 443 instead of 5671
 	CosmosEndpoint             string // -cosmos-endpoint
-	CosmosKey                  string // empty: use Credential
+	CosmosKey                  string // the account key; if empty, Credential is used
 
 	Queue           string // -queue; default "tasks"
 	EventsTopic     string // -events-topic; default "task-events", or none in standalone mode
@@ -54,12 +54,12 @@ type Config struct {
 
 	ID            string        // -id: name of this process; default: the host name
 	Concurrency   int           // -slots: tasks that run at once; default 8
-	LockDuration  time.Duration // -lock; default: observed on the first message
+	LockDuration  time.Duration // -lock: the Service Bus lock duration; default: observed on the first message
 	ShutdownGrace time.Duration // -grace: time that Run may take after cancellation; default 90s
 	ProbeAddress  string        // -probes: serve /livez and /readyz here; default: no port
 
 	HandlersFile string // -handlers: YAML handlers to run in addition to the Go ones
-	HandlersYAML []byte // the contents of such a file, for use with go:embed
+	HandlersYAML []byte // the contents of a YAML handlers file, for use with go:embed
 	// Getenv resolves ${NAME} in YAML handlers. The default is os.Getenv.
 	Getenv func(string) string
 
@@ -114,7 +114,7 @@ func (c *Config) bindings(s *workersvc.Config) []binding {
 
 type binding struct {
 	load  func() // copies the service's value to the public field
-	store func() // copies the public field to the service
+	store func() // copies the field of Config to the internal service configuration
 	fill  func() // calls load if the public field is zero
 }
 
@@ -132,8 +132,8 @@ func bind[T comparable](public, service *T) binding {
 // caller can still set them.
 func ConfigFromEnv() (Config, error) { return ConfigFromArgs(nil) }
 
-// ConfigFromArgs is [ConfigFromEnv] followed by the worker command's flags, usually
-// os.Args[1:]. For -h it prints the usage and returns [flag.ErrHelp].
+// ConfigFromArgs reads the environment like [ConfigFromEnv], and then applies the worker command's flags in args,
+// usually os.Args[1:]. For -h it prints the usage and returns [flag.ErrHelp].
 func ConfigFromArgs(args []string) (Config, error) {
 	s := workersvc.Defaults()
 	flags := flag.NewFlagSet("worker", flag.ContinueOnError)
@@ -180,8 +180,8 @@ func (c Config) baseDeps() process.Deps {
 	return d
 }
 
-// deps returns the service's dependencies. The caller must call Telemetry.Shutdown, which
-// leaves the caller's own providers running.
+// deps returns the worker's dependencies. The caller must call d.Telemetry.Shutdown, which does not shut down
+// Config.TracerProvider or Config.MeterProvider.
 func (c Config) deps(ctx context.Context, id string) (d process.Deps, err error) {
 	d = c.baseDeps()
 	if c.parsed != nil {

@@ -23,7 +23,7 @@ func withDeadline(d time.Duration, idempotency oneeffect.Idempotency) func(*onee
 	}
 }
 
-// wantDeadline waits for a task that must fail two minutes from now, give or take one wait.
+// wantDeadline waits for a task that must fail with DeadlinePassed in two minutes, give or take one retry delay.
 func wantDeadline(t *testing.T, wait func() oneeffecttest.Result) {
 	t.Helper()
 	start := time.Now()
@@ -58,7 +58,8 @@ func TestWithDeadline_RestartsWithAReplayAndAResume(t *testing.T) {
 	})
 }
 
-// A replay's time comes from Cosmos DB, which rounds it down to a whole second.
+// A replay's start time comes from Cosmos DB, which rounds it down to a whole second. The task must still
+// get its full deadline.
 func TestWithDeadline_IsNotShortenedByAReplayLateInASecond(t *testing.T) {
 	const deadline = 2500 * time.Millisecond // calls are a second apart
 	o := oneeffecttest.Options{Downstream: responds(429), Register: func(w *oneeffect.Worker) {

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// Each code block of the package documentation is a run of whole lines from an example file, so it compiles.
+// Each code block of the package documentation must match consecutive lines of an example file, so it compiles.
 func TestTutorial_QuotesTheExamples(t *testing.T) {
 	files, err := filepath.Glob("example*_test.go")
 	if err != nil {

@@ -23,7 +23,8 @@ type downstream struct {
 // method is one of a step's functions: its downstream call, its lookup or its health check.
 type method func(context.Context, handler.Call, *httpcall.Call) handler.Outcome
 
-// wrap converts m to a handler.Func, which tracks m's HTTP requests as one call and removes URLs from m's outcome.
+// wrap converts m to a handler.Func. The wrapper tracks all HTTP requests of one invocation of m together, and
+// redacts URLs from the outcome.
 func (d *downstream) wrap(atMostOnce bool, m method) handler.Func {
 	return func(ctx context.Context, c handler.Call) (o handler.Outcome) {
 		ctx, requests := d.worker.calls.Begin(ctx, httpcall.Step{Task: c.Task, Name: d.name, AtMostOnce: atMostOnce})
@@ -45,7 +46,9 @@ func (d *downstream) wrap(atMostOnce bool, m method) handler.Func {
 }
 
 func (d *downstream) noteUnreachable(requests *httpcall.Call) {
-	if d.atMostOnce && d.worker.cfg.HTTPTransport == nil { // probes use the default dialer, which a custom transport may not
+	// Save the unreachable address, so that probe can dial it. Skip this with a custom transport, which may not connect
+	// through the default dialer that probe uses.
+	if d.atMostOnce && d.worker.cfg.HTTPTransport == nil {
 		d.unreachable.Store(new(requests.Unreachable()))
 	}
 }

@@ -53,8 +53,9 @@ const (
 	ClassRetryAfter Class = "retry-after" // not applied, and a retry may succeed
 )
 
-// ClassOf returns the class of a handler's error, which is [ClassUnknown] for a plain one and
-// [ClassPermanent] for a [*StepError]. The worker also checks it against the call's requests; see [Permanent].
+// ClassOf returns the class of a handler's error: [ClassUnknown] for a plain error, and [ClassPermanent] for a
+// [*StepError]. Whatever the class, the worker treats the effect as unknown if the handler's HTTP requests show
+// that the call may have been applied; see [Permanent].
 func ClassOf(err error) Class {
 	if err == nil {
 		return ""
@@ -87,7 +88,7 @@ func (e *CallError) Error() string {
 // Unwrap returns the error that was classified.
 func (e *CallError) Unwrap() error { return e.err }
 
-// Class returns what the error states about the effect.
+// Class returns whether the call may have been applied and, if it was not, whether a retry can succeed.
 func (e *CallError) Class() Class {
 	switch {
 	case e.outcome.Kind != handler.NotApplied:
@@ -101,8 +102,8 @@ func (e *CallError) Class() Class {
 // Status returns the HTTP status, or 0 if there was no response.
 func (e *CallError) Status() int { return e.outcome.Status }
 
-// Body returns up to 64 KiB of the response that [CheckResponse] read, or the stored excerpt of
-// a YAML handler's. It may contain secrets and personal data.
+// Body returns up to 64 KiB of the response body that [CheckResponse] read. For a YAML handler, it returns the stored
+// excerpt of the body. The result may contain secrets and personal data.
 func (e *CallError) Body() string { return e.body }
 
 // RetryAfter returns the wait that the downstream or the handler requested, or zero.

@@ -21,7 +21,8 @@ import (
 )
 
 // An earlier release could mistake a gateway's error for the downstream's response. The changelog has a query that
-// finds the affected tasks. To produce such records now, this test's YAML conditions name the gateway's status.
+// finds the affected tasks. To produce such claims with the current release, this test's YAML handler explicitly
+// tests for the gateway's HTTP status.
 func TestChangelog_QueryFindsTheVerdictsOfGatewayErrors(t *testing.T) {
 	changelog, err := os.ReadFile("CHANGELOG.md")
 	if err != nil {

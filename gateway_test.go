@@ -56,7 +56,8 @@ var dialects = []dialect{
 	},
 }
 
-// The statuses that a gateway may return before it forwards a request, and after the downstream has applied it.
+// beforeEffect has the statuses that a gateway may return without forwarding a request. afterEffect has those that
+// it may return after the downstream has applied the request.
 var (
 	beforeEffect = []int{302, 400, 401, 403, 404, 407, 408, 413, 425, 429, 500, 502, 503, 504}
 	afterEffect  = []int{200, 408, 500, 502, 503, 504}
@@ -143,11 +144,12 @@ func (v *gatewayVendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(w, reply.body)
 }
 
-// call returns the YAML of one step. It picks the response conditions at random from those that suit this downstream.
+// call returns the YAML of one step. The jq expressions that classify a response, such as response.rejected, are
+// picked at random from those that suit this downstream.
 func (v *gatewayVendor) call(r *rand.Rand, step string, throttled bool) string {
 	url := func(read string) string { return `"http://api/` + step + read + `?order={{ .payload | tojson }}"` }
 	rejected := pick(r, []string{"rejected", "rejected", "retry"})
-	if !throttled { // without a throttled condition, the quota response would look like a rejection
+	if !throttled { // without response.throttled in the YAML, a response that reports an exceeded quota would look like a rejection
 		rejected = "rejected"
 	}
 	var conditions []string
@@ -168,8 +170,8 @@ func (v *gatewayVendor) call(r *rand.Rand, step string, throttled bool) string {
 
 var gatewaySeeds = flag.Int("gateway-seeds", 4, "random handlers in TestGateway_NoVerdictContradictsTheLedger")
 
-// enoughGatewaySeeds is the number of seeds from which the test also requires every kind of effect to have occurred.
-// "make test-long" runs that many.
+// enoughGatewaySeeds is the number of random seeds that "make test-long" runs. With at least that many, the test
+// also requires every kind of effect to have occurred.
 const enoughGatewaySeeds = 32
 
 // Invariant yamlhandler/D7: a condition that tests only the body is not trusted on a response that a gateway may have
@@ -193,7 +195,7 @@ func playGateway(t *testing.T, seed uint64, outcomes map[string]int) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	v := &gatewayVendor{dialect: dialects[seed%uint64(len(dialects))], seed: seed, random: map[int]*rand.Rand{}, effects: map[string]int{}, log: map[int][]string{}}
 	v.polls = seed%uint64(len(dialects)) == 0 && r.IntN(2) == 0
-	throttled := v.polls || r.IntN(2) == 0 // without a throttled condition, a poll's quota response would look like a failure
+	throttled := v.polls || r.IntN(2) == 0 // Unless the handler declares response.throttled, a poll that exceeds the quota looks like a failure.
 	steps, file := []string{"charge"}, "[{type: t, "+v.call(r, "charge", throttled)+"}]"
 	if seed%3 == 0 {
 		steps = []string{"charge", "ship"}
@@ -216,7 +218,8 @@ func playGateway(t *testing.T, seed uint64, outcomes map[string]int) {
 				"partial": "charge 1 ship 0 refund 0", "compensated": "charge 1 ship 0 refund 1",
 			}[got.Effect]
 			wrong := want != "" && ledger != want || strings.Contains(ledger, "2") || strings.Contains(ledger, "ship 1 refund 1")
-			// An order without gateway faults must have a known and correct outcome, because the conditions are right.
+			// An order without gateway faults must have a known and correct outcome, because the handler classifies the
+			// downstream's own responses correctly.
 			if wrong || !order.Faults && (want == "" || (got.Status == "COMPLETED") != (order.Refused == "")) {
 				t.Errorf("order %+v: %s with effect %s (%s), but the ledger has %s\n%s\n%s", order, got.Status, got.Effect, got.Error, ledger, file, requests)
 			}

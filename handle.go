@@ -17,9 +17,9 @@ type Task[P any] struct {
 	// ID is the execution ID, or in standalone mode the ID derived from the message's key.
 	ID   string
 	Type string
-	// Payload is decoded with encoding/json. A number in an interface value is a
-	// json.Number, so no digit is lost. If P does not accept a string that holds JSON,
-	// that JSON is decoded.
+	// Payload is decoded with encoding/json. A number in an interface value is a json.Number, so no digit is lost.
+	// If the payload is a JSON string that contains JSON, and P cannot be decoded from that string, the inner JSON is
+	// decoded instead.
 	Payload P
 	// IdempotencyKey is the same on every attempt and differs between steps. It is empty
 	// for an [AtMostOnce] call.
@@ -27,11 +27,12 @@ type Task[P any] struct {
 	// FirstCallAt is a timestamp that no longer changes once a call may have been applied. Use it
 	// instead of time.Now in a request, so that a retry sends the same request.
 	FirstCallAt time.Time
-	// Attempt counts the acquisitions of the task's claim, from 1, including those after a wait,
-	// a crash or a replay. It is not the count of tries that [WithAttempts] limits. It always
-	// grows, and above 31 it may skip a number. Keep it out of requests.
+	// Attempt counts how often a worker has acquired the task's claim, starting at 1, including after a wait, a crash
+	// or a replay. [WithAttempts] limits a different count: the calls with an unknown outcome. Attempt always grows,
+	// and above 31 it may skip a number. Do not put it in a downstream request, which must be the same on every retry.
 	Attempt int
-	// MessageKey is the key found in the message, in standalone mode.
+	// MessageKey is the business key by which the message is deduplicated. It is set only on an existing queue
+	// (standalone mode).
 	MessageKey string
 	// HTTPClient is like [Worker.HTTPClient], and also attributes requests that lack the
 	// handler's context to this call. Do not share it with other tasks.
@@ -43,8 +44,8 @@ type Task[P any] struct {
 	log     *slog.Logger
 }
 
-// Logger returns the worker's logger with the attributes task, type, step and attempt. Its
-// methods that accept a context add the trace.
+// Logger returns the worker's logger with the attributes task, type, step and attempt. Methods that accept a
+// context, such as InfoContext, also associate the log record with the context's trace.
 func (t Task[P]) Logger() *slog.Logger {
 	return Call{ID: t.ID, Type: t.Type, Step: t.step, Attempt: t.Attempt, log: t.log}.Logger()
 }
@@ -101,8 +102,8 @@ func AddStep[P, R any](s *Steps[P], name string, idempotency Idempotency, fn fun
 // Step gives later steps typed access to a step's result.
 type Step[P, R any] struct{ name string }
 
-// Result returns the step's stored result. Its error is [Permanent], which states that nothing was applied. So a
-// later step must call Result before it calls its own downstream.
+// Result returns the step's stored result. Any error is [Permanent], which tells the worker that the calling step
+// applied nothing. So a later step must call Result before it calls its own downstream.
 func (s Step[P, R]) Result(t Task[P]) (result R, err error) {
 	stored, done := t.results[s.name]
 	switch {

@@ -142,7 +142,8 @@ func newTask[P any](c handler.Call, client *http.Client, log *slog.Logger) (Task
 	return t, err
 }
 
-// decodePayload decodes text into P. If that fails and text is a JSON string that contains JSON, it decodes the latter.
+// decodePayload decodes text into P. If that fails and text is double-encoded JSON, it decodes the JSON inside the
+// string.
 func decodePayload[P any](text []byte) (payload P, err error) {
 	if err = decode(text, &payload); err == nil {
 		return payload, nil
@@ -169,8 +170,8 @@ func decode[T any](text []byte, into *T) error {
 	return d.Decode(into)
 }
 
-// applied returns the outcome of a successful call. The effect exists even if its result
-// cannot be encoded.
+// applied returns the outcome of a successful call. If result cannot be encoded, the outcome is still Applied,
+// with a warning, because the effect has happened.
 func applied[R any](result R) (o handler.Outcome) {
 	o.Kind = handler.Applied
 	defer func() {

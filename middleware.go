@@ -36,10 +36,10 @@ import (
 // valid, its lookup runs only once: the task then fails, and a replay is safe.
 type Middleware func(ctx context.Context, call Call, next func(context.Context) error) error
 
-// Call describes what a [Middleware] surrounds.
+// Call describes the call, poll or lookup that a [Middleware] wraps.
 type Call struct {
 	Kind    CallKind
-	ID      string // as in [Task]
+	ID      string // the task's ID, the same as [Task.ID]
 	Type    string
 	Step    string // the step or compensation; empty for a handler that makes one call
 	Attempt int
@@ -62,9 +62,9 @@ func (c Call) Logger() *slog.Logger {
 	return cmp.Or(c.log, slog.Default()).With(slog.String("task", c.ID), slog.String("type", c.Type), slog.String("step", c.Step), slog.Int("attempt", c.Attempt))
 }
 
-// Use adds middleware around every call, poll and lookup of the worker's Go and YAML handlers,
-// whenever they were registered. The first is the outermost. Workflow functions, health checks
-// and projections are not calls. A nil middleware panics.
+// Use adds middleware around every call, poll and lookup of the worker's Go and YAML handlers, whether they are
+// registered before or after Use. The first middleware is the outermost. Workflow functions, health checks and
+// projections are not wrapped. Use panics if a middleware is nil.
 func (w *Worker) Use(middleware ...Middleware) {
 	w.checkNotStarted()
 	for _, m := range middleware {
@@ -87,7 +87,7 @@ func (w *Worker) adapt(m Middleware) handler.Middleware {
 
 var errReturnedNil = errors.New("it returned nil")
 
-// errorOf returns the error that a middleware sees. Its text is the one that the worker logs.
+// errorOf converts a call's outcome to the error that a middleware sees. The worker logs the same text.
 func errorOf(kind CallKind, o handler.Outcome) error {
 	if o.Kind == handler.Applied || o.Kind == handler.Accepted || kind == KindLookup && o.Definite() {
 		return nil

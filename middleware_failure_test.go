@@ -21,7 +21,7 @@ type atMostOnceCall struct {
 	middleware []oneeffect.Middleware
 	lost       bool // the call fails, and a lookup finds its effect
 	options    []oneeffect.Option
-	want       string // reason, effect and calls
+	want       string // the expected failure reason, effect and number of calls
 }
 
 func (c atMostOnceCall) register(w *oneeffect.Worker, kind string, calls *atomic.Int32) {
@@ -69,7 +69,8 @@ func (c atMostOnceCall) run(t *testing.T) {
 	}
 }
 
-// before returns a middleware that runs f for calls of the given kind, during the first attempts. Other calls pass through.
+// before returns a middleware that runs f for calls of the given kind, up to and including attempt number
+// "attempts". Other calls pass through.
 func before(kind oneeffect.CallKind, attempts int, f func(context.Context, next) error) oneeffect.Middleware {
 	return func(ctx context.Context, c oneeffect.Call, next next) error {
 		if c.Kind == kind && c.Attempt <= attempts {

@@ -30,7 +30,7 @@ func TestUse_CannotBreakTheGuarantee(t *testing.T) {
 	}
 	for name, test := range map[string]struct {
 		middleware oneeffect.Middleware
-		handler    func(context.Context) error // nil succeeds
+		handler    func(context.Context) error // if nil, the handler succeeds
 		want       string
 	}{
 		"calls next twice": {

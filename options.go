@@ -74,8 +74,8 @@ func WithTimeout(d time.Duration) Option {
 	}
 }
 
-// WithAttempts sets how many idempotent calls may have an unknown outcome before the task
-// fails. A [Middleware] that fails before any call also spends one. The default is 8.
+// WithAttempts sets how many idempotent calls may have an unknown outcome before the task fails. A [Middleware]
+// that fails before any call counts towards this limit too. The default is 8.
 func WithAttempts(n int) Option {
 	return func(o *options) {
 		o.task.retry.Attempts = n
@@ -150,10 +150,10 @@ func WithVersion(version string) Option {
 	return func(o *options) { o.digest = message.PlanDigest(version) }
 }
 
-// WithHealthCheck sets a read-only check of the downstream. Before its first [AtMostOnce]
-// call, and during an outage, the worker waits for it to return nil instead of risking a task.
-// Without one, the worker can probe only a host that [Task.HTTPClient] failed to reach.
-// Return the error of [CheckResponse], so that a 401 is reported as a rejected credential.
+// WithHealthCheck sets a read-only check of the downstream. Before the worker's first [AtMostOnce] call, and during
+// an outage, the worker waits for the check to return nil instead of risking a task. Without a check, the worker
+// can probe only a host that [Task.HTTPClient] failed to reach. The check should return the error of
+// [CheckResponse], so that a 401 is reported as a rejected credential.
 func WithHealthCheck(check func(context.Context) error) Option {
 	return func(o *options) { o.health = check }
 }

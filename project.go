@@ -22,8 +22,8 @@ type Projection[E any] struct {
 	// receives every message that has no other handler or projection.
 	Type string
 
-	// Container stores one state per partition, with its receipts. Projections that name
-	// the same container update the same states.
+	// Container names the Cosmos DB container that stores the projection's state documents, one per partition, and
+	// their receipts. Projections that name the same container update the same state documents.
 	Container string
 	// PartitionKeyPath is the container's partition key, such as "/accountId".
 	PartitionKeyPath string
@@ -32,8 +32,8 @@ type Projection[E any] struct {
 
 	// PartitionKey returns the id of the entity that an event changes.
 	PartitionKey func(E) string
-	// EventKey identifies an event among those of its entity and message type. The
-	// default is the message's key; see Config.Key.
+	// EventKey returns the key by which an event is deduplicated. The key must be unique among the events with the
+	// same partition key and message type. The default is the message's key; see Config.Key.
 	EventKey func(E) string
 	// Version returns the entity's version after the event, from 1 to 2^53-1. An event
 	// whose version is not above the stored one is skipped. If Version is nil, every event
@@ -65,7 +65,7 @@ func project[S, E any](w *Worker, p Projection[E], sends bool, event func(jsonte
 	projection := standalone.Projection{
 		Type: p.Type, Container: p.Container, PartitionKeyPath: p.PartitionKeyPath, CreateContainer: p.CreateContainer, OwnKey: p.EventKey != nil, Sends: sends,
 	}
-	if p.PartitionKey != nil { // Run reports a missing function
+	if p.PartitionKey != nil { // Worker.Run returns an error if PartitionKey is nil
 		projection.Event = event
 	}
 	w.projections = append(w.projections, projection)
@@ -88,7 +88,8 @@ func (p Projection[E]) event(payload []byte, effect receipt.Effect) (receipt.Eve
 	return e, message.CheckVersion(e.Version)
 }
 
-// effectOf adapts apply to a receipt.Effect. It decodes the state and the event for every call, so apply may modify them.
+// effectOf adapts the projection function apply to a receipt.Effect. It decodes the state and the event anew
+// for every call, so apply may modify them.
 func effectOf[S, E any](apply func(S, E) (S, error), payload []byte) receipt.Effect {
 	return func(stored jsontext.Value) (jsontext.Value, error) {
 		var event E
@@ -119,8 +120,8 @@ type States[S any] struct {
 	container string
 }
 
-// Get returns an entity's state, and false if no event has created it. It may lag behind
-// the writes of other processes.
+// Get returns an entity's state, and false if no event has created that entity. The state may not yet include the
+// writes of other processes.
 func (s *States[S]) Get(ctx context.Context, partitionKey string) (state S, found bool, err error) {
 	service := s.worker.running.Load()
 	if service == nil {

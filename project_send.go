@@ -23,19 +23,19 @@ type Outgoing struct {
 	Message *azservicebus.Message
 }
 
-// ProjectAndSend is like [Project], but for a function that also returns messages. They commit in the batch
-// of the state and the receipt, as the entries of package outbox, and [Worker.Run] then sends each
-// at least once. Those of one event reach a session in order; see also [Projection.Ordered].
-// A duplicate or stale event sends nothing.
+// ProjectAndSend is like [Project], but for a function that also returns messages. The messages are stored as outbox
+// entries (see package outbox) in the same transactional batch as the state and the receipt. [Worker.Run] then
+// sends each message at least once. The messages of one event reach a session in order; see also
+// [Projection.Ordered]. A duplicate or stale event sends nothing.
 //
-// A message without a MessageID gets one that is derived from the event and from its position
-// among the messages. The messages are not modified.
+// A message without a MessageID gets one that is derived from the event and from the message's position in the
+// returned slice. The messages are not modified.
 //
-// An event may send 98 messages of up to 255 KiB each, or 97 with Ordered. If one is invalid,
-// nothing is written and the event is dead-lettered.
+// An event may send 98 messages of up to 255 KiB each, or 97 with Ordered. If any message is invalid, nothing is
+// written and the event is dead-lettered.
 //
-// While the destination queue or topic, or the role Azure Service Bus Data Sender, is
-// missing, the messages stay in the container, and the worker logs an error.
+// While the destination queue or topic, or the role Azure Service Bus Data Sender, is missing, the messages stay in
+// the container, and the worker logs an error.
 func ProjectAndSend[S, E any](w *Worker, p Projection[E], apply func(state S, event E) (S, []Outgoing, error)) *States[S] {
 	if apply == nil {
 		return Project[S](w, p, nil)

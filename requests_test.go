@@ -28,13 +28,13 @@ import (
 
 type intTask = oneeffect.Task[int]
 
-// scripted responds to /STATUS with that status, to /lost with a broken connection, and to
-// /a,b with a and then b. It first waits for the duration in the query.
+// scripted returns a handler whose response is chosen by the URL path: /503 gets that status, /lost gets a broken
+// connection, and /503,200 gets 503 and then 200. It first waits for the duration in the URL's query.
 func scripted() http.HandlerFunc {
 	var mu sync.Mutex
 	seen := map[string]int{}
 	return func(w http.ResponseWriter, r *http.Request) {
-		wait, _ := time.ParseDuration(r.URL.RawQuery) // none without a query
+		wait, _ := time.ParseDuration(r.URL.RawQuery) // the query string is the delay; without one, the delay is zero
 		time.Sleep(wait)
 		script := strings.Split(strings.Split(r.URL.Path, "/")[1], ",")
 		mu.Lock()
@@ -260,7 +260,8 @@ func TestHTTPClient_FindsTheCallOfARequestWithoutItsContext(t *testing.T) {
 	}
 }
 
-// plainSDK reports any status from 400 as an error that the worker cannot inspect.
+// plainSDK returns a handler that acts like a vendor's SDK: it turns a status of 400 or above into an error that
+// the worker cannot inspect.
 func plainSDK(request string) func(context.Context, intTask) (int, error) {
 	return func(ctx context.Context, t intTask) (int, error) {
 		status, err := send(ctx, t.HTTPClient, request)

@@ -17,8 +17,8 @@ import (
 	"oneeffect/oneeffecttest"
 )
 
-// order is a task that charges without a key, then ships and mails. The charge's response
-// is always lost.
+// order is a task with three steps: charge, ship and mail. The charge has no idempotency key, and its response is
+// always lost.
 type order struct {
 	*testing.T
 	sys *oneeffecttest.System

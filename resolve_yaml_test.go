@@ -14,7 +14,8 @@ import (
 	"oneeffect/oneeffecttest"
 )
 
-// The responses to charge and mail are lost. Only mail reads the value of charge.
+// yamlOrder is a handler whose steps "charge" and "mail" lose their responses in these tests. Only "mail" reads
+// the result of "charge".
 const yamlOrder = `
 - type: order
   steps:

@@ -19,7 +19,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// relayWorld has workers that receive from the queue "in", and the queues "out" and "sessions".
+// relayWorld is a test system whose workers receive from the queue "in". It also has the queues "out" and
+// "sessions".
 type relayWorld struct {
 	*fixture.Fixture
 	t        *testing.T
@@ -81,7 +82,7 @@ func (w *relayWorld) fault(where string, r control.Rule) string {
 	return w.Arm(r)
 }
 
-// crashAt sends one message, kills the worker at an operation, and lets another one finish.
+// crashAt sends one message, kills the worker at the given operation, and lets another worker finish the task.
 func (w *relayWorld) crashAt(where, when, body string) {
 	rule := w.fault(where, control.Rule{When: when, Do: "hold", Times: 1})
 	w.produce("m1", body)
@@ -101,7 +102,7 @@ func (w *relayWorld) peek(queue string, sub azservicebus.SubQueue) []*azserviceb
 	return messages
 }
 
-// expectOut checks how many messages "out" has, and how many MessageIds.
+// expectOut checks how many messages the queue "out" has, and how many distinct MessageIds.
 func (w *relayWorld) expectOut(messages, ids int) []*azservicebus.ReceivedMessage {
 	w.t.Helper()
 	all, distinct := w.peek("out", 0), map[string]bool{}

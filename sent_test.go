@@ -49,8 +49,8 @@ func (o *order) replay(r client.ReplayOptions) {
 	o.sys.Wait(o.id)
 }
 
-// wantReceivedKeys compares the execution's keys, and those of its timeline, with the requests.
-// Each step posts to its name.
+// wantReceivedKeys checks that the execution and its timeline show the idempotency keys that the downstream
+// received for the given steps. A step's URL path is its name.
 func (o *order) wantReceivedKeys(steps ...string) {
 	o.Helper()
 	var want []client.StepSent
@@ -105,7 +105,8 @@ func yamlOptions(yaml string, downstream http.Handler) oneeffecttest.Options {
 	return oneeffecttest.Options{Config: oneeffect.Config{HandlersYAML: []byte(yaml)}, Downstream: downstream}
 }
 
-// Invariant claim/C25: a key that a replay or repair has replaced is never shown for a later call.
+// Invariant claim/C25: once a replay or repair has replaced an idempotency key, the old key is never reported as
+// the key of a later call.
 func TestSent_FollowsRepairAndNewKey(t *testing.T) {
 	for _, form := range []string{"bare", "quoted", "uuid"} {
 		for kind, when := range map[string]string{"list": "", "workflow": ", when: .payload > 0"} {
@@ -153,7 +154,7 @@ func TestSent_NamesWhatCarriedTheKey(t *testing.T) {
 	}
 }
 
-// The workflow has more steps than the claim's history lists calls for one attempt.
+// A claim's history lists only a limited number of calls per attempt. This workflow has more steps than that.
 func TestSent_OfAGoWorkflow(t *testing.T) {
 	type task = oneeffect.Task[int]
 	given := map[string]string{}
@@ -259,7 +260,8 @@ func TestExpected_OfAGoWorkflow(t *testing.T) {
 	}
 }
 
-// Invariant claim/C26: unless it is forced, a resolve rejects an object that sets none of the step's expected fields.
+// Invariant claim/C26: when an operator resolves a step with a JSON object as its result, the object must set at
+// least one of the result's expected fields, unless the resolve is forced.
 func TestExpected_OfGoSteps(t *testing.T) {
 	register := func(w *oneeffect.Worker) {
 		steps := oneeffect.HandleSteps[int](w, "order")

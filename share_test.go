@@ -13,7 +13,7 @@ import (
 func TestShareLogs_RedirectsOutboxesWithoutALogger(t *testing.T) {
 	defer outgoing.ShareLog(nil)
 	var workerLog, ownLog strings.Builder
-	boxes := []*outbox.Outbox{ // without clients, so that Run logs a line
+	boxes := []*outbox.Outbox{ // These outboxes have no Azure clients, so Run logs "outbox relay not started".
 		outbox.New(nil, nil, outbox.Options{}),
 		outbox.New(nil, nil, outbox.Options{Logger: slog.New(slog.NewTextHandler(&ownLog, nil))}),
 	}

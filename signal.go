@@ -10,7 +10,7 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// Signal is a value for the workflow of a task of an existing queue.
+// Signal is a value that is sent to a workflow whose task came from an existing queue.
 type Signal struct {
 	// Key is the key of the task's message: the result of [Config.Key] or [Config.KeyFunc].
 	Key string
@@ -21,13 +21,13 @@ type Signal struct {
 	Name  string // as passed to [WaitForSignal] or [OnSignal]
 	Value any    // encoded with encoding/json, in at most 16 KiB
 
-	// IdempotencyKey identifies the signal among those with its name, such as by the id of a
-	// webhook's event. Without it, every call of [Worker.Signal] is another signal.
+	// IdempotencyKey makes repeats of a signal with the same Name count as one. Use the id of a webhook's event, for
+	// example. Without it, every call of [Worker.Signal] sends another signal.
 	IdempotencyKey string
 }
 
-// ErrSignalRejected is wrapped by an error of [Worker.Signal] that no repeat would change: the signal
-// is invalid, or its task will read no more signals. Nothing was stored.
+// ErrSignalRejected is wrapped by the errors of [Worker.Signal] that a retry cannot fix: the signal is invalid, or
+// its task will read no more signals. Nothing was stored.
 var ErrSignalRejected = errors.New("signal rejected")
 
 // Signal signals a task of the worker's existing queue. It requires database format 4. For the

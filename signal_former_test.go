@@ -78,7 +78,7 @@ func TestSignal_IsNotCopiedToTheFormerClaimOfAnotherMessage(t *testing.T) {
 		r.startUnrecorded(`{"month":1,"note":"other"}`)
 		w := r.deploy("t", ".body.note")
 		r.Must(w.Signal(r.Context(), signalOf("cancel", "e1")))
-		r.startUnrecorded(`{"month":1,"note":"t"}`) // dead-lettered, because its former id belongs to the first message
+		r.startUnrecorded(`{"month":1,"note":"t"}`) // This message is dead-lettered: the claim id that it had under the earlier settings belongs to the first message.
 		r.Must(w.Signal(r.Context(), signalOf("cancel", "e2")))
 		if c := r.claim("order 7"); len(c.Signals) > 0 {
 			r.t.Errorf("the task of type other got %v", c.Signals)

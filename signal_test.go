@@ -32,7 +32,7 @@ type renewals struct {
 	workflow func(*oneeffect.Workflow[renewal]) (string, error)
 
 	mu    sync.Mutex
-	calls []string // the month and the key, without the task's id
+	calls []string // for each charge: its month, then its idempotency key without the task id prefix
 }
 
 func withRenewals(t *testing.T, test func(*renewals)) {
@@ -62,7 +62,7 @@ func (r *renewals) renew(wf *oneeffect.Workflow[renewal]) (reason string, _ erro
 	r.charge(wf)
 	name, _ := wf.WaitForAny("month", 10*time.Minute, oneeffect.OnSignal("cancel", &reason), oneeffect.OnSignal("skip", &struct{}{}))
 	if name == "cancel" {
-		wf.Sleep("notice", time.Second) // the function then reads the signal from the journal
+		wf.Sleep("notice", time.Second) // forces a rerun of the function, which must read the signal from the journal
 		return reason, nil
 	}
 	return "", wf.Continue(renewal{Month: wf.Payload.Month + 1})
@@ -104,7 +104,8 @@ func (r *renewals) claim(messageType string) claim.Claim {
 	return stored.Claim
 }
 
-// expect checks the calls so far, and the result in the claim of the given message type.
+// expect waits 10 seconds, and then compares want with a summary of the downstream calls, the result in the claim
+// for messageType, and the dead letters.
 func (r *renewals) expect(messageType, want string) {
 	r.t.Helper()
 	time.Sleep(10 * time.Second)

@@ -10,7 +10,7 @@ const (
 	FormatTask        = "task"        // submitted through the orchestrator
 	FormatJSON        = "json"        // the body is the payload; needs Key or KeyFunc
 	FormatRaw         = "raw"         // any bytes, for a Task[[]byte]; needs Key or KeyFunc
-	FormatCloudEvents = "cloudevents" // structured or binary
+	FormatCloudEvents = "cloudevents" // CloudEvents, in structured or binary content mode
 	FormatEventGrid   = "eventgrid"
 	FormatMassTransit = "masstransit"
 	FormatNServiceBus = "nservicebus"

@@ -140,8 +140,8 @@ func TestURLSecret_GoShowsOnlyTheOrigin(t *testing.T) {
 	}
 }
 
-// The claim must store the poll URL's digest. Without it, the worker cannot confirm that it has restored the secret in
-// the URL correctly, and never lets an error status fail the operation.
+// The claim stores a poll URL without its secret, and a digest with which the worker checks that it has put the
+// secret back correctly. Without the digest, the worker would never let a poll's error status fail the operation.
 func TestURLSecret_OperationFailsAtItsRestoredURL(t *testing.T) {
 	api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Location", r.URL.Path)

@@ -21,7 +21,7 @@ import (
 type Worker struct {
 	cfg                                  Config
 	calls                                *httpcall.Client
-	client                               *http.Client // uses the field calls as its transport
+	client                               *http.Client // its Transport is Worker.calls
 	handlers                             []*registration
 	projections                          []standalone.Projection
 	middleware                           []handler.Middleware

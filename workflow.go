@@ -122,7 +122,7 @@ func (wf *Workflow[P]) Continue(payload P) error {
 	if err == nil {
 		_, err = decodePayload[P](encoded)
 	}
-	if err != nil || !utf8.Valid(encoded) { // err may quote the payload
+	if err != nil || !utf8.Valid(encoded) { // err is left out of the message, because it may quote the payload
 		wf.stop("Continue", fmt.Errorf("its %T does not survive a round trip through encoding/json: correct the type or the value, then replay the task", payload))
 	}
 	return wf.ask(handler.Request{Kind: handler.AskContinue, Step: handler.Step{Name: "Continue"}, Payload: encoded}).Err
@@ -149,7 +149,8 @@ type StepError struct {
 
 func (e *StepError) Error() string { return fmt.Sprintf("step %q was rejected: %s", e.Step, e.Message) }
 
-// Unwrap lets the worker recognise a workflow that fails because of the rejection.
+// Unwrap returns the recorded rejection of the step. If the workflow function returns e, the worker uses this to
+// recognise the cause of the failure.
 func (e *StepError) Unwrap() error {
 	if e.recorded == nil {
 		return nil

@@ -28,7 +28,8 @@ func into[T any](target *T) func(message.StepResult) error {
 	}
 }
 
-// intoSignal is like into, but for a signal's value. A workflow that expects struct{} accepts any value.
+// intoSignal returns a function that decodes a signal's value into target. It returns nil if S is struct{}, because a
+// workflow that expects struct{} accepts any value.
 func intoSignal[S any](target *S) func(message.StepResult) error {
 	if reflect.TypeFor[S]() == reflect.TypeFor[struct{}]() {
 		return nil

@@ -42,7 +42,7 @@ func (wf *Workflow[P]) Send(name, queueOrTopic string, m *azservicebus.Message) 
 	}
 	return stepError(name, wf.ask(handler.Request{Kind: handler.AskStep, Step: handler.Step{
 		Name: name, Idempotent: true, KeyWindow: sendWindow, Timeout: wf.registration.StepTimeout, Body: new(m.Body), Entity: queueOrTopic, Route: route,
-		Digest: message.PlanDigest("send", queueOrTopic, own), // a repeat under another id would be a second message
+		Digest: message.PlanDigest("send", queueOrTopic, own), // The digest includes the caller's MessageID, because a repeat under another ID would be a second message.
 		Call: func(ctx context.Context, c handler.Call) handler.Outcome {
 			m := encoded
 			m.ID = cmp.Or(own, message.DeriveID(c.Key))
@@ -59,8 +59,9 @@ func (w *Worker) send(ctx context.Context, encoded outgoing.Message) error {
 	return service.Send(ctx, encoded)
 }
 
-// sendOutcome classifies the result of a send. The only final rejection is a message that is too large and was never
-// transferred. An operator can correct every other cause, so those must not start the compensations.
+// sendOutcome classifies the result of sending a workflow's message. The only final rejection is for a
+// message that is too large and never reached Service Bus. An operator can correct every other failure, so those
+// must not start the workflow's compensations.
 func sendOutcome(id string, err error) handler.Outcome {
 	if err == nil {
 		return handler.Outcome{Kind: handler.Applied, Result: handler.Result{Ref: id}}

@@ -18,7 +18,8 @@ import (
 	"oneeffect/oneeffecttest"
 )
 
-// sendsAfterCharge registers a workflow that sends after a step whose compensation is counted.
+// sendsAfterCharge registers a workflow that runs the step "charge" and then sends a message to entity.
+// The step's compensation increments refunds.
 func sendsAfterCharge(refunds *atomic.Int32, entity string, build func() *azservicebus.Message, opts ...oneeffect.Option) func(*oneeffect.Worker) {
 	return func(w *oneeffect.Worker) {
 		oneeffect.HandleWorkflow(w, "t", func(wf *flow) (string, error) {

@@ -19,7 +19,8 @@ import (
 
 type flow = oneeffect.Workflow[string]
 
-// post returns a step that calls the given path. A last segment of three digits is the status of the response.
+// post returns a step that calls the given path. If the path ends in a segment of three digits, such as /422, the
+// downstream responds with that status.
 func post(path string) func(context.Context, oneeffect.Task[string]) (string, error) {
 	return func(ctx context.Context, t oneeffect.Task[string]) (string, error) {
 		return oneeffect.PostJSON[string](ctx, t, "https://api.example/"+path, t.Payload)
@@ -55,7 +56,7 @@ func runWorkflow(t *testing.T, fn func(*flow) (string, error), opts ...oneeffect
 }
 
 func TestWorkflow_RunsEachStepOnceAcrossWaits(t *testing.T) {
-	runs, runsAtEnd := 0, 0 // the test kit runs the function again afterwards
+	runs, runsAtEnd := 0, 0 // runsAtEnd is needed because oneeffecttest runs the workflow function again after it has finished
 	result, paths := runWorkflow(t, func(wf *flow) (string, error) {
 		runs++
 		text, _ := oneeffect.RunStep(wf, "charge", idempotent, post("charge"))

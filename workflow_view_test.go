@@ -71,7 +71,8 @@ func (s shownWorkflow) post(suffix, body string) {
 	time.Sleep(5 * time.Second)
 }
 
-// expect checks the workflow field, and returns the execution.
+// expect reads the execution from the API, compares a summary of its "workflow" field with want, and returns the
+// execution.
 func (s shownWorkflow) expect(want ...string) (e struct {
 	client.Execution
 	NotAfter, Deadline time.Time

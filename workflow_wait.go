@@ -12,9 +12,9 @@ import (
 	"oneeffect/internal/shape"
 )
 
-// Sleep continues the workflow after d. Meanwhile the task is a scheduled message, and holds
-// no goroutine, lock or concurrency slot. A round may last 366 days. Where retries wait in
-// place, as in a session, one sleep may last an hour.
+// Sleep continues the workflow after d. Meanwhile the task is a scheduled message, and holds no goroutine, lock or
+// concurrency slot. A round (the workflow up to its next Continue or its end) may last 366 days. If the message
+// must stay locked while it waits, as in a session, one sleep may last at most an hour.
 func (wf *Workflow[P]) Sleep(name string, d time.Duration) {
 	wf.ask(handler.Request{Kind: handler.AskSleep, Step: handler.Step{Name: name}, Wait: d})
 }
@@ -47,8 +47,8 @@ type SignalCase struct {
 	err    error
 }
 
-// OnSignal names a signal, and where to store its value if it ends the wait. The value is decoded as by
-// [WaitForSignal]: pass &struct{}{} to accept any.
+// OnSignal names one of the signals that [WaitForAny] waits for. If that signal ends the wait, its value is
+// decoded into value, as by [WaitForSignal]. Pass &struct{}{} to accept any value.
 func OnSignal[S any](name string, value *S) SignalCase {
 	c := SignalCase{signal: handler.Signal{Name: name, Expects: shape.Of[S](), Read: intoSignal(value)}}
 	if value == nil {
@@ -57,7 +57,7 @@ func OnSignal[S any](name string, value *S) SignalCase {
 	return c
 }
 
-// maxSignalCases limits the signals of one wait, because the claim stores an example for each.
+// maxSignalCases limits the signals of one wait, because the claim stores an example value for each signal.
 const maxSignalCases = 16
 
 // WaitForAny is like [WaitForSignal], for up to 16 signal names. It consumes the oldest unconsumed

@@ -9,7 +9,7 @@ import (
 // Cancellation selects the running executions of one type by their time of submission.
 type Cancellation = wire.Cancellation
 
-// CancellationPage is the outcome for up to 200 executions.
+// CancellationPage holds the results of a bulk cancel for up to 200 executions.
 type CancellationPage = wire.CancellationPage
 
 // CancelResult is the outcome of cancelling one execution. It shows the execution as it was before the cancel.

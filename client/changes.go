@@ -92,7 +92,8 @@ func (c *Client) stream(ctx context.Context, lastID *string) iter.Seq[Change] {
 	}
 }
 
-// decodeChange treats an unknown event as a change to everything.
+// decodeChange converts a server-sent event to a Change. For an unknown or malformed event, it reports that any
+// execution may have changed.
 func decodeChange(event sse.Event) Change {
 	var changed []Summary
 	if event.Type != "changed" || json.Unmarshal([]byte(event.Data), &changed) != nil {

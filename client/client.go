@@ -23,7 +23,7 @@ import (
 const (
 	maxTries       = 4
 	maxResponse    = 16 << 20
-	requestTimeout = 3 * time.Minute // a bulk action may take two minutes
+	requestTimeout = 3 * time.Minute // longer than the two minutes that a bulk action, such as a replay, may take
 )
 
 var retryBackoff = backoff.Policy{Min: 500 * time.Millisecond, Max: 2 * time.Second}
@@ -43,15 +43,15 @@ type Options struct {
 	Retry func(tries int, err error) (wait time.Duration, retry bool)
 }
 
-// Response is the response from which a result was decoded. Its body includes the
-// fields that this package does not declare.
+// Response is the HTTP response from which a result was decoded. Body also has any JSON fields that this package's
+// types do not declare.
 type Response struct {
 	Status int
 	ETag   string
 	Body   []byte
 }
 
-// Client is safe for concurrent use.
+// Client calls the orchestrator's HTTP API. It is safe for concurrent use.
 type Client struct {
 	base   string
 	http   http.Client

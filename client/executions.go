@@ -26,8 +26,8 @@ const (
 	Cancelled Status = "CANCELLED"
 )
 
-// Submission is a task to run. Set ExecutionID or IdempotencyKey to make it safe to submit
-// again after an error; otherwise a random key covers only the retries within one call.
+// Submission is a task to run. Set ExecutionID or IdempotencyKey to make it safe to submit again after an error.
+// Otherwise the client generates a random key, which protects only its own retries within one call.
 type Submission struct {
 	Type           string          `json:"type,omitzero"`
 	Payload        json.RawMessage `json:"payload,omitzero"`
@@ -70,7 +70,7 @@ type Execution struct {
 	RemainingSteps []string `json:"remainingSteps,omitzero"` // the steps that run after a resolve
 
 	Sent     []StepSent `json:"sent,omitzero"`     // each step's latest call, if recorded; the downstream may have received it
-	Expected *Expected  `json:"expected,omitzero"` // an example of the value for a resolve or the awaited signal, if recorded
+	Expected *Expected  `json:"expected,omitzero"` // Expected is an example of the value to supply in a resolve or in the awaited signal, if one is recorded.
 
 	Response Response `json:"-"`
 }
@@ -82,7 +82,7 @@ type Repair = wire.Repair
 type Result struct {
 	Ref     string          `json:"ref,omitzero"`
 	Value   json.RawMessage `json:"value,omitzero"`
-	Omitted string          `json:"omitted,omitzero"` // why Value was not stored
+	Omitted string          `json:"omitted,omitzero"` // set instead of Value if the value was too large to store: its SHA-256 digest
 }
 
 // Cause explains why an execution failed or is waiting.
@@ -109,13 +109,13 @@ type Call = wire.Call
 // Sent holds what an operator needs to find a call in the downstream: its idempotency key, and where it was sent.
 type Sent = wire.Sent
 
-// StepSent is the newest call of a step.
+// StepSent identifies a step's newest downstream call, so that an operator can find the call in the downstream.
 type StepSent = wire.StepSent
 
 // Expected holds an example of the value to pass when resolving a step or sending a signal.
 type Expected = wire.Expected
 
-// ExpectedSignal is like Expected, for each additional signal that a WaitForAny waits for.
+// ExpectedSignal holds an example of the value for one of the additional signals that a WaitForAny waits for.
 type ExpectedSignal = wire.ExpectedSignal
 
 // ETag identifies a version of an execution.
@@ -240,7 +240,7 @@ type PageOptions struct {
 	Limit    int    // up to 200; zero for the orchestrator's default
 	After    string // the previous page's Next, which also encodes that page's filters
 
-	Key     string   // as in ListOptions
+	Key     string   // finds the executions with this idempotency key, whatever their caller or age
 	Callers []string // callers who may have submitted Key under an older release, which did not store keys
 	Details bool     // include in Page.Response why each execution is waiting; costs one read per row
 }

@@ -32,7 +32,7 @@ type ReplayOptions struct {
 	IfMatch string `json:"-"`
 }
 
-// ResolveOptions describes a resolve.
+// ResolveOptions describes a resolve: an operator's statement that a failed step was applied, with its result.
 type ResolveOptions = wire.ResolveOptions
 
 // TaskType is the state of a task type, with its last pause or resume.

@@ -24,8 +24,8 @@ type Signal struct {
 // SignalReceipt confirms that a signal is stored.
 type SignalReceipt = wire.SignalReceipt
 
-// Signal sends a signal to the workflow of a running execution, which need not be waiting
-// for it yet. Repeating a key succeeds without signalling again, even after the workflow has finished.
+// Signal sends a signal to the workflow of a running execution, which need not be waiting for it yet. Repeating a
+// signal's idempotency key succeeds without signalling again, even after the workflow has finished.
 func (c *Client) Signal(ctx context.Context, id string, s Signal) (SignalReceipt, error) {
 	return c.signal(ctx, id, s, false)
 }

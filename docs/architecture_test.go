@@ -122,7 +122,7 @@ func (g graph) alone(pkg string) bool {
 	return len(g[pkg]) == 0
 }
 
-// group is a titled box of the diagram. Its function field selects the packages in the box.
+// group is a titled box of the architecture diagram. has reports whether a package belongs in the box.
 type group struct {
 	title string
 	has   func(pkg string) bool

@@ -90,19 +90,21 @@ func readBillInputs(t *testing.T) billInputs {
 type billedApp struct {
 	template       string // the Bicep file that sets its CPU and memory
 	replicas       float64
-	idle           string  // its name in the rows of test/bench/bill; empty for the collector
-	telemetry      string  // its name in the rows of ingestion.json
+	idle           string  // the app's name in test/bench/bill's idle measurements; empty for the collector
+	telemetry      string  // the app's name in ingestion.json, which has its measured telemetry volume
 	secondsPerTask float64 // the time that a fully loaded replica spends per task
 }
 
-// billedDeployment is a deployment with the templates' defaults.
+// billedDeployment is a deployment whose Azure cost is estimated, with the default settings of its templates.
 type billedDeployment struct {
-	apps              []billedApp
-	task              string   // its name in the rows of test/bench/bill
-	taskTelemetry     string   // its name in the rows of ingestion.json
-	containers        []string // the Cosmos DB containers that store a task
-	requests          float64
-	entities, sources float64 // how many Service Bus entities the alerts watch for dead letters, and for waiting work
+	apps          []billedApp
+	task          string   // the name under which test/bench/bill reports the cost of this deployment's task
+	taskTelemetry string   // the deployment's name in the rows of ingestion.json
+	containers    []string // the Cosmos DB containers that store a task
+	requests      float64
+	// entities counts the Service Bus entities that alerts watch for dead letters, and sources those that alerts
+	// watch for waiting messages.
+	entities, sources float64
 }
 
 func (in billInputs) deployments() (project, fullStack billedDeployment) {

@@ -156,7 +156,8 @@ func TestCommands_UnknownOnesAreReported(t *testing.T) {
 	}
 }
 
-// repository has the make targets and the strings of each binary, against which commands are checked.
+// repository holds the make targets and each binary's string literals. The commands shown in the documentation are
+// checked against them.
 type repository struct {
 	targets  []string
 	makefile string              // the text of the Makefile and of the scripts in .ci

@@ -55,7 +55,7 @@ func TestLinks_InPagesResolve(t *testing.T) {
 	}
 }
 
-// anchors returns the URL fragment of each heading of a page.
+// anchors returns the URL fragment of each heading of a Markdown page.
 func anchors(p page) (all []string) {
 	drop := regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 	for _, h := range regexp.MustCompile(`(?m)^#{1,6} (.*)$`).FindAllStringSubmatch(p.prose(), -1) {

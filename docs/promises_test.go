@@ -112,8 +112,8 @@ func (p promise) row(by []carrier) string {
 
 var listed = regexp.MustCompile("\\[`(\\w+)`\\]\\(\\.\\./\\.\\./([^)]+)\\)")
 
-// The page must list every invariant in the words of its package, with at least one test that names its ID.
-// A new test need not be listed, but a listed one must exist.
+// The file promisesPage must list every invariant, worded as in its package's documentation, with at least one test
+// that names the invariant's ID. A new test need not be listed, but a listed test must exist.
 func TestInvariants_AreListedWithTheirTests(t *testing.T) {
 	all := readTree(t)
 	if len(all.promises) < 100 {

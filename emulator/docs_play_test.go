@@ -84,8 +84,8 @@ func (p *playing) play(c curl) {
 	}
 }
 
-// fire submits a matching operation and checks the fault rule's action. It then disarms the rule, unless it is a
-// hold.
+// fire submits an operation that matches the named fault rule, and checks the rule's action. It then removes the
+// rule, unless the action is "hold", which blocks the operation.
 func (p *playing) fire(name string) {
 	p.t.Helper()
 	states := p.hub.Rules()

@@ -122,7 +122,8 @@ func TestDocument_NamesEveryOperationActionAndEvent(t *testing.T) {
 	}
 }
 
-// Every Service Bus and Cosmos DB fault example must be in testdata/faults.json, which is tested with the SDKs.
+// Every Service Bus and Cosmos DB fault rule in the documentation must also be in testdata/faults.json, whose rules
+// are tested with the SDKs.
 func TestDocument_FaultExamplesComeFromTheCatalogues(t *testing.T) {
 	_, blocks := document(t, "sh")
 	for _, service := range []string{"servicebus", "cosmos"} {

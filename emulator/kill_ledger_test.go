@@ -53,14 +53,16 @@ type ledger struct {
 	markers int
 	there   int // number of messages that ledger.audit last found in the queue "work"
 
-	renewed, resolved int // how many locks were renewed after a restart, and how many messages lacked a response
+	// renewed counts the locks renewed after a restart. resolved counts the messages that were checked after an
+	// operation on them got no response.
+	renewed, resolved int
 }
 
 func newLedger(t *testing.T) *ledger {
 	return &ledger{t: t, begun: time.Now(), work: make(map[string]*fate), news: make(map[string]known), once: make(map[string]known)}
 }
 
-// counts returns how often each case occurred.
+// counts returns how often the test reached each situation, such as a deferred message or a missing response.
 func (l *ledger) counts() map[string]int {
 	counts := map[string]int{
 		"messages": len(l.work), "published": len(l.news), "sent twice": len(l.once), "states": l.state,

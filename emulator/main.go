@@ -119,7 +119,7 @@ func profile(path string) (finish func(), err error) {
 	}
 	return func() {
 		pprof.StopCPUProfile()
-		_ = file.Close() // pprof reports a truncated profile when it reads it
+		_ = file.Close() // if Close fails, "go tool pprof" reports the truncated profile
 	}, nil
 }
 

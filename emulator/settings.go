@@ -28,7 +28,7 @@ type settings struct {
 	compute  string // listen address of the second Cosmos DB gateway, "" if disabled
 	account  cosmos.Options
 	caFile   string // output path of the CA certificate, "" if disabled
-	tlsHosts list   // certificate names in addition to the listen addresses
+	tlsHosts list   // host names for the TLS certificate, in addition to the listen addresses
 	expose   bool
 
 	data       string // directory for Service Bus and Cosmos DB data, "" for in-memory

@@ -224,7 +224,7 @@ func TestCosmos_SDKConnectsWithManagedIdentity(t *testing.T) {
 		t.Fatal(err)
 	}
 	create := func(endpoint, audience string) error {
-		options := &azidentity.ManagedIdentityCredentialOptions{ID: azidentity.ClientID(rand.Text())} // azidentity caches tokens by ID
+		options := &azidentity.ManagedIdentityCredentialOptions{ID: azidentity.ClientID(rand.Text())} // a random client ID avoids azidentity's token cache
 		options.Transport = s.client
 		credential, err := azidentity.NewManagedIdentityCredential(options)
 		if err != nil {

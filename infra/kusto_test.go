@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// A row has strings, booleans and numbers. Times and timespans are numbers of seconds.
+// row is one row of a Kusto table. Its values are strings, booleans and numbers; times and timespans are in
+// seconds.
 type row map[string]any
 
 type expression func(row) any
@@ -109,7 +110,7 @@ var aggregates = map[string]func([]any) float64{
 	},
 }
 
-// summarize supports at most one aggregate.
+// summarize evaluates the Kusto operator "summarize", with at most one aggregate.
 func (k *kusto) summarize(rows []row) []row {
 	if k.accept("by") {
 		keys, _ := k.group(rows)
@@ -136,7 +137,7 @@ func (k *kusto) summarize(rows []row) []row {
 	return results
 }
 
-// group parses a list of columns, and returns their distinct values and the rows that have each.
+// group parses a list of columns and groups the rows by them. groups[i] has the rows whose values are keys[i].
 func (k *kusto) group(rows []row) (keys []row, groups [][]row) {
 	columns := map[string]expression{}
 	k.list(func() {

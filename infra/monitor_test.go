@@ -19,7 +19,7 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// The schedule of the log alerts.
+// How often Azure Monitor evaluates a log alert, and how far back each evaluation looks.
 const (
 	frequency = 5 * time.Minute
 	window    = 15 * time.Minute
@@ -79,8 +79,8 @@ func (m *monitor) provider(service, instance string) (_ *sdkmetric.MeterProvider
 	})
 }
 
-// store adds counters and gauges as the rows that the collector would export. make infra-check verifies
-// that the real collector uses this form.
+// store adds counters and gauges as the rows that the OpenTelemetry Collector would export. "make infra-check"
+// verifies that the real Collector exports rows of the same form.
 func (m *monitor) store(service, instance string, collected metricdata.ResourceMetrics) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -137,7 +137,7 @@ func (s *site) startProjector() {
 	s.Go(service.Run)
 }
 
-// stockCounter returns a function that sends the projector the first event of an item.
+// stockCounter returns a function that sends the projector a StockCounted event, with version 1, for a SKU.
 func (s *site) stockCounter() func(sku string) {
 	sender, err := s.ServiceBusSDK("warehouse").NewSender("reservations", nil)
 	s.Must(err)

@@ -95,7 +95,7 @@ func read(root fs.FS, name string) (source, error) {
 	return file, nil
 }
 
-// httpClientUses lists the client side of net/http that a file uses.
+// httpClientUses lists a file's uses of net/http's client API, such as http.Get and http.Client.
 func httpClientUses(file *ast.File, http string) (clientUses []string) {
 	client := []string{"Client", "DefaultClient", "DefaultTransport", "Get", "Head", "NewRequest", "NewRequestWithContext", "Post", "PostForm", "RoundTripper", "Transport"}
 	ast.Inspect(file, func(n ast.Node) bool {

@@ -17,7 +17,7 @@ import (
 
 // A layer is a group of packages with the same import rules.
 type layer struct {
-	allowed   []string // layers and packages of this module
+	allowed   []string // the layers and packages of this module that the layer may import
 	forbidden []string // packages of the standard library
 	rule      string   // the explanation that the test prints for a violation
 }

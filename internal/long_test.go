@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// A mistake in test/long.txt would silently take a test out of CI: go test accepts a name that matches
-// nothing, and make test skips a name in every package.
+// A mistake in test/long.txt would silently take a test out of CI. go test accepts a name that matches no
+// test, and make test skips a listed name in every package that has a test of that name.
 func TestLongTests_EachRunsInOneStep(t *testing.T) {
 	root := os.DirFS("..")
 	table, err := fs.ReadFile(root, "test/long.txt")

@@ -14,7 +14,7 @@ import (
 // it. Only rows for which lower is better can have a baseline.
 type record struct {
 	Row       string  `json:"row"`
-	Than      string  `json:"than,omitempty"` // if set, the baseline is for the ratio of Row to this row, round by round
+	Than      string  `json:"than,omitempty"` // if set, names a second row; the baseline is then for the ratio of Row to that row in each round
 	Recorded  float64 `json:"recorded"`       // the median
 	Tolerance float64 `json:"tolerance"`      // allowed increase, as a fraction of Recorded
 	Why       string  `json:"why,omitempty"`
@@ -53,9 +53,9 @@ func readRecords(path string) (records []record, err error) {
 	return records, nil
 }
 
-// guard returns an error for each row that was not measured or exceeds its baseline plus tolerance. A row
-// exceeds it only if the lower end of its median's confidence interval does, so noise on a busy machine
-// widens the interval instead of failing the run.
+// guard returns an error for each benchmark that was not measured, or exceeds its baseline plus tolerance. It
+// compares the lower end of the median's confidence interval, so noise on a busy machine widens the interval
+// instead of failing the run.
 func (t *Table) guard(out io.Writer, path string, records []record) error {
 	var worse []error
 	for _, r := range records {
@@ -79,7 +79,8 @@ func (t *Table) guard(out io.Writer, path string, records []record) error {
 	return errors.Join(worse...)
 }
 
-// turns returns the samples, or the ratios per round, to compare with baseline r.
+// turns returns the values to compare with the recorded baseline r, one per benchmark round. They are the row's
+// samples or, if r names a second row, the ratios between the two rows.
 func (t *Table) turns(r record) ([]float64, bool) {
 	row := t.Find(r.Row)
 	switch {

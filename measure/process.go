@@ -125,7 +125,7 @@ func (s *Server) Goroutines() (int, error) {
 	return s.stderr.goroutines, nil
 }
 
-// Goroutines counts the current process's goroutines, with the same exclusions as [Server.Goroutines].
+// Goroutines counts the current process's goroutines, except those of the runtime and of net/http.
 func Goroutines() (int, error) {
 	var t tail
 	if err := pprof.Lookup("goroutine").WriteTo(&t, 2); err != nil {

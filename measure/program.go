@@ -27,8 +27,8 @@ type Part struct {
 	Measure func(context.Context) error
 }
 
-// Parse adds the common benchmark flags to flags and parses args. names lists the available parts. It returns
-// flag.ErrHelp after printing help.
+// Parse adds the common benchmark flags to flags and parses args. names lists the benchmarks that -run can select.
+// Parse returns flag.ErrHelp after printing help.
 func Parse(flags *flag.FlagSet, args, names []string, stdout io.Writer) (Settings, error) {
 	var s Settings
 	flags.SetOutput(io.Discard) // errors are returned, not printed twice
@@ -60,7 +60,7 @@ func Parse(flags *flag.FlagSet, args, names []string, stdout io.Writer) (Setting
 	return s, nil
 }
 
-// Run measures the selected parts in sequence and prints the results.
+// Run runs the selected benchmarks in sequence and prints the results.
 func (s Settings) Run(ctx context.Context, table *Table, parts []Part, stdout, stderr io.Writer) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.Limit, fmt.Errorf("timed out after %v; increase -limit", s.Limit))
 	defer cancel()

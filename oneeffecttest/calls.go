@@ -64,7 +64,8 @@ func (c Call) requestsToken() bool {
 
 var readingPath = regexp.MustCompile(`(?i)/(\w*token|login|auth|authenticate|search|query)/?$`)
 
-// writes reports whether a request is meant to have an effect. A fake downstream may count effects for others too.
+// writes reports whether a request is meant to have an effect, unlike a read, a search or a request for an access
+// token. A fake downstream may count effects even for those.
 func (c Call) writes() bool {
 	return !isRead(c.Method) && !c.requestsToken() && !readingPath.MatchString(c.URL.Path)
 }

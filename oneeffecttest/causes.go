@@ -29,7 +29,7 @@ func whySuccess(status int) string {
 	return fmt.Sprintf("the handler takes a %d for a success. Check the response with CheckResponse, and return its error. If the API means that, add it to Scenario.SkipStatuses.", status)
 }
 
-// whyRepeated explains a surplus effect from the requests that had effects.
+// whyRepeated returns the likely cause of a duplicate effect, judging by the HTTP requests that had effects.
 func (o *observation) whyRepeated() string {
 	for _, r := range o.requests {
 		switch {
@@ -102,7 +102,8 @@ func (o *observation) sentKey(r request) string {
 
 const whyChanged = "the request changes between attempts. Build it only from the payload, earlier results and Task.FirstCallAt."
 
-// whyKeyReused explains two calls with one key, from the steps that sent them.
+// whyKeyReused returns the likely reason why the different requests a and b carried the same idempotency key,
+// judging by the steps that sent them.
 func (o *observation) whyKeyReused(a, b Call) string {
 	keyed := slices.DeleteFunc(slices.Clone(o.requests), func(r request) bool {
 		return r.by == nil || !r.sharesKey(a) || r.request() != a.request() && r.request() != b.request()
@@ -221,7 +222,7 @@ func (o *observation) whyFailed(c claim.Claim) string {
 	return ""
 }
 
-// makesSeveralCalls reports whether a call has written to two endpoints that have effects.
+// makesSeveralCalls reports whether one invocation of a handler has written to two endpoints that have effects.
 func (o *observation) makesSeveralCalls(e ending) bool {
 	endpoints := map[string]bool{}
 	for _, sent := range o.sentBy(e) {

@@ -15,7 +15,8 @@ import (
 	"oneeffect"
 )
 
-// everyReport returns the report of the run without faults, or else those of all selected cases that fail.
+// everyReport runs a crash test, and returns the reports of the failing cases whose names match the regular
+// expression cases. If the run without faults already fails, it returns only that run's report.
 func everyReport(t *testing.T, c crashTest, cases string) (reports []string) {
 	c.report = func(_ *testing.T, text string) { reports = append(reports, text) }
 	clean, passed := c.trial(t, fault{}, nil)
@@ -48,7 +49,8 @@ func onRetry(err error) handlerFunc {
 	}
 }
 
-// Most of these mistakes have the same symptom as a more common one.
+// Most of these faulty handlers show the same symptom as a more common bug. The crash test's report must not
+// blame that other bug.
 func TestCrashTest_NamesNoWrongCause(t *testing.T) {
 	t.Parallel()
 	const cases = "call/(lost_re|429_after|late_retry)|same_payload|reorder"

@@ -39,7 +39,8 @@ func withClock(t *testing.T, realTime bool, f func(*testing.T, *control.Hub)) (l
 	return nil
 }
 
-// blockedOnSocket matches the stack of a goroutine that stops a virtual clock.
+// blockedOnSocket matches the stack trace of a goroutine that waits on a real socket inside a synctest bubble. Such a
+// wait keeps virtual time from advancing.
 var blockedOnSocket = regexp.MustCompile(`goroutine \d+ \[IO wait[^\]]*synctest[^\]]*\]:(\n.+)+`)
 
 // watchForSockets detects a test that hangs because a real socket has stopped virtual time, and panics with an

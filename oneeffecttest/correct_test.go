@@ -39,8 +39,8 @@ func createThenRead(ctx context.Context, t task) (created, error) {
 	return discard(checked(ctx, t, http.MethodGet, "/things/"+thing.ID, ""))
 }
 
-// freeReads serves token requests and reads outside the FakeAPI, which would count them as effects in an
-// at-most-once step.
+// freeReads routes only POST /things to the FakeAPI, and responds to OAuth token requests and reads itself. In an
+// at-most-once step, the FakeAPI would count those requests as effects.
 func freeReads(s *Scenario, api *FakeAPI) {
 	mux := http.NewServeMux()
 	mux.Handle("POST /things", api)

@@ -18,7 +18,7 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// Scenario is the work that [CrashTest] repeats.
+// Scenario describes the worker and its input, which [CrashTest] runs again for each injected fault.
 type Scenario struct {
 	// These fields are as in [Options].
 	Register            func(*oneeffect.Worker)
@@ -48,17 +48,17 @@ type Scenario struct {
 	// SharedKey states that the handler derives its key from the payload on purpose, so that
 	// two tasks with equal payloads have one effect.
 	SharedKey bool
-	// SkipStatuses lists those of 307, 400, 401, 409, 422, 429, 500, 502, 503 and 504 that the real API
-	// never sends, or sends with a meaning of its own. They are not injected.
+	// SkipStatuses lists the HTTP statuses not to inject, because the real API never sends them or gives them
+	// another meaning. The injected statuses are 307, 400, 401, 409, 422, 429, 500, 502, 503 and 504.
 	SkipStatuses []int
 
 	// Effects returns how many effects the downstream has applied. Projections do not need
 	// it, because their stored states are compared.
 	Effects func() int
-	// WantEffects is the correct number. The default is that of the run without faults.
+	// WantEffects is the number that Effects must return. It defaults to the number in the run without faults.
 	WantEffects int
-	// EffectsByEndpoint and WantEffectsByEndpoint count each kind of effect separately, so that
-	// a second refund cannot make up for a lost release. They may replace the two fields above.
+	// EffectsByEndpoint and WantEffectsByEndpoint count the effects of each endpoint separately, so that a
+	// duplicate at one endpoint cannot hide a missing effect at another. They may replace Effects and WantEffects.
 	EffectsByEndpoint     func() map[string]int
 	WantEffectsByEndpoint map[string]int
 
@@ -71,8 +71,12 @@ type Scenario struct {
 type Signal struct {
 	Name  string
 	Value any
-	After time.Duration // the delay from when the workflow starts to wait for it; a wait may time out meanwhile
-	Key   string        // with Messages, the business key of its task; default: the first task that waits for it
+	// After is the time from when the workflow starts to wait for the signal until the signal is sent. The wait may
+	// time out first.
+	After time.Duration
+	// Key is the business key of the task to signal, and requires Scenario.Messages. By default, the signal goes to
+	// the first task that waits for it.
+	Key string
 }
 
 var injectedStatuses = []int{307, 400, 401, 409, 422, 429, 500, 502, 503, 504}
@@ -155,9 +159,9 @@ type observation struct {
 	events       []control.Event
 	logs         string
 
-	afterReplay  *observation // nil if nothing was replayed
+	afterReplay  *observation // what was observed after the failed tasks were replayed; nil if none were
 	replayed     bool
-	deduplicates bool // in another run, a prompt repeat of the same request had no effect
+	deduplicates bool // a separate run showed that the downstream deduplicates a request that is retried promptly
 }
 
 func (c crashTest) run(t *testing.T) {
@@ -180,8 +184,8 @@ func (c crashTest) run(t *testing.T) {
 func (c crashTest) trial(t *testing.T, f fault, clean *observation) (o *observation, passed bool) {
 	t.Helper()
 	o = c.perform(t, f, clean)
-	// The late retry has failed. Run again with a prompt retry, to learn whether the key had expired or the
-	// downstream ignores it.
+	// The check failed with a long-delayed retry. Run again with a prompt retry, to learn whether the idempotency key
+	// had expired or the downstream ignores keys.
 	if f.yearEnd && o.judge(clean) != nil {
 		o.deduplicates = c.withLostResponse(t, f, clean).effects <= clean.effects
 	}
@@ -205,7 +209,7 @@ func (c crashTest) repeatsGet409(t *testing.T, f fault, clean *observation) bool
 	return slices.ContainsFunc(c.withLostResponse(t, f, clean).calls, func(c Call) bool { return c.Status == http.StatusConflict })
 }
 
-// withLostResponse runs the scenario with a lost response in place of f.
+// withLostResponse reruns the scenario. The request that fault f targets loses its response instead of getting f.
 func (c crashTest) withLostResponse(t *testing.T, f fault, clean *observation) *observation {
 	t.Helper()
 	lost := lostResponse

@@ -84,7 +84,7 @@ func TestCrashTest_CatchesFaultyHandlers(t *testing.T) {
 			if result, err := post(ctx, t); err == nil {
 				return result, nil
 			}
-			t.Payload += " again" // the transport refuses an identical request
+			t.Payload += " again" // oneeffect's HTTP transport would block an exact repeat of the request
 			return post(ctx, t)
 		}, true),
 		"the handler ignores an error": oneCall(idempotent, func(ctx context.Context, t task) (created, error) {
@@ -166,7 +166,8 @@ func TestCrashTest_Projections(t *testing.T) {
 	})
 }
 
-// overSockets calls a loopback server with a client that the test kit cannot see.
+// overSockets returns a scenario whose handler calls a loopback server with its own HTTP client, so the test kit
+// cannot see the requests.
 func overSockets(ignoreKeys bool) func(*testing.T) Scenario {
 	return func(t *testing.T) Scenario {
 		api := &FakeAPI{IgnoreKeys: ignoreKeys}

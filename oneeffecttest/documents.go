@@ -25,8 +25,8 @@ type documents struct {
 
 	mu       sync.Mutex
 	claims   []claim.Claim     // as last written, even if they have expired since
-	lastWait time.Time         // the latest end of any workflow's wait
-	diverged error             // describes the first function that did not match its journal
+	lastWait time.Time         // describes the first workflow function that deviated from its recorded steps
+	diverged error             // describes the first workflow function that did not match its journal
 	items    map[string]string // projection states, by resource ID
 	entries  map[string]bool   // the outbox entries that exist, by ID
 	queued   int               // how many outbox entries have been written

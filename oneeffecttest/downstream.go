@@ -51,11 +51,11 @@ func (s *System) Calls() []Call {
 // one that the handler got, which a fault may have replaced.
 type request struct {
 	Call
-	by       *invocation // nil outside any step
+	by       *invocation // the run of a step's function that sent the request; nil outside any step
 	late     bool        // the request arrived outside any running step
 	effects  int         // how many effects the downstream applied for it; valid if counted is set
-	counted  bool        // the request arrived while the downstream served no other
-	cutOff   bool        // a fault ended the response within its body
+	counted  bool        // effects is valid: no other request was in progress when this one arrived
+	cutOff   bool        // an injected fault truncated the response body
 	response string
 
 	byMiddleware   bool
@@ -81,13 +81,13 @@ type downstream struct {
 	calls       []Call
 	requests    []request
 	serving     int    // requests that the downstream is handling
-	lost        string // the request whose repeat gets breakage.repeatStatus
+	lost        string // the request whose connection was dropped; its repeat gets breakage.repeatStatus
 	outsideStep error  // describes the first request that a workflow function sent outside a step
 }
 
 // breakage describes how a dropped connection appears to the handler. The zero value is a connection reset.
 type breakage struct {
-	eof          bool // the connection ends, as when the server closes one that it took for idle
+	eof          bool // the server closes the connection, as it does after an idle timeout
 	inBody       bool // the connection ends within the body of the response
 	repeatStatus int  // the HTTP status that the first repeat of the request gets
 }
@@ -120,10 +120,10 @@ type reply struct {
 	err      error
 }
 
-// errorStatus returns a response that did not come from the downstream.
+// errorStatus returns a made-up response with the given status, to inject in place of the downstream's.
 func errorStatus(status int) *reply {
 	body := fmt.Sprintf(`{"error":{"message":%q}}`, http.StatusText(status))
-	if status/100 == 3 { // no body, so that a handler that decodes one fails, as it should
+	if status/100 == 3 { // a redirect gets no body, so a handler cannot decode it as a result
 		body = ""
 	}
 	return &reply{response: &http.Response{
@@ -291,7 +291,7 @@ func (d *downstream) countEffects(alone bool) int {
 	return d.effects()
 }
 
-// maxBody limits a recorded request or response.
+// maxBody limits the size in bytes of a recorded request or response body.
 const maxBody = 64 << 20
 
 // buffer reads and closes a body, and replaces it with a copy in memory.

@@ -17,7 +17,8 @@ const (
 	whyProjection = "a projection's function has an effect. It runs again after a conflict or a crash: cause the effect in a handler."
 )
 
-// strayEffect finds an effect of the run without faults that no step accounts for.
+// strayEffect checks the fault-free run for an effect outside any step, such as a request that arrives after its
+// step has returned. It returns nil if there is none.
 func (o *observation) strayEffect() *finding {
 	for _, r := range o.requests {
 		if !r.late || !r.writes() || r.effects == 0 && o.scenario.counter() != nil {
@@ -62,8 +63,8 @@ func (o *observation) severalEffects() *finding {
 	return nil
 }
 
-// intervention finds a handler that was safe only because the worker's HTTP client blocked a repeated request,
-// or corrected its outcome.
+// intervention returns a finding if a handler was safe only because the worker's HTTP client blocked a repeated
+// request, or overruled the handler's report that nothing was applied.
 func (o *observation) intervention() *finding {
 	for _, e := range o.endings {
 		if e.transport.RefusedRepeat.Load() {
@@ -81,15 +82,15 @@ func (o *observation) intervention() *finding {
 // SDK had retried before that.
 func (o *observation) misjudged(e ending, last request) bool {
 	unanswered := last.Status == 0 || o.fault.breakage.inBody
-	// If the handler asks for a retry, only an at-most-once step can be wrong: an idempotent call is retried
-	// anyway.
+	// Requesting a retry can be a mistake only in an at-most-once step, because an idempotent call is retried anyway.
 	if e.outcome.Retry != handler.Final {
 		return !e.step.Idempotent && unanswered && e.outcome.After > 0
 	}
 	return unanswered || last.Status >= 500 || slices.ContainsFunc(o.applied(e), func(r request) bool { return r.request() != last.request() })
 }
 
-// misreport compares the reported effect with the downstream's count.
+// misreport returns a finding if a step or task reported that nothing was applied, although the
+// downstream counted an effect.
 func (o *observation) misreport() *finding {
 	const replay = " A replay or a compensation would rely on that."
 	for _, e := range o.endings {
@@ -104,7 +105,8 @@ func (o *observation) misreport() *finding {
 	return nil
 }
 
-// countsReads reports whether the downstream counts a read or a token request as an effect.
+// countsReads reports whether the test's downstream has counted an effect for a request that writes nothing, such as
+// a GET or a request for an OAuth token.
 func (o *observation) countsReads() bool {
 	return slices.ContainsFunc(o.requests, func(r request) bool { return r.effects > 0 && !r.writes() })
 }
@@ -113,12 +115,12 @@ func (o *observation) sentBy(e ending) []request {
 	return slices.DeleteFunc(slices.Clone(o.requests), func(r request) bool { return r.by != e.invocation })
 }
 
-// applied returns the requests of a call that had an effect.
+// applied returns those HTTP requests of the step invocation e that caused an effect in the downstream.
 func (o *observation) applied(e ending) []request {
 	return slices.DeleteFunc(o.sentBy(e), func(r request) bool { return r.effects <= 0 || !r.writes() })
 }
 
-// effectsOf returns the effects of all calls of a step.
+// effectsOf counts the effects that all calls of a step had in the downstream.
 func (o *observation) effectsOf(step *invocation) (n int) {
 	for _, r := range o.requests {
 		if step.sameStep(r.by) && r.writes() {

@@ -45,16 +45,16 @@ func (s *System) post(action, path string, body []byte, want int) {
 	}
 }
 
-// Wait waits until a task has finished. id is that of an execution or, on an existing queue, the
-// business key. It skips the sleeps of workflows, and lets their waits for a signal time out. It fails
-// the test once a workflow has continued 200 times meanwhile: use [System.Advance] for more rounds.
+// Wait waits until a task has finished. id is an execution ID or, on an existing queue, a business key. Wait skips
+// the sleeps of workflows, and lets their waits for a signal time out. It fails the test if a workflow calls
+// Continue 200 times meanwhile: use [System.Advance] for such a workflow.
 func (s *System) Wait(id string) Result {
 	s.t.Helper()
 	return s.waitUntil(id, func(claim.Claim) bool { return false })
 }
 
-// WaitAt waits until a workflow is in the sleep or wait with the given name, or waits for a signal with
-// that name. It skips earlier ones like [System.Wait], and fails the test if the task finishes first.
+// WaitAt waits until a workflow reaches the sleep or wait with the given name, or a wait for a signal of that name.
+// Like [System.Wait], it skips over earlier sleeps and waits. It fails the test if the task finishes first.
 func (s *System) WaitAt(id, name string) Result {
 	s.t.Helper()
 	r := s.waitUntil(id, func(c claim.Claim) bool { return waitsAt(c, name) })

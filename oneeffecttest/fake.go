@@ -89,7 +89,7 @@ func (f *FakeAPI) forgetsKeyOf(c Call, d time.Duration) bool {
 	return f.key(c.Header) != "" && !f.IgnoreKeys && f.KeyWindow > 0 && d >= f.KeyWindow
 }
 
-// resourceFor returns the resource that key already names, or creates one.
+// resourceFor returns the resource that an earlier request with this idempotency key created, or creates a new one.
 func (f *FakeAPI) resourceFor(key, path, request string) resource {
 	f.mu.Lock()
 	defer f.mu.Unlock()

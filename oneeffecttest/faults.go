@@ -26,7 +26,7 @@ const (
 // fault is one case of a crash test. The zero value injects nothing.
 type fault struct {
 	name     string
-	label    string // marks the fault in the diagram
+	label    string // the fault's label in the test's sequence diagram
 	rule     control.Rule
 	breakage breakage
 	read     bool // the fault is injected into a request that only reads
@@ -37,9 +37,9 @@ type fault struct {
 	reorder func([]Message)
 	react   func(s *System, inProgress []Message) // runs once the fault has been injected
 	then    func(*System, Scenario) *finding      // runs once the work has finished
-	judge   func(o, clean *observation) *finding  // replaces the usual checks
+	judge   func(o, clean *observation) *finding  // if set, replaces the default checks; clean is the run without faults
 
-	inspect func(context.Context, Scenario) *finding // replaces the run, and is called in real time
+	inspect func(context.Context, Scenario) *finding // if set, is called in real time instead of running the scenario
 }
 
 // status returns the error status that the fault injects, or 0.
@@ -139,7 +139,7 @@ func callFaults(clean *observation, r request) []fault {
 		if r.by.inGo {
 			cases = append(cases, answer(http.StatusBadGateway, "after"), answer(http.StatusGatewayTimeout, "after"))
 		}
-		if r.response != "" && r.by.inGo { // only Go code can mishandle a broken body
+		if r.response != "" && r.by.inGo { // only a handler written in Go can mishandle a truncated body
 			cases = append(cases, broken("broken_body", "the response breaks off", breakage{inBody: true}))
 		}
 		// Inject a 409 only if the request has an idempotency key. Without one, a 409 may well mean that the effect
@@ -175,7 +175,7 @@ func operation(e control.Event) (m control.Match, ok bool) {
 		m.Operation = "call"
 	case e.Kind == "request" && !housekeeping(e.Key) && slices.Contains([]string{"create", "read", "replace", "upsert", "patch", "batch"}, e.Operation):
 		m.Operation, m.Entity, m.Key = e.Operation, e.Entity, e.Key
-	case e.Kind == "request" && !housekeeping(e.Key) && e.Operation == "delete": // an outbox entry has a random id
+	case e.Kind == "request" && !housekeeping(e.Key) && e.Operation == "delete": // Match a delete without its key, because an outbox entry has a random id.
 		m.Operation, m.Entity = e.Operation, e.Entity
 	case (e.Kind == "enqueued" || e.Kind == "scheduled") && !strings.Contains(e.Entity, "/subscriptions/"):
 		m.Operation = "send" // a worker schedules a message by sending it with an enqueue time
@@ -197,7 +197,7 @@ func (s *System) crash([]Message) {
 	s.startWorker()
 }
 
-// outage is a crash after which no worker runs until the key window has almost passed.
+// outage crashes the worker, and starts no other until the key window has almost passed.
 func (s *System) outage([]Message) {
 	s.hub.Isolate(victim)
 	for _, c := range s.claims() {
@@ -216,8 +216,8 @@ func (s *System) duplicate(inProgress []Message) {
 	s.must(s.hub.Disarm(ruleName))
 }
 
-// stall lets a second worker finish the work, or take it to a workflow's next wait. The first
-// worker's pending operation then arrives, and that worker resumes.
+// stall simulates a frozen worker. A second worker finishes the work, or runs it to a workflow's next wait. Then
+// the frozen worker's blocked request goes through, and that worker resumes.
 func (s *System) stall(inProgress []Message) {
 	s.crash(inProgress)
 	s.await(func() bool {
@@ -232,7 +232,7 @@ func (s *System) stall(inProgress []Message) {
 	s.pass(30 * time.Second)
 }
 
-// pause lets the services run for d of virtual time, or for a real second.
+// pause lets the services run for d of virtual time. If the system uses real time, it waits one second instead.
 func (s *System) pause(d time.Duration) {
 	if s.realTime {
 		d = time.Second

@@ -89,7 +89,8 @@ func checked(ctx context.Context, t task, method, path, body string, header ...s
 	return text, oneeffect.FromStatus(status, nil, err)
 }
 
-// takes returns a handler that is correct, except that it returns the error "as" for the given status.
+// takes returns a handler that misclassifies one HTTP status, by returning the given error for it. Otherwise the
+// handler is correct.
 func takes(status int, as error) handlerFunc {
 	return func(ctx context.Context, t task) (created, error) {
 		got, _, err := send(ctx, t, http.MethodPost, "/things", t.Payload)
@@ -100,7 +101,7 @@ func takes(status int, as error) handlerFunc {
 	}
 }
 
-// permanentOn returns a handler that gives up after one kind of error.
+// permanentOn returns a handler that reports any error that matches target as permanent.
 func permanentOn(target error) handlerFunc {
 	return func(ctx context.Context, t task) (created, error) {
 		result, err := post(ctx, t)
@@ -183,7 +184,7 @@ func passesID(sleep time.Duration) crashTest {
 	}), nil)
 }
 
-// polls returns a handler that creates a thing, and waits while it is pending.
+// polls returns a crash test of a handler that creates a resource, and polls it until it is no longer pending.
 func polls(checksStatus bool) crashTest {
 	return handles(idempotent, func(ctx context.Context, t task) (created, error) {
 		thing, err := post(ctx, t)
@@ -206,8 +207,9 @@ func polls(checksStatus bool) crashTest {
 	})
 }
 
-// sharesKeyVariable returns the crash test of a handler that keeps its key in a variable shared by all tasks,
-// while it makes a read request.
+// sharesKeyVariable returns the crash test of a handler that puts its idempotency key in a variable shared by
+// all tasks, makes a GET request, and then sends the variable's value as its key. With locks, a mutex covers all
+// three.
 func sharesKeyVariable(locks bool, options ...oneeffect.Option) crashTest {
 	return scenarioOf(func(w *oneeffect.Worker) {
 		var mu sync.Mutex
@@ -241,7 +243,7 @@ func keyFunc(key func() string) change {
 	}
 }
 
-// projects returns the crash test of a projection whose function each worker gets from newApply.
+// projects returns the crash test of a projection. Each worker calls newApply to get its projection function.
 func projects(eventKey func(string) string, newApply func() func(state, event string) (string, error)) crashTest {
 	return crashTest{scenario: func(*testing.T) Scenario {
 		return Scenario{Messages: []Message{{Body: `"a"`}}, Register: func(w *oneeffect.Worker) {

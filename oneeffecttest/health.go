@@ -38,9 +38,10 @@ func healthCheckCase(clean *observation) fault {
 	}}
 }
 
-// healthCheckRequests runs the health checks of a worker that never starts, against recorded responses.
-// A health check often has a client of its own, whose socket would stop virtual time. So it runs in
-// real time, and its context is cancelled, which keeps such a client off the network.
+// healthCheckRequests runs the scenario's health checks against recorded responses, without starting the worker,
+// and returns the requests that they make. A health check often has its own HTTP client, whose socket would stop
+// virtual time. So the checks run in real time, with a cancelled context that keeps such a client off the
+// network.
 func healthCheckRequests(ctx context.Context, scenario Scenario, recorded []request) []Call {
 	var mu sync.Mutex
 	var sent []Call
@@ -84,7 +85,7 @@ func runHealthCheck(ctx context.Context, step handler.Step) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = step.Probe(ctx, message.FailureConnection) // only its requests matter
+		_ = step.Probe(ctx, message.FailureConnection) // the caller inspects the health check's requests, not its result
 	}()
 	select {
 	case <-done:

@@ -13,13 +13,15 @@ import (
 	"time"
 )
 
-// maxYields limits how often to yield to a task that may be blocked on the handler's mutex. A timeout would not
-// work, because virtual time stands still while a goroutine waits for a mutex.
+// maxYields limits how often one task yields the processor while it waits for another, which may be blocked on the
+// handler's mutex. A timeout would not work, because virtual time stands still while a goroutine waits for a
+// mutex.
 const maxYields = 100_000
 
-// interleavable returns a step's requests if another task can be run in the middle of the step, and otherwise
-// nil. The step must make another request before the one with its key. A step that sleeps is excluded: it might
-// hold a mutex, which would stop virtual time. So is a workflow's step, whose variables belong to one task.
+// interleavable returns a step's HTTP requests if the test can run another task in the middle of the step, and
+// otherwise nil. The step must make some request before the one that carries its idempotency key. A step that
+// sleeps is excluded, because it might hold a mutex, which would stop virtual time. A workflow's step is excluded
+// too, because its variables belong to one task.
 func (o *observation) interleavable(step *invocation) []request {
 	i := slices.IndexFunc(o.endings, func(e ending) bool { return e.sameStep(step) })
 	if i < 0 || !step.inGo || step.workflow || step.serial || step.input.Key == "" || !o.realTime && o.endings[i].took >= time.Millisecond {
@@ -32,9 +34,9 @@ func (o *observation) interleavable(step *invocation) []request {
 	return sent
 }
 
-// interleavedCase returns the case that detects a key in shared state. During each request that a step makes
-// before it sends its key, the same step runs for another task. Both tasks get the recorded responses of the run
-// without faults, so no time passes.
+// interleavedCase returns the crash test case that detects a handler that stores its idempotency key in a variable
+// that tasks share. During each request that a step makes before it sends its key, the same step runs for another
+// task. Both tasks get the responses that were recorded in clean, the run without faults, so no time passes.
 func interleavedCase(clean *observation) fault {
 	return beforeEachStep("two_tasks/interleaved", func(ctx context.Context, s *System, v *invocation) *finding {
 		recorded := clean.interleavable(v)
@@ -43,7 +45,7 @@ func interleavedCase(clean *observation) fault {
 		}
 		other := stranger(v.input)
 		other.Payload, other.Results = v.input.Payload, v.input.Results
-		var own, foreign sync.Map // the keys that were sent
+		var own, foreign sync.Map // the idempotency keys sent for this task, and for the other task
 		var others sync.WaitGroup
 		overtake := func() {
 			var done atomic.Bool

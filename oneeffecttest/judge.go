@@ -32,8 +32,8 @@ func (o *observation) judge(clean *observation) *finding {
 	return cmp.Or(o.broken, o.changedRequest(), o.intervention(), o.misreport(), end)
 }
 
-// diverted reports whether an injected 409 has rejected a step of a workflow, which then rightly
-// takes another path.
+// diverted reports whether an injected 409 rejected a workflow step that was not rejected in clean, the run
+// without faults. The workflow is then allowed to take another path.
 func (o *observation) diverted(clean *observation) bool {
 	return o.fault.rule.Status == http.StatusConflict && slices.ContainsFunc(o.endings, func(e ending) bool {
 		in, step := roundOf(e.input), journal.StoredName(e.step.Name)
@@ -116,7 +116,7 @@ func (o *observation) judgeEnd(clean *observation) *finding {
 	return nil
 }
 
-// judgeTask compares the end of a task with its end in the run without faults.
+// judgeTask compares how a task ended with how it ended in the test run without faults.
 func (o *observation) judgeTask(c claim.Claim, clean *observation) *finding {
 	was := findClaim(clean.claims, c.ID)
 	pending, _ := c.PendingStep()
@@ -168,9 +168,9 @@ func sameEnd(c, was claim.Claim) bool {
 	return c.Failure != nil && was.Failure != nil && c.Failure.Reason == was.Failure.Reason && c.Failure.Outcome == was.Failure.Outcome && at.Name == wasAt.Name
 }
 
-// compensatedByFault reports whether a workflow has wrongly started its compensations. That is wrong if it runs
-// none without faults, or if a step's outcome is unknown. The argument "was" is its claim in the run without
-// faults.
+// compensatedByFault reports whether the workflow of claim c has wrongly started its compensations: either it
+// compensates nothing in the run without faults, or a step's outcome is still unknown. The argument "was" is the
+// claim from the run without faults.
 func compensatedByFault(c, was claim.Claim) bool {
 	if c.Workflow == nil || c.Workflow.Undoing == "" {
 		return false
@@ -222,8 +222,8 @@ func (o *observation) keyOfTwoCalls() *finding {
 	return &finding{fmt.Sprintf("key %q was used for two calls:\n  %.300s\n  %.300s", first.key(), first.request(), second.request()), o.whyKeyReused(first, second)}
 }
 
-// repeatsWithinStep reports whether two calls with one key are the same request of one idempotent
-// step, such as a hedged request. They have one effect.
+// repeatsWithinStep reports whether two calls that share an idempotency key are identical requests from the same
+// idempotent step, as when a client sends a slow request a second time. Together they have only one effect.
 func (o *observation) repeatsWithinStep(a, b Call) bool {
 	keyed := slices.DeleteFunc(slices.Clone(o.requests), func(r request) bool { return !r.sharesKey(a) || isRead(r.Method) })
 	return a.request() == b.request() && !slices.ContainsFunc(keyed, func(r request) bool { return !r.by.sameStep(keyed[0].by) || !r.by.step.Idempotent })

@@ -10,7 +10,8 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// onExistingQueue reports whether tasks are named by their business keys.
+// onExistingQueue reports whether the worker reads an existing queue instead of the orchestrator's task queue. Tasks
+// are then identified by their business keys.
 func (s *System) onExistingQueue() bool {
 	format := s.options.Config.Format
 	return format != "" && format != registry.FormatTask
@@ -20,8 +21,8 @@ func hasKey(c claim.Claim, key string) bool {
 	return c.Origin != nil && c.ID == standalone.ClaimID(c.Origin.Consumer, c.Origin.Type, key)
 }
 
-// claimOfKey returns the claim with a business key, or the zero value. If messages of several types
-// have the key, it returns that of the workflow.
+// claimOfKey returns the claim with the given business key, or the zero value. If messages of several types have that
+// key, it returns the claim that belongs to a workflow.
 func (s *System) claimOfKey(key string) claim.Claim {
 	s.t.Helper()
 	claims := slices.DeleteFunc(s.claims(), func(c claim.Claim) bool { return !hasKey(c, key) })
@@ -37,7 +38,8 @@ func (s *System) claimOfKey(key string) claim.Claim {
 	return claims[0]
 }
 
-// waitForKey is waitUntil for a task of an existing queue.
+// waitForKey waits until the task of the message with the given key has finished, or reached returns true for its
+// claim. It is for a worker on an existing queue.
 func (s *System) waitForKey(key string, reached func(claim.Claim) bool) Result {
 	s.t.Helper()
 	var c claim.Claim

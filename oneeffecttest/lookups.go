@@ -38,7 +38,7 @@ func (s *System) checkLookups(scenario Scenario) *finding {
 				}
 			}
 		}
-		// The next check needs a different payload, and none can be derived from this one.
+		// The next check changes the values in the payload, which is impossible if it is raw or has no values.
 		if scenario.Config.Format == oneeffect.FormatRaw || len(leaves(e.input.Payload)) == 0 {
 			continue
 		}
@@ -57,8 +57,8 @@ func (s *System) checkLookups(scenario Scenario) *finding {
 	return nil
 }
 
-// lookUpBeforeCalls runs each step's lookup before the step's call. A lookup that finds an effect then is wrong,
-// and is reported on the channel.
+// lookUpBeforeCalls runs each step's lookup before the step's call, when no effect exists yet. If a lookup finds an
+// effect anyway, the lookup is wrong, and a finding is sent to the channel.
 func (s *System) lookUpBeforeCalls(found chan *finding, caller string) {
 	s.downstream.steps.setBeforeCall(func(ctx context.Context, v *invocation) {
 		if v.step.Lookup == nil {
@@ -91,15 +91,16 @@ func roundLookupCase() fault {
 	}
 }
 
-// lookupOfStranger returns the lookup function that e's step would have in an unrelated task, or nil. In a
-// workflow, that is another closure, because a lookup may capture the payload and earlier results.
+// lookupOfStranger returns the lookup function that e's step would have in an unrelated task, or nil.
+// For a workflow, it reruns the workflow function with altered input, because a lookup may be a closure that
+// captures the payload and earlier results.
 func (s *System) lookupOfStranger(e ending) handler.Func {
 	s.paths.mu.Lock()
 	run := s.paths.byRound[roundOf(e.input)]
 	s.paths.mu.Unlock()
 	if run == nil {
 		if e.workflow && !e.sameStep(s.downstream.steps.ended()[0].invocation) {
-			return nil // a later step in YAML is bound to the results of its own task
+			return nil // a later step of a YAML handler uses its own task's results, so no other task can use its lookup
 		}
 		return e.step.Lookup
 	}

@@ -16,7 +16,7 @@ import (
 // Message is a message from another system, for a standalone worker or a projection.
 type Message struct {
 	Body          string
-	MessageID     string // default: a new one
+	MessageID     string // generated if empty
 	Subject       string
 	ContentType   string
 	CorrelationID string
@@ -33,7 +33,7 @@ type entity struct {
 	sessions           bool
 }
 
-// declareEntities returns the namespace that the configuration needs.
+// declareEntities returns the emulator's queues, topics and subscriptions that the worker's configuration needs.
 func (s *System) declareEntities() broker.Config {
 	cfg := s.options.Config
 	namespace := embedded.Entities{Lock: cfg.LockDuration}
@@ -104,8 +104,9 @@ func (s *System) drained() bool {
 	return before == after
 }
 
-// consumed reports whether all entities are empty. It checks them in the order in which messages flow. A worker
-// sends a retry or an event before it settles the original, so no message can slip between two checks.
+// consumed reports whether all queues and subscriptions are empty. It checks them in the order in which messages
+// flow. A worker sends a retry or an event before it settles the original, so no message can slip between two
+// checks.
 func (s *System) consumed() bool {
 	s.t.Helper()
 	return !slices.ContainsFunc(s.entities, func(e entity) bool {
@@ -164,7 +165,7 @@ type source struct {
 	sub azservicebus.SubQueue
 }
 
-// receiver reuses receivers, because attaching one costs more than a peek.
+// receiver returns a cached receiver for the source, because attaching a new one costs more than a peek.
 func (s *System) receiver(from source) *azservicebus.Receiver {
 	s.t.Helper()
 	var err error

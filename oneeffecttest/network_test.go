@@ -25,13 +25,14 @@ func countLookups(t *testing.T) *atomic.Int32 {
 		lookups.Add(1)
 		return nil, errors.New("the test has no network")
 	}}
-	// The first lookup creates channels that all later ones share, so it must not be in a bubble.
+	// The first DNS lookup creates channels that all later ones share, so it must run outside a synctest bubble.
 	_, _ = net.DefaultResolver.LookupHost(t.Context(), "bus.example")
 	lookups.Store(0)
 	return &lookups
 }
 
-// A worker that finds an overdue claim among many scheduled messages calls the management API.
+// Requests to the Service Bus management API must go to the emulator, and not to the network. A worker makes such
+// a request when it finds an overdue claim and its queue has many scheduled messages.
 func TestRun_KeepsManagementRequestsOffTheNetwork(t *testing.T) {
 	lookups := countLookups(t)
 	var logs strings.Builder

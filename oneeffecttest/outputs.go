@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/embedded"
 )
 
-// outputs are the queues that the kit has created because a worker sent to them.
+// outputs are the queues that the test system has created because a worker sent messages to them.
 type outputs struct {
 	mu    sync.Mutex
 	names []string
@@ -34,8 +34,8 @@ func (o *outputs) add(name string) {
 	}
 }
 
-// createOutput creates a queue, unless an entity has its name. After any error, the send
-// that follows reports a missing entity.
+// createOutput creates a destination queue, unless a queue or topic of that name exists. It ignores errors,
+// because the send that follows then reports the missing queue.
 func (s *System) createOutput(name string) {
 	if slices.Contains(s.outputs.list(), name) {
 		return
@@ -62,9 +62,9 @@ func (s *System) openAdmin() (client *admin.Client, closeClient func(), err erro
 	return client, transport.Close, err
 }
 
-// Sent returns what Workflow.Send and ProjectAndSend have sent to a queue or topic, oldest first,
-// and without repeats of a MessageID. The kit creates each such entity as a queue. It has nothing
-// for an entity that the worker itself receives from.
+// Sent returns what Workflow.Send and ProjectAndSend have sent to a queue or topic, oldest first, and without
+// repeats of a MessageID. The System creates every such destination as a queue. Sent returns nothing for a queue
+// or topic that the worker itself receives from.
 func (s *System) Sent(queueOrTopic string) (messages []Message) {
 	s.t.Helper()
 	if !slices.Contains(s.outputs.list(), queueOrTopic) {
@@ -90,8 +90,8 @@ func (s *System) countSent() (n int) {
 	return n
 }
 
-// judgeSent compares what the tasks have sent with the run without faults. A projection may
-// rightly send other messages when a fault has reordered its events.
+// judgeSent checks that the tasks sent as many distinct messages as in clean, the run without faults. It skips
+// projections, which may rightly send other messages when a fault has reordered their events.
 func (o *observation) judgeSent(clean *observation) *finding {
 	if len(o.states) > 0 || o.sent == clean.sent {
 		return nil

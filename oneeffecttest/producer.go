@@ -22,8 +22,8 @@ import (
 
 // Producer is one instance of a service that stores documents and sends messages.
 type Producer struct {
-	// Request does the work of one request of the service's caller. Every call repeats the
-	// same request. An error means that the caller did not learn of a success.
+	// Request handles one request to the service, such as placing an order. Every call must repeat the same request.
+	// An error means that the service's client did not learn of a success.
 	Request func(context.Context) error
 	// Run, if set, does the service's background work, such as Run of an outbox. It must
 	// return when its context is cancelled.
@@ -32,18 +32,18 @@ type Producer struct {
 
 // ProducerScenario is the work that [CrashTestProducer] repeats.
 type ProducerScenario struct {
-	// Start creates an instance that uses these clients. It is called again after a crash.
+	// Start creates a Producer that uses the given clients. It is called again after a crash.
 	Start func(*azcosmos.DatabaseClient, *azservicebus.Client) (Producer, error)
-	// Containers maps the producer's containers, which are created, to their partition key paths.
+	// Containers lists the containers to create for the producer. It maps each name to its partition key path.
 	Containers map[string]string
-	// Queues are created for the messages that the worker does not receive.
-	// A repeated request must not send a new MessageID to one of them.
+	// Queues lists the queues to create for those of the producer's messages that the worker does not receive.
+	// When a request to the producer is repeated, the producer must not send a new MessageID to any of these queues.
 	Queues []string
 	// AuditQueues are like Queues, but a repeated request may send a new MessageID to them.
 	AuditQueues []string
-	// Normalize, if set, receives each stored document before it is compared with the run without
-	// faults. It deletes the fields that a repeat may change, such as a count of attempts, or clears
-	// a document that a repeat may add, such as an audit record. Timestamps and random ids need neither.
+	// Normalize, if set, receives each stored document before it is compared with the run without faults. It should
+	// delete the fields that a repeated request may change, such as a count of attempts, or clear a document that a
+	// repeated request may add, such as an audit record. It need not remove timestamps or random ids.
 	Normalize func(container string, document map[string]any)
 
 	// These fields describe the worker that receives the messages, as in [Scenario]. Without a
@@ -55,10 +55,11 @@ type ProducerScenario struct {
 
 	// RequiresSession states whether the worker's queue or subscription has sessions. By default it has none.
 	RequiresSession *bool
-	// SessionDestinations lists those of Queues, AuditQueues and the worker's destinations that have sessions.
+	// SessionDestinations lists the entities that have sessions, among Queues, AuditQueues and those that the worker
+	// sends to.
 	SessionDestinations []string
 
-	// Recovery is the virtual time that a producer gets to send what a fault has left behind.
+	// Recovery is how much virtual time a producer gets to send the messages that a fault has left unsent.
 	// The default is 5 minutes.
 	Recovery time.Duration
 }
@@ -170,10 +171,11 @@ func (p producerTest) trial(t *testing.T, f producerFault, clean *production) (f
 	return first, found == nil
 }
 
-// laterContents returns what a request without faults stores when every part of the date and time differs.
+// laterContents runs the producer's request without faults about 400 days later, and returns what it has stored.
+// Every part of the date and time then differs, which exposes the values that depend on the clock.
 func (p producerTest) laterContents(t *testing.T) (stored contents) {
 	t.Helper()
-	withClock(t, false, func(t *testing.T, hub *control.Hub) { // the run that follows reports any leak
+	withClock(t, false, func(t *testing.T, hub *control.Hub) { // Ignore leaked goroutines here: the next run of the scenario reports them.
 		time.Sleep(400*24*time.Hour + time.Hour + time.Minute + time.Second + 1001001)
 		r := startProducer(t, hub, p.scenario(t))
 		defer r.stop()
@@ -188,7 +190,7 @@ type producerRun struct {
 	scenario  ProducerScenario
 	producer  Producer // the newest instance
 	instances int
-	started   uint64 // the last event before the first request
+	started   uint64 // the position in the emulators' event log just before the first request
 }
 
 func startProducer(t *testing.T, hub *control.Hub, scenario ProducerScenario) *producerRun {
@@ -234,7 +236,8 @@ func (r *producerRun) openCosmos(id string) (*azcosmos.Client, *azcosmos.Databas
 	return client, database
 }
 
-// startInstance starts producer-1, then producer-2. kill ends the instance's goroutines.
+// startInstance starts a new instance of the producer, named producer-1, producer-2 and so on. kill stops the
+// instance's goroutines.
 func (r *producerRun) startInstance() (kill func()) {
 	r.t.Helper()
 	r.instances++
@@ -251,7 +254,7 @@ func (r *producerRun) startInstance() (kill func()) {
 			}
 		}
 		<-ctx.Done()
-		time.Sleep(time.Minute) // keep the clients open, because a send may continue after its request
+		time.Sleep(time.Minute) // keep the clients open, because a send may continue after Producer.Request returns
 		return nil
 	})
 	if r.must(err); producer.Request == nil {
@@ -293,8 +296,8 @@ func (r *producerRun) requestWith(f producerFault) error {
 	} else {
 		reached, cancel := context.WithTimeout(r.ctx, r.scenario.Recovery)
 		defer cancel()
-		// Wait until the fault is injected. Continue after a timeout, because a background operation of the run
-		// without faults may not occur in this run.
+		// Wait until the fault is injected, but ignore a timeout. The fault may target a background operation that
+		// occurred in the fault-free run and does not occur in this one.
 		_, _ = r.hub.WaitReached(reached, ruleName)
 	}
 	if !f.crash {

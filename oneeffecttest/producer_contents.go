@@ -13,8 +13,8 @@ import (
 	"oneeffect/internal/outgoing"
 )
 
-// contents describes a producer's documents without depending on their ids, which may be random.
-// It maps a field, such as orders/lines/item, to its sorted values in all documents.
+// contents summarises the documents that a producer has stored, without their ids, which may be random. It maps a
+// field, such as orders/lines/item, to the sorted values of that field in all documents.
 type contents map[string][]string
 
 // readContents reads the producer's containers, apart from outbox entries.
@@ -45,7 +45,7 @@ func (r *producerRun) readContents() contents {
 	return c
 }
 
-// normalize returns the fields of a document that are compared.
+// normalize returns the fields of a stored document that are compared with those from the run without faults.
 func (r *producerRun) normalize(container string, item []byte) (document map[string]any) {
 	r.t.Helper()
 	decoder := json.NewDecoder(bytes.NewReader(item))

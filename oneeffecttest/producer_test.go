@@ -58,7 +58,8 @@ func (s shop) place(ctx context.Context) error {
 	return err
 }
 
-// write commits operations with a message whose id is the same in every repeat.
+// write returns a function that commits an outbox batch: the operations from add, and a message with a fixed
+// MessageID.
 func write(add func(*outbox.Batch)) func(shop, context.Context) error {
 	return func(s shop, ctx context.Context) error {
 		batch := s.box.NewBatch("c")
@@ -108,7 +109,7 @@ func inOrder(steps ...func(shop, context.Context) error) func(shop, context.Cont
 	}
 }
 
-// This test has no worker. examples/shop tests a correct producer together with one.
+// This test runs a producer without a worker. examples/shop tests a producer and a worker together.
 func TestCrashTestProducer_PassesAnOutboxWithoutAWorker(t *testing.T) {
 	t.Parallel()
 	CrashTestProducer(t, producing(shop.place, true, false))

@@ -11,7 +11,7 @@ import (
 
 // production records the documents, messages and effects that a producer's requests have caused so far.
 type production struct {
-	err      error          // the error of the last request
+	err      error          // the error of the producer's last request
 	stored   int            // writes of the producer's own documents
 	messages int            // distinct MessageIDs that the producer has sent
 	effects  int            // effects on the downstream and on projections; without a worker, equal to messages
@@ -67,8 +67,8 @@ const (
 	whyNewID    = "a repeat is stored or sent under a new id. Take the document's id from the request, create the document in the batch of the message, " +
 		"and treat a conflict as a success. The worker's key must be the same for every copy of the message."
 	whySplit = "the request makes several writes, and its repeat stops at the first one that exists. Put them in one batch."
-	// onceOnly is the advice for both repeated writes and repeated messages. It fixes both, so that a user who sees
-	// only one of the two problems does not keep the other.
+	// onceOnly is the advice for a producer that repeats a write or a message. It fixes both problems, even if the
+	// test has reported only one.
 	onceOnly = "Put the writes and messages in one batch that also creates a document whose id comes from the request, " +
 		"and treat a conflict on that document, and no other, as a success. "
 	whyRewritten = "a repeat applies a write again, or skips one. " + onceOnly + "If the difference is intended, as with an audit record, set ProducerScenario.Normalize."
@@ -119,7 +119,8 @@ func (p *production) judgeRepeat(clean *production) *finding {
 	return nil
 }
 
-// whyFewer explains missing effects, or returns "" if the producer has sent every message.
+// whyFewer returns the likely reason why this run sent fewer messages than the fault-free run, clean. It returns
+// "" if no message is missing, or if the producer stored nothing.
 func (p *production) whyFewer(clean *production) string {
 	switch {
 	case p.messages >= clean.messages || p.stored == 0:
@@ -132,7 +133,8 @@ func (p *production) whyFewer(clean *production) string {
 	return whyUnsent
 }
 
-// whyMore explains surplus effects, or returns "" if the producer has sent no surplus message.
+// whyMore explains why this run has more effects than clean, the run without faults. It returns "" unless the
+// producer has also sent more messages.
 func (p *production) whyMore(clean *production) string {
 	if p.messages > clean.messages {
 		return whyNewID

@@ -31,7 +31,8 @@ type derivedKey struct {
 	derive        func() (string, error)
 }
 
-// watch wraps the functions of a worker. p may be nil.
+// watch wraps a worker's KeyFunc and projection functions, so that p can check that they are deterministic.
+// p may be nil.
 func (p *purity) watch(c *workersvc.Config) {
 	if p == nil {
 		return
@@ -90,8 +91,8 @@ func (p *purity) twice(apply receipt.Effect) receipt.Effect {
 	}
 }
 
-// checkPurity derives every key again, as for a message that is resent much later. In virtual time,
-// the services must be suspended.
+// checkPurity checks that each message's key depends only on the message. It derives every key again, as for a
+// message that is resent much later. In virtual time, the caller must have suspended the services.
 func (s *System) checkPurity() *finding {
 	s.purity.mu.Lock()
 	keys, found := slices.Clone(s.purity.keys), s.purity.found

@@ -60,7 +60,8 @@ func falseSuccessCase(clean *observation) fault {
 	})
 }
 
-// checkRefusals runs a step while its writes are cancelled, redirected or refused.
+// checkRefusals checks that a step does not report a success when its write requests are cancelled,
+// redirected or rejected.
 func (s *System) checkRefusals(ctx context.Context, v *invocation, clean *observation) *finding {
 	if clean.effectsOf(v) == 0 {
 		return nil
@@ -90,8 +91,8 @@ func (s *System) checkRefusals(ctx context.Context, v *invocation, clean *observ
 			continue
 		}
 		if s.repeatGets(ctx, v, status) {
-			// The downstream itself responds to a repeat with this status, so the success is correct. repeatGets has
-			// now applied the step, so no further status can be tested.
+			// The downstream really returns this status for a repeated request, so the handler is right to report a
+			// success. repeatGets has now applied the step's effect, so no further status can be tested.
 			return nil
 		}
 		return &finding{fmt.Sprintf("%s reported a success although its request got a %d and had no effect", v.name(), status), whySuccess(status)}
@@ -99,15 +100,16 @@ func (s *System) checkRefusals(ctx context.Context, v *invocation, clean *observ
 	return nil
 }
 
-// tellsMore reports whether a result has a value that the usual one lacks, such as "declined".
-// The handler has then noticed the rejection, and reports it on purpose.
+// tellsMore reports whether a handler's result after a rejected request contains a value, such as "declined", that
+// its usual result lacks. If so, the handler has noticed the rejection and reports it on purpose.
 func tellsMore(result, usual []byte) bool {
 	known := append(leaves(usual), "", "0", "0001-01-01T00:00:00Z")
 	return bytes.Count(result, []byte("true")) != bytes.Count(usual, []byte("true")) ||
 		slices.ContainsFunc(leaves(result), func(value string) bool { return !slices.Contains(known, value) })
 }
 
-// repeatGets applies a step twice, and reports whether the downstream itself has responded with status.
+// repeatGets runs a step twice, without injected errors, and reports whether the downstream responded to any of
+// those requests with the given HTTP status.
 func (s *System) repeatGets(ctx context.Context, v *invocation, status int) bool {
 	earlier := len(s.Calls())
 	for range 2 {
@@ -142,7 +144,8 @@ func (s *System) checkPoll(ctx context.Context, v *invocation, clean *observatio
 	return nil
 }
 
-// polledBy returns the endpoint that a step has read until its response changed, or "".
+// polledBy returns the endpoint that a step has polled, or "". Polling means that the step repeated a read
+// request and got a different response.
 func (o *observation) polledBy(step *invocation) string {
 	responses := map[string]string{}
 	for _, r := range o.requestsOf(step) {
@@ -171,7 +174,7 @@ func (o *observation) resultOf(step *invocation) []byte {
 	return nil
 }
 
-// injected returns the statuses that the scenario does not skip.
+// injected returns those of the given HTTP statuses that are not in s.SkipStatuses.
 func (s Scenario) injected(statuses ...int) []int {
 	return slices.DeleteFunc(statuses, func(status int) bool { return slices.Contains(s.SkipStatuses, status) })
 }

@@ -15,7 +15,7 @@ import (
 // and observes the result. It returns nil if there are none.
 func (s *System) replayAsAdvised(o, clean *observation) (after *observation) {
 	s.t.Helper()
-	if o.countsReads() { // repeated reads would look like repeated effects
+	if o.countsReads() { // the test's downstream counts reads as effects, so a replay would seem to repeat them
 		return nil
 	}
 	for _, c := range o.claims {

@@ -17,10 +17,11 @@ const whyDiverged = "the function depends on more than its payload and its steps
 	"Read the clock, random values and shared variables in a ReadOnly step and use its result, and sort the keys of a map. If the test changes the function, guard the change with Patched."
 
 // reruns is how often a workflow function is run again to check that it is deterministic. A range over a map of
-// two keys changes its order in one run of eight, so about one test in 600,000 misses it.
+// two keys changes its order in one run of eight, so only about one test in 600,000 misses such a loop.
 const reruns = 100
 
-// mismatch returns what a worker has reported if a workflow function did not match the claim's journal.
+// mismatch returns an error if a worker has recorded in the claim that the workflow function did not match
+// the journal.
 func mismatch(c claim.Claim) error {
 	var description string
 	if why := c.WaitingFor(); why != nil && why.Reason == claim.WaitHandlerChanged {
@@ -37,13 +38,14 @@ func divergence(taskType, description string) error {
 	return fmt.Errorf("workflow %s took another path when it ran again: %s", taskType, description)
 }
 
-// paths records the newest run of each task's workflow function in each round.
+// paths records what the workflow function did the last time that it was called, for each task and round.
 type paths struct {
 	mu      sync.Mutex
 	byRound map[round]*path
 }
 
-// path records one run of a workflow function: its requests to the worker and, if it has returned, how it ended.
+// path records one run of a workflow function: the steps and waits that it requested and, if it has returned, how
+// it ended.
 type path struct {
 	function  handler.Workflow
 	call      handler.Call
@@ -56,10 +58,10 @@ type exchange struct {
 	event    string
 	answered bool
 	reply    handler.Reply
-	value    *message.StepResult // what the function has read, if anything
+	value    *message.StepResult // the result that the workflow function has read, if any
 }
 
-// keepValue makes r record the value that the function reads.
+// keepValue wraps r's Read callbacks, so that x.value records the step result or signal that the workflow reads.
 func (x *exchange) keepValue(r *handler.Request) {
 	r.Read, r.Any = x.keeping(r.Read), slices.Clone(r.Any)
 	for i, signal := range r.Any {
@@ -96,7 +98,8 @@ func (x *exchange) answer(function *workflow.Run, e workflow.Event, change func(
 	return function.Resume(x.reply)
 }
 
-// record wraps the workflow function f, so that its requests and their replies are recorded.
+// record wraps the workflow function f to record each operation that it requests, such as a step or a sleep, and
+// the reply that it gets.
 func (p *paths) record(f handler.Workflow) handler.Workflow {
 	return func(ask handler.Ask, c handler.Call) (handler.Outcome, error) {
 		run := &path{function: f, call: c}
@@ -126,15 +129,15 @@ func (p *paths) begin(run *path, e workflow.Event) *exchange {
 	defer p.mu.Unlock()
 	x := &exchange{event: describe(e)}
 	run.exchanges = append(run.exchanges, x)
-	// paths.answer stores a run when it gets a reply. Continue gets none, so store the run here.
+	// A run is normally stored when one of its requests gets a reply. Continue gets no reply, so store the run here.
 	if e.Kind == handler.AskContinue {
 		p.keep(run)
 	}
 	return x
 }
 
-// answer records the reply to a request, and stores run as the newest of its round. Only a run that has acquired
-// the claim gets a reply, so no other run is stored here.
+// answer records the worker's reply to a workflow's request, and stores run as the newest invocation of the workflow
+// function in its round. Only an invocation that has acquired the claim gets a reply, so no other is stored here.
 func (p *paths) answer(run *path, x *exchange, reply handler.Reply) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -142,7 +145,8 @@ func (p *paths) answer(run *path, x *exchange, reply handler.Reply) {
 	p.keep(run)
 }
 
-// keep stores run as the newest of its round. The caller holds p.mu.
+// keep stores run as the latest recorded run of the workflow function for its task and round. The caller holds
+// p.mu.
 func (p *paths) keep(run *path) {
 	if p.byRound == nil {
 		p.byRound = map[round]*path{}
@@ -155,8 +159,8 @@ var requests = map[handler.RequestKind]string{
 	handler.AskSignal: "the wait for signal", handler.AskPatched: "patch",
 }
 
-// describe returns the part of a workflow's request that must be the same in every run. That excludes the length
-// of a wait: the worker uses only the first run's value, so a function may sleep until a date.
+// describe returns the part of a workflow's request that must be the same whenever the function runs. The length
+// of a wait may differ, as when the function sleeps until a date, because the worker uses only the first value.
 func describe(e workflow.Event) string {
 	switch {
 	case e.Kind == handler.AskStop:
@@ -171,7 +175,7 @@ func describe(e workflow.Event) string {
 	return "the return of a result"
 }
 
-// rerun runs the function against the recorded replies. It calls no step.
+// rerun runs the workflow function again, and gives it the recorded replies instead of running its steps.
 func (run *path) rerun() error {
 	var goroutines sync.WaitGroup
 	defer goroutines.Wait()
@@ -225,9 +229,8 @@ func (run *path) compareResults() error {
 	return nil
 }
 
-// rerunWorkflows finds a function that would take another path or return another result after a
-// wait or a crash, even if the test had neither. It stops the services,
-// and spreads the runs over a virtual month.
+// rerunWorkflows detects a workflow function that would take another path or return another result after a wait
+// or a crash, even if the test had neither. It stops the services, and reruns the functions over a virtual month.
 func (s *System) rerunWorkflows() error {
 	var runs []*path
 	if !s.paths.recorded() {
@@ -265,7 +268,7 @@ func (s *System) rerunWorkflows() error {
 // checkWorkflows returns the first rule that a workflow function has broken, or nil. If rerun is set, it also stops
 // the services and runs the functions again, to check that they are deterministic.
 func (s *System) checkWorkflows(rerun bool) *finding {
-	if _, err := s.downstream.sent(); err != nil { // a rerun would repeat the request
+	if _, err := s.downstream.sent(); err != nil { // a request was sent outside a step; a rerun would send it again
 		return &finding{err.Error(), whyOutsideStep}
 	}
 	err := s.documents.divergence()
@@ -278,7 +281,7 @@ func (s *System) checkWorkflows(rerun bool) *finding {
 	return nil
 }
 
-// reportWorkflows fails an ordinary test whose workflow function has broken a rule.
+// reportWorkflows fails the test if a workflow function has broken a rule, for example by not being deterministic.
 func (s *System) reportWorkflows() {
 	s.t.Helper()
 	if broken := s.checkWorkflows(true); broken != nil {

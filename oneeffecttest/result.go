@@ -23,14 +23,14 @@ const Compensated = journal.EffectCompensated
 // Result is the state of an execution or task.
 type Result struct {
 	Status  string
-	Ref     string          // the result's reference
+	Ref     string          // the id or URL of the effect, if the handler reports one
 	Value   json.RawMessage // the handler's result
 	Warning string          // a problem with the result, such as a failure to encode it
 	Reason  string          // why it failed, such as "DownstreamRejected" or "OutcomeUnknown"
 	Error   string          // the description of the failure
 	Effect  string          // "applied", "none", "partial", "compensated" or "unknown"
 	Steps   []Step          // the steps of a workflow or a list of steps, in the order in which they ran
-	Round   int             // from 1; Continue starts the next, and empties Steps
+	Round   int             // the workflow's round, from 1; Continue starts the next round and empties Steps
 }
 
 // Step is a step, compensation, wait or patch that a task has reached.
@@ -87,7 +87,7 @@ func stepsOf(c claim.Claim) (steps []Step) {
 		result, finished := c.Steps[planned.Name]
 		step := Step{Name: planned.Name, Outcome: "applied", Value: json.RawMessage(result.Value)}
 		switch {
-		case planned.Name == "": // a handler of one call
+		case planned.Name == "": // the handler declares no steps
 			return nil
 		case finished:
 		case c.Result != nil && c.Workflow == nil:

@@ -90,7 +90,7 @@ func TestWait_GivesUpOnAWorkflowThatNeverEnds(t *testing.T) {
 	}
 }
 
-// billsUsage charges for the signals that arrived during the previous round, so each must survive a Continue.
+// billsUsage charges for the "usage" signals of the previous round, so those signals must survive a Continue.
 func billsUsage(wf *flow) (string, error) {
 	var used []int
 	for {

@@ -47,8 +47,9 @@ func (s Scenario) reverse(messages []Message) {
 	}
 }
 
-// inferSessions applies the default of Options.RequiresSession before messages are sent.
-// Service Bus cannot change that setting, so the source is created again, with its messages.
+// inferSessions makes the source require sessions if all messages sent so far, including next, have a
+// session ID. It does nothing if Options.RequiresSession is set. Service Bus cannot change that setting, so the
+// source is created again, with its messages.
 func (s *System) inferSessions(next []Message) {
 	s.t.Helper()
 	source := s.entities[0]

@@ -107,8 +107,8 @@ func (s *shadows) of(f handler.Workflow, c handler.Call) *shadow {
 	return sh
 }
 
-// compared wraps the Call of step i of a run that is never restarted (sh). The wrapper first checks that a
-// restarted run would send the same requests.
+// compared wraps the Call of step i in sh, a workflow run that is never restarted. Before the call, the wrapper
+// checks that the step would send the same requests if the workflow function had been restarted.
 func (s *shadows) compared(sh *shadow, i int, step handler.Step) handler.Func {
 	if !slices.Contains(s.writers, step.Name) {
 		return step.Call
@@ -126,7 +126,8 @@ func (s *shadows) compared(sh *shadow, i int, step handler.Step) handler.Func {
 	}
 }
 
-// compare reports whether a and b send different requests, while each sends the same requests every time.
+// compare dry-runs the functions a and b, and returns the HTTP requests that each would send. differ is true only
+// if the requests differ and both functions send the same requests again when rerun.
 func (s *shadows) compare(ctx context.Context, c handler.Call, a, b handler.Func) (fromA, fromB string, differ bool) {
 	requests := func(f handler.Func) string {
 		_, sent := s.steps.dryRun(ctx, f, c, func(c Call) *reply {
@@ -159,7 +160,8 @@ func (s *shadows) report(step, kept, lost string) {
 	}
 }
 
-// close ends the goroutines of the shadow runs. Call it after the workers have stopped. s may be nil.
+// close ends the goroutines in which s runs workflow functions. Call it after the workers have stopped. s may be
+// nil.
 func (s *shadows) close() {
 	if s == nil {
 		return

@@ -21,10 +21,10 @@ func (s *System) Worker() *oneeffect.Worker {
 }
 
 // Signal sends a signal to a workflow. id is as for [System.Wait], and the value is encoded like a payload.
-// The signal may precede its wait: call [System.WaitAt] first to send it during the wait.
+// The signal may arrive before the workflow waits for it: call [System.WaitAt] first to send it during the wait.
 //
-// It may also precede its message, if Config.TypeFrom is "none" or the message's type is the name
-// of the only handler. Otherwise, pass the type to Signal of [System.Worker].
+// The signal may even be sent before the message that starts the workflow, if Config.TypeFrom is "none" or the
+// message's type is the name of the only handler. Otherwise, call Signal on [System.Worker] and set MessageType.
 func (s *System) Signal(id, name string, value any) {
 	s.t.Helper()
 	if s.onExistingQueue() {
@@ -36,7 +36,8 @@ func (s *System) Signal(id, name string, value any) {
 	s.post("signal "+name, "/v1/executions/"+url.PathEscape(id)+"/signals/"+url.PathEscape(name), body, http.StatusAccepted)
 }
 
-// messageTypeOf returns the type of the message with the given key. It waits briefly, in case that was just sent.
+// messageTypeOf returns the type of the message with the given key. It waits briefly, in case the message has only
+// just been sent.
 func (s *System) messageTypeOf(key string) string {
 	s.t.Helper()
 	if s.options.Config.TypeFrom == standalone.NoType {
@@ -78,7 +79,8 @@ func (s *System) sendDueSignal() {
 	}
 }
 
-// signalsForAnyKey returns the scenario's signals for tasks whose keys may differ from those of its Messages.
+// signalsForAnyKey returns copies of the scenario's signals with Key cleared, so that they also apply to tasks whose
+// keys differ from those in s.Messages.
 func (s Scenario) signalsForAnyKey() []Signal {
 	signals := slices.Clone(s.Signals)
 	for i := range signals {

@@ -33,9 +33,9 @@ type invocation struct {
 	input    handler.Call
 	inGo     bool // the handler is written in Go, not YAML
 	workflow bool
-	serial   bool // a worker runs one task of its type at a time
+	serial   bool // the handler's concurrency limit is 1
 
-	intercept func(Call) *reply // set in a dry run; a non-nil reply replaces the downstream's
+	intercept func(Call) *reply // intercept is set when the step runs without a worker. If it returns a reply, that replaces the downstream's.
 }
 
 func (v *invocation) repeatable() bool { return v.role != roleCall || v.step.Idempotent }
@@ -61,7 +61,7 @@ type ending struct {
 	took      time.Duration
 }
 
-// invocations follows the functions of all handlers, so that a request can be attributed to its step.
+// invocations tracks which handler functions are running, so that an HTTP request can be attributed to its step.
 type invocations struct {
 	mu         sync.Mutex
 	running    []*invocation
@@ -183,8 +183,8 @@ func (s *invocations) setBeforeCall(f func(context.Context, *invocation)) {
 	s.beforeCall = f
 }
 
-// dryRun runs a step's function without the worker, and returns its requests other than those
-// for a token. intercept may be nil.
+// dryRun runs a step's function without the worker. It returns the outcome and the step's HTTP requests, except
+// those for an access token. intercept may be nil.
 func (s *invocations) dryRun(ctx context.Context, f handler.Func, input handler.Call, intercept func(Call) *reply) (o handler.Outcome, requests []string) {
 	var mu sync.Mutex
 	var seen []string
@@ -205,7 +205,8 @@ func (s *invocations) dryRun(ctx context.Context, f handler.Func, input handler.
 	return o, slices.Clone(seen)
 }
 
-// runIntercepted runs a step's function without the worker. Unlike in dryRun, intercept also sees token requests.
+// runIntercepted runs a step's function without the worker. It passes each of the step's HTTP requests to
+// intercept, including requests for an access token.
 func (s *invocations) runIntercepted(ctx context.Context, f handler.Func, input handler.Call, intercept func(Call) *reply) (o handler.Outcome) {
 	ctx, cancel := context.WithTimeout(ctx, message.DefaultTimeout)
 	defer cancel()

@@ -30,15 +30,16 @@ import (
 
 // Options describe the system under test.
 type Options struct {
-	// Register adds Go handlers and projections. It is called for every worker, and
-	// workers restart when a long sleep is skipped or Send changes the default of RequiresSession.
+	// Register adds Go handlers and projections. It is called for every worker that starts, so it may run
+	// several times. Workers restart when the test skips a long sleep, or when Send turns sessions on or off (see
+	// RequiresSession).
 	Register func(*oneeffect.Worker)
 	// Config selects YAML handlers, the message format and other settings. Its connection
 	// fields are replaced, and the entities and containers that it needs are created.
 	// LockDuration sets the entities' lock duration; the default is 15 seconds.
 	Config oneeffect.Config
 	// Downstream receives every request of YAML handlers and of Worker.HTTPClient, whatever
-	// its host. In real time, nil means the network.
+	// its host. If it is nil in a test that runs in real time, the requests go to the network.
 	Downstream http.Handler
 	// Timeout limits each wait. The default is one virtual hour, or two real minutes. Virtual
 	// time in which every task sleeps or waits for a signal does not count.
@@ -46,13 +47,13 @@ type Options struct {
 	// RequiresSession states whether the worker's queue or subscription has sessions. By default
 	// it has them as long as every message that the test has sent has a SessionID.
 	RequiresSession *bool
-	// SessionDestinations lists the destinations of Workflow.Send, ProjectAndSend and a producer
-	// that reject a message without a SessionID.
+	// SessionDestinations lists the queues and topics that reject a message without a SessionID. It applies to
+	// messages from Workflow.Send, ProjectAndSend and a Producer.
 	SessionDestinations []string
 }
 
-// System is a running system. Its methods fail the test on any error, so call them from
-// the test's goroutine.
+// System is a worker under test, running on embedded emulators. Its methods fail the test on any error, so call
+// them from the test's goroutine.
 type System struct {
 	t        *testing.T
 	options  Options
@@ -85,11 +86,11 @@ type System struct {
 
 	signals   []Signal  // a crash test's signals that are not sent yet
 	recipient string    // the task that gets signals[0] when alarm is reached
-	endless   bool      // System.await gave up because a workflow continued maxRounds times
+	endless   bool      // System.await gave up because a workflow called Continue maxRounds times
 	alarm     time.Time // when the next signal is due or Advance ends; no time is skipped beyond it
 	paths     paths
 	shadows   *shadows // nil except in the subtest workflow/captured_values
-	purity    *purity  // nil except in a crash test's run without faults
+	purity    *purity  // checks that projections and key functions are deterministic; set only in a crash test's run without faults
 }
 
 // service is a running worker or orchestrator.
@@ -268,8 +269,8 @@ func (s *System) runWorker(id string) {
 	})
 }
 
-// recordTypes stores the handlers' task types. If none is the scenario's, it stops the crash test, which would
-// otherwise wait until its timeout.
+// recordTypes stores the handlers' task types. If no handler has the type that a crash test submits, it stops that
+// test, which would otherwise wait until its timeout.
 func (s *System) recordTypes(types []string) {
 	s.types.Store(&types)
 	if err := s.checkType(s.scenarioType); s.scenarioType != "" && err != nil {

@@ -45,10 +45,11 @@ func taskCases(clean *observation) (all []fault) {
 	return all
 }
 
-// judgeNothing turns off the usual checks, for a test case that makes its own.
+// judgeNothing never reports a finding. It turns off the usual checks for a test case that has checks of its own.
 func judgeNothing(_, _ *observation) *finding { return nil }
 
-// judgeTwin compares the keys of two tasks that differ only in their IDs.
+// judgeTwin checks that two tasks which differ only in their IDs send different idempotency keys, and that the
+// keys are not truncated.
 func judgeTwin(twin, clean *observation) *finding {
 	for i, r := range twin.requests {
 		key := cmp.Or(twin.scenario.keyOf(r.Call), requestID(r.Call))
@@ -69,8 +70,8 @@ func judgeTwin(twin, clean *observation) *finding {
 	return nil
 }
 
-// keyFromMessageID finds an idempotency key that contains the MessageID although another value identifies the
-// task. It checks only the MessageIDs that the kit has generated.
+// keyFromMessageID finds an idempotency key that contains the MessageID although another value identifies
+// the task. It checks only generated MessageIDs, not those that the scenario sets.
 func (o *observation) keyFromMessageID() *finding {
 	for i, m := range o.scenario.numbered() {
 		for _, r := range o.requests {
@@ -101,8 +102,9 @@ func (o *observation) keyFromHost() *finding {
 	return nil
 }
 
-// namesHost reports whether a key contains a host name that is not from the task. A name such as
-// "billing" may also be a constant prefix, so it counts only together with the process ID.
+// namesHost reports whether key contains this machine's host name, although the task's own data does not. A host
+// name such as "billing" could be a constant prefix by coincidence. So unless the name looks generated, the key
+// must also contain the process ID.
 func namesHost(key string, task handler.Call, host string, pid int) bool {
 	added := func(word string) bool {
 		return mentions(key, word) && !mentions(fmt.Sprint(task.Key, " ", task.Task, " ", task.OriginalKey, " ", string(task.Payload)), word)
@@ -119,7 +121,7 @@ func (s Scenario) keyOf(c Call) string {
 	return c.key()
 }
 
-// requestID returns a header that only some APIs treat as a key.
+// requestID returns the X-Request-Id or Request-Id of a POST, which only some APIs treat as an idempotency key.
 func requestID(c Call) string {
 	if c.Method != "POST" {
 		return ""
@@ -135,9 +137,9 @@ func ownsKey(r request, key string, earlier []request) bool {
 	// chosen.
 	unique := []string{input.OriginalKey, Call{URL: &url.URL{}, Body: string(input.Payload)}.key()}
 	for _, e := range earlier {
-		unique = append(unique, leaves([]byte(e.response))...) // the ID of an earlier effect
+		unique = append(unique, leaves([]byte(e.response))...) // values in earlier responses, such as the ID of a created resource
 	}
-	if !r.by.step.Idempotent { // an at-most-once step gets no key, so it may use a payload value
+	if !r.by.step.Idempotent { // an at-most-once step is given no idempotency key, so it may send a payload value as its key
 		unique = append(unique, payload...)
 	}
 	// A field of the body may have a name like an idempotency key without being one. Accept that if the step's real key
@@ -196,7 +198,8 @@ func (s *System) playSecond(scenario Scenario) *finding {
 	return nil
 }
 
-// keyOfTwoTasks finds a key that two tasks have sent, unless they are meant to be one.
+// keyOfTwoTasks returns a finding if two tasks have sent the same idempotency key. That is allowed only if the
+// scenario sets SharedKey and the two requests are equal.
 func (o *observation) keyOfTwoTasks() *finding {
 	for i, second := range o.requests {
 		for _, first := range o.requests[:i] {

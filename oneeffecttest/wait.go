@@ -17,21 +17,22 @@ import (
 )
 
 const (
-	// shortestSkip is the shortest idle time for which the services are stopped. For a shorter one, letting them
-	// poll is cheaper than a restart. It exceeds the time that a crashed worker takes to exit.
+	// While the system is idle, its services are stopped so that virtual time passes quickly. shortestSkip is the
+	// shortest idle time for which that is done: below it, letting the services poll is cheaper than a restart. It
+	// exceeds the time that a crashed worker takes to exit.
 	shortestSkip = 3 * time.Minute
-	// longestSkip limits how long the services stay stopped, so that the reconciler can extend an execution's
-	// retention before it expires.
+	// longestSkip limits how long the services stay stopped while idle time is skipped. They must restart in time for
+	// the reconciler to extend an execution's retention before the execution expires.
 	longestSkip = 30 * 24 * time.Hour
-	// startup is how long the services run before the next message is due.
+	// startup is how long the services get to start again after idle time was skipped, before the next message is due.
 	startup = 2 * time.Second
-	// maxRounds is how often a workflow may call Continue before await gives up. It does not apply while
-	// System.alarm is set.
+	// maxRounds is how often a workflow may call Continue before await gives up. It does not apply while the test
+	// waits for a fixed time: during Advance, or until a signal is due.
 	maxRounds = 200
 )
 
-// Advance lets the system run for d. That takes no real time while every task sleeps or waits
-// for a signal, unlike time.Sleep, during which the services poll.
+// Advance lets the system run for d of virtual time. While every task sleeps or waits for a signal, that takes no
+// real time. time.Sleep is slower, because the services keep polling during it.
 func (s *System) Advance(d time.Duration) {
 	s.t.Helper()
 	s.alarm = s.hub.Now().Add(d)
@@ -58,7 +59,8 @@ func (s *System) await(done func() bool) bool {
 			s.pause(time.Millisecond) // let the services finish their current work before the checks below
 			s.sendDueSignal()
 			idle, counts = s.idleFor()
-			// Waiting for s.alarm does not count against the timeout, because that wait is sure to end.
+			// Waiting until a signal is due or Advance ends (s.alarm) does not count against the timeout, because that wait
+			// is sure to end.
 			counts = counts && s.alarm.IsZero()
 		}
 		if s.documents.divergence() != nil {
@@ -81,7 +83,7 @@ func (s *System) await(done func() bool) bool {
 			counts = true
 		case idle >= shortestSkip:
 			s.skip(idle)
-		default: // a short sleep, or one that keeps its message locked
+		default: // the wait is too short to skip, or the task keeps its message locked while it waits
 			s.awaitChange(last, idleUntil, cmp.Or(idle, idleUntil.Sub(start)))
 		}
 		if counts {
@@ -96,7 +98,8 @@ func keepsContinuing(c claim.Claim, earlier []claim.Claim) bool {
 	return inProgress(c) && c.Rounds.Ended > 0 && c.Rounds.Ended-findClaim(earlier, c.ID).Rounds.Ended >= maxRounds
 }
 
-// pass is like System.pause, but also sends the crash test's signals that become due meanwhile.
+// pass lets the services run for d of virtual time, or for a second in a real-time test. It sends the crash test's
+// signals that become due meanwhile.
 func (s *System) pass(d time.Duration) {
 	s.t.Helper()
 	if s.realTime {
@@ -121,8 +124,8 @@ func (s *System) jump(d time.Duration) {
 	s.hub.Jump(d)
 }
 
-// awaitChange waits for an emulator event after which System.await should check again. It also returns after the
-// time limit, or at s.alarm.
+// awaitChange waits for an emulator event after which System.await should check its condition again. It also
+// returns after limit, or when the next signal is due or Advance ends (s.alarm).
 func (s *System) awaitChange(last uint64, idleUntil time.Time, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.beforeAlarm(limit))
 	defer cancel()
@@ -139,8 +142,8 @@ func (s *System) beforeAlarm(d time.Duration) time.Duration {
 	return d
 }
 
-// idleFor returns how long nothing can happen, because no task runs and no message is due.
-// retrying reports that a task waits for a retry meanwhile, as a paused one does.
+// idleFor returns how long the system will stay idle, with no task running and no message due. retrying reports
+// that a task waits for a retry during that time, for example because its type is paused.
 func (s *System) idleFor() (idle time.Duration, retrying bool) {
 	s.t.Helper()
 	until := s.documents.idleUntil()
@@ -166,13 +169,14 @@ func (s *System) idleFor() (idle time.Duration, retrying bool) {
 	return s.beforeAlarm(max(until.Sub(s.hub.Now()), 0)), retrying
 }
 
-// isRetry reports whether a worker has scheduled a message, other than to continue a workflow.
+// isRetry reports whether m is a retry that a worker has scheduled. A message that continues a waiting workflow
+// does not count.
 func isRetry(m *azservicebus.ReceivedMessage) bool {
 	return m.ApplicationProperties[delivery.PropertyOriginalID] != nil && m.ApplicationProperties[delivery.PropertyNotAfter] == nil
 }
 
-// sleepsInPlace reports whether a locked message may belong to a workflow that sleeps until
-// the given time. Such a sleep lasts at most an hour.
+// sleepsInPlace reports whether a worker may be keeping a message locked while its workflow sleeps until the given
+// time. Such a sleep lasts at most an hour.
 func (s *System) sleepsInPlace(until time.Time) bool {
 	left := time.Until(until)
 	return left > 0 && left <= time.Hour && s.unfinished()
@@ -182,7 +186,7 @@ func (s *System) unfinished() bool {
 	return slices.ContainsFunc(s.claims(), inProgress)
 }
 
-// skip stops the services, lets most of an idle time pass, and starts them again.
+// skip fast-forwards through an idle period: it stops the services, sleeps for most of the period, and restarts them.
 func (s *System) skip(idle time.Duration) {
 	s.t.Helper()
 	if s.api.Load() != nil {

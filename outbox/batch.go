@@ -26,21 +26,21 @@ type Batch struct {
 	size         int   // the size of the operations, in bytes
 	invalid      error // the first invalid argument
 	patches      bool  // the batch has a patch, so applying it twice could change an item twice
-	// guarded is set if an ETag keeps the batch from being applied twice. A create or delete is no such guard,
-	// because another write can undo it.
+	// guarded is set if an If-Match condition keeps the batch from being applied twice. A create or delete does not
+	// ensure that, because another writer can delete or recreate the item in between.
 	guarded bool
 
 	keyPath   string           // empty until Commit has built the entries
-	entries   []outgoing.Entry // the messages' outbox entries, which come first in each request
-	turn      *outgoing.Turn   // the last request's place among the ordered commits; nil without Ordered
-	lost      bool             // a request may have been applied, or may still be
-	since     time.Time        // when the first request with a lost response was sent; without one, the last request
+	entries   []outgoing.Entry // the messages' outbox entries; they are the batch's first operations
+	turn      *outgoing.Turn   // the last request's place among the commits of an ordered outbox; nil if it is not ordered
+	lost      bool             // a request's outcome is unknown: Cosmos DB may have applied it, or may yet apply it
+	since     time.Time        // since is the send time of the first request whose response was lost, or of the last request if none was lost.
 	committed bool
 	response  azcosmos.TransactionalBatchResponse
 }
 
-// NewBatch starts a batch for the items with one partition key value. Commit rejects a value
-// that the SDK sends as invalid JSON, such as one with an emoji.
+// NewBatch starts a batch for the items that share one partition key value. Commit rejects a partition key value
+// that the SDK would encode as invalid JSON, such as one that contains an emoji.
 func (o *Outbox) NewBatch(partitionKey string) *Batch {
 	return &Batch{box: o, partitionKey: partitionKey, invalid: outgoing.CheckPartitionKey(partitionKey)}
 }
@@ -100,7 +100,7 @@ func (b *Batch) ReadItem(itemID string, o *azcosmos.TransactionalBatchItemOption
 
 func (b *Batch) add(itemID string, operation func(*azcosmos.TransactionalBatch)) {
 	var err error
-	if strings.ContainsFunc(itemID, func(r rune) bool { return r == '"' || r == '\\' || r < ' ' }) { // the SDK puts it into JSON unescaped
+	if strings.ContainsFunc(itemID, func(r rune) bool { return r == '"' || r == '\\' || r < ' ' }) { // the SDK puts the id into JSON unescaped
 		err = fmt.Errorf("operation %d: the SDK cannot send an id with a quote, backslash or control character in a batch", len(b.operations))
 	}
 	if b.accept(err) {
@@ -118,7 +118,8 @@ func (b *Batch) item(item []byte) []byte {
 	return encoded
 }
 
-// condition returns a copy of an operation's options, and notes whether their ETag guards the batch.
+// condition returns an operation's options, copied if they have an IfMatchETag. It sets b.guarded if that ETag
+// makes the batch conditional, that is, unless it is empty or "*".
 func (b *Batch) condition(o *azcosmos.TransactionalBatchItemOptions) *azcosmos.TransactionalBatchItemOptions {
 	if o == nil || o.IfMatchETag == nil {
 		return o
@@ -129,7 +130,8 @@ func (b *Batch) condition(o *azcosmos.TransactionalBatchItemOptions) *azcosmos.T
 	return &copied
 }
 
-// accept retains the first error for Commit, and reports whether there is none.
+// accept stores err for Commit to report, unless the batch already has an error. It returns true if the batch is
+// still valid.
 func (b *Batch) accept(err error) bool {
 	if b.keyPath != "" {
 		err = errors.New("the batch was changed after Commit: start a new one with NewBatch")

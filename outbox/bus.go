@@ -44,8 +44,8 @@ func (s ownSender) Close(ctx context.Context) error {
 }
 
 const (
-	abandonAfter = time.Second // how long a call may outlast its context
-	maxAbandoned = 10_000      // calls that have not returned; no sender is opened beyond that
+	abandonAfter = time.Second // how long to wait for a Service Bus call after its context is done
+	maxAbandoned = 10_000      // no sender is opened while this many abandoned SDK calls are still blocked
 )
 
 // watchedSender abandons a call that outlasts its context. go-amqp 1.7.0 blocks in a send that is

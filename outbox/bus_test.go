@@ -76,8 +76,8 @@ func TestNewClient_FollowsAFailoverWithinAMinute(t *testing.T) {
 	}
 }
 
-// blockingConn blocks writes regardless of their deadline. A send then ignores its context, as it
-// does when it is cancelled while its link dies.
+// blockingConn blocks writes regardless of their deadline. The SDK's send then ignores its context. This imitates
+// a send that hangs because it was cancelled just as its AMQP link died.
 type blockingConn struct {
 	net.Conn
 	blocked  *atomic.Bool

@@ -52,9 +52,9 @@ func (b *Batch) Commit(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", ErrRejected, err)
 }
 
-// Response returns the response of Cosmos DB to a successful Commit, with the session token and
-// one result per operation; Send does not count. ok is false if there is none, which includes a
-// Commit that succeeded although its response was lost.
+// Response returns the response of Cosmos DB to a successful Commit. It has the session token and one result per
+// item operation; messages added with Send have no result. ok is false if there is no such response, for example
+// because Commit succeeded although its response was lost.
 func (b *Batch) Response() (response azcosmos.TransactionalBatchResponse, ok bool) {
 	return b.response, b.response.Success
 }
@@ -88,7 +88,9 @@ func (b *Batch) commit(ctx context.Context) error {
 	}
 	b.committed = true
 	if len(b.entries) > 0 && (b.response.Success || !b.mayBeRelayed()) {
-		b.entries[0].Keep = b.entries[0].Keep && b.lost // a tombstone is needed only if a lost request may still arrive
+		// Keep retains the sent entry's id, so that a late repeat of this batch fails. That is needed only if a
+		// request got no response, and so may still arrive.
+		b.entries[0].Keep = b.entries[0].Keep && b.lost
 		if b.turn != nil {
 			b.turn.Repeated = !b.response.Success
 		}
@@ -99,7 +101,7 @@ func (b *Batch) commit(ctx context.Context) error {
 
 func (b *Batch) ordered() bool { return b.box.ordered && len(b.messages) > 0 }
 
-// build creates the entries, whose ids are the same in every request.
+// build creates an outbox entry for each message. A repeated Commit reuses these entries, with the same ids.
 func (b *Batch) build(ctx context.Context) error {
 	if n := len(b.operations) + len(b.messages); n == 0 || n > maxOperations {
 		return fmt.Errorf("the batch has %d operations and messages, and Cosmos DB allows 1 to %d", n, maxOperations)
@@ -115,9 +117,9 @@ func (b *Batch) build(ctx context.Context) error {
 		if entries[i], err = b.box.dispatcher.NewEntry(ctx, b.partitionKey, m); err != nil {
 			return err
 		}
-		// Keep the first entry as a tombstone, so that a repeat of the batch conflicts with it. One conflict stops the
-		// whole batch. An ordered batch always needs that, because the next commit may send and delete its entries at
-		// once (outgoing/Q5).
+		// Keep makes the first entry remain as a tombstone after its send. A repeat of the batch then conflicts with it
+		// and fails as a whole. An ordered batch always needs the tombstone, because the next commit may send and delete
+		// this batch's entries at once (outgoing/Q5).
 		entries[i].Keep = i == 0 && (!b.repeatable() || b.ordered())
 	}
 	outgoing.OrderWithinBatch(entries)
@@ -125,8 +127,8 @@ func (b *Batch) build(ctx context.Context) error {
 	return nil
 }
 
-// newRequest puts the entries first, so that a repeated request fails on them and not on one of
-// the caller's operations. The counter of an ordered batch comes last.
+// newRequest builds the Cosmos DB transactional batch. The outbox entries come first, so that a repeated request
+// fails on them and not on one of the caller's operations. An ordered batch ends with its sequence counter.
 func (b *Batch) newRequest(ctx context.Context) (request azcosmos.TransactionalBatch, err error) {
 	if b.ordered() {
 		b.turn.End()
@@ -158,10 +160,11 @@ func (b *Batch) newRequest(ctx context.Context) (request azcosmos.TransactionalB
 
 var errCounter = errors.New("cannot update the partition's counter")
 
-// execute sends the request, and updates b.lost. It returns nil if this or an earlier request was applied.
+// execute sends the transactional batch, and sets b.lost if a response may have been lost. It returns nil if this
+// request or an earlier one applied the batch.
 func (b *Batch) execute(ctx context.Context) error {
 	err := b.executeOnce(ctx)
-	if errors.Is(err, errCounter) { // another process may have created the counter first
+	if errors.Is(err, errCounter) { // another process may have just created the partition's counter of ordered commits
 		err = b.executeOnce(ctx)
 	}
 	return err
@@ -193,17 +196,18 @@ func (b *Batch) executeOnce(ctx context.Context) error {
 	return b.rolledBack(failed, int(results[failed].StatusCode))
 }
 
-// rolledBack interprets the failure of one operation of the request.
+// rolledBack returns the error for a transactional batch whose operation at index failed with status. It returns
+// nil if the failure shows that an earlier request has already committed the batch.
 func (b *Batch) rolledBack(index, status int) error {
 	if index < len(b.entries) {
-		if status == http.StatusConflict { // the id is random, so an earlier request created it
+		if status == http.StatusConflict { // An outbox entry's id is random, so a conflict means that an earlier request of this batch created the entry.
 			b.lost = true
 			return nil
 		}
 		return fmt.Errorf("store the message for %q: %d %s", b.entries[index].Entity, status, http.StatusText(status))
 	}
-	// The SDK may have resent an applied batch unnoticed. If Run had already sent and deleted its entries,
-	// the repeat would fail on this operation instead of on an entry.
+	// The SDK may have silently resent a batch that was already applied. If Outbox.Run had meanwhile sent and deleted
+	// the batch's outbox entries, the resent batch would fail on this operation instead of on an entry.
 	b.lost = b.lost || b.mayBeRelayed()
 	if index == len(b.entries)+len(b.operations) {
 		return fmt.Errorf("%w: %d %s: commit again", errCounter, status, http.StatusText(status))
@@ -214,12 +218,13 @@ func (b *Batch) rolledBack(index, status int) error {
 // repeatable reports whether the caller's operations are safe to send twice: they have no patch, or an ETag guards them.
 func (b *Batch) repeatable() bool { return !b.patches || b.guarded }
 
-// mayBeRelayed reports whether Run may have sent the entries. It allows a second for the rounding of _ts.
+// mayBeRelayed reports whether the batch is old enough for Outbox.Run to have sent its messages. It allows a
+// second for the rounding of _ts.
 func (b *Batch) mayBeRelayed() bool {
 	return time.Since(b.since) >= b.box.dispatcher.RelayAge-time.Second
 }
 
-// findEntry returns nil if an entry proves that the batch was applied.
+// findEntry returns nil if the batch's first outbox entry exists, which proves that the batch was applied.
 func (b *Batch) findEntry(ctx context.Context) error {
 	if len(b.entries) > 0 {
 		_, err := b.box.container.ReadItem(ctx, azcosmos.NewPartitionKeyString(b.partitionKey), b.entries[0].ID, nil)

@@ -26,7 +26,8 @@ import (
 	"oneeffect/outbox"
 )
 
-// expectError checks that err wraps kind and not the other kind, and contains the parts.
+// expectError checks that err wraps kind, that it wraps exactly one of ErrRejected and ErrOutcomeUnknown, and that
+// its text contains every string in parts.
 func (w *world) expectError(err, kind error, parts ...string) {
 	w.t.Helper()
 	if !errors.Is(err, kind) || errors.Is(err, outbox.ErrRejected) == errors.Is(err, outbox.ErrOutcomeUnknown) {
@@ -220,7 +221,7 @@ func TestCommit_ResolvesALostResponseWhenRepeated(t *testing.T) {
 				}
 				time.Sleep(time.Minute)
 				w.expectCounter(1)
-				w.expect("orders", 2, 1) // the one remaining entry is the tombstone of the batch with the patch
+				w.expect("orders", 2, 1) // one entry remains as a tombstone, so that the increment cannot be repeated
 			})
 		})
 	}
@@ -242,7 +243,7 @@ func TestCommit_RepeatedAfterTheRelayHasNoSecondEffect(t *testing.T) {
 		w.expect("orders", 2, 0)
 
 		err := create.Commit(w.ctx)
-		w.expectError(err, outbox.ErrOutcomeUnknown) // its own first request caused the conflict
+		w.expectError(err, outbox.ErrOutcomeUnknown) // the batch conflicts with its own first request
 		w.expectFailedOperation(err, 0, http.StatusConflict)
 		w.expectError(patch.Commit(w.ctx), outbox.ErrOutcomeUnknown, "could be applied twice")
 		w.Must(upsert.Commit(w.ctx))
@@ -311,7 +312,7 @@ func (w *world) intercept(do transportFunc) {
 func (w *world) loseFirstResponse(then func()) {
 	first := true
 	w.intercept(func(r *http.Request) (*http.Response, error) {
-		hooks := httptrace.ContextClientTrace(r.Context()) // called as net/http does
+		hooks := httptrace.ContextClientTrace(r.Context()) // call the trace hooks as net/http would
 		hooks.GetConn("")
 		hooks.GotConn(httptrace.GotConnInfo{})
 		response, err := w.Cosmos.Transport().Do(r)

@@ -14,14 +14,15 @@ import (
 	"oneeffect/internal/outgoing"
 )
 
-// checkTimeout limits how long an outage delays the start of Run.
+// checkTimeout limits the check of the container's properties, so that a Cosmos DB outage delays the start of Run
+// only briefly.
 const checkTimeout = 10 * time.Second
 
 var errUnreadable = errors.New("cannot read the container's properties")
 
 // checkContainer validates the container's properties, and returns its partition key path. It caches a success.
-// Nothing is written before this check: a unique key policy would make an entry conflict, and Commit takes such
-// a conflict as proof of an earlier success.
+// Nothing is written before this check: a unique key policy could make an outbox entry fail with 409 Conflict,
+// which Commit takes as proof that the batch was already applied.
 func (o *Outbox) checkContainer(ctx context.Context) (keyPath string, err error) {
 	if o.invalid != nil {
 		return "", o.invalid

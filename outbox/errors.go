@@ -18,7 +18,7 @@ var (
 
 // OperationError names the operation for which Cosmos DB rolled a batch back.
 type OperationError struct {
-	Index      int // among the batch's operations, from 0; Send does not count
+	Index      int // the failed operation's position in the batch, from 0, not counting calls of Send
 	StatusCode int // such as 409 for an item that exists, or 412 for an ETag that has changed
 }
 

@@ -178,7 +178,8 @@ func TestOrdered_RejectedMessageBlocksOnlyItsSession(t *testing.T) {
 	})
 }
 
-// A batch recognises its own lost request even after a later commit has sent its entries (outgoing/Q5).
+// After a lost response, a repeated Commit recognises that its batch was applied, even if a later commit has
+// already sent that batch's outbox entries (outgoing/Q5).
 func TestOrdered_RepeatIsRecognisedAfterALaterCommit(t *testing.T) {
 	run(t, func(w *world) {
 		b := inSessions(w.open("shop", ordered), "a0")
@@ -192,7 +193,8 @@ func TestOrdered_RepeatIsRecognisedAfterALaterCommit(t *testing.T) {
 		w.expectSession("a", "a0", "a1")
 		w.Must(b.Commit(w.ctx))
 
-		// The repeated Commit must not raise the count of sent commits. Otherwise the commit of b1 would take b0 as sent.
+		// The repeated Commit above must not have raised the count of sent commits. Otherwise the commit of b1
+		// would assume that b0 has been sent.
 		w.Must(inSessions(w.cutOff(ordered), "b0").Commit(w.ctx))
 		w.Must(inSessions(other, "b1").Commit(w.ctx))
 		w.expectSession("b", "b0", "b1")
@@ -219,8 +221,8 @@ func TestOrdered_RejectedBatchIsNumberedAgain(t *testing.T) {
 	})
 }
 
-// A slow commit delays the next one by at most a second, and still succeeds. For session "a", both commits also try
-// to create the partition's counter.
+// A slow commit delays the next one by at most a second, and still succeeds. Session "a" is the partition's first,
+// so both of its commits also try to create the counter that orders the partition's messages.
 func TestOrdered_SlowCommitIsPassedAndStillSucceeds(t *testing.T) {
 	run(t, func(w *world) {
 		box := w.open("shop", ordered)

@@ -30,17 +30,18 @@ type Options struct {
 	// Run fail if the container has another one. If it is empty, they use the container's.
 	PartitionKeyPath string
 
-	// Ordered keeps the order of successive commits to one partition key, from any process, among
-	// their messages with the same queue or topic and SessionID. Every message needs a SessionID.
-	// A commit first reads a counter in its partition, and increments it with one of its 100 operations.
+	// Ordered sends messages in the order of their commits, even if different processes made the commits. This applies
+	// to messages with the same partition key, queue or topic, and SessionID. Every message needs a SessionID.
+	// A commit first reads a counter in its partition, and increments it with one of its batch's 100 operations.
 	Ordered bool
 
 	// MaxMessageSize limits a message, with its properties, in bytes. The default is 256 KiB,
 	// the limit of the Standard tier.
 	MaxMessageSize int
 
-	// RelayAge is how long Run leaves a message to the process that committed or reserved it.
-	// The default is 15 seconds, and the minimum 2.
+	// RelayAge is how long Run waits before it takes over an unsent message. Until then, the process that committed
+	// the message, or last tried to send it, may still send it. The default is 15 seconds, and the minimum 2
+	// seconds.
 	RelayAge time.Duration
 
 	// RelayPeriod is the longest time between Run's polls. The default is 15 seconds.
@@ -101,7 +102,7 @@ func (o *Outbox) Run(ctx context.Context) error {
 	_, err := o.checkContainer(check)
 	cancel()
 	if err != nil && !errors.Is(err, errUnreadable) {
-		o.log.LogAttrs(ctx, slog.LevelError, "outbox relay not started", slog.Any("err", err)) // "go box.Run(ctx)" drops the error
+		o.log.LogAttrs(ctx, slog.LevelError, "outbox relay not started", slog.Any("err", err)) // log it too, because "go box.Run(ctx)" discards the returned error
 		return fmt.Errorf("run the outbox: %w", err)
 	}
 	var sweeping sync.WaitGroup
@@ -131,7 +132,7 @@ func (o *Outbox) Close() {
 	}
 }
 
-// IsEntry reports whether a document is a stored message, its tombstone or the counter of
-// [Options.Ordered], which a reader of the change feed should skip.
-// In a query, write NOT IS_DEFINED(c.oneeffectOutbox).
+// IsEntry reports whether a document belongs to the outbox: a stored message, its tombstone, or the counter of
+// [Options.Ordered]. A reader of the change feed should skip all of these.
+// To exclude them from a query, write NOT IS_DEFINED(c.oneeffectOutbox).
 func IsEntry(document []byte) bool { return outgoing.IsEntry(document) }

@@ -57,7 +57,7 @@ func TestRun_RelaysAnEarlierEntryWhoseKeyTheSDKCannotSend(t *testing.T) {
 		w.leave("orders", 3)
 		w.Go(w.box.Run)
 		time.Sleep(2 * time.Minute)
-		w.expect("orders", 5, 1) // the one remaining entry is a tombstone
+		w.expect("orders", 5, 1) // one sent entry remains as a tombstone, which makes a late duplicate of its batch fail
 		time.Sleep(outgoing.TombstoneAge + 15*time.Minute)
 		w.expect("orders", 5, 0)
 	})

@@ -202,7 +202,7 @@ func TestRun_ReportsTheOldestEntry(t *testing.T) {
 			}
 		}
 		w.Go(box.Run)
-		w.leave("sessions", 1) // Service Bus rejects this message, so the relay rarely retries it
+		w.leave("sessions", 1) // Service Bus rejects this message, so the relay retries it only at long intervals
 		time.Sleep(time.Minute)
 		w.leave("missing", 20)
 		time.Sleep(9 * time.Minute)

@@ -78,7 +78,7 @@ func examplesOf(t *testing.T, page string) (found []example) {
 // shellWord matches a quoted or bare word of a shell command.
 var shellWord = regexp.MustCompile(`'([^']*)'|"([^"]*)"|([^\s'"]+)`)
 
-// request converts a curl command. It fails on options that it does not know.
+// request converts a curl command line to an HTTP request. An unknown curl option fails the test.
 func (s *system) request(line string) *http.Request {
 	s.t.Helper()
 	var words []string

@@ -33,7 +33,7 @@ func tcpClient(b *testing.B, h Handler) *client.Conn {
 	return conn
 }
 
-// BenchmarkSend measures go-amqp sending a 1 kB message that the server accepts. Both share the same CPUs.
+// BenchmarkSend measures go-amqp sending a 1 kB message that the server accepts. Client and server share the CPUs.
 func BenchmarkSend(b *testing.B) {
 	h := &testHandler{attach: func(l *Link) { _ = l.Accept(Acceptance{MaxMessageSize: 1 << 20, Credit: 1_000}) }}
 	session, err := tcpClient(b, h).NewSession(b.Context(), nil)

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// encodings lists values for every constructor, encoded according to AMQP section 1.6. The first encoding of
+// encodings lists values for every AMQP type code, encoded according to AMQP section 1.6. The first encoding of
 // each value is the shortest.
 var encodings = []struct {
 	name  string

@@ -43,7 +43,7 @@ func (s *session) onTransfer(p *Transfer, payload []byte) *Error {
 	}
 	d, e := l.receive(p, payload)
 	if e != nil {
-		_ = l.end(e) // e has no Info, so encoding cannot fail
+		_ = l.end(e) // fails only to encode an error's Info, and e has none
 	}
 	c.mu.Unlock()
 	if e != nil {

@@ -31,7 +31,7 @@ func (e *Error) Error() string {
 	return string(e.Condition) + ": " + e.Description
 }
 
-// The error conditions of the specification (2.8.15 to 2.8.18).
+// The error conditions of the AMQP 1.0 specification, sections 2.8.15 to 2.8.18.
 const (
 	ErrCondInternalError         Symbol = "amqp:internal-error"
 	ErrCondNotFound              Symbol = "amqp:not-found"

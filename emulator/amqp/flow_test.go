@@ -135,7 +135,7 @@ func TestCredit_GrantedBeforeAccept(t *testing.T) {
 		p := inSession(t, s)
 		p.send(0, receivesFrom("l", 0), nil)
 		early := flowOf(0, 0, 1)
-		early.DeliveryCount = Optional[uint32]{} // unknown to the peer before our attach
+		early.DeliveryCount = Optional[uint32]{} // the peer cannot know the count before the server's attach
 		p.send(0, early, nil)
 		synctest.Wait()
 		if told != 0 {
@@ -359,7 +359,7 @@ func TestDetach_DiscardsPendingMessages(t *testing.T) {
 			p.send(0, f, nil)
 		}
 		synctest.Wait()
-		for _, name := range []string{"a", "a", "b", "a"} { // the window lets only the first message through
+		for _, name := range []string{"a", "a", "b", "a"} { // the session window lets only the first message through
 			if _, err := links[name].Send(Outgoing{Message: [][]byte{[]byte(name)}}); err != nil {
 				t.Fatal(err)
 			}

@@ -26,10 +26,10 @@ type Link struct {
 	queued   uint32 // messages accepted by Send that are not yet completely in the write queue
 	draining bool   // the peer has requested a drain and is waiting for Drained
 	drain    bool   // Drained was called; the drain completes when Link.queued reaches 0
-	starved  bool   // the link is listed in Conn.starved
+	starved  bool   // the link is in Conn.starved, waiting for room in the write queue
 
 	// Incoming links only:
-	window    uint32    // see Acceptance.Credit
+	window    uint32    // the most messages that may be in flight or unsettled; from Acceptance.Credit
 	unsettled uint32    // messages received and not settled
 	maxSize   uint64    // maximum message size in bytes
 	partial   *Delivery // the delivery whose last frame has not arrived yet

@@ -19,7 +19,7 @@ type Message struct {
 	bare int
 }
 
-// Section is one encoded section.
+// Section is one encoded section of an AMQP message, such as its header or body.
 type Section []byte
 
 // SectionKind is the descriptor code of a section.

@@ -27,7 +27,7 @@ type (
 	ReceiverSettleMode uint8
 )
 
-// The settlement policies.
+// The AMQP sender settle modes: whether a link's sender settles its deliveries before it sends them.
 const (
 	SendUnsettled SenderSettleMode = 0
 	SendSettled   SenderSettleMode = 1

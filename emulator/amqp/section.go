@@ -54,7 +54,7 @@ type Properties struct {
 	ReplyToGroupID     Optional[string]
 }
 
-// DecodeHeader decodes the section, or returns the zero header if it is absent.
+// DecodeHeader decodes the message's header section, or returns the zero Header if there is none.
 func (m Message) DecodeHeader() (h Header, err error) {
 	if len(m.Header) == 0 {
 		return h, nil
@@ -83,7 +83,7 @@ func AppendHeader(dst []byte, h Header) []byte {
 	return out
 }
 
-// DecodeProperties decodes the section, or returns the zero properties if it is absent.
+// DecodeProperties decodes the message's properties section. It returns the zero value if the section is absent.
 func (m Message) DecodeProperties() (p Properties, err error) {
 	if len(m.Properties) == 0 {
 		return p, nil

@@ -153,8 +153,8 @@ func (s *session) finish() {
 	clear(s.outgoing)
 }
 
-// tellDetached removes the session's links and calls Handler.Detached for each one that was not rejected. Only
-// the reader calls it.
+// tellDetached removes the session's links and calls Handler.Detached for each link that was not rejected. It
+// runs only on the goroutine that reads the connection.
 func (s *session) tellDetached(e *Error) {
 	s.c.mu.Lock()
 	var ended []*Link

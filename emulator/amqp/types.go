@@ -141,12 +141,12 @@ type Array struct {
 	Items      []any
 }
 
-// ArrayOf returns an array of scalars, with a constructor that fits every item.
+// ArrayOf returns an array of scalars. The items share one AMQP type code, which is wide enough for all of them.
 func ArrayOf[T Scalar](items ...T) Array {
 	var zero T
 	a := Array{Of: widest(zero), Items: make([]any, len(items))}
 	for i, v := range items {
-		a.Of = max(a.Of, widest(v)) // the wider form has the higher code
+		a.Of = max(a.Of, widest(v)) // of two AMQP encodings of a type, the wider one has the higher type code
 		a.Items[i] = v
 	}
 	return a

@@ -29,7 +29,7 @@ func (c *Conn) write() {
 			return
 		}
 		if len(buf) == 0 {
-			c.resume() // a write by the reader may have made room
+			c.resume() // the reading goroutine also writes, which may have made room in the write queue
 			if !c.idle(beat, last, heartbeat) {
 				continue
 			}
@@ -55,7 +55,7 @@ func (c *Conn) take() []byte {
 	buf := c.out
 	c.out, c.spare = c.spare[:0], nil
 	c.busy, c.writing = true, len(buf)
-	c.settled.s = nil // the last disposition has left the queue and cannot be extended
+	c.settled.s = nil // the last disposition frame is now being written, so no more deliveries can be added to its range
 	return buf
 }
 
@@ -97,7 +97,7 @@ func (c *Conn) writeNow() bool {
 		return false
 	}
 	c.mu.Unlock()
-	n, _ := now.TryWrite(buf) // on failure, the writer retries and reports the error
+	n, _ := now.TryWrite(buf) // on failure, the writer goroutine retries and reports the error
 	c.mu.Lock()
 	if n < len(buf) {
 		// Put the unwritten bytes back, ahead of the frames that were queued during the write.
@@ -145,7 +145,7 @@ func (c *Conn) wrote(buf []byte) {
 	c.resume()
 }
 
-// resume calls Handler.Credit for each link in c.starved that now has room to send.
+// resume calls Handler.Credit for each link that had no room to send, and now has room.
 func (c *Conn) resume() {
 	c.mu.Lock()
 	var roomy []*Link

@@ -129,7 +129,7 @@ func TestWriter_PartialWritesKeepOrder(t *testing.T) {
 						default: // the test already has the link
 						}
 					},
-					transfer: func(d *Delivery) { _ = d.Settle(Released{}) }, // only Accepted outcomes share a disposition frame
+					transfer: func(d *Delivery) { _ = d.Settle(Released{}) }, // Released gets one disposition frame per delivery, whereas Accepted outcomes would be combined.
 				}
 				s := &served{conn: &pipeEnd{Conn: near}}
 				s.wg.Go(func() {

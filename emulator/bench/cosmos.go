@@ -88,8 +88,8 @@ func (b *bench) measureRequest(ctx context.Context, a *account, what string) err
 	return nil
 }
 
-// spent returns the combined CPU time of client and server in one round. When they share all CPUs, this
-// limits the throughput, and other load on the machine affects it little.
+// spent returns the combined CPU time of client and server in one benchmark round. When they share all CPUs,
+// that time limits the throughput. Unlike elapsed time, it is hardly affected by other load on the machine.
 func (b *bench) spent(name string, turn int) float64 {
 	return b.table.Find(name+", client").Sample(turn) + b.table.Find(name+", server").Sample(turn)
 }

@@ -264,7 +264,7 @@ func (p *peer) putToken() error {
 	if err := errors.Join(err1, err2, err3, p.transfer(m)); err != nil {
 		return err
 	}
-	if err := await[*amqp.Transfer](p); err != nil { // if the token is rejected, the next attach fails
+	if err := await[*amqp.Transfer](p); err != nil { // The reply's status is not checked: a rejected token makes the next attach fail.
 		return fmt.Errorf("put a token: %w", err)
 	}
 	p.settled = 0

@@ -101,8 +101,8 @@ func (p *peer) readAll(take func(*amqp.Transfer) error) error {
 	}
 }
 
-// rawClient adapts a blaster to the client interface. Its methods ignore their context, because the peers use
-// the one passed to dialRaw.
+// rawClient implements the client interface with raw AMQP connections instead of an SDK. Its methods ignore their
+// context, because the connections use the context that was passed to dialRaw.
 type rawClient struct{ *blaster }
 
 func dialRaw(ctx context.Context, s *measure.Server) (client, error) {

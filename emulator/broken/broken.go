@@ -22,8 +22,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// Rule associates a guarantee with the switch that disables it (without the service prefix) and the test that must
-// then fail. Each test package defines its own type so that its table can use unkeyed literals.
+// Rule names a guarantee of an emulator (Says), the switch that disables it, without the service prefix (Off), and
+// the test that must then fail (Test). Each test package defines its own type so that it can use unkeyed literals.
 type Rule interface {
 	~struct{ Says, Off, Test string }
 }
@@ -51,8 +51,9 @@ const (
 	wholeLimit   = 3 * time.Minute
 )
 
-// EveryVariantIsCaught runs each rule's test in a subprocess with the rule's switch off. The test must fail an
-// assertion; a panic or timeout does not count.
+// EveryVariantIsCaught checks that the tests notice a broken emulator. It runs each rule's test in a subprocess, with
+// the emulator guarantee that the rule names switched off. The test must fail an assertion; a panic or timeout does
+// not count.
 func EveryVariantIsCaught[R Rule](t *testing.T, service string, table []R) {
 	rules := plain(table)
 	binary, err := os.Executable()
@@ -93,8 +94,8 @@ func EveryVariantIsCaught[R Rule](t *testing.T, service string, table []R) {
 		len(tests), whole.Seconds(), time.Since(start).Seconds(), strings.Join(verdicts, "\n"))
 }
 
-// EverySwitchHasATest checks that table has a rule for every switch of the service, and that every rule's switch
-// exists.
+// EverySwitchHasATest checks that table has an entry for every switch of the service, and names no unknown switch.
+// A switch turns off one of the emulator's behaviours, to show that a test depends on that behaviour.
 func EverySwitchHasATest[R Rule](t *testing.T, service string, table []R) {
 	rules := plain(table)
 	known := make(map[string]bool)

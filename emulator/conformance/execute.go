@@ -114,8 +114,8 @@ func (r runner) process(ctx context.Context, names []string) (*transcript, error
 	return t, err
 }
 
-// judge converts a test's result into its outcome in the report. A test passes only if it is listed, ran to
-// completion and was not skipped.
+// judge converts a test's result into its outcome in the report. A test passes only if it is listed in testdata, ran
+// to completion and was not skipped.
 func (r runner) judge(v *verdict, listed bool, err error, between []string) outcome {
 	o := outcome{label: r.label, name: v.Name, took: v.Took, said: v.Said.last(), skipped: v.Skipped}
 	switch {

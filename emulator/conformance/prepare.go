@@ -60,7 +60,7 @@ func prepare(ctx context.Context, s settings, work string, stderr io.Writer) (st
 	if p.Test2json, err = tools.output(ctx, root, "go", "tool", "-n", "test2json"); err != nil {
 		return "", err
 	}
-	for _, name := range []string{"azcosmos", "azservicebus"} { // the faster suite first, because they share -limit
+	for _, name := range []string{"azcosmos", "azservicebus"} { // The faster suite runs first, because one timeout (-limit) covers both.
 		if !s.wants(name) {
 			continue
 		}

@@ -89,7 +89,7 @@ type secondClient struct {
 	flags  []string // emulator flags
 }
 
-// secondClients returns the Node.js checks for Service Bus and for Cosmos DB.
+// secondClients returns the checks that test the Service Bus and Cosmos DB emulators from Node.js instead of Go.
 func (p plan) secondClients() ([]secondClient, error) {
 	g, err := p.serviceBusRig()
 	if err != nil {

@@ -70,7 +70,7 @@ type eventLog struct {
 	mu     sync.Mutex
 	chunks [eventsKept / chunkSize]*[chunkSize]Event
 	last   uint64
-	grown  chan struct{} // closed and replaced by the next event, if a reader is waiting
+	grown  chan struct{} // closed and replaced when the next event is recorded, if a reader is waiting
 	waited bool          // a reader has obtained the channel above
 }
 

@@ -27,7 +27,7 @@ type armed struct {
 	random         *rand.Rand // nil unless the rule sets Probability
 	matched, fired int
 	held           []*hold
-	reached        *Firing // the first firing since the last release
+	reached        *Firing // the first operation that the rule has fired on since its last release
 	gone           *Firing // the first firing since the last release whose client disconnected
 	changed        chan struct{}
 }
@@ -149,8 +149,8 @@ func (h *Hub) wait(ctx context.Context, r *armed, held *hold) Decision {
 	}
 }
 
-// peerGone records that the client of a held operation disconnected. Unless the rule is Late, it ends the
-// hold with decision.
+// peerGone records that a client disconnected while a fault rule was holding its operation. It ends the hold with
+// decision, unless the rule sets Late: the operation then stays held, so that it can still be applied.
 func (h *Hub) peerGone(r *armed, held *hold, decision Decision) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// ask calls Before or After in a new goroutine and returns a channel that receives the decision.
+// ask calls asked (Hub.Before or Hub.After) in a new goroutine, and returns a channel that receives the decision.
 func ask(ctx context.Context, asked func(context.Context, Op) Decision, op Op) <-chan Decision {
 	decided := make(chan Decision, 1)
 	go func() { decided <- asked(ctx, op) }()

@@ -56,8 +56,8 @@ func (h *Hub) Jump(d time.Duration) {
 	h.jumped = make(chan struct{})
 }
 
-// Jumped returns a channel that the next Jump closes. To avoid missing a jump, call it before Now and again after
-// each jump.
+// Jumped returns a channel that is closed when Jump next moves the emulators' clock. To avoid missing a jump, call
+// Jumped before Now, and again after each jump.
 func (h *Hub) Jumped() <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()

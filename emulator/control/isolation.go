@@ -31,7 +31,7 @@ func (h *Hub) Rejoin(client string) {
 	}
 }
 
-// Isolated reports whether a client is isolated.
+// Isolated reports whether Isolate is blocking all traffic of the client.
 func (h *Hub) Isolated(client string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

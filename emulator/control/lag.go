@@ -49,7 +49,7 @@ func (h *Hub) SetLag(container string, l Lag) error {
 	return nil
 }
 
-// EndLag removes the lag of a container, or the default lag if container is "".
+// EndLag removes the simulated replica lag of a container, or the default lag if container is "".
 func (h *Hub) EndLag(container string) {
 	h.changeLags(func(all map[string]*Lag) { delete(all, container) })
 }
@@ -62,7 +62,8 @@ func (h *Hub) changeLags(change func(map[string]*Lag)) {
 	h.lags.Store(&next)
 }
 
-// LagOf returns the lag of a container, or nil. It returns the same pointer until the lag is changed.
+// LagOf returns a Cosmos DB container's simulated replica lag, or nil. It returns the same pointer until the lag
+// is changed.
 func (h *Hub) LagOf(container string) *Lag {
 	all := *h.lags.Load()
 	if len(all) == 0 {
@@ -74,7 +75,7 @@ func (h *Hub) LagOf(container string) *Lag {
 	return all[""]
 }
 
-// Lags lists every lag.
+// Lags lists the simulated replica lags, ordered by container.
 func (h *Hub) Lags() []LagState {
 	all := *h.lags.Load()
 	states := make([]LagState, 0, len(all))

@@ -98,7 +98,7 @@ func compileBody(body map[string]any) (matches []bodyMatch, mistakes []error) {
 	return matches, mistakes
 }
 
-// compileContains parses the pointers of Match.Contains.
+// compileContains parses the JSON pointers that are the keys of Match.Contains.
 func compileContains(contains map[string]string) (matches []bodyMatch, mistakes []error) {
 	for _, at := range slices.Sorted(maps.Keys(contains)) {
 		p, err := parsePointer(at)

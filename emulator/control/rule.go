@@ -40,7 +40,7 @@ const (
 	// Answer responds with the decision's Status or Condition instead of the real response. If Before returns it, the
 	// operation is not applied.
 	Answer
-	// Detach detaches the AMQP link with the decision's Condition.
+	// Detach detaches the AMQP link, with Decision.Condition as the error condition.
 	Detach
 	// Reset drops the connection. For HTTP it is the same as Drop.
 	Reset
@@ -163,8 +163,8 @@ type RuleState struct {
 	Matched  int  `json:"matched"`  // operations that matched
 	Fired    int  `json:"fired"`    // operations on which the rule fired
 	Held     int  `json:"held"`     // operations currently held
-	Reached  bool `json:"reached"`  // fired since the last release
-	PeerGone bool `json:"peerGone"` // a held client disconnected since the last release
+	Reached  bool `json:"reached"`  // the rule has fired since held operations were last released
+	PeerGone bool `json:"peerGone"` // a client disconnected while the rule held its operation; reset when the rule is released
 }
 
 // Duration is a time.Duration encoded in JSON as a string, such as "1.5s".

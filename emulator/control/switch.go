@@ -50,7 +50,8 @@ func (h *Hub) Switch(name string, off bool) error {
 	return nil
 }
 
-// Switches lists all switches, including per-entity switches that are off.
+// Switches lists the emulator behaviours that can be switched off, with their states. A switch for a single
+// entity is listed only while it is off.
 func (h *Hub) Switches() []SwitchState {
 	off := *h.switches.Load()
 	names := slices.Collect(maps.Keys(knownSwitches))

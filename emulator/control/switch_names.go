@@ -6,7 +6,8 @@ type knownSwitch struct {
 	perEntity bool   // may also be turned off for one entity: "name/entity"
 }
 
-// knownSwitches lists every switch. The code that implements a behaviour checks its switch with Hub.Off.
+// knownSwitches lists the emulator behaviours that a test can switch off. The code that implements a behaviour
+// checks its switch with Hub.Off.
 var knownSwitches = map[string]knownSwitch{
 	// Messages and locks in queues.
 	"servicebus.ttl":                   {off: "new messages never expire"},

@@ -67,7 +67,7 @@ func (g *groups) rows(w *work) iter.Seq[row] {
 	}
 }
 
-// total accumulates one aggregate.
+// total accumulates the value of one aggregate function, such as COUNT or SUM.
 type total struct {
 	count      int64
 	trues      int64

@@ -130,7 +130,7 @@ func (s *Server) checkToken(r *http.Request, token string) *failure {
 		if err == nil {
 			return nil
 		}
-		mistakes = cmp.Or(mistakes, err) // report the error for the host name that the client used
+		mistakes = cmp.Or(mistakes, err) // keep the first error: its audience is the host that the client used
 	}
 	return refuse(http.StatusUnauthorized, "The bearer token is not accepted: %s.", mistakes)
 }

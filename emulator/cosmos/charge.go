@@ -51,8 +51,8 @@ func writeCharge(old, new *document) float64 {
 	return cents(charge)
 }
 
-// queryCharge returns the charge for a page. units is the cost of a point read of every item that it
-// examined.
+// queryCharge returns the request charge for one page of query results. units is what point reads of all the
+// examined items would cost.
 func queryCharge(units float64) float64 { return cents(max(queryUnits, units)) }
 
 // consistent adjusts a charge for the request's consistency level. Strong and bounded staleness reads use two

@@ -65,9 +65,9 @@ func TestCharge_GrowsWithIndexedPaths(t *testing.T) {
 	_, _, c := chargeWorld(t, cosmos.Options{})
 	for item, paths := range map[string]int{
 		`{"id":"1","pk":"p"}`:                                      2,
-		`{"id":"1","pk":"p","padding":"x"}`:                        2, // /padding is excluded
+		`{"id":"1","pk":"p","padding":"x"}`:                        2, // /padding is not indexed
 		`{"id":"1","pk":"p","a":1,"n":null,"d":{"x":1,"y":[1,2]}}`: 7,
-		`{"id":"1","pk":"p","o":{"x":1,"y":{"z":2}}}`:              2, // everything under /o is excluded
+		`{"id":"1","pk":"p","o":{"x":1,"y":{"z":2}}}`:              2, // nothing under /o is indexed
 		`{"id":"1","pk":"p","e":{},"l":[]}`:                        2,
 	} {
 		want := float32(5 + 0.04*float64(paths))

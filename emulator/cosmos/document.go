@@ -18,7 +18,7 @@ type document struct {
 	ts        int64  // _ts, in Unix seconds
 	ttl       int64  // the item's ttl property, or 0 if it has none
 	lsn       uint64 // LSN of the commit that wrote this version
-	place     int    // position within that commit
+	place     int    // this write's position among the writes of its commit
 	indexed   int    // number of indexed values, for the request charge
 	text      []byte // JSON as returned to clients, including system properties
 

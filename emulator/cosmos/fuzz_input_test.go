@@ -11,8 +11,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// Any patch is either rejected or produces an item that can be encoded and parsed again. It never modifies
-// its input.
+// Any patch is either rejected or produces an item that can be encoded and parsed again. Applying a patch never
+// modifies the original item.
 func FuzzPatch(f *testing.F) {
 	deep := strings.Repeat(`{"a":`, 100) + "1" + strings.Repeat("}", 100)
 	for _, seed := range [][2]string{
@@ -43,7 +43,7 @@ func FuzzPatch(f *testing.F) {
 		if textOf(item) != before {
 			t.Fatalf("%s has changed %s to %s", patch, before, textOf(item))
 		}
-		if refusal != nil || nesting(changed) > maxNesting { // applyPatch rejects both
+		if refusal != nil || nesting(changed) > maxNesting { // the patch failed, or the server would reject its result as too deeply nested
 			return
 		}
 		written := textOf(changed)

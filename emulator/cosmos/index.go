@@ -96,7 +96,8 @@ type run struct{ low, high indexKey }
 func (r run) holds(k indexKey) bool { return r.low.compare(k) <= 0 && k.compare(r.high) <= 0 }
 
 // bound is a condition on one property path, derived from a WHERE clause. Every item that matches the clause has
-// an index key within one of the bound's key ranges. So may other items, so the clause is still evaluated.
+// an index key within one of the bound's key ranges. The ranges may also contain items that do not match, so the
+// clause is still evaluated.
 type bound struct {
 	path []string
 	runs []run
@@ -185,8 +186,8 @@ func eitherBound(left, right []bound) []bound {
 
 var mirrored = map[string]string{"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
-// boundBy converts a comparison of a property path with a literal to a bound. It treats < and > as inclusive,
-// which is safe because the filter is still evaluated for each item.
+// boundBy converts a comparison such as c.age < 5 to a range of index keys. It treats < and > as inclusive, which
+// is safe because the filter is still evaluated for each item.
 func boundBy(operator string, of, with expression, alias string) (bound, bool) {
 	name, path, ok := pathOf(of)
 	l, isLiteral := with.(literal)
@@ -231,7 +232,7 @@ func greatest(v value) (indexKey, bool) {
 	case number:
 		return indexKey{rank: rank(v), number: math.Inf(1)}, true
 	case string:
-		return indexKey{rank: rank(v) + 1, number: math.Inf(-1)}, true // there is no largest string
+		return indexKey{rank: rank(v) + 1, number: math.Inf(-1)}, true // there is no largest string, so use the smallest key of the next type
 	}
 	return indexKey{}, false
 }

@@ -81,7 +81,7 @@ func (o *overlay) precondition(op operation, old *document) *failure {
 	case op.kind == "create":
 		return nil
 	case op.kind == "upsert" && !exists && op.ifMatch != "" && o.store.off("cosmos.upsert-absent"):
-		matches = false // simulated bug: Azure creates the item
+		matches = false // a deliberate bug for mutation tests; Azure would create the item
 	case (op.kind == "replace" || op.kind == "delete") && o.store.off("cosmos.absent"):
 	case op.kind != "upsert" && !exists:
 		return refuse(http.StatusNotFound, "Entity with the specified id does not exist in the system. ResourceType: Document")
@@ -92,8 +92,8 @@ func (o *overlay) precondition(op operation, old *document) *failure {
 	return nil
 }
 
-// save writes an item to the overlay. It checks the size limit and unique keys; the caller has checked the
-// rest.
+// save adds an item to the uncommitted writes. It checks only the size limit and unique keys; the caller must
+// validate the rest of the request.
 func (o *overlay) save(op operation, old *document, body *object) outcome {
 	d, err := o.put(old, op.id, body)
 	if err != nil {

@@ -56,8 +56,8 @@ type lock struct {
 	kept keeper // nil for an in-memory account
 }
 
-// Lock calls Begin before it locks the mutex. Begin may block until the write buffer has room, and waiting
-// for the disk must not hold up other requests.
+// Lock starts an atomic disk write, and then locks the mutex. The order matters: Begin may block until the write
+// buffer has room, and waiting for the disk must not hold up other requests.
 func (l *lock) Lock() {
 	if l.kept != nil {
 		l.kept.Begin()
@@ -65,7 +65,7 @@ func (l *lock) Lock() {
 	l.held.Lock()
 }
 
-// Unlock unlocks the mutex and ends the atomic write.
+// Unlock unlocks the mutex. If the account is persisted, it also ends the atomic disk write that Lock started.
 func (l *lock) Unlock() {
 	l.held.Unlock()
 	if l.kept != nil {

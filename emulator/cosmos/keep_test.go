@@ -185,7 +185,7 @@ func TestPersistence_RespondsOnlyAfterSync(t *testing.T) {
 	})
 }
 
-// If the disk fails, the client gets no response, because the state behind it is not on disk (cosmos/V9).
+// If the disk fails, the client gets no response, which would report state that was never saved (cosmos/V9).
 func TestPersistence_DiskFailureAbortsResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, p := onPaper(t)

@@ -119,7 +119,7 @@ func (t stored) skipString(i int) int {
 func (t stored) value() value {
 	v, err := parseValue(t)
 	if err != nil {
-		panic("a stored document is not what was stored: " + err.Error()) // appendValue writes valid JSON
+		panic("a stored document is not what was stored: " + err.Error()) // cannot happen: appendValue wrote t, and writes only valid JSON
 	}
 	return v
 }

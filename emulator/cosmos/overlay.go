@@ -22,7 +22,8 @@ type overlay struct {
 	written []changed // pending writes, in order of each item's first write
 }
 
-// begin opens an overlay. The caller holds the store's lock until after commit.
+// begin opens an overlay, which collects the uncommitted writes to one partition. The caller holds the
+// store's lock until after the commit.
 func (s *store) begin(c *container, key partitionKey, now clock) *overlay {
 	return &overlay{
 		store: s, container: c, partition: key.canonical(), now: now,

@@ -20,7 +20,8 @@ type plain struct {
 // duplicate names is quadratic.
 const mostPlain = 32
 
-// parsePlain returns the same value as parseThoroughly, or ok == false if it gives up.
+// parsePlain is a fast JSON parser for simple input. If ok is false, the caller must use the full parser,
+// parseThoroughly. Otherwise the two return the same value.
 func parsePlain(data []byte) (v value, ok bool) {
 	p := plain{text: string(data)}
 	if !utf8.ValidString(p.text) {

@@ -146,7 +146,7 @@ func (s *Server) serveQuery(c *call) reply {
 	if f != nil {
 		return s.record(c, reply{failure: f, session: k.session})
 	}
-	// A page never spans partitions, so an empty one can have a continuation.
+	// A page never spans partitions, so even an empty page can have a continuation token.
 	if !page.next.more && k.across != nil && at.within != nil && at.within.Max < hashSpace {
 		page.next = continuation{bound: at.bound, more: true, within: rangeAt(k.across, at.within.Max)}
 	}
@@ -255,7 +255,8 @@ func (s *Server) listed(c *call, name string, bodiesOf func(*call) (string, []*o
 	if f != nil {
 		return s.record(c, reply{failure: f})
 	}
-	// Unlike a scan of items, a resource list that fills exactly one page needs no empty last page.
+	// If all the listed resources fit on this page, return no continuation token. A scan of items, in contrast,
+	// follows a full last page with an empty one.
 	if len(page.results) == len(bodies) {
 		page.next = continuation{}
 	}

@@ -75,7 +75,7 @@ func (d *document) position() uint64 {
 	if cached := d.cachedPosition.Load(); cached != 0 {
 		return cached
 	}
-	key := partitionKey(mustParse(d.partition).([]any)) // {} encodes undefined and has the same hash
+	key := partitionKey(mustParse(d.partition).([]any)) // an undefined partition key is stored as {}, which has the same hash
 	position := positionOf(key)
 	d.cachedPosition.Store(position)
 	return position

@@ -46,7 +46,8 @@ func (w *world) sendBy(transport http.RoundTripper, r request) answer {
 	return must2(w.ask(transport, r))(w.t)
 }
 
-// ask is like sendBy, but returns an error instead of calling t.Fatal, so other goroutines can use it.
+// ask sends a raw HTTP request through transport. It returns an error instead of calling t.Fatal, so any goroutine
+// can use it.
 func (w *world) ask(transport http.RoundTripper, r request) (answer, error) {
 	req, err := http.NewRequestWithContext(w.t.Context(), r.method, "http://cosmos.test:8081"+r.path, strings.NewReader(r.body))
 	if err != nil {

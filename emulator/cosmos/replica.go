@@ -73,8 +73,8 @@ func (r *replica) follow(c commit) {
 	r.catchUp(c.at)
 }
 
-// catchUp applies the queued commits that are further behind than the configured lag, which is either a duration or
-// a number of commits.
+// catchUp applies to the replica the queued commits that have waited longer than its configured lag. The lag is
+// either a duration or a number of commits.
 func (r *replica) catchUp(now time.Time) {
 	most := mostBehind
 	if r.lag.Commits > 0 {

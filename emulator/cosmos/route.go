@@ -9,7 +9,7 @@ import (
 // target is the resource or feed that a request's URL path addresses.
 type target struct {
 	resourceType string // resource type in the signature: "", dbs, colls, docs, pkranges or offers
-	link         string // resource link in the signature
+	link         string // resource link that the Authorization header signs
 
 	path string // escaped URL path
 

@@ -11,8 +11,8 @@ func (s *selection) rows(r row) iter.Seq[row] {
 	return func(yield func(row) bool) { s.bind(r, 0, yield) }
 }
 
-// bind recursively binds the sources s.from[from:] and yields each matching row. It returns false to stop the
-// iteration.
+// bind extends r with every combination of values from the FROM and JOIN sources s.from[from:], and yields the
+// rows that match WHERE. It returns false to stop the iteration.
 func (s *selection) bind(r row, from int, yield func(row) bool) bool {
 	if from == len(s.from) {
 		if s.where != nil && eval(s.where, r) != true {

@@ -9,7 +9,7 @@ import (
 // them in creation order, starting after the given ordinal.
 type items func(after uint64) iter.Seq[*document]
 
-// ordinalOf returns the ordinal of the nth item, or 0 if there are fewer than n.
+// ordinalOf returns the nth item's creation number in its container, or 0 if there are fewer than n items.
 func (all items) ordinalOf(n int) uint64 {
 	for d := range all(0) {
 		if n--; n == 0 {

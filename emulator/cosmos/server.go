@@ -73,8 +73,8 @@ func serve(h *control.Hub, o Options, held *store) *Server {
 // Transport returns an in-process transport to the server, for use as ClientOptions.Transport in azcosmos.
 func (s *Server) Transport() *inprocess.RoundTripper { return s.transport }
 
-// ComputeGateway returns a handler that serves the same account as if Options.ComputeGateway were true. Its account
-// document advertises the address that the client used.
+// ComputeGateway returns a handler for the same account that, like Azure's compute gateway, accepts item IDs with
+// characters such as slashes. Its account document advertises the address that the client used.
 func (s *Server) ComputeGateway() http.Handler {
 	gateway := *s
 	gateway.options.ComputeGateway = true
@@ -122,9 +122,9 @@ func (c *call) minimal() bool { return strings.EqualFold(c.header("Prefer"), "re
 
 // ServeHTTP handles one REST API request.
 //
-// Client isolation is checked after reading the request (net/http cannot detect a disconnect earlier) and again
-// before responding. In between, a request held by a fault rule that sets Late is applied even if its client is
-// isolated, like a write already in flight.
+// A test can cut a client off with Hub.Isolate. ServeHTTP checks for that after reading the request (net/http
+// cannot detect a disconnect earlier) and again before responding. In between, a request held by a fault rule that
+// sets Late is applied even if its client is cut off, like a write already in flight.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{request: r}
 	c.op = control.Op{Service: "cosmos", Client: applicationID(r.UserAgent())}
@@ -328,8 +328,8 @@ func notAllowed(c *call) *failure {
 	return refuse(http.StatusMethodNotAllowed, "%s is not a method of %s.", c.request.Method, c.request.URL.EscapedPath())
 }
 
-// clock returns the emulator's time and TTL switches. rule names the switch that disables expiry for the calling
-// operation, such as "cosmos.ttl-read".
+// clock returns the emulator's time, and which TTL behaviours are enabled; tests can switch each one off. rule
+// names the switch that disables expiry for the calling operation, such as "cosmos.ttl-read".
 func (s *Server) clock(rule string) clock {
 	return clock{
 		seconds: s.hub.Now().Unix(), expiry: !s.hub.Off("cosmos.ttl") && !s.hub.Off(rule),

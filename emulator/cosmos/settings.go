@@ -219,8 +219,8 @@ func (s settings) indexes(path []string) bool {
 	return precision(s.included, path) > precision(s.excluded, path)
 }
 
-// precision scores the most precise policy path that covers path, or returns -1 if none does. A longer path
-// scores higher, and at equal length /? beats /*.
+// precision scores the most specific path of an indexing policy that covers the given property path, or returns -1
+// if none does. A longer path scores higher, and at equal length /? beats /*.
 func precision(policy []indexPath, path []string) int {
 	best := -1
 	for _, p := range policy {

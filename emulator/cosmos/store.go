@@ -28,7 +28,7 @@ type store struct {
 	off func(rule string) bool // reports whether a test has switched off a guarantee; see control.Hub.Off
 	hub *control.Hub           // provides the clock and replica lag settings
 
-	committed func(container string, versions []Version) // Options.Committed
+	committed func(container string, versions []Version) // committed, if set, is called with every item change, in commit order.
 
 	scratch []byte // reusable buffer for encoding items
 }
@@ -50,8 +50,8 @@ type container struct {
 	etag     string
 	settings settings
 	entity   string   // lower-case name, as used in fault rules
-	replica  *replica // nil unless a lag is set
-	kept     keeper   // same as store.kept
+	replica  *replica // nil unless a replica lag is simulated
+	kept     keeper   // persists changes to disk; nil for an in-memory account
 	bucket   string   // name of the container's bucket in the disk store
 
 	ranges []keyRange // physical partitions, sorted by position and ID; the slice is never modified in place
@@ -154,7 +154,7 @@ func (s *store) dropContainer(k *container) {
 	k.eraseAll()
 }
 
-// putOffer adds or replaces an offer.
+// putOffer adds or replaces an offer: the Cosmos DB resource that holds provisioned throughput.
 func (s *store) putOffer(o *offer, body *object, etag string) {
 	o.body, o.etag = body, etag
 	s.offers[o.rid] = o

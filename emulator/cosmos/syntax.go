@@ -25,7 +25,7 @@ type selection struct {
 	limit    int
 
 	aggregates []*aggregate // the aggregate calls in columns, ordered by aggregate.index
-	size       int          // number of tokens in the whole query, which scales the work budget per item
+	size       int          // the number of tokens in the whole query; a longer query may do more work per item
 	fromAt     span         // the tokens after FROM
 	whereAt    span
 }

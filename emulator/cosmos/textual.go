@@ -37,8 +37,8 @@ func textTest(is func(a, b string) bool) function {
 	}}
 }
 
-// onText builds a function of one string. The work budget assumes that the result is at most a few times as
-// long as the input.
+// onText turns f into a SQL function with one string argument. Each call counts towards the query's work limit, on
+// the assumption that the result is at most a few times as long as the input.
 func onText(f func(string) value) function {
 	return function{least: 1, most: 1, apply: func(w *work, a []value) value {
 		if s, ok := a[0].(string); ok && w.spendText(4*len(s)) {
@@ -60,7 +60,7 @@ func trims(blanks func(string) string, these func(s, cutset string) string) func
 			return blanks(s)
 		}
 		cutset, ok := a[1].(string)
-		if !ok || !w.spend(len(cutset)+len(s)*(len(cutset)/1024)) { // each character of s may scan cutset
+		if !ok || !w.spend(len(cutset)+len(s)*(len(cutset)/1024)) { // charge the query's work limit for up to one scan of cutset per character of s
 			return undefined{}
 		}
 		return these(s, cutset)
@@ -129,7 +129,7 @@ func substring(w *work, a []value) value {
 	return string(runes[start : start+length])
 }
 
-// part builds LEFT or RIGHT, which return n characters from one end of a string.
+// part builds the SQL function LEFT or RIGHT, which returns n characters from one end of a string.
 func part(cut func([]rune, int64) []rune) function {
 	return function{least: 2, most: 2, apply: func(w *work, a []value) value {
 		s, ok := a[0].(string)

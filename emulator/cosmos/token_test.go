@@ -27,7 +27,7 @@ func TestAuth_ValidatesIssuedToken(t *testing.T) {
 			"https://cosmos.test":          404, // the request's host; 404 means that authorization passed
 			"https://cosmos.test/":         404,
 			"http://cosmos.test":           404,
-			"https://shop.documents.test":  404, // the host in the account document
+			"https://shop.documents.test":  404, // the host that the emulator advertises in its account metadata
 			"https://cosmos.azure.com":     404,
 			"https://cosmos.test:8081":     401,
 			"https://other.test":           401,

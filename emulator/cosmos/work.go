@@ -16,13 +16,14 @@ type work struct {
 }
 
 const (
-	maxSteps = 1 << 24 // initial step budget; work.item adds to it
+	maxSteps = 1 << 24 // evaluation steps that a query may use, plus an allowance per examined item
 	maxRows  = 1 << 20 // initial row budget; work.item adds to it
 )
 
 func newWork(now time.Time) *work { return &work{steps: maxSteps, rows: maxRows, now: now} }
 
-// item increases the budget for each examined item, so that scanning a large container does not exhaust it.
+// item increases the query's budget of steps and rows. It is called for each examined item, so that scanning
+// a large container does not exhaust the budget.
 func (w *work) item(query *selection) {
 	w.steps += 1024 + 4*query.size
 	w.rows++
@@ -33,10 +34,12 @@ func (w *work) spend(steps int) bool {
 	return w.steps >= 0
 }
 
-// spendText deducts the cost of reading or building a string of the given length.
+// spendText deducts the cost of reading or building a string of the given length from the query's budget of
+// evaluation steps. It reports whether the budget was enough.
 func (w *work) spendText(bytes int) bool { return w.spend(bytes / 16) }
 
-// weigh deducts the cost of traversing v once, and reports whether any budget remains.
+// weigh deducts the cost of traversing v from the evaluation steps that the query may still use. It reports
+// whether the query is still within that limit.
 func (w *work) weigh(v value) bool {
 	switch v := v.(type) {
 	case string:
@@ -63,7 +66,7 @@ func (w *work) weigh(v value) bool {
 	return w.steps >= 0
 }
 
-// fits reports whether v fits in a page, using a lower estimate of its encoded size.
+// fits reports whether v fits in one page of query results. It uses a lower bound of v's encoded size.
 func (w *work) fits(v value) bool {
 	left := maxPage
 	var fits func(v value) bool
@@ -99,7 +102,8 @@ func (w *work) spent() *failure {
 	return nil
 }
 
-// text encodes a result as JSON. It returns false if the budget is spent or the result is larger than a page.
+// text encodes a query result as JSON. It returns false if the page has used up its limit of evaluation steps, or
+// the result is larger than a page.
 func (w *work) text(v value) ([]byte, bool) {
 	if !w.weigh(v) || !w.fits(v) {
 		return nil, false

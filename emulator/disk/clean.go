@@ -14,8 +14,8 @@ type cleaner struct {
 	debt    int64  // bytes to examine before the next group of records is written
 }
 
-// haste is the number of bytes compacted for each byte written. At 2, the log would grow whenever more than
-// half of the oldest segment is live.
+// haste is the number of bytes compacted for each byte written. If it were only 2, the log would grow whenever
+// more than half of the records in the oldest segment are still in use.
 const haste = 4
 
 // clean performs one step of compaction if the log has too much obsolete data. It copies live records from the
@@ -60,8 +60,8 @@ func (l *log) overgrown() bool {
 	return len(l.segments) > 1 && l.total > max(fewSegments*l.medium.segment, 2*l.index.live)
 }
 
-// tidy compacts whole segments until the log is no longer overgrown. Compaction progress is not persisted, so
-// without tidy a log that is only ever opened briefly would keep growing.
+// tidy compacts whole segments until the log no longer holds too much obsolete data. Compaction progress is not
+// persisted, so without tidy a log that is only ever opened briefly would keep growing.
 func (l *log) tidy() error {
 	for l.overgrown() {
 		l.cleaner.debt = l.segments[0].size

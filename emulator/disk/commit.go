@@ -55,7 +55,8 @@ func (s *Store) done(g *group) {
 	signal(s.tell)
 }
 
-// answer is the goroutine that runs callbacks, so that they do not delay the next write.
+// answer runs the callbacks that wait for a write to finish. It has its own goroutine, so that the callbacks do
+// not delay the next write.
 func (s *Store) answer() {
 	for {
 		select {

@@ -9,8 +9,8 @@ import (
 const (
 	// segmentSize is the size in bytes at which a new segment is started.
 	segmentSize = 64 << 20
-	// ahead is the number of zero bytes written past the end of the log, so that most groups overwrite existing
-	// blocks. That costs the file system half the time and work of extending the file.
+	// ahead is the number of zero bytes written past the end of the log, so that most later writes overwrite existing
+	// blocks. Overwriting costs the file system half the time and work of extending the file.
 	ahead = 1 << 20
 	// fewSegments is the log size, in segments, up to which the log is never compacted.
 	fewSegments = 4
@@ -26,7 +26,7 @@ type medium struct {
 	ahead      int                     // zero bytes to preallocate when a group of records extends the file
 }
 
-// files returns the medium that is used outside tests.
+// files returns the medium that uses the real file system. Tests may substitute another.
 func files() medium { return medium{openFile, syncFolder, segmentSize, ahead} }
 
 // log is the set of segment files and their index. It is not safe for concurrent use.
@@ -69,7 +69,7 @@ func (l *log) write(records []byte) error {
 		}
 	}
 	if grows {
-		n, _ := g.file.WriteAt(l.zeros, g.size) // best effort: if the disk is full, a later group fails
+		n, _ := g.file.WriteAt(l.zeros, g.size) // preallocation is best effort: if the disk is full, a later write reports it
 		g.taken += int64(n)
 	}
 	if err := g.file.Sync(); err != nil {

@@ -60,7 +60,7 @@ func mustClose(t *testing.T, s *Store) {
 	}
 }
 
-// held returns the data that Load visits, and checks that the keys are in order.
+// held returns the store's content as Load reports it, and checks that the keys are in order.
 func held(t *testing.T, s *Store) content {
 	t.Helper()
 	c := make(content)

@@ -132,7 +132,7 @@ func (g *segment) cut(end int64) error {
 	return nil
 }
 
-// groupHead encodes the header of a group of records into dst. The group's data is the last two arguments, joined.
+// groupHead encodes the header of a group of records into dst. The group's data is front followed by records.
 func (g *segment) groupHead(dst []byte, number uint64, front, records []byte) {
 	le := binary.LittleEndian
 	copy(dst, groupMagic)

@@ -37,7 +37,7 @@ type Store struct {
 	spare    []byte   // the previous group's buffer, kept for reuse
 	inFlight int      // groups taken for writing whose callbacks have not all run
 	answers  []func() // callbacks of persisted groups, waiting to run
-	written  int      // number of groups that those callbacks belong to
+	written  int      // how many groups of records the callbacks in answers belong to
 	err      error    // the error that stopped writes
 
 	wake   chan struct{} // signals the commit goroutine that there are records to write
@@ -112,7 +112,7 @@ func (s *Store) Begin() {
 // End finishes the operation started by Begin.
 func (s *Store) End() { s.gate.RUnlock() }
 
-// Put writes a value, within an operation. Key and value are copied.
+// Put writes a value. Call it between Begin and End. Key and value are copied.
 func (s *Store) Put(bucket string, key, value []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,7 +122,7 @@ func (s *Store) Put(bucket string, key, value []byte) {
 	}
 }
 
-// Delete removes a key, if it exists, within an operation.
+// Delete removes a key, if it exists. Call it between Begin and End.
 func (s *Store) Delete(bucket string, key []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,7 +132,8 @@ func (s *Store) Delete(bucket string, key []byte) {
 	}
 }
 
-// Drop deletes a bucket and its keys within an operation. A later Put recreates the bucket.
+// Drop deletes a bucket and its keys, as part of the operation that Begin started. A later Put recreates the
+// bucket.
 func (s *Store) Drop(bucket string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -156,7 +157,7 @@ func (s *Store) Kept(answer func()) {
 	switch {
 	case s.err != nil:
 	case idle && s.writing != nil:
-		s.writing.answers = append(s.writing.answers, answer) // only the write in progress remains to wait for
+		s.writing.answers = append(s.writing.answers, answer) // Nothing else is pending, so the callback waits only for the write in progress.
 	default:
 		s.pending.answers = append(s.pending.answers, answer)
 		signal(s.wake)

@@ -140,7 +140,7 @@ func (d *Door) refuse(ctx context.Context, nc net.Conn) {
 	text := fmt.Sprintf("Unknown protocol. This port accepts %s, but the connection started with % x.\n", spoken, first[:n])
 	d.Log.LogAttrs(ctx, slog.LevelInfo, "connection rejected: unknown protocol",
 		slog.String("peer", peer(nc)), slog.String("speaks", spoken), slog.String("got", fmt.Sprintf("% x", first[:n])))
-	_ = nc.SetDeadline(time.Now().Add(farewellTime)) // the peer may neither read nor disconnect
+	_ = nc.SetDeadline(time.Now().Add(farewellTime)) // so that a peer that neither reads nor disconnects cannot block this goroutine
 	defer context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Now()) })()
 	_, err := fmt.Fprintf(nc, "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s",
 		len(text), text)

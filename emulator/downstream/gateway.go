@@ -10,7 +10,7 @@ import (
 // GatewayBody is the form in which a gateway writes its own responses.
 type GatewayBody string
 
-// The values are those of the field "gateway" in a fault rule.
+// The kinds of gateway error body. A fault rule selects one in its field "gateway".
 const (
 	GatewayJSON      GatewayBody = "json"       // {"statusCode":502,"message":"…"}, like Azure API Management
 	GatewayJSONError GatewayBody = "json-error" // {"error":{"code":"…","message":"…"}}

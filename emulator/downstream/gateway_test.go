@@ -49,7 +49,8 @@ func TestGateway_RespondsBeforeOrAfterTheEffect(t *testing.T) {
 	}
 }
 
-// A gateway's response has neither the API's Location header nor its replay header (downstream/S8).
+// A gateway's response has neither the API's Location header nor its Idempotent-Replayed header
+// (downstream/S8).
 func TestGateway_RemovesTheHeadersOfTheAPI(t *testing.T) {
 	for _, form := range GatewayBodies() {
 		w := httptest.NewRecorder()

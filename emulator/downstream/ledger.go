@@ -85,7 +85,7 @@ type outcome struct {
 	status   int
 	resource string // Location, empty if there is none
 	replayed bool
-	effects  int // total effects of the entry so far
+	effects  int // how many effects the calls with this path and idempotency key have had so far
 	problem  error
 	gateway  GatewayBody // if set, the gateway responds instead of the API
 	first    bool        // this call applied an effect, and counts as in progress until ledger.settled is called

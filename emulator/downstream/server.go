@@ -95,7 +95,7 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// Ledger returns the same data as GET /ledger.
+// Ledger returns the record of all calls and their effects, as GET /ledger does.
 func (s *Server) Ledger() Summary { return s.ledger.summary(func(Entry) bool { return true }) }
 
 // LedgerOf returns the ledger entries for one key. The result is empty if the key was never used.

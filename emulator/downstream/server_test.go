@@ -140,7 +140,7 @@ func TestRequest_InvalidHasNoEffect(t *testing.T) {
 	}
 }
 
-// The CRM rejects a call that has two Idempotency-Key headers (downstream/S2).
+// The fake downstream rejects a call to /customers that has two Idempotency-Key headers (downstream/S2).
 func TestIdempotencyKey_RejectsRepeatedHeader(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		r, err := http.NewRequestWithContext(t.Context(), "POST", "http://downstream/customers", strings.NewReader(`{}`))

@@ -27,7 +27,7 @@ type TokenCheck func(token, audience string) (expires time.Time, err error)
 // ErrToken is wrapped by every token validation error.
 var ErrToken = errors.New("the token is not accepted")
 
-// Lifetime is how long a token is valid.
+// Lifetime is how long an access token is valid.
 const Lifetime = 24 * time.Hour
 
 const (
@@ -82,7 +82,7 @@ func (i *Issuer) sign(text string) string {
 	return base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// Check implements TokenCheck.
+// Check validates an access token for the audience, and returns when it expires. It implements TokenCheck.
 func (i *Issuer) Check(token, audience string) (expires time.Time, err error) {
 	end := strings.LastIndexByte(token, '.')
 	if end < 0 || strings.Count(token, ".") != 2 {
@@ -113,7 +113,7 @@ func (i *Issuer) Check(token, audience string) (expires time.Time, err error) {
 
 var _ TokenCheck = (*Issuer)(nil).Check
 
-// sameAudience compares resources the way clients write them: with a slash at the end or without.
+// sameAudience reports whether two token audiences are equal, ignoring case and trailing slashes.
 func sameAudience(a, b string) bool {
 	return strings.EqualFold(strings.TrimRight(a, "/"), strings.TrimRight(b, "/"))
 }

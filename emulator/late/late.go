@@ -9,14 +9,15 @@ import (
 	"testing/synctest"
 )
 
-// Answers runs commit callbacks immediately, or queues them while stopped.
+// Answers simulates a slow disk for tests. It receives the callbacks that wait for a write to be persisted. It
+// runs them immediately, except between Stop and Start, when it queues them.
 type Answers struct {
 	mu      sync.Mutex
 	stopped bool
 	waiting []func()
 }
 
-// Kept runs the callback at once or, between Stop and Start, queues it.
+// Kept calls answer at once. Between Stop and Start, it queues answer instead.
 func (a *Answers) Kept(answer func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// maxAdminBody limits the size of a request body. The largest description that Azure allows is far smaller.
+	// maxAdminBody limits the size of a management request's body. The largest entity definition that Azure allows is
+	// far smaller.
 	maxAdminBody = 1 << 20
 	// defaultPage is the page size of a list request without $top, and maxPage is the largest page size.
 	defaultPage = 100

@@ -34,8 +34,8 @@ func tokenRefused(err error) error {
 	return refuse(http.StatusUnauthorized, "%s", strings.TrimPrefix(err.Error(), "unauthorized: "))
 }
 
-// forwarding validates the tokens for the forwarding targets. They are optional, because the Manage right on the
-// namespace allows sending to every entity in it.
+// forwarding validates the request's authorization tokens for the entities to which messages and dead letters are
+// forwarded. The tokens are optional, because the Manage right on the namespace allows sending to every entity.
 func (q *adminRequest) forwarding(to, deadLettersTo *string) error {
 	for header, target := range map[string]*string{forwardToken: to, forwardDeadLetterToken: deadLettersTo} {
 		token := strings.TrimPrefix(q.Header.Get(header), "Bearer ")

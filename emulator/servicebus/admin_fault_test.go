@@ -55,7 +55,8 @@ func TestFault_MatchesEveryAdminOperation(t *testing.T) {
 	})
 }
 
-// A held operation is discarded if its client disconnects, unless the fault rule sets Late (control/H2).
+// If a client disconnects while a fault rule holds its operation, the operation is discarded, unless the rule sets
+// Late (control/H2).
 func TestFault_HeldCreateIsDroppedOnDisconnectUnlessLate(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		for name, late := range map[string]bool{"jobs": false, "late": true} {

@@ -53,7 +53,7 @@ func TestAdmin_EnforcesQueueLimits(t *testing.T) {
 			_, err := a.CreateQueue(w.ctx, "q", &admin.CreateQueueOptions{Properties: &p})
 			w.wantStatus(err, http.StatusBadRequest, "SubCode=40000", says)
 			if p.ForwardTo != nil {
-				return // these cases apply only to creating "q"
+				return // the ForwardTo cases test only the creation of a queue, not an update
 			}
 			if got, err := a.GetQueue(w.ctx, "q", nil); got != nil || err != nil {
 				t.Errorf("%s: the refused queue is %+v, %v", says, got, err)

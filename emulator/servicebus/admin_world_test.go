@@ -23,7 +23,7 @@ func managed(t *testing.T, test func(t *testing.T, w *world, a *admin.Client)) {
 	managedAs(t, servicebus.Config{}, test)
 }
 
-// managedAs is like managed, with the given configuration.
+// managedAs runs a test with a management client, against a namespace that has the configuration c.
 func managedAs(t *testing.T, c servicebus.Config, test func(t *testing.T, w *world, a *admin.Client)) {
 	t.Helper()
 	inBubbleOf(t, c, func(t *testing.T, w *world) { test(t, w, w.management()) })

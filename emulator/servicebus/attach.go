@@ -16,7 +16,7 @@ type attachment struct {
 	path  string // entity path, with /$management for a management link; "" for $cbs
 	right Rights // the link needs a token with any of these rights; 0 if it needs no token
 	code  string // Azure's "Code" for this type of link in a forced-detach error
-	kind  string // the class name in Azure's idle-timeout error
+	kind  string // the name for this type of link in Azure's idle-timeout error
 
 	used atomic.Int64 // time of last use, in nanoseconds since the link's creation
 	at   time.Time    // creation time

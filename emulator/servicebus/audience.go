@@ -32,7 +32,8 @@ func newAudience(s *Server) *audience {
 	return &audience{server: s, groups: make(map[broker.Entity]*group), every: make(map[*group]struct{}), members: make(map[*amqp.Link]*group)}
 }
 
-// join adds a link to its entity's group. The link is removed automatically when the entity changes.
+// join adds a link to the group of links that are attached to e. The link is removed automatically when e is
+// updated or deleted.
 func (a *audience) join(c *connection, l *amqp.Link, e broker.Entity) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

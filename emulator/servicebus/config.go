@@ -21,8 +21,8 @@ const (
 	// DefaultKey is the publicly known key for DefaultKeyName. It grants all rights.
 	DefaultKey = "SAS_KEY_VALUE"
 
-	// maxConfig limits the size of a configuration file. The official emulator's limits allow only far smaller
-	// ones.
+	// maxConfig limits the size of a configuration file. Any configuration that fits the official emulator's limits
+	// is far smaller.
 	maxConfig = 4 << 20
 )
 
@@ -50,8 +50,8 @@ type Config struct {
 	Data string
 	// Log receives operational messages. If nil, they are discarded.
 	Log *slog.Logger
-	// Beyond lists, with their paths, the settings in which ReadConfig found the file to exceed the official emulator's
-	// limits. This emulator accepts them; the official one would reject the file.
+	// Beyond lists the settings in the configuration file, with their paths, that exceed the limits of Microsoft's
+	// emulator. ReadConfig fills it in. This emulator accepts them; Microsoft's would reject the file.
 	Beyond []string
 	// Databases is the file's Cosmos section, for the Cosmos DB emulator's Declare: the JSON definitions of containers,
 	// by database. The Service Bus emulator does not use it.

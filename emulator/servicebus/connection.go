@@ -195,7 +195,7 @@ func (c *connection) attachReplier(l *amqp.Link, a *attachment, entity broker.En
 		return // do not register it: Detached will not be called to remove it
 	}
 	c.mu.Lock()
-	c.repliers[address] = p // register it now, because the next frame may be a request that needs it
+	c.repliers[address] = p // register the reply link now: the next frame may be a request that replies to it
 	c.mu.Unlock()
 }
 

@@ -22,7 +22,7 @@ const batchFormat = 0x80013700
 // ones.
 const maxBatch = 4_500
 
-// Annotations that belong to the broker, and those that senders set.
+// The AMQP message annotations of Service Bus. Some are set by the broker, and others by senders.
 const (
 	annotationSequence    = amqp.Symbol("x-opt-sequence-number")
 	annotationEnqueued    = amqp.Symbol("x-opt-enqueued-time")
@@ -301,7 +301,8 @@ func (c *content) appendHead(dst []byte, hub *control.Hub, d *broker.Delivery) (
 	return dst, nil
 }
 
-// changed returns the application properties, merged with those that settlements have modified.
+// changed returns the message's application properties with changes merged in. changes holds the properties that
+// receivers have set when they settled the message.
 func (c *content) changed(changes map[string]any) (amqp.Section, error) {
 	if len(changes) == 0 {
 		return c.application, nil
@@ -320,7 +321,8 @@ func (c *content) changed(changes map[string]any) (amqp.Section, error) {
 	return section, nil
 }
 
-// data returns the body for fault rules to match against, or nil unless it is a single data section.
+// data returns the message body that fault rules match against. It returns nil unless the body is a single AMQP
+// data section.
 func data(m *broker.Message) []byte {
 	c, ok := m.Content.(*content)
 	if !ok {

@@ -30,10 +30,10 @@ type credits struct {
 	mu     sync.Mutex
 	period time.Time // start of the current period
 	used   int       // spent in this period, plus any overdraft from earlier ones
-	spent  int       // total since the server started
+	spent  int       // the credits spent since the server started
 }
 
-// depleted returns the time until the next period, or 0 if credits are left.
+// depleted returns the time until the throttling credits are refilled, or 0 if some are left.
 func (c *credits) depleted() time.Duration {
 	if c.allowance == 0 || c.lifted.Load() {
 		return 0
@@ -46,8 +46,8 @@ func (c *credits) depleted() time.Duration {
 	return max(time.Until(c.period.Add(time.Second)), time.Nanosecond)
 }
 
-// spend deducts n credits. A batch can cost more than a whole allowance, so the excess carries over to later
-// periods.
+// spend deducts n throttling credits. A batch can cost more than one period's allowance, so the excess carries
+// over to later periods.
 func (c *credits) spend(n int) {
 	if c.allowance == 0 {
 		return
@@ -87,7 +87,7 @@ func (s *Server) recordThrottled(client string, op control.Op) {
 	s.hub.Record(control.Event{Service: service, Kind: "throttled", Operation: op.Operation, Entity: op.Entity, Client: client, Key: op.Key})
 }
 
-// sendCost is one credit for each message, and one for each evaluation of a filter.
+// sendCost returns the throttling credits that a send costs: one per message, and one per filter evaluation.
 func sendCost(to broker.Entity, messages int) int {
 	if topic, ok := to.(*broker.Topic); ok {
 		return messages * (1 + topic.Filters())
@@ -95,8 +95,8 @@ func sendCost(to broker.Entity, messages int) int {
 	return messages
 }
 
-// metered wraps a $management request to charge its cost plus one credit per returned message. An empty peek
-// costs one credit.
+// metered makes a $management request spend the namespace's throttling credits: p.credits, plus one credit per
+// returned message. An empty peek costs one credit.
 func (c *connection) metered(p plan) plan {
 	run := p.run
 	p.run = func() reply {

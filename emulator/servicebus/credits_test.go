@@ -27,7 +27,7 @@ func withCredits(t *testing.T, credits int, test func(t *testing.T, w *world)) {
 	inBubbleOf(t, c, test)
 }
 
-// withoutRetries returns a client that reports throttling at once.
+// withoutRetries returns a client that does not retry, so that it returns throttling errors at once.
 func (w *world) withoutRetries() *azservicebus.Client {
 	client, err := azservicebus.NewClientFromConnectionString(connectionString, &azservicebus.ClientOptions{
 		RetryOptions: azservicebus.RetryOptions{MaxRetries: -1},

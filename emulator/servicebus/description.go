@@ -18,7 +18,7 @@ const (
 	Standard = "Standard"
 	Premium  = "Premium"
 	// AnyTier accepts settings that are valid in either tier and reports itself as Standard, so that one server can
-	// replace two namespaces.
+	// stand in for both a Standard and a Premium namespace.
 	AnyTier = "Any"
 )
 

@@ -34,7 +34,7 @@ func parseDuration(s string) (time.Duration, error) {
 	return time.Duration(whole)*time.Second + time.Duration(math.Round(fraction*ticksPerSecond))*100, nil
 }
 
-// formatDuration writes a duration as the service does, in days, hours, minutes and seconds.
+// formatDuration formats a duration as Service Bus does, in days, hours, minutes and seconds.
 func formatDuration(d time.Duration) string {
 	if d == math.MaxInt64 {
 		return maxDuration

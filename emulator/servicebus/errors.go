@@ -32,10 +32,10 @@ type refusal struct {
 	status    int32
 }
 
-// refusals is searched in order, and the first match wins. Except for throttling, every condition is one that
-// clients do not retry, because resending an invalid message cannot succeed. Unsupported features use
-// amqp:not-allowed instead of amqp:not-implemented: azservicebus retries a settlement rejected with a condition
-// that it does not know, finds the delivery already settled, and reports success.
+// refusals maps errors to AMQP conditions and status codes. The first match wins. Except for throttling, every
+// condition is one that clients do not retry, because resending an invalid message cannot succeed. Unsupported
+// features use amqp:not-allowed instead of amqp:not-implemented: azservicebus retries a settlement rejected with a
+// condition that it does not know, finds the delivery already settled, and reports success.
 var refusals = []refusal{
 	{broker.ErrLockLost, condLockLost, http.StatusGone},
 	{broker.ErrSessionLockLost, condSessionLockLost, http.StatusGone},

@@ -157,7 +157,7 @@ func TestFault_HeldDeliveryLocksOnRelease(t *testing.T) {
 			t.Errorf("the other worker received %s, want b", m.MessageID)
 		}
 		w.must(other.CompleteMessage(w.ctx, m, nil))
-		time.Sleep(lock + time.Minute) // the lock has not started, so it cannot expire
+		time.Sleep(lock + time.Minute) // the held delivery has not locked its message yet, so no lock can expire
 		w.release("held", "go")
 		if err := <-received; err != nil || len(got) != 1 {
 			t.Fatalf("received %d messages, %v; want 1", len(got), err)
@@ -177,7 +177,7 @@ func TestFault_DroppedDelivery(t *testing.T) {
 		count   uint32
 	}{
 		{"before", false, 1}, // not delivered: available immediately, and not counted
-		{"after", true, 2},   // locked and counted, but never received
+		{"after", true, 2},   // locked, and its delivery count rises, but the client never receives it
 	} {
 		t.Run(row.when, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {

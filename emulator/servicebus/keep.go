@@ -174,7 +174,7 @@ func (codec) Changes(encoded []byte) (map[string]any, error) {
 	return changes, nil
 }
 
-// DescriptionJSON writes a description of package atom.
+// DescriptionJSON encodes an entity's description, such as an atom.Queue, as JSON.
 func (codec) DescriptionJSON(description any) ([]byte, error) { return json.Marshal(description) }
 
 // QueueDescription reads the description of a queue.

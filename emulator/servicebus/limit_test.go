@@ -30,7 +30,7 @@ func TestSend_RejectedWhileEntityIsFull(t *testing.T) {
 		}
 		w.wantCondition(s.SendMessageBatch(w.ctx, batch, nil), amqp.ErrCondResourceLimitExceeded, "maximum entity size")
 		r := w.receiver(c, "small")
-		w.receiveNothing(r) // a batch is atomic
+		w.receiveNothing(r) // a batch is atomic, so none of its messages was stored
 		w.must(s.SendMessage(w.ctx, large("a"), nil))
 		w.must(s.SendMessage(w.ctx, large("b"), nil))
 		w.wantCondition(s.SendMessage(w.ctx, large("c"), nil), amqp.ErrCondResourceLimitExceeded, "maximum entity size")

@@ -31,7 +31,8 @@ func (n *management) renew(q *broker.Queue, body amqp.Map) (plan, error) {
 	}, lose: loser(q, tokens)}, nil
 }
 
-// dispositions maps the disposition-status values of update-disposition. "defered" is Azure's spelling.
+// dispositions maps each disposition-status of an update-disposition request to its settlement, and to that
+// settlement's name in fault rules. "defered" is Azure's spelling.
 var dispositions = map[string]struct {
 	engine broker.Disposition
 	rule   string

@@ -57,7 +57,8 @@ func (c *connection) perform(o operation) {
 	}()
 }
 
-// concerned reports whether the client is isolated or a fault rule could match op. It ignores op.Body.
+// concerned reports whether an injected fault may affect op: a test has cut the client off, or a fault rule could
+// match op. It ignores op.Body.
 func (c *connection) concerned(op control.Op) bool {
 	op.Service, op.Client = service, c.client
 	return c.isolated() || c.server.hub.Concerns(op)

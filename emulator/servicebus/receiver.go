@@ -171,9 +171,9 @@ func (r *receiver) deliver() {
 	}
 }
 
-// giveBack cancels reservations that cannot be sent now, such as when the client reads slowly. Starting those
-// deliveries would be unsafe if the link closed: in ReceiveAndDelete mode the messages would be lost, and in
-// PeekLock mode they would be unavailable until their locks expired.
+// giveBack returns reserved messages to the queue if they cannot be sent now, such as when the client reads
+// slowly. Starting those deliveries would be unsafe if the link closed: in ReceiveAndDelete mode the messages
+// would be lost, and in PeekLock mode they would be unavailable until their locks expired.
 func (r *receiver) giveBack(reserved []broker.Reservation) {
 	for _, reservation := range reserved {
 		reservation.Cancel()
@@ -239,8 +239,8 @@ func (r *receiver) begin(reservation broker.Reservation) {
 		link: r.link,
 		apply: func() func() {
 			d := reservation.Begin()
-			// The broker has now recorded the delivery. If an "after" fault prevents the send, it uses no link
-			// credit.
+			// The broker has now recorded the delivery. If a fault rule with When "after" prevents the send, the delivery uses
+			// no link credit.
 			return func() {
 				if d != nil {
 					r.send(d)
@@ -275,7 +275,8 @@ func (r *receiver) sendKept(d *broker.Delivery) {
 	})
 }
 
-// send sends a delivery, or queues it if the link has no credit. Its lock is already running while it waits.
+// send sends a delivery, or queues it if the link has no credit. Time in that queue counts against the message's
+// lock.
 func (r *receiver) send(d *broker.Delivery) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -298,8 +299,8 @@ func (r *receiver) resend() bool {
 	return true
 }
 
-// sendLocked returns false if the link has no credit, so that the caller retries. It returns true for a closed
-// link or an encoding error, where a retry cannot help.
+// sendLocked sends a delivery. It returns false only if the link has no credit, so that the caller retries.
+// After a closed link or an encoding error it returns true, because a retry cannot help.
 func (r *receiver) sendLocked(d *broker.Delivery) bool {
 	hub := r.connection.server.hub
 	parts, err := encode(hub, d)

@@ -10,7 +10,7 @@ import (
 // Rights is the set of permissions granted by a key or token.
 type Rights uint8
 
-// Service Bus claims. A client with Manage may also send and listen; AllRights combines the three.
+// The access rights of Service Bus. A client with Manage may also send and listen; AllRights combines the three.
 const (
 	Listen Rights = 1 << iota
 	Send

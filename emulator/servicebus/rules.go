@@ -244,7 +244,8 @@ func tierMessage(tier string) int {
 	return 0
 }
 
-// writtenDuration formats d for a description. It returns nil for zero, so that validation fills in the default.
+// writtenDuration formats d for an entity's XML description. It returns nil for zero, so that validation fills in
+// the default.
 func writtenDuration(d time.Duration) *string {
 	if d == 0 {
 		return nil

@@ -83,7 +83,8 @@ func TestAttach_AnnouncesMaxMessageSize(t *testing.T) {
 	})
 }
 
-// The SDK sends each put-token in a new AMQP session, and ends that session without detaching the $cbs links.
+// The SDK authorises each entity with a put-token request in a new AMQP session. It ends that session without
+// detaching the $cbs links.
 func TestCBS_OneConnectionAuthorizesManyEntities(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		c := w.client("worker-1")

@@ -17,7 +17,8 @@ type sender struct {
 
 var _ incoming = (*sender)(nil)
 
-// premiumBatch is the batch size that a link announces if its entity accepts larger messages.
+// premiumBatch is the maximum batch size, in bytes, that a sender link announces if its entity accepts single
+// messages larger than that.
 const premiumBatch = 1 << 20
 
 func (c *connection) attachSender(l *amqp.Link, entity broker.Entity) (accept func(), err error) {

@@ -167,7 +167,7 @@ func TestSession_AcceptNextWaitsForClientTimeout(t *testing.T) {
 		if waited := time.Since(start); waited < 9*time.Second || waited > 10*time.Second { // the SDK sends a slightly shorter timeout
 			t.Errorf("waited %v, want 10s or a little less", waited)
 		}
-		// A waiting receiver gets the session as soon as it has a message.
+		// A receiver that waits for any session gets one as soon as a message arrives in it.
 		got := make(chan *azservicebus.SessionReceiver, 1)
 		go func() {
 			r, err := c.AcceptNextSessionForQueue(w.ctx, "steps", nil)

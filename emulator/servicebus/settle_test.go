@@ -104,7 +104,7 @@ func TestRelease_PreservesCountAndOrder(t *testing.T) {
 		time.Sleep(4 * time.Minute)
 		w.send("tasks", "b", "c")
 		var last uint64
-		for range 9 { // each release uses one of those credits
+		for range 9 { // each message that the SDK releases uses one of the link's nine remaining credits
 			e, err := w.hub.WaitEvent(w.ctx, last, func(e control.Event) bool { return e.Disposition == "released" })
 			w.must(err)
 			last = e.Seq
@@ -130,7 +130,8 @@ func TestDeadLetter_AcknowledgedAsAccepted(t *testing.T) {
 		w.must(r.DeadLetterMessage(w.ctx, m, &azservicebus.DeadLetterOptions{
 			Reason: new("Keyless"), ErrorDescription: new("failed once"), PropertiesToModify: map[string]any{"more": "x"},
 		}))
-		// If the server echoed Rejected, the SDK would reconnect and wait four seconds.
+		// Dead-lettering uses the AMQP outcome Rejected. If the server echoed that outcome, the SDK would reconnect
+		// and wait four seconds.
 		if took := time.Since(start); took != 0 {
 			t.Errorf("dead-lettering took %v", took)
 		}

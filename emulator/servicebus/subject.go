@@ -18,7 +18,7 @@ type subject struct {
 	content     *content
 	properties  amqp.Properties
 	application amqp.Map
-	partition   *string // partition key set by an action; valid if repartition is true
+	partition   *string // partition key set by a subscription rule's action; valid if repartition is true
 	repartition bool
 }
 

@@ -12,12 +12,12 @@ const (
 	linkIdle        = 10 * time.Minute // a link with no transfer, settlement, flow or associated $management request
 	connectionIdle  = 5 * time.Minute  // a connection without links
 	connectionBlank = time.Minute      // a connection that never had a link
-	tokenGrace      = 20 * time.Second // a connection without a valid token
+	tokenGrace      = 20 * time.Second // how long a connection may stay open without a valid access token
 )
 
 // watch runs in one goroutine per connection. It closes idle or unauthorized links and connections, and drops
-// the connection when its client is isolated. Idle timeouts use real time. Token expiry uses the server's clock,
-// which tests can advance.
+// the connection when a test cuts its client off. Idle timeouts use real time. Token expiry uses the server's
+// clock, which tests can advance.
 func (c *connection) watch() {
 	timer := time.NewTimer(tokenGrace)
 	defer timer.Stop()
@@ -46,7 +46,7 @@ func (c *connection) wakeWatch() {
 }
 
 // inspect closes the links, or the connection, whose deadline has passed. It returns the time until the next
-// one.
+// deadline.
 func (c *connection) inspect() time.Duration {
 	next := time.Hour
 	within := func(left time.Duration) bool {

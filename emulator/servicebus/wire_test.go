@@ -36,13 +36,14 @@ func (p *plain) session() *amqp.Session {
 	return s
 }
 
-// request sends a request to a node and returns the reply's status and description.
+// request sends a request to an AMQP node, such as $cbs, and returns the reply's status and description.
 func (p *plain) request(node string, value any, properties map[string]any) (int32, string) {
 	p.w.t.Helper()
 	return p.requestOn(&amqp.ReceiverOptions{TargetAddress: "answers here"}, node, value, properties)
 }
 
-// requestOn is like request, with options for the reply link. Its target address or name must be "answers here".
+// requestOn sends a request to an AMQP node, with the given options for the reply link. The reply link's target
+// address or name must be "answers here".
 func (p *plain) requestOn(replies *amqp.ReceiverOptions, node string, value any, properties map[string]any) (int32, string) {
 	p.w.t.Helper()
 	s := p.session()

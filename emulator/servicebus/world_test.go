@@ -20,7 +20,7 @@ const connectionString = "Endpoint=sb://localhost;SharedAccessKeyName=RootManage
 
 const lock = 5 * time.Minute
 
-// keys holds the default key and three with restricted rights.
+// keys holds the default shared access key, and three keys with restricted rights.
 var keys = map[string]servicebus.Key{
 	servicebus.DefaultKeyName: {Value: servicebus.DefaultKey, Rights: servicebus.AllRights},
 	"NoManage":                {Value: servicebus.DefaultKey, Rights: servicebus.Send | servicebus.Listen},
@@ -67,7 +67,7 @@ func inBubble(t *testing.T, test func(t *testing.T, w *world)) {
 	inBubbleOf(t, usual, test)
 }
 
-// inPacedBubble is like inBubble, with Config.Pace set.
+// inPacedBubble runs a test in virtual time, on a server that waits at least pace between deliveries on a link.
 func inPacedBubble(t *testing.T, pace time.Duration, test func(t *testing.T, w *world)) {
 	t.Helper()
 	c := usual

@@ -60,8 +60,8 @@ func (r *report) bicep(ctx context.Context, _ io.Writer) error {
 
 var finding = regexp.MustCompile(`(?m)^(.+\.bicep)(?::\d+:\d+:|\(\d+,\d+\) :) (.*)$`)
 
-// secondChecker runs an optional checker, such as one with newer resource types. As with
-// the compiler, an API version that it has no types for is not a problem.
+// secondChecker runs the additional Bicep checker that BICEPCHECK names, such as one that knows newer resource
+// types. It ignores findings that the checker has no types for an API version.
 func (r *report) secondChecker(ctx context.Context, checker string, files []string) error {
 	output, err := exec.CommandContext(ctx, checker, files...).CombinedOutput()
 	found := finding.FindAllStringSubmatch(string(output), -1)

@@ -11,7 +11,8 @@ import (
 	"oneeffect/infra/check/agree"
 )
 
-// copied returns a report on a temporary copy of the repository's files, which a test may modify.
+// copied copies the repository's files to a temporary directory, which a test may modify. It returns a report
+// whose checks run on that copy.
 func copied(t *testing.T) *report {
 	t.Helper()
 	source, err := filepath.Abs("../..")

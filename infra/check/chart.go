@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// chartBase has the values that every installation needs.
+// chartBase has the Helm values that every installation of the chart needs.
 const chartBase = `
 image: oneeffect/worker
 serviceBusHost: sb-example.servicebus.windows.net
@@ -43,7 +43,8 @@ func (r *report) renderChart(ctx context.Context, values string, args ...string)
 	return rendered, nil
 }
 
-// chart validates each object of the examples against the schema of its kind.
+// chart renders the Helm chart with each of chartExamples, and validates every Kubernetes object against its
+// schema.
 func (r *report) chart(ctx context.Context, _ io.Writer) error {
 	folder, schemasErr := schemas(ctx, r.cache)
 	files, filesErr := filepath.Glob(filepath.Join(r.root, "infra", "chart", "templates", "*"))

@@ -21,7 +21,7 @@ import (
 	"time"
 )
 
-// cluster is etcd and an API server on loopback. It runs no pods.
+// cluster is etcd and a Kubernetes API server on loopback. It runs no pods.
 type cluster struct {
 	dir, server, token string
 	client             http.Client

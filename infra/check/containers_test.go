@@ -180,7 +180,7 @@ func pod(t *testing.T, o kubernetesObject, objects []kubernetesObject, data map[
 		for kind, ref := range map[string]keyRef{"ConfigMap/": e.ValueFrom.ConfigMapKeyRef, "Secret/": e.ValueFrom.SecretKeyRef} {
 			if value, found := data[kind+ref.Name][ref.Key]; found {
 				c.variables[e.Name] = value
-			} else if ref.Name != "" && (!ref.Optional || kind == "ConfigMap/") { // a ConfigMap must have even its optional keys
+			} else if ref.Name != "" && (!ref.Optional || kind == "ConfigMap/") { // This test requires a ConfigMap's key to exist even if the reference to it is optional.
 				t.Fatalf("%s: %s%s has no key %s", spec.Name, kind, ref.Name, ref.Key)
 			}
 		}

@@ -24,8 +24,8 @@ const (
 	containerOutbox    = "Name == 'oneeffect.outbox.oldest_age'"
 )
 
-// TestContract_DeploymentsWork starts the real programs as each template would, gives them
-// work, and queries what arrives through the collector.
+// TestContract_DeploymentsWork starts the real binaries as each deployment template would, gives them work, and
+// queries the telemetry that arrives through the OpenTelemetry collector.
 func TestContract_DeploymentsWork(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("needs SSL_CERT_FILE, so that the orchestrator trusts the test's issuer")
@@ -84,7 +84,8 @@ func TestContract_DeploymentsWork(t *testing.T) {
 	running.Wait()
 }
 
-// initWorker returns the resources of a project from "oneeffect init", and its program.
+// initWorker generates a project with "oneeffect init". It returns the project's Azure resources, and the path of
+// its compiled worker.
 func initWorker(t *testing.T) ([]arm.Resource, string) {
 	dir, tree := initProject(t)
 	templates := map[string]arm.Object{"main": compiled(t)["init-main"], "worker": compiled(t)["init-worker"]}
@@ -123,7 +124,8 @@ func fullStackOnAKS(t *testing.T) deployment {
 	return pods(t, resources, manifests)
 }
 
-// workerOnly expands the guide's example, and adds the entities that it expects to exist.
+// workerOnly evaluates worker-only.bicep with the example parameters in docs/reference/deploying.md, overridden by
+// changes. It adds the queues, topic and subscription that the template expects to exist already.
 func workerOnly(t *testing.T, changes arm.Object) (resources []arm.Resource, outputs arm.Object) {
 	parameters := guideParameters(t)
 	maps.Copy(parameters, changes)
@@ -175,7 +177,7 @@ func (s *site) playEveryIncident() {
 
 	// No worker is running yet, so the reconciler of a second orchestrator resends the task.
 	s.submit("resent", "customer.create", "{}")
-	s.awaitAnswer(s.url("control")+"/control/events?after=0", "", `"key":"resent","operation":"patch"`) // this write restarts the execution's age, so it must precede the jump
+	s.awaitAnswer(s.url("control")+"/control/events?after=0", "", `"key":"resent","operation":"patch"`) // Wait for the patch of the execution. It resets the execution's age, so it must precede the clock jump.
 	s.control("clock", `{"jump":"20m"}`)
 	s.start("orchestrator-2", "orchestrator")
 	s.await(func() error { return s.missing(`traces | where message == "task resent"`) })

@@ -15,8 +15,8 @@ import (
 	"sigs.k8s.io/kustomize/kyaml/kio"
 )
 
-// dryRun submits the overlays and the chart to a real API server, in a namespace under the
-// restricted Pod Security Standard.
+// dryRun submits the Kustomize overlays and the Helm chart to a real Kubernetes API server, in a namespace under
+// the restricted Pod Security Standard.
 func (r *report) dryRun(ctx context.Context, stdout io.Writer) error {
 	tree, err := agree.Read(r.root)
 	if err != nil {
@@ -51,7 +51,7 @@ func (r *report) dryRun(ctx context.Context, stdout io.Writer) error {
 	return err
 }
 
-// customKinds returns the definitions of the kinds that are not built in.
+// customKinds downloads the Kubernetes CustomResourceDefinitions for the resource kinds that are not built in.
 func customKinds(ctx context.Context) (definitions [][]byte, err error) {
 	for _, p := range published[1:] {
 		module, err := download(ctx, p.module, p.version, p.sum)
@@ -85,7 +85,7 @@ func (c *cluster) applyAll(ctx context.Context, manifests [][]byte, options stri
 			path += "/namespaces/oneeffect"
 		}
 		path += "/" + strings.NewReplacer("policys", "policies", "classs", "classes").Replace(strings.ToLower(o.GetKind())+"s")
-		if err := c.await(ctx, path); err != nil { // a new kind is served a moment after its definition
+		if err := c.await(ctx, path); err != nil { // the API server serves a custom resource only a moment after its CRD is created
 			return err
 		}
 		if err := c.request(ctx, "PATCH", path+"/"+o.GetName()+"?fieldManager=dryrun&fieldValidation=Strict"+options, o.MustString()); err != nil {

@@ -40,7 +40,7 @@ func newMeter(t *testing.T, d deployment, services ...string) meter {
 	for _, name := range services {
 		variables := d.containers[name].variables
 		variables["OTEL_TRACES_SAMPLER_ARG"] = "1"
-		variables["ONEEFFECT_"+strings.ToUpper(name)+"_ID"] = "0000001-0123456789-abcde" // as long as the suffix of a real replica's name
+		variables["ONEEFFECT_"+strings.ToUpper(name)+"_ID"] = "0000001-0123456789-abcde" // the same length as the suffix of a real replica's name
 		m.start(name, name)
 	}
 	return m
@@ -141,8 +141,9 @@ func (m meter) watchIdle() watch {
 
 func seriesOf(r otel.Record) string { return fmt.Sprint(r.Role, r.Name, r.Fields) }
 
-// busy returns the records of the idle period, plus the later records of each series that has at least as
-// many events as there were tasks. That excludes events that hit a few tasks by chance, such as a write conflict.
+// busy returns the telemetry of a service under load: the records of the idle period, plus the later records of
+// each metric series with at least as many events as there were tasks. That excludes chance events, such as a
+// write conflict.
 func (w watch) busy() []otel.Record {
 	later, events := w.telemetry.Records()[w.next:], map[string]float64{}
 	for _, r := range later {

@@ -63,7 +63,7 @@ type report struct {
 	root      string
 	cache     string // directory of the cached schemas
 	files     map[string]bool
-	templates map[string]arm.Object // by entry point; nil unless all compiled
+	templates map[string]arm.Object // the compiled Bicep templates, by entry point; nil if any failed to compile
 	problems  []agree.Problem
 }
 
@@ -107,7 +107,8 @@ func (r *report) all(ctx context.Context, stdout io.Writer) error {
 	return nil
 }
 
-// agreement checks that the files agree with each other and with the code.
+// agreement checks that the deployment files, such as the Bicep templates and Kubernetes manifests, agree with each
+// other and with the code.
 func (r *report) agreement(ctx context.Context, _ io.Writer) error {
 	if r.templates == nil {
 		return nil // the bicep step has reported the compile errors

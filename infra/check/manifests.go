@@ -17,7 +17,7 @@ import (
 	"sigs.k8s.io/kustomize/kyaml/filesys"
 )
 
-// manifests renders the overlays, and validates every object against the schema of its kind.
+// manifests renders the Kustomize overlays, and validates every Kubernetes object against the schema of its kind.
 func (r *report) manifests(ctx context.Context, _ io.Writer) error {
 	folder, err := schemas(ctx, r.cache)
 	if err != nil {

@@ -24,7 +24,8 @@ var published = []struct {
 	{"sigs.k8s.io/secrets-store-csi-driver", "v1.6.0", "h1:YpKG/2hJkp3EkRGpH5SPxg1/5AkmeD5pwHNKIlE90FU=", "config/crd/bases", convertDefinitions},
 }
 
-// schemas returns the directory of the converted schemas under cache, and creates it on first use.
+// schemas returns the directory under cache that holds the schemas for validating Kubernetes objects. On first
+// use, it creates and fills the directory.
 func schemas(ctx context.Context, cache string) (string, error) {
 	name := "schemas"
 	for _, p := range published {

@@ -11,7 +11,7 @@ import (
 	"sigs.k8s.io/kustomize/kyaml/filesys"
 )
 
-// cloud runs the deployment scripts of a copy of the repository against testdata/fake-cli.
+// cloud runs the deployment scripts in a copy of the repository, with testdata/fake-cli in place of the real CLIs.
 type cloud struct {
 	*report
 	t     *testing.T
@@ -60,7 +60,8 @@ func (c cloud) run(succeeds bool, script string, args ...string) string {
 	return string(output)
 }
 
-// applied renders and validates what kubectl was given. It returns JSON by "Kind/name", and the YAML.
+// applied renders and validates the manifests that were passed to kubectl. It returns each object as JSON, keyed by
+// "Kind/name", and all objects as YAML.
 func (c cloud) applied() (map[string]string, []byte) {
 	built, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), filepath.Join(c.state, "applied/k8s/overlays/generated"))
 	must(c.t, err)

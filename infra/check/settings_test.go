@@ -10,7 +10,7 @@ import (
 	"oneeffect/infra/check/arm"
 )
 
-// newEnvironment returns the settings, and the variables that azd itself provides.
+// newEnvironment returns an azd environment: the variables that azd itself provides, plus settings.
 func newEnvironment(settings map[string]string) map[string]string {
 	env := map[string]string{"AZURE_ENV_NAME": "trial", "AZURE_LOCATION": "westeurope", "AZURE_PRINCIPAL_ID": "<deployer.principalId>"}
 	maps.Copy(env, settings)

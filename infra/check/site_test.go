@@ -44,13 +44,14 @@ func (s *site) replacements() map[string]map[string]string {
 		"CRM_URL":                               {same: s.url("downstream")},
 		"PRINT_URL":                             {same: s.url("downstream")},
 		"APPLICATIONINSIGHTS_CONNECTION_STRING": {same: "InstrumentationKey=" + zeroID + ";IngestionEndpoint=" + s.insights.URL, "BATCH_TIMEOUT": "200ms"},
-		// The shorter export intervals are the only change that is not an address or a credential.
+		// Apart from addresses and credentials, the test changes only the deployment's export intervals, which it
+		// shortens.
 		"OTEL_EXPORTER_OTLP_ENDPOINT": {same: s.url("collector:" + collector.port), "OTEL_METRIC_EXPORT_INTERVAL": "1000", "OTEL_BSP_SCHEDULE_DELAY": "500"},
 	}
 }
 
 const (
-	same      = "" // in replacements, stands for the name of the variable that is being replaced
+	same      = "" // as a map key, means "the environment variable that is being replaced"
 	zeroID    = "00000000-0000-0000-0000-000000000000"
 	cosmosKey = "Y29udHJhY3Q="
 )
@@ -89,7 +90,8 @@ func built(t *testing.T, name string) string {
 	return program
 }
 
-// newSite starts the emulators, with the deployment's entities and database, and its collector.
+// newSite starts the emulators with the deployment's entities and database, and starts the deployment's
+// OpenTelemetry collector.
 func newSite(t *testing.T, d deployment) *site {
 	s := &site{deployment: d, t: t, dir: t.TempDir(), addresses: map[string]string{}, processes: map[string]*os.Process{}}
 	s.ctx, s.fail = context.WithCancelCause(t.Context())
@@ -153,7 +155,8 @@ var (
 	remote       = regexp.MustCompile(`://|\.(net|com)\b`)
 )
 
-// start runs a container as the named process, and waits for its probes.
+// start runs the deployment's container "name" as a local process called "process", and waits until its health
+// probes pass.
 func (s *site) start(process, name string) {
 	s.t.Helper()
 	c := s.containers[name]

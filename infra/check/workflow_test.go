@@ -40,7 +40,8 @@ func traceWorkflow(t *testing.T, d deployment) {
 	expect(t, s.log("worker")+s.log("orchestrator"), "logs go to the collector", "docs/reference/tracing.md#what-is-wrong-with-an-instance")
 }
 
-// awaitRecord returns the first record that has the name, and the fields given as keys and values.
+// awaitRecord waits for a telemetry record with the given name and fields, and returns the first one. fields
+// alternates between keys and values.
 func (s *site) awaitRecord(name string, fields ...string) (found otel.Record) {
 	s.t.Helper()
 	s.await(func() error {

@@ -65,7 +65,7 @@ type relied struct {
 	Queue         string
 	RetryQueue    string            // the projector's retry queue
 	Sources       map[string]string // by service: the entity it consumes
-	Subscriptions map[string]string // by topic
+	Subscriptions map[string]string // the name of the required subscription of each topic
 	Containers    []cosmos.Container
 	Probes        probes
 }
@@ -98,14 +98,15 @@ func complete(from io.Reader, handlers string) (constraints.Settings, error) {
 	if err != nil {
 		return s, err
 	}
-	for _, h := range loaded.Handlers { // a worker validates its Go handlers when it starts
+	for _, h := range loaded.Handlers { // only YAML handlers: a worker validates its Go handlers when it starts
 		s.Handlers = append(s.Handlers, declaredHandler(h))
 	}
 	s.Worker = s.Worker.WithTiming(deployment.Timing.Derive(s.Handlers))
 	return s, nil
 }
 
-// anywhere returns the same URL for every variable, because no constraint depends on a downstream's address.
+// anywhere returns the same URL for every environment variable in the handlers file. That is enough,
+// because no configuration constraint depends on a downstream's address.
 func anywhere(string) string { return "https://downstream.example" }
 
 func declaredHandler(h *handler.Handler) constraints.Handler {
@@ -119,7 +120,7 @@ func declaredHandler(h *handler.Handler) constraints.Handler {
 	}
 }
 
-// verdict is the result of the check.
+// verdict lists the configuration constraints that are violated, and those that could not be checked.
 type verdict struct {
 	Violations []string
 	Unchecked  []string

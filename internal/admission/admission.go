@@ -86,11 +86,11 @@ type Options struct {
 	Handlers map[string]*handler.Handler // by task type
 	Slots    int                         // the worker's concurrency
 
-	Store  Store           // nil: no pauses are read and nothing is reported
+	Store  Store           // shares pauses and circuit breaker states through Cosmos DB; if nil, none are read or written
 	Poll   time.Duration   // how often Store is read; zero means DefaultPoll
-	Worker string          // names this process in reports
+	Worker string          // the name of this process in the reports that it writes to Store
 	Rates  fleetrate.Store // required if a handler has a fleet-wide rate limit
-	Source string          // the queue or subscription, whose workers share their outages
+	Source string          // the queue or subscription; its workers share what they know about downstream outages
 
 	Consumer string // distinguishes sources of the same name in two namespaces: see typestate.Outage
 
@@ -104,7 +104,8 @@ type Options struct {
 	Meter metric.Meter // optional
 }
 
-// Controller implements [worker.Admission] for one worker process.
+// Controller decides when a worker's tasks may start, according to pauses, circuit breakers, and rate and
+// concurrency limits. It implements [worker.Admission] for one worker process.
 type Controller struct {
 	options     Options
 	instruments instruments
@@ -114,17 +115,18 @@ type Controller struct {
 
 	process  string        // identifies this process in shared outages; random, because workers on one host share a default id
 	unstored chan struct{} // signals that a change to an outage is waiting to be stored
-	storing  chan struct{} // a lock around each request for the outages, so that responses are applied in order
+	storing  chan struct{} // a lock held while the stored outages are read or written, so that responses are applied in order
 
 	yield atomic.Bool // other workers should receive the next messages: see Yields
 
 	mu      sync.Mutex // guards the fields below, and every taskType and breaker
 	known   bool       // the controller knows which task types are paused
 	stopped bool
-	changed chan struct{} // closed by notify to wake Gate; nil while no Gate waits
+	changed chan struct{} // closed to wake the goroutines that wait in Controller.Gate; nil if there are none
 }
 
-// New returns a controller. With a Store, it admits nothing until Start has read the pauses.
+// New returns a Controller. If o.Store is set, the controller lets no task run until Start has read which task
+// types are paused.
 func New(o Options) (*Controller, error) {
 	o.Poll = cmp.Or(o.Poll, DefaultPoll)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
@@ -178,8 +180,8 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.De
 	return nil, s
 }
 
-// Gate blocks while no task type can run, so that a backlog stays in the queue, or until
-// ctx is cancelled. It reports whether a type can run.
+// Gate blocks while this worker can run none of its task types, so that the messages stay in the queue. It returns
+// true once a type can run, and false if ctx is cancelled first.
 func (c *Controller) Gate(ctx context.Context) (open bool) {
 	for {
 		c.mu.Lock()
@@ -214,7 +216,7 @@ func (c *Controller) idleFor(now time.Time) (wait time.Duration) {
 	return wait
 }
 
-// notify wakes Gate. The caller holds c.mu.
+// notify wakes the Gate calls that wait for a task type to become runnable. The caller holds c.mu.
 func (c *Controller) notify() {
 	if c.changed != nil {
 		close(c.changed)

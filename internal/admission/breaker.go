@@ -36,15 +36,17 @@ type breaker struct {
 
 	suspects map[string]bool // tasks that have failed, and have not succeeded since
 
-	openedAt   time.Time // zero while closed
+	openedAt   time.Time // when the breaker opened; zero while it is closed
 	epoch      int       // counts openings and closings
 	due        time.Time // when the next trial call may start
-	suspectDue time.Time // when the next trial call may start if its task is in suspects
+	suspectDue time.Time // when a task that has already failed may make the next trial call
 	trial      *permit   // the task that is testing the downstream, if any
 
 	throttledTrials int // trials in this outage that got a 429 and did not delay the next trial
 
-	riskedAt time.Time // when a task was last allowed to run its earlier steps, to reach and test this step
+	// riskedAt is when a task was last allowed to run its earlier steps, so that it could make a trial call of this
+	// step.
+	riskedAt time.Time
 	testedAt time.Time // when a trial call by a task in suspects last failed
 	outageAt time.Time // the start of the last outage, if only a poll has succeeded since
 
@@ -190,7 +192,7 @@ func (b *breaker) suspect(task string) (known bool) {
 	b.several = b.several || task != b.first
 	known = b.suspects[task]
 	if !known && len(b.suspects) >= maxSuspects {
-		clear(b.suspects) // start again, because tasks that finish elsewhere or fail for good are never removed
+		clear(b.suspects) // Nothing else removes the tasks that finish on another worker or fail for good, so empty the full map.
 	}
 	b.suspects[task] = true
 	return known

@@ -174,7 +174,8 @@ const polling = `- type: flaky
   poll: {done: '.body.done'}
 `
 
-// acceptWhile accepts calls while up reports true. Operations finish at the given time.
+// acceptWhile makes the fake downstream accept calls while up returns true, and respond with 503 otherwise. Polls
+// report an accepted operation as done once the test has run for the duration finish.
 func (w *world) acceptWhile(up func() bool, finish time.Duration) {
 	w.respond = func(out http.ResponseWriter, r *http.Request, task string) int {
 		switch {

@@ -15,7 +15,7 @@ const (
 	// recent is how long after its own successful request a worker ignores an outage that another worker has stored.
 	// It equals the poll interval, because a stored outage can take that long to be read.
 	recent = DefaultPoll
-	// outageLife is how long the stored outage of an open breaker lasts after its last trial call.
+	// outageLife is how long Cosmos DB's record of an open circuit breaker lasts after the breaker's last trial call.
 	outageLife = 24 * time.Hour
 	// minSharedDelay is the shortest Retry-After, or extension of a Retry-After, that is written to Cosmos DB for the
 	// other workers.
@@ -170,8 +170,8 @@ func (l *outageList) remove(t *taskType, key outageKey) {
 	}
 }
 
-// merge adds this worker's unsaved changes to a task type's outages to the list. It returns functions that mark
-// those changes as saved, to be called once the list is stored. The caller holds c.mu.
+// merge updates the list with what this worker has learnt about t's outages and not yet saved. It returns
+// functions that mark those changes as saved, to be called once the list is stored. The caller holds c.mu.
 func (l *outageList) merge(t *taskType, now time.Time) (stored []func()) {
 	for _, o := range t.outages {
 		if o.refuted {
@@ -238,8 +238,9 @@ func (l *outageList) spendTrial(o *typestate.Outage, b *breaker, rank int) {
 // change is undone if the task then makes no request.
 type reservation struct{ before, after [typestate.Ranks]time.Time }
 
-// reserveTrials reserves p's trial calls in the stored outages, so that no other worker tests the same breakers at
-// the same time. That takes one conditional write. If Cosmos DB fails, the worker's own state decides.
+// reserveTrials records in Cosmos DB that p's task will make the trial calls that test whether its downstreams have
+// recovered, so that no other worker tests them at the same time. That takes one conditional write. If the write
+// fails, the worker decides from its own circuit breakers.
 func (p *permit) reserveTrials(ctx context.Context) hold {
 	p.c.mu.Lock()
 	tested := slices.DeleteFunc(slices.Clone(p.breakers), func(b *breaker) bool {

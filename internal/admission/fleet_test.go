@@ -114,7 +114,9 @@ func TestFleet_ShowsAnAdoptedBreakerOnceItsWorkerHasGone(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.failFor(time.Hour, http.StatusGatewayTimeout)
 		w.submit("flaky", "f", 40)
-		for n := range 6 { // each new worker makes a trial call, so the next worker must wait longer for its own
+		// Each new worker makes a trial call to the failing downstream, which lengthens the wait before the next
+		// worker's trial call.
+		for n := range 6 {
 			stop := w.replica(fmt.Sprint("worker-", n), nonIdempotent)
 			time.Sleep(time.Minute)
 			stop()
@@ -145,7 +147,8 @@ func TestFleet_BrokenWorkerStopsNoOther(t *testing.T) {
 				time.Sleep(20 * time.Minute) // worker-0's trial calls are now minutes apart
 				w.replicas(1, 3, handlers)
 				time.Sleep(6 * time.Minute)
-				// A worker ignores a stored outage just after a success of its own. The tasks are too far apart for that.
+				// Just after a successful call, a worker ignores an outage that another worker has stored. Submit the
+				// tasks far enough apart that this does not apply.
 				for i := range 20 {
 					w.submit("flaky", fmt.Sprint("g", i), 3)
 					time.Sleep(30 * time.Second)
@@ -259,7 +262,7 @@ func TestHealthCheck_PrecedesTheFirstCall(t *testing.T) {
 		w.failFor(time.Minute, http.StatusServiceUnavailable)
 		w.submit("flaky", "f", 30)
 		w.worker(checked)
-		w.wantEffects(7*time.Minute, 30) // a deferral takes up to five minutes
+		w.wantEffects(7*time.Minute, 30) // a postponed task is redelivered within five minutes
 		if n := w.callsBetween(0, time.Minute); n > 0 {
 			t.Errorf("%d calls while the health check failed", n)
 		}
@@ -423,7 +426,7 @@ func TestHandOn_SingleTasksTakeAboutASecond(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.replica("worker-0", healthy)
 		w.replica("worker-1", idempotent)
-		// The types alternate, because the emulator keeps delivering to the same receiver while that has credit.
+		// Alternate the task types, because the emulator keeps delivering to one receiver while it has link credit.
 		for i := range 10 {
 			time.Sleep(5 * time.Second)
 			w.submit([]string{"healthy", "flaky"}[i%2], fmt.Sprint("t", i), 1)

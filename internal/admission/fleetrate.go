@@ -22,11 +22,11 @@ const (
 	returnEarly = 10 * time.Second
 )
 
-// fleetLimit is the state of a type's fleet-wide rate limit. It is zero if the type has none.
+// fleetLimit is the state of a task type's rate limit across all workers. It is zero if the type has no such limit.
 type fleetLimit struct {
 	tokens   *fleetrate.Tokens
-	claimed  []*permit     // tasks that wait for a token with their claim held, in order
-	demanded chan struct{} // has a value when a task has started to wait
+	claimed  []*permit     // tasks that already hold their claim and wait for a rate-limit token, in order
+	demanded chan struct{} // signals that a task has started to wait for a rate-limit token
 }
 
 func newFleetLimit(rate message.Rate) fleetLimit {
@@ -129,7 +129,7 @@ func (p *permit) awaitToken(ctx context.Context) time.Duration {
 		p.claimed = append(p.claimed, p)
 		p.serveQueue()
 		p.c.mu.Unlock()
-		_ = message.Pause(ctx, maxTokenWait) // p.assignedAt shows whether a token ended the wait
+		_ = message.Pause(ctx, maxTokenWait) // ends early if a rate-limit token is assigned, which sets p.assignedAt
 		p.c.mu.Lock()
 		p.claimed = slices.DeleteFunc(p.claimed, func(other *permit) bool { return other == p })
 	}

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// mostCalls returns the largest number of calls in any period.
+// mostCalls returns the largest number of downstream calls in any time window of the given length.
 func (w *world) mostCalls(period time.Duration) (most int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -35,7 +35,8 @@ type limiter struct {
 	planned int // how many calls a task reserves under the rate limit when it starts
 	running int
 	rampAt  time.Time // no task starts before this time; concurrency then grows from 1
-	// adoptedUntil is the end of a Retry-After that another worker has received. It has the same effect as rampAt.
+	// adoptedUntil is the end of a Retry-After that another worker has received. No task starts before then, and
+	// concurrency then grows from 1.
 	adoptedUntil time.Time
 	starts       pacer // spaces the starts of tasks, so that a running task rarely waits for the rate limit
 	calls        pacer
@@ -66,7 +67,7 @@ func (l *limiter) concurrency(now time.Time) int {
 	return l.limit
 }
 
-// start counts p as running, if the limits allow it.
+// start counts a task's permit as running and returns true, if the concurrency and rate limits allow that.
 func (l *limiter) start(now time.Time, p *permit) bool {
 	if l.running >= l.concurrency(now) || l.startWait(now) > 0 {
 		return false

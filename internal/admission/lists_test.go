@@ -15,8 +15,9 @@ func orderWith(charge, ship string) string {
 		"  - {name: ship, request: {url: 'http://api.example/flaky?ship'}, idempotency: {honoured: true}" + ship + "}\n"
 }
 
-// While the breaker of a later step is open, tasks that need that step do not run their earlier steps, apart
-// from one trial. That also applies to steps with the YAML fields "compensate" or "when" (worker/W7).
+// While the circuit breaker of a later step is open, tasks that need that step do not run their earlier steps. The
+// exception is one trial task, which tests whether the downstream has recovered. The rule also applies to steps
+// with the YAML fields "compensate" or "when" (worker/W7).
 func TestHoldBack_DoesNotDependOnHowAListIsDeclared(t *testing.T) {
 	const refund = ", compensate: {request: {url: 'http://api.example/flaky?refund'}, idempotency: {honoured: true}}"
 	for name, test := range map[string]struct {

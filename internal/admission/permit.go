@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// permit implements [worker.Permit] for one delivery.
+// permit tracks one delivery's use of its task type's limits and circuit breakers. It implements [worker.Permit].
 type permit struct {
 	*taskType
 	ctx     context.Context // the delivery's context, for logs
@@ -34,12 +34,12 @@ type permit struct {
 	inPlace    bool            // the task's retries wait in this process, with the message locked
 	releasable bool            // despite inPlace, the message may be released to another worker
 	offerable  bool            // the message may be released even to a worker whose call may fail too
-	wakeHeld   <-chan struct{} // the channel phaseChanged as it was when the task arrived
+	wakeHeld   <-chan struct{} // closed the first time, after this task arrived, that tasks waiting for a circuit breaker are woken
 
 	requests int       // how many downstream requests this delivery has made
 	unused   time.Time // the end of the rate-limit interval that the task has reserved but not used yet
 
-	assignedAt time.Time // zero unless it has been assigned a token of the fleet's rate limit
+	assignedAt time.Time // when the task got a token of the rate limit that all workers share, or zero
 }
 
 // enter waits until the type's limits let the task start, or returns why it is held back. If a breaker that the
@@ -82,7 +82,8 @@ func (p *permit) Pause() typestate.Pause {
 	return p.pause
 }
 
-// SetDeadline replaces the deadline of the task's message with a later one.
+// SetDeadline extends the task's deadline to the given time. It does nothing if the task has no deadline or a later
+// one.
 func (p *permit) SetDeadline(deadline time.Time) {
 	if !p.deadline.IsZero() {
 		p.deadline = message.Latest(p.deadline, deadline)
@@ -96,8 +97,8 @@ func (p *permit) overdue(pause typestate.Pause, allowance time.Duration) bool {
 	return !p.deadline.IsZero() && now.Sub(pause.Deadline(p.deadline, now, p.deadlineLength)) > allowance
 }
 
-// Before is called before each request. It waits for the rate limits and returns zero, or returns how long to
-// defer the task.
+// Before is called before each downstream request. It either waits until the rate limits allow the request and
+// returns zero, or returns how long the task must be postponed.
 func (p *permit) Before(ctx context.Context, step handler.Step) time.Duration {
 	if wait := p.seekTrial(ctx, step); wait > 0 {
 		if p.inPlace && p.releases(ctx) {
@@ -122,8 +123,8 @@ func (p *permit) Before(ctx context.Context, step handler.Step) time.Duration {
 	return p.check() // a breaker may have opened, or a pause begun, during the wait
 }
 
-// check returns how long the task must wait before it may make its current call. The
-// breakers of later steps count too: a task does not start what it cannot finish.
+// check returns how long the task must wait before it may make its current call. It also checks the circuit breakers
+// of later steps, so that a task does not start while a downstream that it needs later is failing.
 func (p *permit) check() time.Duration {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
@@ -145,8 +146,8 @@ func (p *permit) check() time.Duration {
 	return 0
 }
 
-// mayRisk reports whether the task may run an earlier step although b, the breaker of a later step, is open. The
-// task then makes b's trial call. The caller holds c.mu.
+// mayRisk reports whether the task may run an earlier step although b, the circuit breaker of a later step, is open.
+// If so, this task later makes the call that tests whether b's downstream has recovered. The caller holds c.mu.
 func (p *permit) mayRisk(now time.Time, b *breaker) bool {
 	// A task that may be past its deadline must not run a step, so it is never used for the trial.
 	if !p.risked && (p.overdue(p.pause, 0) || !b.risk(now)) {
@@ -286,14 +287,16 @@ func (p *permit) Done() {
 		p.tokens.Withdraw()
 		p.assignedAt = time.Time{}
 	}
-	// Only the newest reservation is refunded. Refunding an older one would give two calls the same interval.
+	// Give an unused start time back to the rate limit only if it is the newest one reserved. Giving back an older one
+	// would let two calls start in the same interval.
 	if !p.unused.IsZero() && p.unused.Equal(p.calls.next) {
 		p.calls.refund(p.calls.interval)
 	}
 	p.serveQueue()
 }
 
-// endTrials lets other tasks test the given breakers. The caller holds c.mu.
+// endTrials gives up this task's right to make the trial call of the given circuit breakers, so that other tasks
+// can test whether the downstream has recovered. The caller holds c.mu.
 func (p *permit) endTrials(breakers []*breaker) {
 	for _, b := range breakers {
 		if b.trial == p {

@@ -12,8 +12,8 @@ import (
 
 const probeTimeout = 5 * time.Second
 
-// test runs the health checks that must pass before p calls the steps of the given breakers. For each open
-// breaker, it then reserves the trial call that all workers share.
+// test runs the health checks that must pass before the task calls the steps that these circuit breakers guard.
+// For each open breaker, it then reserves the trial call, so that other workers do not make a trial call too.
 func (p *permit) test(ctx context.Context, breakers []*breaker) hold {
 	for _, b := range breakers {
 		if b.step.Idempotent {
@@ -34,7 +34,9 @@ func (p *permit) test(ctx context.Context, breakers []*breaker) hold {
 func (p *permit) checkHealth(ctx context.Context, b *breaker) hold {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
-	if !b.unchecked || b.trial == p { // before a trial call, p.probe runs the health check
+	// Skip the health check if none is due. Skip it too if this task makes the breaker's trial call, because
+	// p.probe then runs the check.
+	if !b.unchecked || b.trial == p {
 		return hold{}
 	}
 	if checking := b.checking; checking != nil {
@@ -65,8 +67,8 @@ func (p *permit) checkHealth(ctx context.Context, b *breaker) hold {
 	return hold{}
 }
 
-// probe runs the step's probe, such as a health check, before a trial call whose failure could leave the task
-// half done or dead-letter it.
+// probe tests the downstream with the step's probe, such as a health check, before a circuit breaker's trial call.
+// It is used if a failed trial call could leave the task half done or dead-letter it.
 func (p *permit) probe(ctx context.Context) hold {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
@@ -83,8 +85,8 @@ func (p *permit) probe(ctx context.Context) hold {
 	return hold{}
 }
 
-// runProbe runs the step's probe, and returns any fault that it found, with its class. The
-// caller holds c.mu, which is released meanwhile.
+// runProbe checks the health of the step's downstream without running a task. If the check fails, it returns the
+// failure's class and error. The caller holds c.mu, which is released during the check.
 func (p *permit) runProbe(ctx context.Context, b *breaker, after message.FailureClass) (message.FailureClass, error) {
 	probe := b.step.Probe
 	p.c.mu.Unlock()

@@ -10,8 +10,9 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// Yields reports whether this worker should let other workers receive the next messages, and resets that flag. Its
-// own calls have failed, but theirs may succeed. Without this, Service Bus might never give them a task to try.
+// Yields reports whether this worker should let other workers receive the next messages, and clears c.yield. This
+// worker's calls have failed, but those of other workers may succeed. If it did not yield, Service Bus might never
+// give the other workers a task to try.
 func (c *Controller) Yields() bool { return c.yield.Load() && c.yield.Swap(false) }
 
 // Postpone adjusts the settlement of a task that will be retried. It sets s.Yield if another worker should get
@@ -68,9 +69,9 @@ func (t *taskType) untested() *breaker {
 	return nil
 }
 
-// nextOffer returns when this worker may again release a task for another worker's trial call. The intervals grow,
-// but restart when a worker joins: Service Bus may deliver the task to any worker, so reaching the new one can
-// take several tries.
+// nextOffer returns when this worker may again return a task to the queue, so that another worker can test whether
+// the downstream has recovered. The intervals grow, but restart when a worker joins: Service Bus may deliver the
+// task to any worker, so reaching the new worker can take several tries.
 func (t *taskType) nextOffer(b *breaker) time.Time {
 	return b.offeredAt.Add(trialInterval(b.offeredAt.Sub(message.Latest(b.openedAt, t.joinedAt)), true))
 }
@@ -108,8 +109,8 @@ func (c *Controller) reviewWaiting(ctx context.Context) error {
 // phase is the part of a breaker's state whose change must wake the tasks that wait for the breaker.
 type phase struct{ open, outdated, alone bool }
 
-// wakeOnChange wakes the tasks that wait with their messages locked, if an open breaker's phase has changed. The
-// caller holds c.mu.
+// wakeOnChange wakes the tasks that wait with their messages locked, if the open breaker b has closed or its
+// fields outdated or alone have changed. The caller holds c.mu.
 func (t *taskType) wakeOnChange(b *breaker) {
 	before := b.phase
 	if b.phase = (phase{b.open(), b.outdated, b.alone}); before.open && b.phase != before {

@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// DefaultPoll is how often a worker reads the pauses and outages. A pause then takes effect within 10 seconds,
-// even if one read fails.
+// DefaultPoll is how often a worker reads the operators' pauses and the recorded downstream outages. A pause then
+// takes effect within 10 seconds, even if one read fails.
 const DefaultPoll = 4 * time.Second
 
 const (
@@ -21,14 +21,14 @@ const (
 	startWait = 2 * time.Second
 
 	reportRefresh = time.Minute
-	// reportLife is how long a worker's report of a held-back type stays valid. It lasts until the tasks that the
-	// worker has deferred return, even if the worker restarts.
+	// reportLife is how long a worker's report that it is holding back a task type stays valid. The report lasts until
+	// the postponed tasks are delivered again, even if the worker restarts.
 	reportLife = maxDeferral + reportRefresh
 	// quiet is the longest that a task can be deferred. If no task has arrived for this long, none is still deferred.
 	quiet = maxThrottle + maxDeferral
 )
 
-// Store shares the state of task types between processes.
+// Store shares the pauses and downstream outages of task types between processes.
 type Store interface {
 	// Share reads the pauses and the outages, and passes them to the callback. If the callback returns different
 	// outages, Share stores them with a conditional write. After a conflict, it calls the callback again.
@@ -37,8 +37,8 @@ type Store interface {
 	Report(ctx context.Context, worker string, reports []typestate.Report) error
 }
 
-// Start reads the pauses. Until stop is called, it then polls them, reports held-back
-// types and exports the gauges. If the Store fails, the last known pauses apply.
+// Start reads which task types are paused. Until stop is called, it then polls for changes, stores which types
+// this worker is holding back, and exports the gauges. If the Store fails, the last known pauses apply.
 func (c *Controller) Start(ctx context.Context) (stop func(), err error) {
 	gauges, err := c.options.Meter.RegisterCallback(c.observeGauges, c.instruments.open, c.instruments.paused)
 	if err != nil {
@@ -75,8 +75,8 @@ func (c *Controller) Start(ctx context.Context) (stop func(), err error) {
 	}, nil
 }
 
-// poll runs the function do periodically until ctx is cancelled. Of several failures in a row, it logs only the
-// first. A value on the channel early ends the current wait.
+// poll runs the callback periodically until ctx is cancelled. Of several failures in a row, it logs only the
+// first. A value on the channel "early" starts the next run at once.
 func (c *Controller) poll(ctx context.Context, operation string, do func(context.Context) error, early <-chan struct{}) {
 	for failing := false; ; {
 		err, wait := do(ctx), c.options.Poll
@@ -115,7 +115,9 @@ func (c *Controller) storeLast(ctx context.Context, report func(context.Context)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startWait)
 	defer cancel()
 	if len(c.unstored) > 0 && !c.options.IgnorePauses {
-		_ = c.share(ctx, func(*outageList) {}) // if this fails, the other workers find out from their own calls
+		// Store the unsaved changes to the downstream outages. If this fails, the other workers learn the downstream's state
+		// from their own calls.
+		_ = c.share(ctx, func(*outageList) {})
 	}
 	c.mu.Lock()
 	c.stopped = true
@@ -123,8 +125,9 @@ func (c *Controller) storeLast(ctx context.Context, report func(context.Context)
 	_ = report(ctx) // if this fails, the stored reports expire anyway
 }
 
-// share reads and applies the stored pauses and outages. It then stores this worker's changes to the outages,
-// including those of the callback edit. The callback runs with c.mu held, and runs again after a conflict.
+// share synchronises this worker with the pauses and outages in Cosmos DB. It reads and applies them, and then
+// stores this worker's changes to the outages, including any that edit makes. edit runs with c.mu held, and runs
+// again after a write conflict.
 func (c *Controller) share(ctx context.Context, edit func(*outageList)) error {
 	select {
 	case c.storing <- struct{}{}:
@@ -137,7 +140,7 @@ func (c *Controller) share(ctx context.Context, edit func(*outageList)) error {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		read.Outages = slices.DeleteFunc(read.Outages, func(o typestate.Outage) bool { return !read.Now.Before(o.Until) })
-		c.apply(ctx, read) // apply before the write, which may be slow or fail
+		c.apply(ctx, read) // act on the pauses and outages now, because the write that follows may be slow or fail
 		list := &outageList{c: c, now: read.Now, entries: read.Outages}
 		stored = nil
 		for _, t := range c.types {

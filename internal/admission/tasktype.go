@@ -51,14 +51,14 @@ type taskType struct {
 
 	pause      typestate.Pause
 	pausedAt   time.Time // zero unless paused
-	nextReturn time.Time // when the last paused task is due again
+	nextReturn time.Time // when the last of the tasks that a pause has deferred is delivered again
 
 	deadlineLength time.Duration // the length of the new deadline that tasks get when the type is resumed
 
 	throttle throttle
 	outages  map[outageKey]*outage // the stored outages, which all workers of this source share
 
-	phaseChanged chan struct{} // closed and replaced by wakeWaiting
+	phaseChanged chan struct{} // closed and replaced to wake the tasks that wait for a circuit breaker
 	keepsTasks   bool          // tasks have waited for a breaker with their messages locked
 	workers      int           // the last count of the live workers that handle this type
 	joinedAt     time.Time     // when the number of live workers last increased
@@ -78,7 +78,8 @@ func newTaskType(c *Controller, name string, h *handler.Handler) *taskType {
 			t.always = append(t.always, b)
 		}
 	}
-	// A Go workflow declares no steps. It counts as one call, because it may make one call and then sleep.
+	// A Go workflow declares no steps. Count it as one call for the rate limit, because it may make one call and
+	// then sleep.
 	t.limiter = newLimiter(h.Limits, max(len(t.always), 1))
 	// Admit no more tasks than can run at once. A rate-limit token would expire while its task waits for a slot.
 	if t.tokens != nil {
@@ -97,14 +98,15 @@ func (t *taskType) neededBy(task message.Task) []*breaker {
 	return slices.DeleteFunc(slices.Clone(t.listed), func(b *breaker) bool { return b.step.Skips != nil && b.step.Skips(call) })
 }
 
-// hold is why a task cannot start. The zero value means that it can.
+// hold describes why a task cannot start yet. The zero value means that the task can start.
 type hold struct {
 	reason string
 	since  time.Time     // when the cause began, if known
-	left   time.Duration // how long it lasts at least, if known
+	left   time.Duration // the minimum time until the task can start, if known
 }
 
-// suspended returns why no call of the type may start now, such as a pause or a Retry-After, or the zero hold.
+// suspended returns why no call of the type may start now, such as a pause or a Retry-After. It returns the zero
+// value if calls may start.
 func (t *taskType) suspended(now time.Time) hold {
 	t.follow(now)
 	switch until := message.Latest(t.throttle.until, t.adoptedUntil); {

@@ -3,26 +3,27 @@ package admission
 import "time"
 
 const (
-	// maxThrottle limits how long one Retry-After stops a whole type.
+	// maxThrottle limits how long one Retry-After header holds back all tasks of a type.
 	maxThrottle = 10 * time.Minute
-	// maxTolerance is the most tasks in a row that must be throttled before their whole type is stopped.
+	// A Retry-After stops a whole task type once enough tasks in a row have been throttled. That threshold varies, and
+	// maxTolerance is its highest value.
 	maxTolerance = 8
-	// maxThrottled limits how many throttled tasks a type remembers.
+	// maxThrottled limits how many tasks of one type are remembered as having been throttled by the downstream.
 	maxThrottled = 10_000
 )
 
 // throttle decides when a Retry-After stops a whole task type. The header does not state whether the limit applies
-// to all requests or only to one customer's. So only each task's first Retry-After counts. While stopping the type
-// does not help, more throttled tasks are needed to stop it again.
+// to all requests or only to one customer's. So only each task's first Retry-After counts. If stopping the type
+// has not ended the throttling, more tasks must be throttled before the type is stopped again.
 type throttle struct {
 	since, until time.Time // the period for which the type was last stopped
 	unshared     bool      // the new value of until is not stored in Cosmos DB yet
 	evidence
 
 	successes   int             // requests that were not throttled
-	tasks       map[request]int // the throttled tasks, each with the success count at its last throttling
-	consecutive int             // tasks throttled since the last success or stop
-	stops       int             // how often the type was stopped since the last success
+	tasks       map[request]int // for each throttled request, the value of successes when it was last throttled
+	consecutive int             // tasks throttled since a request last succeeded or the task type was last stopped
+	stops       int             // how often throttling has held back the whole task type since the last success
 	selectiveAt time.Time       // when a task was last throttled again although others had succeeded
 }
 
@@ -50,8 +51,9 @@ func (t *throttle) repeated(now time.Time, task request) bool {
 	return known
 }
 
-// stop counts a task's first Retry-After, and reports whether it stops a task type that was running until now. A
-// non-idempotent call always stops the type, because every further throttled call would dead-letter a task.
+// stop records a task's first Retry-After response. It reports whether the task type was running and is now
+// stopped. A non-idempotent call always stops the type, because every further throttled call would dead-letter a
+// task.
 func (t *throttle) stop(now time.Time, after time.Duration, idempotent bool) (started bool) {
 	if !now.Before(t.until) {
 		if t.consecutive++; idempotent && t.consecutive < t.tolerance(now) {

@@ -10,8 +10,8 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// Workers that have failed, and workers that have not, make trial calls in a random order, each as early as it
-// may. Together they must still make only one trial per interval.
+// Workers test whether the downstream has recovered, in a random order and as early as they may. Some of them have
+// had failed calls, and some have not. Together they must still make only one trial call per interval.
 func TestSpendTrial_AllRanksTogetherMakeOnePerInterval(t *testing.T) {
 	b := &breaker{step: handler.Step{}}
 	for seed := range uint64(500) {

@@ -20,7 +20,7 @@ const (
 // first use. The caller holds c.mu.
 func (t *taskType) breakerOf(step handler.Step) *breaker {
 	name, sends := step.Group(), step.Entity != ""
-	groups, last := 0, (*breaker)(nil) // send steps and other steps are counted separately
+	groups, last := 0, (*breaker)(nil) // maxGroups limits the breakers of steps that send a Service Bus message separately from those of other steps.
 	for _, b := range t.breakers {
 		if b.step.Name == name {
 			return b
@@ -41,8 +41,9 @@ func (t *taskType) breakerOf(step handler.Step) *breaker {
 	return t.breakers[len(t.breakers)-1]
 }
 
-// seekTrial checks the breaker of a step that Admit could not foresee: a compensation, or a step of a Go workflow.
-// If the breaker is open, it gives p the trial call, or returns how long to wait.
+// seekTrial checks the circuit breaker of a step that was not known when the task was admitted: a compensation,
+// or a step of a Go workflow. If the breaker is open, the task gets the trial call, or the result is how long to
+// wait.
 func (p *permit) seekTrial(ctx context.Context, step handler.Step) time.Duration {
 	p.c.mu.Lock()
 	b, now := p.breakerOf(step), time.Now()

@@ -11,8 +11,8 @@ package amqpfilter
 
 import "net"
 
-// Wrap filters an AMQP connection above TLS or WebSocket. Only one goroutine may read, and only one
-// may write. observer may be nil.
+// Wrap returns a connection that filters the AMQP frames of c. c must carry plain AMQP bytes, with TLS or WebSocket
+// already decoded. Only one goroutine may read, and only one may write. observer may be nil.
 func Wrap(c net.Conn, observer Observer) net.Conn {
 	filtered := &conn{Conn: c, in: stream{rewrite: escapeTransfer, inbound: true}, out: stream{rewrite: restoreTransfer}}
 	if observer != nil {

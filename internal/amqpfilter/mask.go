@@ -13,22 +13,22 @@ import (
 //
 // Recovery from the errors does not depend on this file. See docs/internals/adr/amqp-filter.md.
 
-// masked maps each condition that makes the SDK loop to a spelling that the SDK does not recognise. The new
-// spelling has the same length, and still names the cause in the log.
+// masked maps each AMQP error condition that sends the SDK into a busy loop to a spelling that the SDK does not
+// recognise. The new spelling has the same length, and still names the cause in the log.
 var masked = map[string]string{
 	"com.microsoft:server-busy":         "com.microsoft:server-Busy",
 	"com.microsoft:timeout":             "com.microsoft:Timeout",
 	"com.microsoft:operation-cancelled": "com.microsoft:operation-Cancelled",
 }
 
-// mask disguises the error condition when the broker closes a connection, a session or a receiving link, so that
-// the SDK does not loop on it. A rejected attach and a rejected operation keep their conditions.
+// mask respells the AMQP error condition when the broker closes a connection, a session or a receiving link,
+// so that the SDK does not enter a busy loop. A rejected attach and a rejected operation keep their conditions.
 type mask struct {
 	receivers map[uint16]uint64 // the handles of accepted receiving links, by channel; the SDK has one per session
 }
 
-// apply inspects a performative from the broker. It returns the field list with the error condition masked, or nil
-// if nothing changes.
+// apply inspects an AMQP frame from the broker. If its error condition would make the SDK loop, apply returns the
+// frame's fields with that condition respelled. Otherwise it returns nil.
 func (m *mask) apply(channel uint16, kind uint64, list av.Value, fields []av.Value) av.Value {
 	switch kind {
 	case attach:

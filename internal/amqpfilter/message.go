@@ -8,8 +8,9 @@ import (
 	av "oneeffect/internal/amqpvalue"
 )
 
-// PropertyUndecodable marks a message that go-amqp cannot decode even with its values replaced, and gives the
-// cause. The message keeps its decodable metadata, and its body is the whole original message.
+// PropertyUndecodable marks a message that go-amqp cannot decode, even after this package has replaced its
+// unsupported values. The property's value is the cause. The message keeps its decodable metadata, and its body is
+// the whole original message.
 const PropertyUndecodable = "oneeffect-undecodable"
 
 // batchFormat is the message format whose data sections are messages.
@@ -95,7 +96,7 @@ func restoreMessage(message []byte) []byte {
 	return rewriteSections(message, func(s section) av.Value { return restore(s.content, 0) })
 }
 
-// rewriteSections rewrites the content of each section.
+// rewriteSections applies change to each section of an encoded AMQP message, such as its properties or its body.
 func rewriteSections(message []byte, change func(section) av.Value) (rewritten []byte) {
 	copied := 0
 	for rest := message; len(rest) > 0; {

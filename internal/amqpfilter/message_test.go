@@ -77,7 +77,7 @@ var rejected = map[string]av.Value{
 	"list of 65537 items":       av.Compound(av.List8, maxCount+1, bytes.Repeat(null, maxCount+1)),
 }
 
-// altered are values that go-amqp decodes, but that would not be sent again as they were.
+// altered are values that go-amqp can decode, but cannot encode again unchanged.
 var altered = map[string]av.Value{
 	"symbol":                symbol("express"),
 	"symbol key":            mapOf(symbol("k"), null),
@@ -195,7 +195,8 @@ func TestEscape_KeepsWhatGoAMQPEncodes(t *testing.T) {
 	}
 }
 
-// randomValue returns a value with any format code, assigned or not, and consistent sizes.
+// randomValue returns a random AMQP value with the given format code, which AMQP need not define. The value's size
+// fields are correct.
 func randomValue(r *rand.Rand, code byte, depth int) av.Value {
 	if code == av.Described {
 		return slices.Concat(av.Value{code}, randomItem(r, depth), randomItem(r, depth))

@@ -11,7 +11,8 @@ import (
 // The SDK releases a message that arrives between two receive calls, and ignores the result. If the
 // broker rejects the release, the message stays locked, and only the frames show which one it is.
 
-// Observer learns what the SDK does not report about a receiving link. Its methods must not block.
+// Observer is notified of events on a receiving AMQP link that the SDK does not report. Its methods must not
+// block.
 type Observer interface {
 	// Stranded reports a message that stays locked, because the broker has rejected its release, or has closed the
 	// link without confirming the release.
@@ -25,7 +26,7 @@ type Observer interface {
 	Releases(tag [16]byte) bool
 }
 
-// Outcomes, and the positions of fields, from sections 2.7 and 3 of AMQP 1.0.
+// The descriptor codes of delivery outcomes, and the positions of fields in frames (AMQP 1.0, sections 2.7 and 3).
 const (
 	outcomeRejected, outcomeReleased, outcomeModified = 0x25, 0x26, 0x27
 
@@ -38,7 +39,8 @@ const (
 // maxCredit is the SDK's limit of link credit. Only the latest maxCredit deliveries can still be released.
 const maxCredit = 5000
 
-// releases watches the frames in both directions of a connection, to find out which message releases fail.
+// releases watches the AMQP frames in both directions of a connection, to detect when the client fails to hand a
+// message back with the outcome "released".
 type releases struct {
 	observer Observer
 
@@ -58,8 +60,8 @@ func newReleases(observer Observer) *releases {
 	return &releases{observer: observer, local: map[uint16]*receiver{}, remote: map[uint16]*receiver{}}
 }
 
-// sent records a performative that goes to the broker. It reports whether that is an abandon which must be
-// rewritten as a release.
+// sent records an AMQP frame that goes to the broker. It reports whether the frame abandons a message that must
+// be released instead, which leaves the delivery count unchanged.
 func (r *releases) sent(channel uint16, kind uint64, fields performativeFields) (release bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,7 +96,7 @@ func asReleased(fields av.Value) av.Value {
 	return changed
 }
 
-// received records a performative that comes from the broker.
+// received updates the state of the tracked links from an AMQP frame that Service Bus has sent.
 func (r *releases) received(channel uint16, kind uint64, fields performativeFields) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

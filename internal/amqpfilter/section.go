@@ -30,7 +30,7 @@ var sectionNames = []string{
 type section struct {
 	kind     byte
 	content  av.Value
-	symbolic bool // its descriptor is one of sectionNames
+	symbolic bool // the section's descriptor is a name from sectionNames instead of a number
 }
 
 func cutSection(message []byte) (s section, rest []byte) {
@@ -64,8 +64,9 @@ var (
 	propertyFields = [][]byte{nil, binaries, texts, texts, texts, nil, texts, texts, timestamps, timestamps, texts, uints, texts}
 )
 
-// The AMQP types that these keys may have. The Service Bus SDK panics on a value of any other type.
-// PropertyUndecodable allows no type, so that a producer's property of that name is not mistaken for the filter's.
+// The AMQP types that the values of these properties and annotations may have. The Service Bus SDK panics on a value
+// of any other type. PropertyUndecodable allows no type, so that a producer's property of that name is not mistaken
+// for the one that this package sets.
 var (
 	typedProperties  = map[string][]byte{"DeadLetterReason": texts, "DeadLetterErrorDescription": texts, PropertyUndecodable: {}}
 	typedAnnotations = map[string][]byte{

@@ -14,7 +14,7 @@ const (
 
 	fieldHandle, fieldFormat, fieldMore, fieldAborted              = 0, 3, 5, 9  // in a transfer frame; fieldHandle also in a detach
 	fieldAttachHandle, fieldRole, fieldSource, fieldMaxMessageSize = 1, 2, 5, 10 // in an attach frame
-	fieldError, fieldDetachError                                   = 0, 2        // in an end or close frame; in a detach frame
+	fieldError, fieldDetachError                                   = 0, 2        // fieldError in an end or close frame, fieldDetachError in a detach
 )
 
 const (
@@ -28,7 +28,7 @@ type performativeFields [fieldAborted + 1]av.Value
 // stream filters one direction of a connection. It never adds or removes a frame, because both peers
 // count transfers for flow control.
 type stream struct {
-	rewrite func(format uint64, message []byte) []byte // returns nil to keep the message
+	rewrite func(format uint64, message []byte) []byte // returns nil to leave the message unchanged
 	inbound bool
 	mask    mask
 	observe func(channel uint16, kind uint64, fields performativeFields) // gets each performative; may be nil
@@ -49,14 +49,15 @@ type backlog struct {
 	incomplete map[uint64][]*frame // the transfer frames of incomplete messages, by link handle
 }
 
-// frame is a frame whose size field is corrected when it is written.
+// frame is an AMQP frame. Its size field is recomputed when it is written.
 type frame struct {
 	head    []byte // the header and the performative
 	payload []byte
 	format  uint64 // the message format, in the first transfer of a message
 }
 
-// filter consumes input and returns what can be passed on, which is valid until the next call.
+// filter consumes the next bytes of the AMQP stream, and returns the bytes that are ready to be passed on. The
+// returned slice is valid until the next call.
 func (s *stream) filter(input []byte) []byte {
 	if len(s.partial) > 0 {
 		s.partial = append(s.partial, input...)

@@ -36,8 +36,8 @@ func escape(v av.Value, depth int) av.Value {
 			}
 		}
 	case av.Described:
-		// go-amqp decodes a value whose descriptor AMQP itself defines as a protocol element, so such a value is escaped
-		// whole.
+		// If AMQP itself defines the descriptor, go-amqp would decode the value as a protocol element. So such a value is
+		// replaced whole by a stand-in string.
 		descriptor, _ := v.Parts()
 		if code := descriptor.Unsigned(); depth < av.MaxDepth && (code < 0x10 || code > footer) {
 			return rewriteParts(v, depth, escapeName, escape)
@@ -54,8 +54,8 @@ func escape(v av.Value, depth int) av.Value {
 	return standIn(v)
 }
 
-// escapeName is like escape, but leaves an ordinary symbol as it is. It is for places in a message, such as a
-// descriptor, where the place alone decides whether text is sent as a string or as a symbol.
+// escapeName is like escape, but leaves an ordinary AMQP symbol as it is. It is for parts of a message, such as a
+// descriptor, where the position already determines whether text is sent as a string or as a symbol.
 func escapeName(v av.Value, depth int) av.Value {
 	if v.IsText() && isPlain(v) {
 		return nil
@@ -64,7 +64,7 @@ func escapeName(v av.Value, depth int) av.Value {
 }
 
 // isPlain reports whether a text needs no escaping: it is valid UTF-8, which go-amqp requires, and does not start
-// with the prefix of a stand-in.
+// with the prefix that marks an escaped value.
 func isPlain(text av.Value) bool {
 	return utf8.Valid(text.Data()) && !bytes.HasPrefix(text.Data(), prefix)
 }
@@ -79,7 +79,8 @@ func decodableScalar(code byte) bool {
 	return false
 }
 
-// escapeItems escapes the items of a list or map. ok is false if go-amqp would still reject it.
+// escapeItems replaces the items of a list or map that go-amqp cannot handle with strings that hold their
+// encoding. ok is false if go-amqp would still reject the list or map.
 func escapeItems(v av.Value, depth int) (escaped av.Value, ok bool) {
 	if count, _ := v.Items(); count > maxCount {
 		return nil, false
@@ -121,8 +122,8 @@ func decodableArray(v av.Value, depth int) bool {
 	}
 }
 
-// changedInArray reports whether go-amqp may change an element when it sends its array. It cuts
-// negative integers to one byte, and converts times to nanoseconds, which overflow.
+// changedInArray reports whether go-amqp may corrupt this element of an array when sending. go-amqp truncates
+// negative integers to one byte, and converts times to nanoseconds, which can overflow.
 func changedInArray(element av.Value) bool {
 	if element.Is(av.Int) {
 		return int32(binary.BigEndian.Uint32(element.Data())) < math.MinInt8
@@ -151,7 +152,7 @@ func restore(v av.Value, depth int) av.Value {
 	return nil
 }
 
-// rewriteParts rewrites the descriptor and the value of a described value.
+// rewriteParts applies changeDescriptor and changeValue to the two parts of an AMQP described type.
 func rewriteParts(v av.Value, depth int, changeDescriptor, changeValue func(av.Value, int) av.Value) av.Value {
 	descriptor, value := v.Parts()
 	newDescriptor, newValue := changeDescriptor(descriptor, depth+1), changeValue(value, depth+1)

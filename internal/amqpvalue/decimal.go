@@ -52,7 +52,8 @@ func decimalOf(data []byte) Decimal {
 		return Decimal(sign + "Infinity")
 	}
 	all, width := new(big.Int).SetBytes(data), 8*len(data)-1-format.exponentBits
-	// In this form the exponent starts two bits later, and the coefficient has the implied leading bits 100.
+	// If the two bits after the sign are 11, the exponent starts two bits later, and the coefficient has the implied
+	// leading bits 100.
 	large := data[0]&0x60 == 0x60
 	if large {
 		width -= 2

@@ -21,7 +21,8 @@ func holdsAny(field reflect.Value) bool {
 	return field.IsValid() && field.Type() == reflect.TypeFor[any]()
 }
 
-// JoinDescribed returns a copy of v with other parts. [SplitDescribed] must have accepted v.
+// JoinDescribed returns a copy of the AMQP described value v, with its descriptor and content replaced.
+// [SplitDescribed] must have accepted v.
 func JoinDescribed(v, descriptor, content any) any {
 	out := reflect.New(reflect.TypeOf(v)).Elem()
 	out.Set(reflect.ValueOf(v))

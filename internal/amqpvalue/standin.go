@@ -22,13 +22,16 @@ import (
 	"strings"
 )
 
-// Prefix starts every stand-in. A received string that starts with it gets a stand-in too.
+// Prefix starts every stand-in, which is a string that takes the place of an encoded AMQP value. A received string
+// that happens to start with Prefix is also replaced by a stand-in, to avoid ambiguity.
 const Prefix = "\x00amqp:"
 
-// StandIn returns the stand-in for one encoded value, which starts with its format code.
+// StandIn returns a placeholder string that carries one encoded AMQP value: Prefix, then the bytes in base64.
+// The bytes must start with the value's AMQP format code.
 func StandIn(encoded []byte) string { return Prefix + base64.RawStdEncoding.EncodeToString(encoded) }
 
-// Literal returns what to send so that s arrives as this string, even if it looks like a stand-in.
+// Literal returns the string to send so that the receiver gets exactly s. If s starts with Prefix, it would be
+// mistaken for an encoded AMQP value (a stand-in), so Literal escapes it.
 func Literal(s string) string {
 	if !strings.HasPrefix(s, Prefix) {
 		return s
@@ -36,7 +39,8 @@ func Literal(s string) string {
 	return StandIn(Variable(String8, []byte(s)))
 }
 
-// Encoded returns the encoded value that s stands for, if s is a stand-in.
+// Encoded returns the AMQP value inside s, if s is a stand-in: a string that wraps a value which go-amqp cannot
+// handle.
 func Encoded(s string) (Value, bool) {
 	text, ok := strings.CutPrefix(s, Prefix)
 	if !ok {
@@ -93,8 +97,9 @@ func replace(v any) (readable any, changed bool) {
 	return nil, false
 }
 
-// replaceEntries replaces the stand-ins among a map's values and keys. A stand-in key becomes the text of its
-// value. If two keys then collide, the key that was already text wins.
+// replaceEntries makes a map readable by decoding its stand-ins: the placeholder strings that carry encoded AMQP
+// values. A stand-in that is a key is converted to text. If two keys then collide, the one that was already text
+// wins.
 func replaceEntries[K comparable](m map[K]any) (readable map[K]any, changed bool) {
 	readable = m
 	var renamed []string
@@ -112,7 +117,7 @@ func replaceEntries[K comparable](m map[K]any) (readable map[K]any, changed bool
 			renamed = append(renamed, name)
 		}
 	}
-	slices.Sort(renamed) // so that a collision has the same result for every delivery
+	slices.Sort(renamed) // if two map keys have the same text, the same one wins on every delivery
 	items := make([]any, len(renamed))
 	for i, name := range renamed {
 		items[i] = readable[any(name).(K)]

@@ -28,7 +28,7 @@ const MaxDepth = 100
 // matches its declared size, but its contents may be malformed. A nil Value is absent.
 type Value []byte
 
-// Cut splits b after its first value. It returns nil, b if b does not start with a complete one.
+// Cut splits b after its first AMQP value. It returns nil, b if b does not start with a complete value.
 func Cut(b []byte) (v Value, rest []byte) {
 	end := 0
 	for missing := 1; missing > 0; {
@@ -57,7 +57,8 @@ var (
 	sizeWidth  = [16]int{0xa: 1, 0xb: 4, 0xc: 1, 0xd: 4, 0xe: 1, 0xf: 4}
 )
 
-// extent returns how many bytes of b belong to a value with this format code, or -1.
+// extent returns how many bytes of b belong to a value with this AMQP format code. It returns -1 if the code is
+// invalid or b is too short.
 func extent(code byte, b []byte) int {
 	width := sizeWidth[code>>4]
 	if code < Null || len(b) < width {
@@ -93,7 +94,7 @@ func (v Value) IsText() bool { return v.Is(String8, Symbol8, String32, Symbol32)
 // Equals reports whether v is this string or symbol.
 func (v Value) Equals(text string) bool { return v.IsText() && string(v.Data()) == text }
 
-// Data returns what follows the format code and the size.
+// Data returns the bytes of the encoded AMQP value that follow its format code and size.
 func (v Value) Data() []byte { return v[1+sizeWidth[v[0]>>4]:] }
 
 // Unsigned returns the value of a boolean or an unsigned integer, and otherwise 0.
@@ -107,7 +108,7 @@ func (v Value) Unsigned() uint64 {
 	return 0
 }
 
-// Parts returns the two parts of a described value, and otherwise nil, nil.
+// Parts splits an AMQP described value into its descriptor and its value. For any other value it returns nil, nil.
 func (v Value) Parts() (descriptor, value Value) {
 	if !v.Is(Described) {
 		return nil, nil

@@ -15,12 +15,12 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Limits of the count of RUNNING and FAILED executions.
+// Limits on the work of counting the RUNNING and FAILED executions.
 const (
 	maxBacklog   = 400_000 // the most executions that are counted
 	backlogPage  = 1000
-	backlogBurst = 10_000 // RU that a count may use at once
-	backlogRate  = 200    // RU per second once backlogBurst is spent
+	backlogBurst = 10_000 // RU that counting the executions may spend before it is limited to backlogRate
+	backlogRate  = 200    // the RU per second that counting may use once backlogBurst is spent
 	backlogRetry = 10 * time.Second
 	backlogWait  = 2 * time.Second // how long a request waits for the first count
 	backlogTTL   = 24 * time.Hour  // recount after this long, because the change feed does not report expired executions
@@ -50,7 +50,8 @@ type backlog struct {
 	outdated bool    // part of the change feed was skipped, so a recount is needed
 }
 
-// census is the result of one count of the backlog, updated with the changes since that count started.
+// census is the result of one count of the RUNNING and FAILED executions, updated with the changes since that
+// count started.
 type census struct {
 	entries  map[uint64]backlogEntry // by a hash of the ID
 	started  time.Time
@@ -70,7 +71,8 @@ type backlogEntry struct {
 
 var backlogSeed = maphash.MakeSeed()
 
-// put records an execution. Only the change feed may overwrite an entry.
+// put records an execution. It replaces an existing entry only if overwrite is set, which only updates from the
+// change feed may do.
 func (c *census) put(s *execution.Summary, overwrite bool) {
 	id := maphash.String(backlogSeed, s.ExecutionID)
 	_, known := c.entries[id]
@@ -97,15 +99,15 @@ func (b *backlog) apply(page []execution.Summary) {
 	}
 }
 
-// invalidate makes the next request start a recount.
+// invalidate makes the next request count the RUNNING and FAILED executions again.
 func (b *backlog) invalidate() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.outdated = b.current != nil
 }
 
-// refresh starts a count of the backlog if one is due. If no count has finished yet, it waits briefly for the
-// result.
+// refresh starts a new count of the RUNNING and FAILED executions if the last count is outdated. If no count has
+// finished yet, it waits briefly for the result.
 func (b *backlog) refresh(ctx context.Context) {
 	b.mu.Lock()
 	if b.next == nil && (b.current == nil || b.outdated || time.Since(b.current.started) > backlogTTL) {
@@ -124,8 +126,8 @@ func (b *backlog) refresh(ctx context.Context) {
 	}
 }
 
-// totals returns how many executions are RUNNING and FAILED. It also adds those whose creation time is in
-// [since, below) to the counts in the parameter period.
+// totals returns how many executions are RUNNING and FAILED. Those created in [since, below) are also added
+// to period.
 func (b *backlog) totals(since, below time.Time, period tally) Backlog {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -187,7 +189,7 @@ func (srv *Server) countOlder(ctx context.Context, filter execution.Filter, floo
 				srv.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "backlog count failed; the overview's totals are incomplete", slog.Any("err", err))
 			}
 			if errors.Is(err, message.ErrRefused) {
-				after = "" // the continuation may no longer be valid
+				after = "" // restart the query, because its continuation token may no longer be valid
 			}
 			pause += backlogRetry
 		}
@@ -197,7 +199,7 @@ func (srv *Server) countOlder(ctx context.Context, filter execution.Filter, floo
 	}
 }
 
-// add records executions that the count in progress has found.
+// add adds a page of executions to the count in progress. It reports whether that count has exceeded its size limit.
 func (b *backlog) add(page []execution.Summary) (full bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

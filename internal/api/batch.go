@@ -25,7 +25,7 @@ const (
 	batchItemForm    = `{"type":…, "payload":…, "tasks":[…], "executionId":…, "idempotencyKey":…, "previousKeys":[…], "runAt":…}`
 )
 
-// batchItems are undecoded submissions, so that an invalid one fails alone.
+// batchItems are a batch's submissions as raw JSON, so that an invalid one does not fail the whole batch.
 type batchItems []jsontext.Value
 
 // UnmarshalJSONFrom stops at maxBatch items: millions of tiny ones would exhaust memory.

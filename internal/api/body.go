@@ -91,7 +91,7 @@ func decodeBody(text []byte, into any, form string) error {
 	return nil
 }
 
-// decodeProblem explains a mismatch in terms of JSON fields instead of Go types.
+// decodeProblem describes an error from decoding a request body in terms of JSON fields instead of Go types.
 func decodeProblem(err error, form string) problem {
 	if p, ok := asProblem(err); ok { // an UnmarshalJSON method has already described the problem
 		return p
@@ -135,12 +135,14 @@ func writeJSON(w http.ResponseWriter, status int, v any) error {
 const DefaultRequestBytes = 6 << 20
 
 const (
-	maxBody    = 1 << 20
-	smallBody  = 8 << 10 // bodies up to this size are not counted, so that operator actions work during an overload
+	maxBody = 1 << 20
+	// Bodies up to smallBody do not count towards the limit on request bytes in progress, so that operator actions work
+	// during an overload.
+	smallBody  = 8 << 10
 	budgetWait = 500 * time.Millisecond
 )
 
-// limitBody limits the size of one body, and of all bodies in progress together.
+// limitBody limits the size of each request body, and the total size of the bodies of all requests in progress.
 func (srv *Server) limitBody(limit int64, next handlerFunc) handlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		r = r.WithContext(orchestrator.WithRequestStart(r.Context()))
@@ -150,7 +152,7 @@ func (srv *Server) limitBody(limit int64, next handlerFunc) handlerFunc {
 			return readProblem(err)
 		}
 		if size > smallBody {
-			size = min(size, int64(srv.MaxRequestBytes)) // a body larger than the budget runs alone
+			size = min(size, int64(srv.MaxRequestBytes)) // a body above this limit reserves all of it, excluding other large requests
 			ctx, cancel := context.WithTimeout(r.Context(), budgetWait)
 			defer cancel()
 			if err := srv.bodyBytes.Acquire(ctx, size); err != nil {

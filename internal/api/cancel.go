@@ -66,7 +66,7 @@ func (srv *Server) cancellable(ctx context.Context, req wire.Cancellation) (page
 	}
 	filter := execution.Filter{Statuses: []execution.Status{execution.Running}, Types: []string{req.Type}, Since: req.Since.Truncate(time.Second)}
 	states := []struct {
-		prefix string // marks the continuation tokens of this state
+		prefix string // starts the continuation tokens that belong to this list
 		list   func(ctx context.Context, after string) ([]execution.Summary, string, error)
 	}{
 		{"children:", inOutbox(execution.LaneTasks)},
@@ -76,7 +76,7 @@ func (srv *Server) cancellable(ctx context.Context, req wire.Cancellation) (page
 		{"cancels:", inOutbox(execution.LaneCancels)},
 	}
 	first, after := 0, ""
-	for i, state := range states { // the prefix of req.After tells at which state to resume
+	for i, state := range states { // the prefix of the cursor req.After selects the listing to resume
 		if rest, ok := strings.CutPrefix(req.After, state.prefix); ok && rest != "" && (after == "" || len(rest) < len(after)) {
 			first, after = i, rest
 		}

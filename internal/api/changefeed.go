@@ -17,8 +17,9 @@ const (
 	followPage    = 500
 	followBackoff = 30 * time.Second // the longest wait after failures
 
-	// Limits on how much of the change feed is read to load the index, or to catch up after the feed was suspended.
-	historyEnough  = 1000 // once a time window has this many executions, no longer window is tried
+	// Limits on how much of the change feed is read to load the in-memory index of executions, or to catch up after
+	// reading was suspended.
+	historyEnough  = 1000 // ever longer periods of the feed are loaded until one has this many executions
 	historyLimit   = 5000 // a time window with more executions than this is abandoned
 	historyTimeout = 3 * time.Second
 )
@@ -61,7 +62,7 @@ func (srv *Server) Follow(ctx context.Context) error {
 	}
 }
 
-// follower is the state of Follow.
+// follower is the state that Server.Follow retains between reads of the change feed.
 type follower struct {
 	feed      *feedReader // nil: the index must be loaded
 	behind    bool        // the feed was suspended, and has not been read to the present since
@@ -118,7 +119,7 @@ func (srv *Server) resumeBackfill(ctx context.Context, f *follower) {
 }
 
 func (srv *Server) reportReload() {
-	srv.olderRows.set("", 0, nil) // these cached rows depend on how far back the former index reached
+	srv.olderRows.set("", 0, nil) // clear the cached rows that are older than the index, whose range may have changed
 	if srv.Changed != nil {
 		srv.Changed(nil)
 	}
@@ -225,7 +226,7 @@ func (srv *Server) loadWindow(ctx context.Context, window time.Duration) (*loade
 const (
 	backfillTimeout = 1500 * time.Millisecond
 	backfillRetry   = 5 * time.Second
-	minSkew         = 5 * time.Second // createdAt and the feed use different clocks
+	minSkew         = 5 * time.Second // the least allowance for the difference between the clocks of createdAt and of the change feed
 )
 
 // backfill queries Cosmos DB for older executions and adds them to an in-memory index, until the index can fill

@@ -64,7 +64,7 @@ func TestFollow_ListsUnderLoadAndAcrossASplit(t *testing.T) {
 	}
 }
 
-// The change feed is not read while no client uses the list (api/O3).
+// The change feed is not read while no client lists or watches executions (api/O3).
 func TestFollow_RestsUntilThereIsAReader(t *testing.T) {
 	apitest.RunCluster(t, 50, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()

@@ -145,7 +145,7 @@ func (srv *Server) readBulk(r *http.Request) (req deadletter.BulkRequest, by exe
 	return req, by, err
 }
 
-// bulk returns the handler of a bulk command.
+// bulk returns the HTTP handler of a bulk replay or discard of dead letters.
 func (srv *Server) bulk(run func(context.Context, deadletter.Source, deadletter.BulkRequest, execution.Operator, func(error) string) (wire.BulkResponse, error)) handlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		req, by, err := srv.readBulk(r)

@@ -39,7 +39,7 @@ func (srv *Server) create(w http.ResponseWriter, r *http.Request) error {
 	if status == http.StatusCreated {
 		v.Deadline = srv.firstDeadline(stored)
 	} else {
-		// The claim only refines the deadline, so a failed read must not fail the submission.
+		// The claim only makes the deadline in the response more exact, so a failed read must not fail the submission.
 		c, _ := srv.Orchestrator.ReadClaim(r.Context(), v.ExecutionID)
 		v.Deadline = srv.deadlineOf(r.Context(), stored, c)
 	}
@@ -99,8 +99,8 @@ func (srv *Server) respondChanged(w http.ResponseWriter, r *http.Request, s exec
 	return respond(w, r, http.StatusOK, srv.changedView(r.Context(), s), s.Version())
 }
 
-// changedView is the view after an operator action. The action has succeeded, so an
-// unreadable claim is only a warning.
+// changedView returns the API's representation of an execution that an operator has just changed. The change has
+// succeeded, so a failure to read the claim only adds a warning.
 func (srv *Server) changedView(ctx context.Context, s execution.Stored) View {
 	v, err := srv.view(ctx, s)
 	if err != nil {

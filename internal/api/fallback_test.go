@@ -11,7 +11,8 @@ import (
 	"oneeffect/test/fixture/apitest"
 )
 
-// If Cosmos DB rejects the change feed, a query keeps the list current instead (api/O3, cosmos/K11).
+// If Cosmos DB rejects change feed reads, the API keeps its list of executions current with a query instead
+// (api/O3, cosmos/K11).
 func TestFollow_ListsWithoutTheChangeFeed(t *testing.T) {
 	for _, test := range []struct {
 		status int

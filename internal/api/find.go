@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// maxFound limits the executions that one key finds. It is enough for a full batch.
+// maxFound limits how many executions a search by key returns. It is enough for a full batch of submissions.
 const maxFound = 2 * maxBatch
 
 var keyQuotes = strings.NewReplacer(`"`, `\"`, `\`, `\\`)
@@ -55,7 +55,7 @@ func (srv *Server) withKey(ctx context.Context, key string, also []string) ([]ex
 	return s.found, err
 }
 
-// keySearch collects the executions of one key.
+// keySearch collects the executions that were submitted with one idempotency key, and their children.
 type keySearch struct {
 	store    execution.Store
 	key      string

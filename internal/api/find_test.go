@@ -29,7 +29,8 @@ func submitUnder(env *apitest.Env, key, body string) (id string) {
 	return apitest.Decode[api.View](env.T, w, http.StatusCreated).ExecutionID
 }
 
-// findAll follows every page of a search, and returns the sorted IDs. All must show the key.
+// findAll follows every page of a search, and returns the sorted execution IDs. Every execution must have the
+// given idempotency key.
 func findAll(env *apitest.Env, query, key string) (found []string) {
 	env.T.Helper()
 	for next := "/v1/executions?" + query; next != ""; {

@@ -113,7 +113,7 @@ func sendFuzzed(env *apitest.Env, f fuzzed) {
 		problemOf(env.T, w)
 	}
 	if f.method != strings.ToUpper(f.method) || at.EscapedPath() != path.Clean(at.Path) {
-		return // not a documented operation, although it may normalise to one
+		return // Skip the OpenAPI check: the method or path is not in its documented spelling.
 	}
 	if f.method != http.MethodPost {
 		f.body = ""

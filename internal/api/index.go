@@ -18,7 +18,7 @@ const maxIndexed = 10_000
 // maxRecentCallers limits how many callers the index remembers. Each one adds point reads to a search by key.
 const maxRecentCallers = 20
 
-// staleAfter is how long a read of the change feed may be overdue before responses have a warning.
+// staleAfter is how long a read of the change feed may be overdue before API responses warn of stale data.
 const staleAfter = 10 * time.Second
 
 // index is the in-memory list of the newest executions. It has every execution that the change feed has reported
@@ -31,7 +31,9 @@ type index struct {
 	asOf    time.Time            // when the feed was last read to its end
 	callers []string             // the callers of the executions seen so far, at most maxRecentCallers
 	partial bool                 // loading older executions (backfill) has not finished
-	dropped map[string]time.Time // task types of the entries that a reload dropped, each with its newest creation time
+	// dropped has the task types of the executions that a reload removed from the index, with the newest creation time
+	// for each type.
+	dropped map[string]time.Time
 }
 
 func byAge(a, b *execution.Summary) int {
@@ -60,8 +62,8 @@ func (x *index) replace(loaded *index, window time.Duration) {
 	x.entries, x.floor, x.callers, x.partial, x.asOf = loaded.entries, loaded.floor, loaded.callers, loaded.partial, time.Now().UTC()
 }
 
-// extend makes the index reach further back, to the creation time floor. The slice found must have the
-// executions that were created between that time and x.floor.
+// extend adds older executions to the index, so that it covers everything created since floor. The argument found
+// must list the executions created between floor and the previous x.floor.
 func (x *index) extend(floor time.Time, found []execution.Summary) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -102,7 +104,7 @@ func (x *index) apply(page []execution.Summary) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, s := range page {
-		x.put(&s) // a copy, so that one entry does not retain the page
+		x.put(&s) // s is a copy, so the index does not keep the whole page in memory
 	}
 }
 
@@ -137,15 +139,15 @@ func (x *index) raiseFloor(floor time.Time) {
 	x.entries, x.floor = slices.Delete(x.entries, 0, kept), floor
 }
 
-// caughtUp records that every partition was read up to the present.
+// caughtUp records that the change feed of every partition was read up to the present.
 func (x *index) caughtUp(at time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.asOf = at
 }
 
-// recentCallers returns the callers of the indexed executions. Unlike the list of callers in Cosmos DB, it
-// includes callers that have submitted only to earlier releases.
+// recentCallers returns the identities that submitted the indexed executions. Unlike the list of callers in Cosmos
+// DB, it includes those whose submissions were all handled by an earlier release of the orchestrator.
 func (x *index) recentCallers() []string {
 	x.mu.RLock()
 	defer x.mu.RUnlock()

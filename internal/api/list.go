@@ -42,9 +42,9 @@ type ListPage struct {
 	Order      string    `json:"order"`
 	AsOf       time.Time `json:"asOf,omitzero"` // when the change feed was last read to its end
 	Next       string    `json:"next,omitzero"`
-	Warning    string    `json:"warning,omitzero"` // the index is stale or incomplete
+	Warning    string    `json:"warning,omitzero"` // set if the in-memory index of executions is stale or incomplete
 
-	SearchedFrom time.Time `json:"searchedFrom,omitzero"` // a text search finds executions before this time only by their whole key
+	SearchedFrom time.Time `json:"searchedFrom,omitzero"` // SearchedFrom is how far back a text search reached. Older executions match only by their whole idempotency key.
 }
 
 // continuation is the decoded query parameter "after". It is a position in the in-memory index or, for older
@@ -53,7 +53,7 @@ type continuation struct {
 	Older   position  `json:"o,omitzero"`
 	Below   time.Time `json:"b,omitzero"`
 	Query   string    `json:"q,omitzero"`
-	Filters string    `json:"f"` // a digest of the filters that it was issued for
+	Filters string    `json:"f"` // a digest of the filters for which this continuation token was issued
 }
 
 func (srv *Server) list(w http.ResponseWriter, r *http.Request) error {
@@ -103,7 +103,8 @@ func (srv *Server) list(w http.ResponseWriter, r *http.Request) error {
 func (srv *Server) newest(ctx context.Context, f execution.Filter, find search, older position, limit int) (ListPage, error) {
 	var page []execution.Summary
 	var floor, asOf time.Time
-	// Even a search by key waits for the index, because it uses the callers that the index has seen.
+	// Even a search by idempotency key waits for the in-memory index. An execution's id is derived from its key and
+	// its API caller, and the index supplies the callers to try.
 	behind := srv.readers.await(ctx, followAfterList)
 	if find.key == "" {
 		if page, floor, asOf = srv.index.page(f, find.text, older, limit); behind != nil || asOf.IsZero() {
@@ -125,7 +126,9 @@ func (srv *Server) newest(ctx context.Context, f execution.Filter, find search, 
 		last := page[limit-1]
 		next = continuation{Older: position{last.CreatedAt, last.ExecutionID}, Filters: next.Filters}
 	} else if !older.CreatedAt.IsZero() && older.CreatedAt.Before(floor) {
-		next.Below = nextSecond(older.CreatedAt) // the index has since dropped the cursor's entry, so query from there
+		// The previous page's last execution has since left the in-memory index, so query Cosmos DB from its
+		// creation time.
+		next.Below = nextSecond(older.CreatedAt)
 	}
 	result := ListPage{Executions: rowsOf(page), Order: newestFirst, AsOf: asOf}
 	if err := srv.index.warning(srv.FollowPeriod); err != nil && find.key == "" {
@@ -217,9 +220,9 @@ func filterOf(r *http.Request) (execution.Filter, error) {
 
 // search is what a list request looks for.
 type search struct {
-	text    string   // part of a recent execution's text, or a whole key
-	key     string   // a whole key
-	callers []string // who may have used the key, in addition to the known callers
+	text    string   // the parameter q: a substring to find in recent executions, or a complete idempotency key
+	key     string   // the exact key with which an execution was submitted
+	callers []string // API callers that may have submitted the key, in addition to those that the server knows
 }
 
 func searchOf(r *http.Request) (search, error) {

@@ -176,7 +176,7 @@ func TestList_RejectsInvalidParameters(t *testing.T) {
 type millionFeed struct {
 	api.Views
 	at, ends int
-	read     chan struct{} // closed when its end has been read twice
+	read     chan struct{} // closed when the end of the feed has been read twice
 }
 
 func (m *millionFeed) Changed(_ context.Context, _ time.Time, after string, limit int) ([]execution.Summary, string, bool, error) {
@@ -249,7 +249,7 @@ func BenchmarkNewest(b *testing.B) {
 	ended := make(chan error, 1)
 	go func() { ended <- o.Follow(ctx) }()
 	<-views.read
-	cancel() // the index is loaded, and Follow is not measured
+	cancel() // stop Follow now that it has loaded the executions, so that the benchmark does not measure it
 	if err := <-ended; err != nil {
 		b.Error(err)
 	}

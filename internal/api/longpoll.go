@@ -28,7 +28,8 @@ type waiters struct {
 	released bool
 }
 
-// add registers a waiter. Its channel is closed when the process shuts down.
+// add registers a long-poll request that waits for the execution id, and returns the channel that wakes it. The
+// channel is closed when the process shuts down. ok is false if limit requests are already waiting.
 func (w *waiters) add(id string, limit int) (wake chan struct{}, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

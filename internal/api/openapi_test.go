@@ -38,7 +38,8 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// fromAuth reports whether only the authentication in front of the API sends a response.
+// fromAuth reports whether the response r can come only from the authentication middleware, never from the API
+// itself.
 func fromAuth(r apitest.Response) bool {
 	switch r.Status {
 	case http.StatusUnauthorized, http.StatusMisdirectedRequest:
@@ -120,7 +121,7 @@ func TestOpenAPI_DocumentsCommonErrorsOnEveryRoute(t *testing.T) {
 	})
 }
 
-// postSlowly sends a body whose connection has passed its deadline.
+// postSlowly sends a POST whose body fails with a read timeout, and expects status 408.
 func postSlowly(env *apitest.Env, path string) {
 	env.T.Helper()
 	r := httptest.NewRequest(http.MethodPost, pathValues.Replace(path), slowBody{})

@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// maxResultRef limits the reference that an operator adds to the history.
+// maxResultRef limits the length of resultRef, the effect's id or URL that an operator gives in a resolve.
 const maxResultRef = 2048
 
 const reasonForm = `{"reason":…}`
@@ -41,7 +41,7 @@ func readOperation(r *http.Request, body any, form string, reason *string, requi
 	return op, err
 }
 
-// operator returns the caller and the validated reason.
+// operator validates the reason given for an action, and returns it with the name of the user who sent r.
 func operator(r *http.Request, reason string, required bool) (execution.Operator, error) {
 	if required && reason == "" {
 		return execution.Operator{}, problem{InvalidRequest, "reason is required: it is recorded with the action"}

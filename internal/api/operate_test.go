@@ -43,7 +43,7 @@ func TestCancel_RequiresIfMatch(t *testing.T) {
 		if cancelled.Status != execution.Cancelled || w.Header().Get("ETag") != string(stored.ETag) || last.By != "anonymous" || last.Detail != "ordered twice" {
 			t.Errorf("response %+v with ETag %s, stored %+v", cancelled, w.Header().Get("ETag"), stored)
 		}
-		if c := env.Claim("82f3"); c.Status != claim.StatusCancelled { // no worker can acquire it
+		if c := env.Claim("82f3"); c.Status != claim.StatusCancelled { // so that no worker can acquire the claim
 			t.Errorf("the claim is %s", c.Status)
 		}
 		again := env.Do(http.MethodPost, "/v1/executions/82f3/cancel", "", "If-Match", etag)
@@ -141,8 +141,8 @@ func TestReplay_LostResponseSendsRunOnce(t *testing.T) {
 	}
 }
 
-// After an unknown outcome, a replay needs an assertion, and must wait until the last call can no longer take
-// effect (orchestrator/E7).
+// After an unknown outcome, a replay needs the operator's assertion that nothing was applied. It must also
+// wait until the last call can no longer take effect (orchestrator/E7).
 func TestReplay_UnknownOutcomeNeedsDelayAndAssertion(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreatePrint("82f3")

@@ -25,7 +25,7 @@ type Overview struct {
 	From          time.Time    `json:"from"`
 	To            time.Time    `json:"to"`
 	AsOf          time.Time    `json:"asOf"`             // when the change feed was last read to its end
-	Truncated     bool         `json:"truncated"`        // the index covers less than the requested period
+	Truncated     bool         `json:"truncated"`        // the in-memory index of executions covers only part of the requested period
 	Warning       string       `json:"warning,omitzero"` // the index is stale or incomplete
 	Counts        Counts       `json:"counts"`
 	Types         []TypeCounts `json:"types"`
@@ -42,7 +42,7 @@ type Overview struct {
 // Counts are numbers of executions by status.
 type Counts map[execution.Status]int
 
-// TypeCounts are the counts of one task type.
+// TypeCounts holds the number of executions of one task type, by status.
 type TypeCounts struct {
 	Type   string `json:"type"`
 	Counts Counts `json:"counts"`
@@ -67,8 +67,8 @@ func (t tally) add(taskType string, status execution.Status) {
 	t[taskType][status]++
 }
 
-// sums returns the total counts, and the counts of each task type in sorted order. Each has an entry for every
-// given status.
+// sums returns the counts over all task types, and the counts per type, sorted by type. Every Counts has an
+// entry for each of the given statuses.
 func (t tally) sums(statuses []execution.Status) (total Counts, types []TypeCounts) {
 	total = Counts{}
 	for _, status := range statuses {
@@ -145,7 +145,7 @@ func (v *Overview) fillBuckets(all []execution.Summary) tally {
 	return counts
 }
 
-// olderRunning returns a sample of the running executions that are too old for the index, newest first.
+// olderRunning returns a sample of the running executions that are too old for the in-memory index, newest first.
 //
 // Query results are unordered, so a large backlog of one type could fill the page and hide a rare type or a due
 // task. If one page does not hold all results, olderRunning therefore queries again without the types that it has

@@ -90,7 +90,7 @@ func parseTime(name, text string) (time.Time, error) {
 // tags is the value of If-Match or If-None-Match (RFC 9110, 13.1). It is zero if the header is absent.
 type tags struct {
 	wildcard bool     // the header is "*"
-	list     []string // weak tags keep their W/
+	list     []string // the ETags; a weak one keeps its W/ prefix
 }
 
 // tagsOf parses a header that is "*" or a comma-separated list of entity tags.
@@ -126,7 +126,7 @@ func tagsOf(r *http.Request, header string) (tags, error) {
 
 func notInTag(r rune) bool { return r <= ' ' || r == 0x7f }
 
-// matchesWeakly is the comparison of If-None-Match, which ignores W/.
+// matchesWeakly reports whether etag matches one of the tags, ignoring the prefix W/, as If-None-Match requires.
 func (t tags) matchesWeakly(etag string) bool {
 	return t.wildcard || slices.ContainsFunc(t.list, func(tag string) bool { return strings.TrimPrefix(tag, "W/") == strings.TrimPrefix(etag, "W/") })
 }

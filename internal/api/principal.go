@@ -10,7 +10,7 @@ import (
 // Role permits a group of requests. No role implies another.
 type Role string
 
-// The roles.
+// The roles that a caller of the API can have.
 const (
 	Read    Role = "read"    // see executions and dead letters
 	Submit  Role = "submit"  // create and signal executions
@@ -23,7 +23,7 @@ func Needs(r *http.Request) Role {
 	read := r.Method == http.MethodGet || r.Method == http.MethodHead
 	switch {
 	case read && (r.URL.Path == "/livez" || r.URL.Path == "/readyz"):
-		return "" // probes have no token
+		return "" // health probes send no bearer token
 	case read, postedAction(r) == "replay/dry-run":
 		return Read
 	case r.Method == http.MethodPost && (r.URL.Path == "/v1/executions" || r.URL.Path == "/v1/batches"), isSignal(r):
@@ -62,8 +62,8 @@ func (p Principal) MaySend(r *http.Request) bool {
 	return p.May(Needs(r)) || isSignal(r) && p.May(Operate)
 }
 
-// Anonymous is the caller's name if authentication is off, which requires a loopback
-// address. It has every role.
+// Anonymous is the name of every caller while authentication is off, which is allowed only on a loopback address.
+// That caller has every role.
 const Anonymous = "anonymous"
 
 type principalKey struct{}

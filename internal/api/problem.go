@@ -32,12 +32,12 @@ const (
 	SlowBody             Problem = "slow-body"
 	NotPossible          Problem = "not-possible"     // the action is not possible in the current state
 	UpgradeRequired      Problem = "upgrade-required" // the feature needs a later database format
-	Changed              Problem = "changed"          // If-Match names another version
+	Changed              Problem = "changed"          // the ETag in If-Match is not the current one
 	BodyTooLarge         Problem = "body-too-large"
 	NotJSON              Problem = "not-json"
-	Misdirected          Problem = "misdirected"       // an unauthenticated API was called by a non-loopback name
+	Misdirected          Problem = "misdirected"       // the API has no authentication, and the request's host is not a loopback name
 	InvalidExecution     Problem = "invalid-execution" // well-formed, but not executable
-	KeyReused            Problem = "key-reused"        // the key belongs to another request
+	KeyReused            Problem = "key-reused"        // the idempotency key was used with a different request
 	UnexpectedValue      Problem = "unexpected-value"  // a signal's value fails the check that its sender requested
 	PreconditionRequired Problem = "precondition-required"
 	StoreRefused         Problem = "store-refused" // a retry fails until an operator removes the cause
@@ -69,7 +69,7 @@ var problemStatuses = map[Problem]int{
 // Status returns the HTTP status of a problem type.
 func (p Problem) Status() int { return cmp.Or(problemStatuses[p], http.StatusInternalServerError) }
 
-// WriteProblem responds with a problem document.
+// WriteProblem writes an error response in the problem details format (RFC 9457).
 func WriteProblem(w http.ResponseWriter, p Problem, detail string) {
 	body, err := json.Marshal(problem{p, detail}.document(), jsonAnyText)
 	if err != nil {
@@ -80,7 +80,7 @@ func WriteProblem(w http.ResponseWriter, p Problem, detail string) {
 	_, _ = w.Write(append(body, '\n')) // fails only if the client has disconnected
 }
 
-// problem is an error that specifies its response.
+// problem is an error that determines the API's error response: its problem type and its detail text.
 type problem struct {
 	kind   Problem
 	detail string

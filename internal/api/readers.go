@@ -19,11 +19,13 @@ const (
 	followAfterList     = 30 * time.Second
 	followAfterOverview = 10 * time.Minute
 
-	idleAfter   = 4                // the feed is suspended sooner after this many periods without a change or a request
-	catchUpWait = 10 * time.Second // how long requests wait for the index, counted from when the feed resumes
+	idleAfter = 4 // stop reading the change feed early after this many poll periods without a change or a request
+	// catchUpWait is how long requests wait for the in-memory index of executions to catch up, counted from when
+	// reading the change feed resumes.
+	catchUpWait = 10 * time.Second
 )
 
-// The reasons why the index is not served.
+// The errors that a request gets while the in-memory index of executions cannot be used.
 var (
 	errIndexLoading = problem{Unavailable, "the execution list is still loading from Cosmos DB: retry the request"}
 	errIndexFailing = problem{Unavailable, "the execution list is unavailable, because the orchestrator cannot read its change feed from Cosmos DB: retry the request, or check the orchestrator's log"}
@@ -35,7 +37,7 @@ type readers struct {
 	mu          sync.Mutex
 	last, until time.Time     // the time of the last request, and until when the feed should be read
 	wake        chan struct{} // closed by the next request; nil unless the feed is suspended
-	caughtUp    chan struct{} // nil unless the index is behind
+	caughtUp    chan struct{} // closed when the in-memory index has caught up with the feed; nil unless it is behind
 	resumed     time.Time
 	failing     bool
 }
@@ -156,8 +158,8 @@ func (srv *Server) recent(ctx context.Context, f execution.Filter) (page []execu
 	return page, floor, srv.index.warning(srv.FollowPeriod)
 }
 
-// recentAndRunning returns all executions of the index, followed by a sample of each type's older running
-// executions.
+// recentAndRunning returns all executions in the in-memory index of recent executions, followed by a sample of each
+// task type's older running executions.
 func (srv *Server) recentAndRunning(ctx context.Context) ([]execution.Summary, error) {
 	all, floor, err := srv.recent(ctx, execution.Filter{})
 	if floor.IsZero() {

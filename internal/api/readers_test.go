@@ -17,7 +17,8 @@ import (
 	"oneeffect/test/fixture/apitest"
 )
 
-// The first request after the change feed was suspended waits until the index has caught up (api/O3).
+// The API stops reading the change feed while it is idle. The next request waits until the in-memory index of
+// executions has caught up (api/O3).
 func TestReaders_FirstRequestAfterAQuietTimeIsCurrent(t *testing.T) {
 	for path, want := range map[string]string{
 		"/v1/executions?status=COMPLETED": `"executionId":"early"`,
@@ -191,7 +192,7 @@ func TestReaders_FailingCatchUpShowsNoOldRows(t *testing.T) {
 		expect("/v1/workers", http.StatusOK, cause)
 		expect("/v1/executions?key=k", http.StatusOK, `"executions":[]`)
 
-		env.DeliverFailure("a", "Rejected") // no task of type t is running now, so only the index could know that type
+		env.DeliverFailure("a", "Rejected") // No task of type t runs after this, so the API could learn of the type only from its in-memory index.
 		env.Post("/v1/types/t/pause", `{"reason":"outage"}`, http.StatusOK, cause)
 		expect("/v1/types", http.StatusOK, cause)
 		env.Post("/v1/types/t/resume", "", http.StatusOK, `"paused":false`)

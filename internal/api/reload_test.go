@@ -19,7 +19,7 @@ import (
 	"oneeffect/test/fixture/apitest"
 )
 
-// burstViews reports every change 25 times, so that 210 executions force a reload.
+// burstViews repeats every change feed entry 25 times, so that 210 executions make the API reload its index.
 type burstViews struct {
 	api.Views
 	failQueries atomic.Bool

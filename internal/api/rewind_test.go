@@ -40,8 +40,8 @@ func followThrough(t *testing.T, f *fixture.Fixture, transport roundTrip) (env *
 // (api/O3).
 func TestFollow_ReloadsAfterLostWrites(t *testing.T) {
 	for name, c := range map[string]struct {
-		written int    // executions written to the copy before the next read of the feed
-		version string // the version in the copy's session tokens
+		written int    // executions written to the replacement account before the next read of the change feed
+		version string // the version number in the session tokens of the replacement account
 	}{
 		"a restore": {1, "-1"},
 		"a failover whose new writes pass the position": {8, "2"},

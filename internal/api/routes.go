@@ -108,7 +108,8 @@ type resource struct {
 	maxBody   int64       // the limit of a request body; 0 means the constant maxBody
 }
 
-// serve checks what is common to all routes, and calls the handler for the method.
+// serve validates the request's method, Accept and Content-Type headers and query parameters, and then calls the
+// handler for the method.
 func (res resource) serve(w http.ResponseWriter, r *http.Request) error {
 	handle, query := res.get, res.query
 	switch {
@@ -189,9 +190,9 @@ func traceRoutes(mux *http.ServeMux) http.Handler {
 	})
 }
 
-// ready reports whether the API can accept submissions. That needs Cosmos DB but not
-// Service Bus, because tasks wait in the outbox. A missing entity is a configuration
-// error, and fails the probe so that a bad deployment stops.
+// ready reports whether the API can accept submissions. That needs Cosmos DB, but not a reachable Service Bus,
+// because tasks wait in the outbox. A Service Bus entity that does not exist is a configuration error, and fails
+// the readiness probe so that a bad deployment stops.
 func (srv *Server) ready(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 	defer cancel()

@@ -41,14 +41,14 @@ type Options struct {
 	Views Views
 	Types TypeStore
 
-	Workers registry.Monitor // the server sets its Tasks field
+	Workers registry.Monitor // the server sets Workers.Tasks itself
 
 	FollowPeriod time.Duration // the interval between reads of the change feed
 	FollowWindow time.Duration // the most history that the index loads at startup
-	MessageTTL   time.Duration // the task queue's message TTL, for warnings about paused types
+	MessageTTL   time.Duration // the task queue's message TTL, used to warn that a paused task type's messages will expire
 
 	MaxRequestBytes int // 0: DefaultRequestBytes
-	MaxWaiters      int // 0: DefaultWaiters
+	MaxWaiters      int // the most concurrent long polls; 0 means DefaultWaiters
 
 	// Missing returns an error if a queue or container does not exist, which fails the readiness probe. It may be
 	// nil.

@@ -167,8 +167,8 @@ func TestSignal_RequiresSubmitOrOperate(t *testing.T) {
 	}
 }
 
-// A signal is accepted only once the claim has it, so it is rejected if the task completes first
-// (orchestrator/E10).
+// The API accepts a signal only after it is stored in the claim. If the task completes first, the API rejects the
+// signal (orchestrator/E10).
 func TestSignal_IsRejectedIfTheTaskCompletesFirst(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)

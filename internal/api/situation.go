@@ -16,8 +16,8 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// Situation is a task, from the task queue or an existing queue, with what an operator can do about it. taskctl
-// and the dashboard both display it without deciding anything, so their advice cannot disagree.
+// Situation is the state of a task, from the task queue or an existing queue, with the actions that an operator
+// can take. taskctl and the dashboard only display a Situation, so they always give the same advice.
 type Situation struct {
 	View
 	Offers Offers
@@ -30,10 +30,10 @@ type Offers struct {
 	Compensation wire.Compensation
 
 	Replay       bool   // a replay is possible without an assertion
-	NewKey       bool   // a replay without an assertion may use a new idempotency key
+	NewKey       bool   // a replay may use a new idempotency key without asserting that nothing was applied
 	Assert       bool   // a replay accepts the assertion that the call was not applied
 	AssertNewKey bool   // a replay with the assertion needs a new idempotency key
-	AssertLater  string // why the assertion is not accepted yet
+	AssertLater  string // why an operator cannot yet assert that the call was not applied
 	Barred       bool   // no action starts another run
 	Wake         bool   // repeating the stored signal would resend its wake-up message, which may be lost
 	CannotSend   error  // why no action that sends a message is offered
@@ -74,7 +74,7 @@ func SituationOf(v View) Situation {
 // Source has the facts about an existing queue that decide which operator actions are possible for its tasks.
 type Source struct {
 	Now         time.Time
-	ReplayDelay time.Duration // how long after a failure an assertion is rejected
+	ReplayDelay time.Duration // ReplayDelay is how long after a failure an operator must wait before asserting that nothing was applied.
 	CannotSend  error         // why no message can be sent to its workers, if that is so
 }
 
@@ -102,8 +102,9 @@ func SituationOfMessage(m deadletter.Message, source Source) Situation {
 	return Situation{v, o}
 }
 
-// SituationOfClaim describes a task of an existing queue without reading a queue. It presumes
-// that a failed task has the dead letter of its last run, unless an operator has discarded that.
+// SituationOfClaim returns the state of an existing queue's task, and the operator's options, from its claim
+// alone. It assumes that a failed task's last message is in the dead-letter queue, unless an operator has
+// discarded it.
 func SituationOfClaim(s claim.Stored, source Source) Situation {
 	c := &s.Claim
 	if c.Status != claim.StatusFailed || c.Failure == nil || c.Discarded() {
@@ -142,9 +143,9 @@ type Next int
 const (
 	NextNothing Next = iota
 	NextSignal       // send the awaited signal
-	NextWake         // repeat the stored signal, unless a worker continues soon
+	NextWake         // the wake-up message may be lost: send the same signal again, unless the workflow continues soon
 	NextCheck        // check in the downstream whether the call was applied, then resolve or replay with an assertion
-	NextUnblock      // remove the cause of Offers.CannotSend
+	NextUnblock      // fix what prevents messages from being sent to the workers; see Offers.CannotSend
 	NextDiscard      // discard the dead letter, because its work is done
 	NextRepair       // repair the payload if it is wrong, and otherwise replay
 	NextReplay       // fix the cause, and replay
@@ -203,7 +204,8 @@ func (s Situation) ArrivedSignal() string {
 	return ""
 }
 
-// needsSignal reports whether a signal would still end the wait: none has arrived, and it has not timed out.
+// needsSignal reports whether a signal would still end the workflow's wait: no signal has arrived, and the wait has
+// not timed out.
 func (s Situation) needsSignal() bool {
 	if len(s.AwaitedSignals()) == 0 || s.ArrivedSignal() != "" {
 		return false
@@ -228,7 +230,8 @@ func (v View) FailedWith(reasons ...string) bool {
 	return v.Failure != nil && slices.Contains(reasons, v.Failure.Reason)
 }
 
-// readsSignals reports whether a running workflow is known to wait, and has not started its compensations.
+// readsSignals reports whether a running workflow may still read a signal: it has reached a wait or started
+// another round, and its compensations have not started.
 func (v View) readsSignals() bool {
 	return v.Status == execution.Running && v.Workflow != nil && v.Workflow.Compensating == "" &&
 		(v.Workflow.Round > 0 || slices.ContainsFunc(diagram.Rows(v.Workflow), diagram.Row.IsWait))

@@ -56,8 +56,8 @@ func TestSubmit_OrdinaryInput(t *testing.T) {
 	})
 }
 
-// A key identifies the same execution with or without quotes. A quoted key from database format 1 keeps its
-// execution (orchestrator/O1).
+// An Idempotency-Key identifies the same execution with or without quotes. A quoted key that was submitted under
+// database format 1 still finds its execution after an upgrade (orchestrator/O1).
 func TestSubmit_QuotedKey(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		submit := func(key string, status int) string {

@@ -161,7 +161,7 @@ func attemptMoment(a claim.Attempt) diagram.Moment {
 	return diagram.Moment{At: a.At, Source: diagram.FromClaim, What: "granted", Fence: a.Fence, Owner: a.Owner, End: a.End, BusySeconds: a.Busy, LeaseSeconds: a.Lease, KeyRun: a.KeyRun, Wait: a.Wait, Calls: a.Calls}
 }
 
-// traceID returns the second field of a W3C traceparent.
+// traceID returns the trace ID, which is the second field of a W3C traceparent.
 func traceID(traceparent string) string {
 	if parts := strings.Split(traceparent, "-"); len(parts) > 1 {
 		return parts[1]

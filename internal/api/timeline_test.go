@@ -105,7 +105,8 @@ func TestTimeline_ShowsUnsentChildTask(t *testing.T) {
 	})
 }
 
-// A duplicate completion is not stored, so the timeline takes it from memory (execution/E1, E2).
+// A duplicate completion event is not stored in Cosmos DB, so the timeline takes it from the orchestrator's memory
+// (execution/E1, E2).
 func TestTimeline_ShowsNoOpEvents(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Create("82f3")

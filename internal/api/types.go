@@ -23,13 +23,13 @@ type TypeStore interface {
 	SetPause(ctx context.Context, p typestate.Pause) error
 }
 
-// typeStatesTTL is how long pauses and circuit breaker reports are cached when they only explain why a task
-// waits.
+// typeStatesTTL is how long the task types' pauses and circuit breaker reports are cached. The cached copy is used
+// only to explain why a task waits.
 const typeStatesTTL = 2 * time.Second
 
-// listTypes lists the task types of recent and running executions, and those that are paused or that a worker has
-// reported. If the index is stale or incomplete, each listed type gets a warning. If there is no type to carry
-// that warning, the request fails instead.
+// listTypes lists the task types of recent and running executions, and the types that are paused or that a worker
+// has reported. If the in-memory index of executions is stale or incomplete, each listed type gets a warning. If
+// there is no type to carry that warning, the request fails instead.
 func (srv *Server) listTypes(w http.ResponseWriter, r *http.Request) error {
 	states, err := srv.readTypeStates(r.Context())
 	if err != nil {
@@ -73,7 +73,7 @@ func (srv *Server) listTypes(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, map[string][]wire.TaskType{"types": views})
 }
 
-// Limits on how many claims a request for the list of task types reads.
+// Limits on how many claims stalledTypes reads to detect stalled task types: per type, and in total.
 const (
 	stalledSamplePerType = 3
 	stalledSample        = 60

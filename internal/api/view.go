@@ -47,13 +47,13 @@ type View struct {
 	Expected *wire.Expected  `json:"expected,omitzero"`
 }
 
-// WorkflowResolve describes the resolve of a workflow.
+// WorkflowResolve is what an operator must know to resolve a workflow's failed step.
 type WorkflowResolve struct {
 	NeedsValue   bool `json:"needsValue"`   // the workflow reads the result of the failed step
-	Compensating bool `json:"compensating"` // compensations have started, so a resolve with "all" is rejected
+	Compensating bool `json:"compensating"` // compensations have started, so a resolve of all steps at once is rejected
 }
 
-// ResultView is a result with its value.
+// ResultView is an execution's result together with the JSON value that the handler returned.
 type ResultView struct {
 	execution.Result
 	Value   jsontext.Value `json:"value,omitzero"`
@@ -147,7 +147,8 @@ const (
 
 var replicaBackoff = backoff.Policy{Min: 25 * time.Millisecond, Max: 200 * time.Millisecond}
 
-// claimWithResult reads an execution's claim. Just after a completion, it retries until the result is there.
+// claimWithResult reads an execution's claim. If the execution has just completed, a lagging replica may return the
+// claim without its result, so the read is retried.
 func (srv *Server) claimWithResult(ctx context.Context, e execution.Execution, now time.Time) (*claim.Stored, error) {
 	justCompleted := e.Status == execution.Completed && now.Sub(e.EndedAt) < replicaLag
 	for retries := 0; ; retries++ {
@@ -165,7 +166,8 @@ func (v *View) addClaim(c *claim.Claim) {
 	v.Execution = orchestrator.Extended(v.Execution, c)
 	v.Attempts, v.Steps, v.Workflow = workerAttempts(c), c.Steps, diagram.WorkflowOf(c)
 	v.Sent, v.Expected = c.Sent(), c.Expected()
-	// The example of a step's result is obsolete once a resolve or replay has started the next run.
+	// Expected shows what a resolve must supply as the failed step's result. That is obsolete once a resolve or replay
+	// has started the next run.
 	if v.Expected != nil && v.Expected.Signal == "" && v.Status != execution.Failed {
 		v.Expected = nil
 	}
@@ -280,7 +282,7 @@ func (srv *Server) childEffect(ctx context.Context, child execution.Child, cance
 	return c.Effect(), nil
 }
 
-// The reasons for waiting that a claim does not record.
+// Reasons why a task waits that are not stored in its claim.
 const (
 	WaitScheduled   = "scheduled"
 	WaitQueued      = "queued"
@@ -329,7 +331,7 @@ func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *
 // that postpones a task until the database is upgraded writes no claim.
 const upgradeHint = `; the database is below format version 3, so if the handler requires that, as a workflow does, the task waits for "taskctl upgrade"`
 
-// awaitsUpgrade reports whether the database is known to be below the format version of workflows.
+// awaitsUpgrade reports whether the database format is known to be older than the one that workflows require.
 func (srv *Server) awaitsUpgrade(ctx context.Context) bool {
 	below, _ := srv.formatCache.get("", formatTTL, func() (bool, error) {
 		return errors.Is(srv.Orchestrator.CheckUpgrade(ctx, message.Format3, "workflows"), message.ErrUpgradeRequired), nil

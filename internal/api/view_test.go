@@ -123,7 +123,7 @@ func TestReplay_FollowsTheClaim(t *testing.T) {
 		fail("stored", func(c *claim.Claim) { c.Failure.StoredRejection = true })
 
 		wantVerdict("stored", deadletter.RejectionStored, true)
-		env.FailSends(message.ErrTransient) // the relay must find newKey in the stored execution
+		env.FailSends(message.ErrTransient) // leaves the send to the outbox relay, which must read newKey from the stored execution
 		env.Post("/v1/executions/stored/replay", `{"reason":"x","newKey":true}`, 200, "under a new key")
 		env.FailSends(nil)
 		env.RelayFor(2 * time.Minute)

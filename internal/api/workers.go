@@ -39,9 +39,9 @@ func (srv *Server) WorkerReport(ctx context.Context) (registry.Report, error) {
 	})
 }
 
-// dueTasks returns the waiting work of each task type that has no live worker. It considers the index and a sample
-// of older executions, and reads a limited number of claims. If the index or the sample is stale or incomplete, it
-// returns the work that it found together with an error.
+// dueTasks returns the waiting work of each task type that has no live worker. It considers the in-memory index of
+// recent executions and a sample of older ones, and reads a limited number of claims. If the index or the sample
+// is stale or incomplete, it returns the work that it found together with an error.
 func (srv *Server) dueTasks(ctx context.Context, fleet registry.Fleet) ([]registry.Work, error) {
 	all, indexErr := srv.recentAndRunning(ctx)
 	now := time.Now()

@@ -68,5 +68,5 @@ type BatchResult struct {
 	ExecutionID string `json:"executionId,omitzero"`
 	Problem     *Error `json:"problem,omitzero"`
 	Warning     string `json:"warning,omitzero"`
-	PreviousKey string `json:"previousKey,omitzero"` // set if the execution exists under one of PreviousKeys
+	PreviousKey string `json:"previousKey,omitzero"` // set if the execution exists under one of the submission's PreviousKeys
 }

@@ -142,7 +142,7 @@ func ecKey(t testing.TB, id string) key {
 	return key{id, jose.ES256, private}
 }
 
-// token signs valid claims with the given changes. A nil value removes the claim.
+// token returns a signed JWT with valid claims, overridden by change. A nil value in change removes that JWT claim.
 func (k key) token(t testing.TB, iss string, change map[string]any) string {
 	t.Helper()
 	return signToken(t, jose.SigningKey{Algorithm: k.alg, Key: jose.JSONWebKey{Key: k.private, KeyID: k.id}}, iss, change)
@@ -181,7 +181,7 @@ func claims(t testing.TB, iss string, change map[string]any) []byte {
 	return text
 }
 
-// testAuth is a Middleware in front of echoCaller, with its issuer.
+// testAuth is a Middleware that protects the handler echoCaller, together with a fake token issuer.
 type testAuth struct {
 	*issuer
 	t          testing.TB
@@ -213,7 +213,7 @@ func newTestAuth(t testing.TB, i *issuer, transport http.RoundTripper, address n
 	return a
 }
 
-// run refreshes the keys until stop is called.
+// run keeps the issuer's token signing keys up to date until stop is called.
 func (a *testAuth) run() (stop func()) {
 	ctx, cancel := context.WithCancel(a.t.Context())
 	done := make(chan error, 1)
@@ -226,7 +226,8 @@ func (a *testAuth) run() (stop func()) {
 	}
 }
 
-// startWithTLSIssuer returns once the keys have been fetched from a TLS server.
+// startWithTLSIssuer starts authentication with a fake issuer that is served over TLS. It returns once the
+// issuer's signing keys have been fetched.
 func startWithTLSIssuer(t *testing.T) *testAuth {
 	t.Helper()
 	i := &issuer{}
@@ -283,7 +284,7 @@ func (a *testAuth) assertNoLeak(token string, w *httptest.ResponseRecorder) {
 	}
 }
 
-// problemOf reads a problem document.
+// problemOf decodes an error response in the problem+json format, and returns its detail field.
 func (a *testAuth) problemOf(w *httptest.ResponseRecorder) (detail string) {
 	a.t.Helper()
 	var p struct {

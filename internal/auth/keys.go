@@ -76,7 +76,7 @@ func (k *keyCache) ready() bool {
 	return set != nil
 }
 
-// current returns the usable keys, and whether the last refresh failed.
+// current returns the issuer's cached signing keys unless they are too old, and whether the last refresh failed.
 func (k *keyCache) current() (keySet, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -86,8 +86,8 @@ func (k *keyCache) current() (keySet, bool) {
 	return k.set, k.failed
 }
 
-// verify checks a token's signature. If no key matches, the issuer may have rotated its keys,
-// so it refreshes them. If the refresh fails, the token's validity is unknown.
+// verify checks a token's signature. If no cached key matches, verify fetches the keys again, because the issuer
+// may have rotated them. If that fetch fails, the token's validity is unknown.
 func (k *keyCache) verify(ctx context.Context, jwt string) ([]byte, error) {
 	set, _ := k.current()
 	if set == nil {
@@ -111,7 +111,7 @@ func (k *keyCache) verify(ctx context.Context, jwt string) ([]byte, error) {
 	return claims, err
 }
 
-// awaitRefresh triggers a refresh and waits for it, unless one finished very recently.
+// awaitRefresh fetches the issuer's signing keys again and waits for them, unless a fetch finished very recently.
 func (k *keyCache) awaitRefresh(ctx context.Context) error {
 	k.mu.Lock()
 	if time.Since(k.triedAt) < minRefreshGap {
@@ -143,7 +143,7 @@ func (k *keyCache) awaitRefresh(ctx context.Context) error {
 	return errNoKeys
 }
 
-// run refreshes the keys until ctx is cancelled.
+// run refreshes the token issuer's signing keys until ctx is cancelled.
 func (k *keyCache) run(ctx context.Context) {
 	defer close(k.stopped)
 	failures := 0
@@ -210,7 +210,7 @@ func (k *keyCache) publish(ctx context.Context, set keySet, err error, started t
 	}
 }
 
-// fetch reads the discovery document and then the keys that it points to.
+// fetch reads the issuer's OpenID Connect discovery document, and then the signing keys that it points to.
 func (k *keyCache) fetch(ctx context.Context) (keySet, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
@@ -288,8 +288,8 @@ func (s keySet) add(id string, key crypto.PublicKey) {
 	s[id].PublicKeys = append(s[id].PublicKeys, key)
 }
 
-// verify tries the keys with the token's key ID, or all keys if it has none. The ID only saves
-// work: the signature decides.
+// verify checks a JWT's signature against the keys that have the JWT's key ID, or against all keys if it
+// names none. The ID only narrows the search: the signature alone decides whether the JWT is accepted.
 func (s keySet) verify(ctx context.Context, jwt string) ([]byte, error) {
 	first, _, _ := strings.Cut(jwt, ".")
 	text, err := base64.RawURLEncoding.DecodeString(first)

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// inBubble runs a test in virtual time, with a working issuer.
+// inBubble runs a test in virtual time, with a working OpenID Connect issuer.
 func inBubble(t *testing.T, test func(t *testing.T, a *testAuth)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -127,7 +127,8 @@ func TestKeys_SurviveAnOutageForADay(t *testing.T) {
 	})
 }
 
-// The process starts without the issuer. Until it has the keys, requests with a token get 503 (auth/A3).
+// The process starts even if the token issuer is unreachable. Until the signing keys have been fetched, requests
+// with a token get 503 (auth/A3).
 func TestMiddleware_StartsWithoutTheIssuer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestAuth(t, &issuer{url: "https://issuer.example"}, nil, offLoopback)

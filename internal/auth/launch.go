@@ -8,11 +8,11 @@ import (
 	"net/http"
 )
 
-// Launch admits only the browser of the operator who started a process. Loopback alone is
-// not enough for a process with that operator's rights: every local user can connect to it.
+// Launch is an access check that admits only the browser of the operator who started the process. The process has
+// that operator's rights, so listening on loopback is not enough: every local user can connect to a loopback port.
 type Launch struct {
 	address string
-	token   string // printed in the URL
+	token   string // the secret in the URL that is printed at startup
 	cookie  http.Cookie
 }
 
@@ -27,10 +27,11 @@ func NewLaunch(address net.Addr) (*Launch, error) {
 	return &Launch{address: address.String(), token: rand.Text(), cookie: cookie}, nil
 }
 
-// URL is the address to open. It contains the token, so it must not be logged.
+// URL returns the address to open in a browser. It contains the sign-in token, so it must not be logged.
 func (l *Launch) URL() string { return "http://" + l.address + "/?token=" + l.token }
 
-// Handler exchanges the token for a cookie, and passes requests with that cookie to next.
+// Handler sets a cookie for a browser that opens [Launch.URL] with its token. It passes only requests with that
+// cookie to next.
 func (l *Launch) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")

@@ -44,7 +44,7 @@ import (
 type Options struct {
 	Settings
 	Address   net.Addr          // the address that the API listens on
-	Transport http.RoundTripper // for requests to the issuer
+	Transport http.RoundTripper // for requests to the OpenID Connect issuer
 	Log       *slog.Logger
 }
 

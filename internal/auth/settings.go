@@ -88,7 +88,7 @@ func checkIssuer(issuer string) error {
 	}
 	u, err := url.Parse(issuer)
 	if err != nil || u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-		// The URL is not quoted, because it may contain a password.
+		// The error omits the URL, which may contain a password.
 		return errors.New("-oidc-issuer must be an https URL without user, query or fragment: copy it exactly from a token's iss claim")
 	}
 	return nil

@@ -89,7 +89,8 @@ func (m *Middleware) callback(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, to, http.StatusSeeOther)
 }
 
-// readFlowCookie returns the verifier and return path of the sign-in with the given state.
+// readFlowCookie returns the PKCE code verifier and the path to return to, for the sign-in with the given OAuth
+// state.
 func readFlowCookie(r *http.Request, state string) (verifier, to string, err error) {
 	cookie, err := r.Cookie(flowCookie)
 	if err != nil {

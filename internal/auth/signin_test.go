@@ -89,7 +89,7 @@ func TestSignIn_UsesAuthorizationCodeWithPKCE(t *testing.T) {
 		t.Errorf("signed in: %d %s", w.Code, w.Body)
 	}
 	b.assertNoLeak(token, b.browse(http.MethodGet, "/", jar))
-	// Replaying the code and state fails, because the flow cookie is gone.
+	// Reusing the OAuth code and state fails, because the cookie of that sign-in attempt has been deleted.
 	if w := b.browse(http.MethodGet, callbackPath+"?code=c0de&state="+query.Get("state"), jar); w.Code != http.StatusUnauthorized {
 		t.Errorf("again: %d", w.Code)
 	}

@@ -25,7 +25,7 @@ const (
 // HMAC, with which anyone could sign a token by using a published key as the secret.
 var algorithms = []string{oidc.RS256, oidc.RS384, oidc.RS512, oidc.PS256, oidc.PS384, oidc.PS512, oidc.ES256, oidc.ES384, oidc.ES512}
 
-// Reasons for rejecting a token. None of them quotes it (A4).
+// Reasons for rejecting a bearer token. No error text quotes the token (auth/A4).
 var (
 	errNoToken   = errors.New("sign in: send a bearer token in the Authorization header; tokens sent elsewhere are ignored")
 	errMalformed = errors.New("the Authorization header is malformed: send exactly one, in the form Bearer TOKEN")
@@ -141,7 +141,8 @@ func (s *signatureCheck) explain(verifyErr error, want Settings) error {
 	return errInvalid
 }
 
-// checkNotBefore applies maxSkew to nbf and iat. The oidc package allows five minutes.
+// checkNotBefore rejects a JWT whose nbf or iat is more than maxSkew in the future. Package oidc alone would allow
+// five minutes.
 func checkNotBefore(claims map[string]json.RawMessage) error {
 	latest := float64(time.Now().Add(maxSkew).Unix())
 	for _, name := range []string{"nbf", "iat"} {
@@ -160,7 +161,7 @@ func checkNotBefore(claims map[string]json.RawMessage) error {
 	return nil
 }
 
-// validSubject reports whether a subject is safe to use in digests and execution histories.
+// validSubject reports whether a JWT's subject is safe to use in digests and execution histories.
 func validSubject(subject string) bool {
 	return subject != "" && len(subject) <= maxSubject && !strings.ContainsFunc(subject, func(c rune) bool { return c < ' ' || c > '~' })
 }
@@ -184,7 +185,7 @@ func rolesOf(claim json.RawMessage) ([]api.Role, error) {
 	return roles, nil
 }
 
-// stringsOf decodes a list of strings or a space-separated string. It returns nil for anything
+// stringsOf decodes a JWT claim that is a list of strings or a space-separated string. It returns nil for anything
 // else.
 func stringsOf(claim json.RawMessage) []string {
 	list := []string{}

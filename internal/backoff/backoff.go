@@ -16,11 +16,11 @@ type Policy struct {
 	Early, Late float64
 }
 
-// Delay returns the wait after the given number of earlier retries: Min, multiplied for
-// each of them, up to Max, with jitter.
+// Delay returns the wait after the given number of earlier retries. The wait starts at Min, and each retry
+// multiplies it by Factor (at least 2), up to Max. Jitter is applied last.
 func (p Policy) Delay(retries int) time.Duration { return p.At(retries, rand.Float64()) }
 
-// At is Delay for a caller that supplies the random number, in [0, 1).
+// At is like Delay, but takes the random number for the jitter as an argument, in [0, 1).
 func (p Policy) At(retries int, random float64) time.Duration {
 	wait := min(p.Min, p.Max)
 	for ; retries > 0 && 0 < wait && wait < p.Max; retries-- {

@@ -124,14 +124,14 @@ type acquisition struct {
 	age    time.Duration
 	policy Policy
 
-	overtakes bool // another message was due to continue the workflow: see journal.Workflow.Overtook
+	overtakes bool // this message resumes a workflow that another message was expected to resume
 }
 
 func (a *acquisition) tooOld() bool { return a.now.After(a.req.NotAfter) }
 
-// outranked reports whether the message belongs to an earlier run than the claim, and can be dropped (C24). On
-// an existing queue, no reconciler resends a task, so this message may be the task's only one. There it is not
-// dropped but continues the claim's current run, unless it is past its notAfter.
+// outranked reports whether the message can be dropped because it belongs to an earlier run than the claim (C24).
+// An existing queue has no reconciler to resend a task, so such a message may be the task's only one. It therefore
+// continues the claim's current run instead, unless its notAfter has passed.
 func (a *acquisition) outranked(c *Claim) bool {
 	return a.req.Run < c.Run && (a.req.Source.HasReconciler || a.tooOld() && c.Status == StatusInProgress)
 }
@@ -239,7 +239,7 @@ func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
 	return next, State{Kind: Busy, Reason: why.Reason, Claim: next}, true
 }
 
-// start starts a new attempt.
+// start takes the claim for a new attempt, with a new owner and fencing token.
 func (a *acquisition) start(old Claim) (Claim, State, bool) {
 	next := seize(old, a.owner, EndExpired, a.policy)
 	next.StartAttempt()
@@ -272,7 +272,8 @@ func (a *acquisition) fail(old Claim, f journal.Failure) (Claim, State, bool) {
 }
 
 // seize gives the claim a new owner and raises its fence, so that writes of earlier holders fail. It preserves
-// what is known about their calls. If the newest attempt has not recorded how it ended, it gets the given end.
+// what is known about their calls. If the newest attempt has not recorded how it ended, seize records the argument
+// end.
 func seize(old Claim, owner, end string, p Policy) Claim {
 	next := old
 	next.endAttempt(end)
@@ -283,7 +284,8 @@ func seize(old Claim, owner, end string, p Policy) Claim {
 	return next
 }
 
-// obstacle returns why the requesting worker must not continue the task, or nil (C11).
+// obstacle returns why the requesting worker must not continue the task, such as a missing handler, or nil
+// (claim/C11).
 func (a *acquisition) obstacle(c *Claim) *Waiting {
 	if a.req.NoHandler {
 		return &Waiting{Reason: WaitNoHandler, Description: fmt.Sprintf("the worker that received the task has no handler for type %q: deploy one", a.req.TaskType)}
@@ -308,11 +310,12 @@ func (a *acquisition) obstacle(c *Claim) *Waiting {
 	return &Waiting{Reason: WaitHandlerChanged, Description: "the handler " + change + " after " + after + ": run a worker with the previous handler, and stop the others, which may receive the message instead"}
 }
 
-// HandlerWait limits how long a task of an existing queue waits for a worker with its previous handler. No list
-// shows operators such a task, so it waits only as long as a deployment may take.
+// HandlerWait limits how long a task of an existing queue waits, after its handler has changed, for a worker with
+// the previous handler. Operators cannot list such tasks, so the wait lasts only as long as a deployment may take.
 const HandlerWait = time.Hour
 
-// handlerChanged is the failure of a task that stops waiting for its previous handler.
+// handlerChanged returns the failure to store when a task gives up waiting for a worker that still has the
+// previous version of its handler.
 func (c *Claim) handlerChanged(why *Waiting) journal.Failure {
 	return journal.Failure{Reason: message.HandlerChanged, Description: why.Description, Outcome: c.Effect()}
 }

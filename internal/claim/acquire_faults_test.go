@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The two writes of Acquire: a create and a takeover.
+// acquisitions lists the two ways in which Acquire can write a claim: by creating it, or by taking it over.
 var acquisitions = []struct {
 	says      string
 	operation string
@@ -26,8 +26,8 @@ var acquisitions = []struct {
 	{"takeover", "replace", "replace 200", 2, true},
 }
 
-// prepared returns a request for which Acquire creates the claim. If its argument is true, it first stores an
-// expired claim, which Acquire must take over instead.
+// prepared returns a request for Acquire. If old is true, it first stores an expired claim for Acquire to take
+// over. Otherwise Acquire has to create the claim.
 func (w *env) prepared(old bool) claim.Request {
 	w.t.Helper()
 	if !old {
@@ -247,7 +247,7 @@ func TestAcquire_GivesUpDuringOutage(t *testing.T) {
 						t.Errorf("it took %v", took)
 					}
 					w.disarm(rule)
-					w.hub.Jump(10 * time.Minute) // expires a lease that was applied after all
+					w.hub.Jump(10 * time.Minute) // expires the lease, in case the failed write was applied
 					if c := w.acquire(d, task(again)).Claim(); c.Fence > g.fence+1 {
 						t.Errorf("acquired %+v", c)
 					}

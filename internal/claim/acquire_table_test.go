@@ -13,7 +13,7 @@ import (
 	"oneeffect/test/race"
 )
 
-// The conditions that the table uses.
+// These methods are the conditions in the table of Acquire's expected decisions.
 func (s situation) tooOld() bool     { return s.notAfter == past }
 func (s situation) idempotent() bool { return s.declaredKey && s.recordedKey }
 func (s situation) free() bool       { return s.released || s.age.stale() }
@@ -34,7 +34,7 @@ func (s situation) clean() bool {
 	return !s.doubtful() || s.status == claim.StatusFailed && s.asserted || !s.declaredKey && s.step == sameStepLater
 }
 
-// row is one line of the decision table. The first that matches decides.
+// row is one line of the decision table. The first row that matches a situation gives the expected result.
 type row struct {
 	says string
 	fits func(s situation) bool
@@ -171,7 +171,7 @@ func (s situation) written(a expectation) claim.Claim {
 	}
 	c.Plan.Idempotent, c.Plan.NonIdempotent, c.Plan.Steps, c.KeySeconds = s.declaredKey, s.declaredStep(), s.plan(), 85500
 	if s.clean() {
-		c.Pending.Unrecorded, c.Pending.FirstCallAt = 1, requested // more than half of the window has passed
+		c.Pending.Unrecorded, c.Pending.FirstCallAt = 1, requested // the key window restarts, because more than half of it has passed
 	}
 	c.Run = max(2, s.run)
 	c.Starts++

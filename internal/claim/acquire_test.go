@@ -76,7 +76,7 @@ func TestAcquire_Cases(t *testing.T) {
 		{"the first delivery has acquired at the last moment", nil, 0, request(atLastMoment), "granted", 1, true},
 		{"nothing is created for a message past notAfter", nil, 0, request(tooLate), "refused TooOld", 0, false},
 		{"a non-idempotent first delivery is acquired", nil, 0, request(withoutKey), "granted", 1, true},
-		// The same key with another payload is rejected in every state of the claim (claim/C7).
+		// A request with the same key but a different payload is rejected in every state of the claim (claim/C7).
 		{"another payload under the same key is rejected while the work runs", held(otherTask), 0, request(), "refused IdempotencyKeyReused", 1, false},
 		{"another payload is rejected after the lease has ended", held(otherTask), ended, request(), "refused IdempotencyKeyReused", 1, false},
 		{"another payload is rejected after completion", held(completed, otherTask), 0, request(), "refused IdempotencyKeyReused", 1, false},
@@ -165,8 +165,8 @@ func TestAcquire_LaterRunResetsCounters(t *testing.T) {
 	}
 }
 
-// The task queue drops a message of an earlier run. On an existing queue, where it may be the task's only message,
-// it continues the claim's run (claim/C24).
+// On the task queue, a worker drops a message whose run is older than the claim's. On an existing queue, such a
+// message may be the task's only one, so the worker uses it to continue the claim's run (claim/C24).
 func TestAcquire_EarlierMessageJoinsALaterRunOnlyIfItMayBeTheLast(t *testing.T) {
 	for _, test := range []struct {
 		source claim.Source
@@ -192,7 +192,7 @@ func TestAcquire_TakeoverKeepsFirstCallAt(t *testing.T) {
 	}
 }
 
-// The claim stores the length of its lease, so the policy may change between deployments (claim/C1).
+// The claim stores the length of its lease, so a deployment can safely change the configured length (claim/C1).
 func TestAcquire_UsesStoredLeaseLength(t *testing.T) {
 	long := held(func(c *claim.Claim) { c.LeaseSeconds = 600 })
 	if _, v, _ := claim.Acquire(long, 605*time.Second, request(), ours, policy); v.Kind != claim.Busy {

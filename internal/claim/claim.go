@@ -16,7 +16,7 @@ import (
 // Status of a claim.
 type Status string
 
-// All statuses but StatusInProgress end the run.
+// The statuses of a claim. Every status except StatusInProgress means that the run has finished.
 const (
 	StatusInProgress Status = "IN_PROGRESS"
 	StatusCompleted  Status = "COMPLETED"
@@ -31,7 +31,7 @@ type Claim struct {
 	ID          string   // the execution's id, or an id derived from Origin
 	TaskType    string   // selects the handler
 	Fingerprint string   // a hash of the type and payload
-	Digits      string   // distinguishes long numbers that Fingerprint rounds: see message.Digits
+	Digits      string   // tells apart payloads that differ only in long numbers, which Fingerprint rounds
 	Origin      *Origin  // what ID was derived from; set only on an existing queue
 	Status      Status   // IN_PROGRESS until the run ends
 	Run         int      // the number of the current run, from 1; a replay starts the next
@@ -39,12 +39,12 @@ type Claim struct {
 
 	// Which worker may run the task, and when. The times are by the clock of Service Bus.
 
-	Owner           string      // who acquired the claim last, as pod/process nonce/attempt nonce
+	Owner           string      // who acquired the claim last, in three parts: pod/random process ID/random attempt ID
 	Fence           int64       // the fencing token; it grows with each new Owner
 	Nonce           string      // a random ID of the owner's last write, to recognise it after a lost response (C9)
 	HolderWrite     HolderWrite // when the holder last wrote; set if another writer has written since
 	LeaseSeconds    int         // the length of the lease, counted from the holder's last write
-	Starts          int         // attempts of this run that were not released (C8)
+	Starts          int         // this run's attempts, except those that ended by releasing the claim; limited by MaxStarts (C8)
 	Released        bool        // no worker holds the claim
 	NotBefore       time.Time   // when a released claim is due
 	Waiting         *Waiting    // why the task waits; may be outdated, so read it through WaitingFor
@@ -66,7 +66,7 @@ type Claim struct {
 	// Information for operators.
 
 	Attempts    []Attempt // the first attempt and the newest ones, up to MaxAttempts
-	Warning     string    // the newest warning about a result
+	Warning     string    // the newest warning about a step's result, such as that a declared field is missing
 	KeySeconds  int       // how long after the first call a call may be repeated
 	CallSeconds int       // the longest call timeout of any holder
 
@@ -75,7 +75,7 @@ type Claim struct {
 	Unknown jsontext.Value // fields of later versions, which are preserved
 }
 
-// Origin is what the ID of a task from an existing queue was derived from.
+// Origin holds the values from which a task's ID was derived, if the task came from an existing queue.
 type Origin struct {
 	Consumer  string `json:"consumer"`           // the scope of the key: -consumer, or the path of the queue or subscription
 	Type      string `json:"type,omitzero"`      // the message type, if it is part of the task's identity
@@ -113,7 +113,7 @@ type Waiting struct {
 	Fence       int64  `json:"fence"`                // the claim's fence when this was written; a newer fence makes it obsolete
 }
 
-// The reasons for waiting.
+// The values of Waiting.Reason.
 const (
 	WaitRetrying       = "retrying"
 	WaitPolling        = "polling"

@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// clock is a machine whose wall clock is wrong and can be set.
+// clock simulates a machine's wall clock, which is wrong by an amount that the test can change.
 type clock struct{ wrong atomic.Int64 }
 
 func newClock(wrong time.Duration) *clock {

@@ -8,7 +8,7 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// Schedule has the values from which, together with the claim, a run's deadline is computed.
+// Schedule holds the inputs, other than the claim, for computing a run's deadline.
 type Schedule struct {
 	Deadline, NotAfter time.Time     // as the execution or the message states them
 	QueuedAt           time.Time     // when the run's message was first enqueued

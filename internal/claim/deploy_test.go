@@ -9,7 +9,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Only a worker whose handler declares the step that may have been applied acquires the claim (claim/C11).
+// If a step may already have been applied, a worker acquires the claim only if its handler still declares that
+// step (claim/C11).
 func TestAcquire_WaitsForTheRecordedPlan(t *testing.T) {
 	c := held(released, func(c *claim.Claim) { c.Plan.Steps = []journal.PlannedStep{{Name: "charge"}} })
 	for step, want := range map[string]claim.Kind{"charge": claim.Acquired, "payment": claim.Busy} {
@@ -62,8 +63,8 @@ func TestAcquire_ReplayRestartsAKeyWindowThatStartsInTheFuture(t *testing.T) {
 	}
 }
 
-// The reconciler does not resend a task that waits for its previous handler while its message keeps returning
-// (claim/C11).
+// After a deployment, a task may wait for a worker with the previous version of its handler. The reconciler does
+// not resend such a task as long as its retry messages keep arriving (claim/C11).
 func TestExamine_ResendsATaskThatWaitsForItsPreviousHandlerOnlyIfItsMessageIsLost(t *testing.T) {
 	req := request(dueInADay, func(r *claim.Request) {
 		r.Plan.Steps, r.Source = []journal.PlannedStep{{Name: "payment"}}, claim.TaskQueue

@@ -25,8 +25,8 @@ type Document struct {
 	// Fence is the fencing token. It grows whenever the claim gets a new Owner, so that the writes of
 	// earlier owners are rejected. It is 0 if the claim has never had an owner.
 	Fence int64 `json:"fence"`
-	// Owner identifies who acquired or took over the claim last, as pod/process nonce/attempt nonce. It
-	// stays after a release.
+	// Owner identifies the attempt that last acquired the claim, as POD/PROCESS/ATTEMPT. The last two parts are
+	// random ids. Owner stays set after the claim is released.
 	Owner string `json:"owner"`
 	// Nonce is a random id of the owner's last write. After a lost response, it shows whether that write
 	// was applied (C9).
@@ -41,8 +41,9 @@ type Document struct {
 	// KeylessStep names the first non-idempotent step. It is empty if there is none, or the handler has no
 	// named steps.
 	KeylessStep string `json:"keylessStep,omitzero"`
-	// Fingerprint is a hash of the task type and the current payload. It detects a key that is reused for
-	// another payload (C7). It is empty while a signal waits for its message (C29).
+	// Fingerprint is a hash of the task type and the current payload. It detects a key that is reused for another
+	// payload (claim/C7). It is empty if a signal has created the claim, and the task's message has not arrived yet
+	// (claim/C29).
 	Fingerprint string `json:"fingerprint"`
 	// CallStarted is saved before a non-idempotent call, so that no later attempt repeats the call.
 	CallStarted bool `json:"callStarted"`
@@ -76,11 +77,11 @@ type Document struct {
 
 	// Release 0.1.0 does not know the fields below. It preserves them, but does not update them.
 
-	// Digits tells apart payloads whose Fingerprint is equal because it rounds long numbers. See
+	// Digits distinguishes payloads that differ only in long numbers, which Fingerprint rounds. See
 	// message.Digits.
 	Digits string `json:"digits,omitzero"`
-	// Exact has results as JSON text, because Cosmos DB rewrites numbers. Its keys are step names, and ""
-	// for the task's result. See ForStorage.
+	// Exact stores results as strings of JSON, because Cosmos DB rewrites JSON numbers. Its keys are step names,
+	// and "" for the task's result. See ForStorage.
 	Exact map[string]string `json:"exact,omitzero"`
 	// Plan lists the steps of the handler that ran the task last, so that a changed handler is detected
 	// (C11). In a workflow, it has only the pending step.
@@ -110,7 +111,8 @@ type Document struct {
 	// CallSeconds is the longest call timeout that any holder has had. A replay that asserts that nothing was applied
 	// must wait until the last call can no longer be running, so a long timeout delays it.
 	CallSeconds int `json:"callSeconds,omitzero"`
-	// Origin is set for a message of an existing queue.
+	// Origin holds the consumer name, type and key from which the claim's id was derived. It is set only for a message
+	// of an existing queue.
 	Origin *Origin `json:"origin,omitzero"`
 	// Waiting records why a released claim waits. It also records that an operator has discarded the claim's message.
 	Waiting *Waiting `json:"waiting,omitzero"`
@@ -118,15 +120,15 @@ type Document struct {
 	Warning string `json:"warning,omitzero"`
 	// Resolutions lists the steps whose results an operator has supplied, oldest first.
 	Resolutions []journal.Resolution `json:"resolutions,omitzero"`
-	// ProvenRun equals Run if the journal accounts for the calls of every run, which a repair requires
-	// (C20). It is 0 in the first run, and -1 once an assertion has dismissed a call with an unknown
-	// outcome.
+	// ProvenRun equals Run if the journal accounts for the calls of every run. Only then may an operator replace the
+	// payload (claim/C20). It is 0 in the first run, and -1 once an operator has asserted that a call with an unknown
+	// outcome was not applied.
 	ProvenRun int `json:"provenRun,omitzero"`
 	// Repairs lists the replacements of the payload, oldest first.
 	Repairs []Repair `json:"repairs,omitzero"`
-	// HolderWrite records when the holder last wrote, if a signal or cancel request was written since. The lease
-	// counts from that time, so other writers do not extend it (C23). A worker of a release that ignores this field
-	// only takes over later.
+	// HolderWrite records when the lease holder last wrote, if a signal or cancel request was written since. The
+	// lease counts from that time, so other writers do not extend it (claim/C23). An older worker that ignores this
+	// field is still safe: it merely waits longer before a takeover.
 	HolderWrite HolderWrite `json:"holderWrite,omitzero"`
 
 	// The next four fields require database format 3.
@@ -144,7 +146,7 @@ type Document struct {
 	// Carrier identifies the message that continues a workflow on an existing queue. It is set once the wake-up
 	// message of a signal has replaced the producer's message (C27). It requires database format 4.
 	Carrier Carrier `json:"carrier,omitzero"`
-	// Rounds is what remains of the rounds that a workflow has ended with Continue (C28). It requires
+	// Rounds summarises the rounds that a workflow has ended with Continue (claim/C28). It requires
 	// database format 4.
 	Rounds journal.Rounds `json:"rounds,omitzero"`
 
@@ -168,7 +170,7 @@ func (c *Claim) document() Document {
 	}
 }
 
-// Claim converts a document that was just decoded. It reverses ForStorage.
+// Claim converts a document that was just decoded from JSON to a Claim. It reverses ForStorage.
 func (d Document) Claim() Claim {
 	for name, text := range d.Exact {
 		if step, ok := d.Steps[name]; ok {
@@ -244,12 +246,12 @@ func (c *Claim) ForStorage() Document {
 }
 
 const (
-	maxNesting  = 100 // Cosmos DB allows 128 levels, the claim's own included
-	exactDigits = 15  // a float64 holds every integer of this length
+	maxNesting  = 100 // Cosmos DB allows 128 levels of JSON nesting, and the claim itself uses some
+	exactDigits = 15  // a float64 represents every integer with this many digits exactly
 )
 
-// inspect reports whether Cosmos DB returns the numbers of a valid JSON value
-// unchanged, and whether it accepts the value's depth.
+// inspect checks whether a valid JSON value can be stored. exact means that Cosmos DB would return its numbers
+// unchanged, and storable that it is not nested too deeply.
 func inspect(value jsontext.Value) (exact, storable bool) {
 	exact = true
 	depth, digits, quoted := 0, 0, false

@@ -64,7 +64,7 @@ func task(change ...func(*claim.Request)) claim.Request {
 
 func again(a *claim.Request) { a.ReadFirst = true }
 
-// acquire requests a claim that must be acquired. The lease is closed when the test ends.
+// acquire acquires a claim, or fails the test. The lease is closed when the test ends.
 func (w *env) acquire(d *claim.Manager, req claim.Request) *claim.Lease {
 	w.t.Helper()
 	lease, v, err := d.Acquire(w.t.Context(), req)
@@ -106,7 +106,7 @@ func (w *env) disarm(rule string) { w.Disarm(rule) }
 
 func (w *env) reached(rule string) { w.WaitReached(rule) }
 
-// release lets a request continue that a fault rule has held. It then waits until all goroutines are blocked,
+// release resumes a request that a fault rule has paused. It then waits until all goroutines are blocked,
 // without advancing virtual time.
 func (w *env) release(rule, action string) {
 	w.t.Helper()
@@ -117,8 +117,8 @@ func (w *env) release(rule, action string) {
 // resetRequests restarts the list that requests returns.
 func (w *env) resetRequests() { w.mark = w.hub.Last() }
 
-// requests lists a client's requests on claims, such as "create 201", in the order of their
-// responses. It omits those that a rule dropped before they were applied.
+// requests lists a client's requests to the claims container, such as "create 201", in the order of their
+// responses. It omits requests that a fault rule dropped before they were applied.
 func (w *env) requests(client string) []string {
 	var all []string
 	for _, e := range w.hub.Events(w.mark) {
@@ -150,7 +150,8 @@ type acquireResult struct {
 	err   error
 }
 
-// acquiring runs Acquire concurrently. A lease is closed when the test ends.
+// acquiring starts Acquire in the background, and returns a function that waits for its result. An acquired lease
+// is closed when the test ends.
 func (w *env) acquiring(ctx context.Context, d *claim.Manager, req claim.Request) (result func() acquireResult) {
 	wait := background(func() acquireResult {
 		lease, v, err := d.Acquire(ctx, req)
@@ -165,7 +166,7 @@ func (w *env) acquiring(ctx context.Context, d *claim.Manager, req claim.Request
 	}
 }
 
-// wantVersion fails if the claim was written since it was read.
+// wantVersion fails the test if the stored claim no longer has the ETag of before.
 func (w *env) wantVersion(before claim.Stored) {
 	w.t.Helper()
 	if after := w.stored(); after.ETag != before.ETag {
@@ -207,7 +208,7 @@ func (r *laggingRecord) Read(ctx context.Context) (claim.Stored, error) {
 
 var _ claim.Store = laggingStore{}
 
-// notFound is the response of a replica that does not have the claim yet.
+// notFound makes the first read return ErrNotFound, like a replica that does not have the claim yet.
 func notFound(n int, s claim.Stored, err error) (claim.Stored, error) {
 	if n == 1 {
 		return claim.Stored{}, message.ErrNotFound

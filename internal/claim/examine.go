@@ -14,7 +14,7 @@ type Execution struct {
 	ID          string
 	TaskType    string // taken from the execution, never from a dead letter
 	Fingerprint string
-	Origin      *Origin // for a signal on an existing queue, in place of Fingerprint
+	Origin      *Origin // set instead of Fingerprint when signalling a task of an existing queue
 	Repaired    bool    // an operator has replaced the payload, so the claim may still have the old fingerprint
 	Run         int
 	NotAfter    time.Time
@@ -33,7 +33,7 @@ const (
 	FoundFailed            // this run has failed: fail the execution from the claim
 	FoundRunning           // a worker holds the claim, or a retry is scheduled
 	FoundAbandoned         // no worker is running the task: send it again
-	FoundCancelled         // there is nothing to do
+	FoundCancelled         // the claim is cancelled: the execution needs no change
 )
 
 // String returns the value that logs and metrics show.
@@ -75,8 +75,8 @@ func Examine(current *Claim, age time.Duration, e Execution, owner string, p Pol
 	next.Status, next.Failure = StatusFailed, &failure
 	next.enterRun(max(e.Run, old.Run))
 	if next.Workflow != nil {
-		// None of the workflow's messages has reported this failure yet, so none may be dropped (C18). Clearing Carrier
-		// ensures that: Claim.Superseded then returns false for every message.
+		// No delivery has reported this failure yet, so no message of the workflow may be dropped as superseded
+		// (claim/C18). With an empty Carrier, Claim.Superseded returns false for every message.
 		next.Edit().Carrier = ""
 	}
 	return next, FoundFailed, true
@@ -117,7 +117,8 @@ func abandoned(c *Claim, e Execution) (journal.Failure, bool) {
 	return journal.Failure{}, false
 }
 
-// Examine reads a claim and carries out the decision of the function Examine.
+// Examine reads an execution's claim, passes it to the package-level function Examine, and stores the changed
+// claim if that function asks for a write. It returns the finding and the resulting claim.
 func (m *Manager) Examine(ctx context.Context, e Execution) (Finding, Claim, error) {
 	var found Finding
 	current, err := m.update(ctx, e.ID, func(current *Claim, age time.Duration, owner string) (next Claim, write bool, err error) {

@@ -107,8 +107,8 @@ func TestExamine_FinishedStepsAreAnEffect(t *testing.T) {
 	}
 }
 
-// After a cancel, no claim authorises another call, and its effect is none only if no call can be applied
-// (claim/C12, C13, orchestrator/E8).
+// After a cancel, the claim authorises no further call. Its effect is "none" only if no call can have been
+// applied, or can still be (claim/C12, C13, orchestrator/E8).
 func TestCancel_StopsEveryUnfinishedClaim(t *testing.T) {
 	const live, expired = 305 * time.Second, 306 * time.Second
 	clean := func(c *claim.Claim) { c.Pending.Unrecorded = 0 }
@@ -144,7 +144,8 @@ func TestCancel_StopsEveryUnfinishedClaim(t *testing.T) {
 	}
 }
 
-// The orchestrator's write fences a running worker, as a takeover would (claim/C4, orchestrator/E4).
+// When the orchestrator writes a claim, the later writes of the worker that held it are rejected, as after a
+// takeover (claim/C4, orchestrator/E4).
 func TestExamine_FencesHolder(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task())

@@ -50,7 +50,8 @@ func TestLease_ExpiresBeforeTakeover(t *testing.T) {
 	}
 }
 
-// A lease counts from before its write was sent, however slow the request or the response is (claim/C5).
+// A lease's duration is measured from just before its write was sent, however slow the request or the response is
+// (claim/C5).
 func TestLease_CountsFromBeforeSend(t *testing.T) {
 	const slow = 8 * time.Second
 	for _, when := range []string{"before", "after"} {

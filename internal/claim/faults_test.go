@@ -26,7 +26,8 @@ type observer struct {
 	completed int
 }
 
-// startWork is called by a holder before it works.
+// startWork records that a worker has acquired the claim. It fails the test if another worker is still working, the
+// fence was used before, or the claim is already completed.
 func (r *observer) startWork(worker string, fence int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -42,7 +43,7 @@ func (r *observer) startWork(worker string, fence int64) {
 	r.working, r.fences[fence] = worker, worker
 }
 
-// stopWork is called by a holder before any other worker can learn that it has stopped.
+// stopWork records that a worker has stopped working on the claim. Call it before any other worker can find out.
 func (r *observer) stopWork(worker string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

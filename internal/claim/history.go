@@ -6,7 +6,7 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// Attempt is one acquisition of the claim. It is stored as the API shows it, and no decision reads it.
+// Attempt records one acquisition of the claim, in the form that the API returns. It is for display only.
 type Attempt = wire.Attempt
 
 // The ways in which an attempt ends.
@@ -22,7 +22,7 @@ const (
 // CallRecord describes one request to the downstream, for display.
 type CallRecord = wire.Call
 
-// The kinds of request.
+// The kinds of downstream request that a claim's history records.
 const (
 	KindCall   = ""
 	KindPoll   = "poll"

@@ -38,7 +38,7 @@ func TestHistory_KeepsInvariants(t *testing.T) {
 	}
 }
 
-// step advances time and makes one write.
+// step advances the test's clock by a random duration, and writes the claim once.
 func (h *history) step(n int) (what string, fromTake bool) {
 	h.now = h.now.Add(time.Duration(h.random.Int64N(int64(7 * time.Minute))))
 	if h.current != nil && h.current.Status == claim.StatusInProgress && !h.current.Released && h.random.IntN(2) == 0 {

@@ -7,5 +7,5 @@ package claim
 // that id, so it reads the index (C30).
 type KeyEntry struct {
 	TaskID  string `json:"task"`  // the id that a worker derived from the message, with that worker's settings
-	ClaimID string `json:"claim"` // the id of the claim that runs the task: TaskID, or a former id
+	ClaimID string `json:"claim"` // the id of the claim that runs the task: TaskID, or an id derived with earlier settings
 }

@@ -30,20 +30,20 @@ type Lease struct {
 	owner   string
 	fence   int64
 
-	ctx  context.Context // cancelled with ErrLost
+	ctx  context.Context // cancelled with ErrLost when the lease is lost
 	lose context.CancelCauseFunc
 
-	writer  chan struct{} // a lock: each write takes the one token and returns it, but Close keeps it
+	writer  chan struct{} // serialises writes like a mutex; Close acquires it and never releases it
 	closing chan struct{} // closed by Close
 	closer  atomic.Bool   // set by the first call of Close
 	closed  chan struct{} // closed when the first call of Close returns
 
 	mu        sync.Mutex
-	claim     Claim       // as last written or read; changed only with the writer token
-	etag      ETag        // the ETag of claim; used only with the writer token
+	claim     Claim       // as last written or read; changed only while the lock l.writer is held
+	etag      ETag        // the ETag of claim; guarded by the writer lock
 	renewedAt Reading     // the time just before the last successful write was sent
 	expiry    *time.Timer // checks whether the lease is still valid
-	renewal   *time.Timer // reset only with the writer token
+	renewal   *time.Timer // reset only while holding the lock Lease.writer
 
 	calling  bool         // StartCall authorised a non-idempotent call, and it was not withdrawn
 	calls    []CallRecord // this attempt's downstream requests; saved with every write
@@ -85,8 +85,8 @@ func (l *Lease) Claim() Claim {
 	return l.current()
 }
 
-// Remaining returns how long the holder may rely on the lease: its length minus the owner's
-// margin, counted from before the last write was sent (C5).
+// Remaining returns how much longer the holder may rely on the lease. That time ends OwnerMargin before the lease
+// expires, counting the lease from just before the last write was sent (claim/C5).
 func (l *Lease) Remaining() time.Duration {
 	if l.ctx.Err() != nil {
 		return 0
@@ -98,8 +98,8 @@ func (l *Lease) Remaining() time.Duration {
 
 func (l *Lease) elapsed(since Reading) time.Duration { return l.manager.now().since(since) }
 
-// nextCheck returns when to check the expiry again. Timers stop while a machine sleeps, so
-// one long timer would be late. This way, a sleep or a clock jump is noticed within half a margin.
+// nextCheck returns how long to wait before checking the lease's expiry again. Timers stop while a machine sleeps, so
+// one long timer would be late. With short waits, a sleep or a clock jump is noticed within half of OwnerMargin.
 func (l *Lease) nextCheck(remaining time.Duration) time.Duration {
 	return min(remaining, max(l.manager.OwnerMargin/2, time.Second))
 }
@@ -150,8 +150,8 @@ func (l *Lease) Ensure(ctx context.Context, need time.Duration) error {
 	return nil
 }
 
-// StartCall records that a non-idempotent call is about to be made. The call is
-// authorised if it returns nil and the claim has no cancel request.
+// StartCall records that a non-idempotent call is about to be made. The worker may make the call only if
+// StartCall returns nil and the claim has no cancel request.
 func (l *Lease) StartCall(ctx context.Context) error {
 	if err := l.writeWhileValid(ctx, (*Claim).StartCall); err != nil {
 		return fmt.Errorf("save callStarted to the claim: %w", err)
@@ -160,8 +160,8 @@ func (l *Lease) StartCall(ctx context.Context) error {
 	return nil
 }
 
-// WithdrawCall reverses StartCall for a call that was never made. If it fails, Release
-// has the same effect.
+// WithdrawCall clears the mark that StartCall saved, for a call that was never made. If the write fails, a later
+// Release clears the mark too.
 func (l *Lease) WithdrawCall(ctx context.Context) error {
 	l.setCalling(false)
 	if err := l.write(ctx, (*Claim).WithdrawCall); err != nil {
@@ -203,13 +203,14 @@ func (l *Lease) notifyCancel() {
 	}
 }
 
-// Record adds a downstream request, and an optional warning, to the claim. The next write saves them.
+// Record adds a downstream request to the claim's history, with an optional warning. The claim's next write
+// saves both.
 func (l *Lease) Record(call CallRecord, warning string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.calls, l.warning = append(l.calls, call), cmp.Or(warning, l.warning)
-	// A workflow retains only its newest calls. Its journal already lists the steps, and a longer claim makes
-	// every write cost more.
+	// A workflow's claim retains only the newest calls. The journal already lists the steps, and a larger claim
+	// makes every write cost more.
 	if l.claim.Workflow != nil {
 		l.calls = l.calls[max(len(l.calls)-MaxWorkflowCalls, 0):]
 	}
@@ -222,7 +223,7 @@ func (l *Lease) Extend(deadline time.Time) {
 	l.deadline = deadline
 }
 
-// annotated returns the claim with what Stage, Record and Extend have noted.
+// annotated returns the claim, including the changes that Stage, Record and Extend have made in memory.
 func (l *Lease) annotated() Claim {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -235,8 +236,8 @@ func (l *Lease) annotated() Claim {
 	return c
 }
 
-// Complete stores the result. It is safe even after the lease has expired: if another
-// worker has taken over, the write is fenced.
+// Complete stores the task's result in the claim. It is safe even after the lease has expired: if another worker
+// has taken over, the write is rejected.
 func (l *Lease) Complete(ctx context.Context, r Result) (State, error) {
 	if err := l.write(ctx, func(c *Claim) { c.Complete(r) }); err != nil {
 		return State{}, fmt.Errorf("mark claim COMPLETED: %w", err)

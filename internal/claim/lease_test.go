@@ -22,7 +22,7 @@ const validity = 290 * time.Second
 // aMinute is how long most of these tests wait before a write, so that Lease.Ensure has to renew the lease.
 const aMinute = time.Minute
 
-// writes are all the writes of a holder, each with a check of the stored claim.
+// writes lists every kind of write that a claim's holder can make, each with a check of the claim that it stores.
 var writes = []struct {
 	says    string
 	body    map[string]any // fields of the request body by which a fault rule recognises this write
@@ -138,8 +138,8 @@ func TestLease_RenewsWhileHeld(t *testing.T) {
 	})
 }
 
-// The renewal period counts from when a write was sent, as the lease does. A slow response must not delay the next
-// renewal (claim/C5).
+// Both the lease and the time until its next renewal count from when a write was sent. A slow response must not delay
+// the next renewal (claim/C5).
 func TestLease_RenewalPeriodCountsFromSend(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		w.acquire(w.manager("worker-1"), task())
@@ -210,7 +210,7 @@ func TestStartCall_RequiresConfirmedWrite(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		wait := background(func() error { return lease.StartCall(ctx) })
 		w.reached(held)
-		w.release(held, "drop") // applied, but the response is lost and reads fail
+		w.release(held, "drop") // the write is applied, but its response is lost, and reads of the claim fail
 		time.Sleep(time.Minute)
 		stopping := errors.New("stopping")
 		cancel(stopping)
@@ -221,7 +221,7 @@ func TestStartCall_RequiresConfirmedWrite(t *testing.T) {
 			t.Fatal("it was not written")
 		}
 		w.disarm(reads)
-		// The call was never made, so it can be withdrawn.
+		// The call was never made, so the worker may clear callStarted in the claim.
 		if err := lease.WithdrawCall(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -343,7 +343,7 @@ func TestRelease_RefundsStart(t *testing.T) {
 	})
 }
 
-// A task whose workers keep crashing fails after MaxStarts starts (claim/C8).
+// A task whose workers keep crashing fails after MaxStarts interrupted attempts (claim/C8).
 func TestAcquire_FailsAfterMaxAttempts(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		for n := range policy.MaxStarts {

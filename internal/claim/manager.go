@@ -11,10 +11,11 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Manager carries out the decisions of this package for one process.
+// Manager acquires and updates claims for one process. It does the reads and writes that functions such as Acquire
+// decide on.
 type Manager struct {
 	Store   Store
-	Process string        // pod / process nonce: the first two parts of every owner
+	Process string        // "<pod>/<random id of this process>": the start of the Owner of every claim that it acquires
 	Timeout time.Duration // limits one Cosmos DB operation, including its retries
 	Renewal time.Duration // how often a lease is renewed; a third of the lease if zero
 	Clock   Clock         // nil means this machine's clocks
@@ -22,7 +23,7 @@ type Manager struct {
 	// RequireFormat, if set, returns message.ErrUpgradeRequired if the database is below a format version.
 	RequireFormat func(ctx context.Context, required int, feature string) error
 
-	// Fenced, if set, is called for every write that finds a newer holder (C4).
+	// Fenced, if set, is called for every write that is rejected because the claim has a newer holder (claim/C4).
 	Fenced func(ctx context.Context, id string)
 	// Renewed, if set, is called with the result of every background renewal.
 	Renewed func(ctx context.Context, id string, err error)
@@ -31,7 +32,7 @@ type Manager struct {
 	running map[string]chan struct{} // the claim ids in use in this process; each channel closes when its id is free
 }
 
-// maxRounds limits how often a Manager tries one decision, after write conflicts or failed requests.
+// maxRounds limits how often a Manager tries one operation on a claim, if writes conflict or requests fail.
 const maxRounds = 8
 
 // Acquire requests a claim. Only the state Acquired comes with a Lease, which the caller
@@ -70,9 +71,9 @@ func (m *Manager) peek(ctx context.Context, req Request, wait time.Duration) (St
 	return State{Kind: Busy, Wait: wait}, nil
 }
 
-// duplicate decides on a task that another delivery in this process is handling. It
-// never acquires the claim, but reports a finished one, so that duplicates of a
-// completed task settle together.
+// duplicate returns the state of a task that another delivery in this process is handling. It waits up to
+// req.DuplicateWait for that delivery, and then reads the claim without acquiring it. Duplicates of a completed
+// task can therefore all be settled at once.
 func (m *Manager) duplicate(ctx context.Context, req Request, other <-chan struct{}) (State, error) {
 	wholeLease := m.Lease + m.ChallengerMargin
 	select {
@@ -152,7 +153,9 @@ func (a *acquirer) run(ctx context.Context) (State, error) {
 		old, age := current.claim()
 		next, state, write := Acquire(old, age, a.req, a.owner, a.manager.Policy)
 		if err := a.manager.permitsRepair(ctx, old, &next); errors.Is(err, message.ErrUpgradeRequired) {
-			a.req.Repair = nil // without the repair, the new payload is rejected as a reused key
+			// The database format does not allow repairs yet. Decide again without the repair, which rejects the new payload
+			// as a reused key.
+			a.req.Repair = nil
 			next, state, write = Acquire(old, age, a.req, a.owner, a.manager.Policy)
 		} else if err != nil {
 			return State{}, fmt.Errorf("acquire claim %s: %w", a.req.ID, err)
@@ -197,8 +200,7 @@ func (m *Manager) Read(ctx context.Context, id string) (*Claim, error) {
 }
 
 // update reads a claim, calls decide, and writes the result, for the orchestrator or an operator. After a lost
-// response it simply reads and decides again. That is safe because no decide function changes a claim that already
-// has its change.
+// response it simply reads and decides again. That is safe because every decide function is idempotent.
 func (m *Manager) update(ctx context.Context, id string, decide func(current *Claim, age time.Duration, owner string) (Claim, bool, error)) (Claim, error) {
 	record, owner := m.Store.Record(id), m.Process+"/"+Nonce()
 	var last error
@@ -210,7 +212,7 @@ func (m *Manager) update(ctx context.Context, id string, decide func(current *Cl
 		}
 		current, err := m.read(ctx, record)
 		if err == nil && current == nil && errors.Is(last, message.ErrExists) {
-			err = message.ErrTransient // a create has just found the claim, so this replica lags
+			err = message.ErrTransient // the create reported that the claim exists, so this read is stale
 		}
 		if errors.Is(err, message.ErrRefused) {
 			return Claim{}, err

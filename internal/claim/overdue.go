@@ -22,15 +22,16 @@ const (
 	// message for ever.
 	maxBacklog = 24 * time.Hour
 
-	// WaitDiscarded is the reason for waiting after an operator has discarded the task's message.
+	// WaitDiscarded is the waiting reason that a claim records after an operator has discarded the task's message.
 	WaitDiscarded = "discarded"
 )
 
-// Circumstances can explain why a task's message has not come back. Only Now is required.
+// Circumstances are facts outside a claim that may explain why its task's message has not been redelivered, such
+// as a paused type or a backlog. Only Now is required.
 type Circumstances struct {
 	Now          time.Time // when the claim was read, by the clock of Cosmos DB
 	Types        typestate.States
-	Backlog      time.Time // since when the oldest message of the source has waited; zero if none does
+	Backlog      time.Time // when the source's oldest waiting message started to wait; zero if no message is waiting
 	DeadLettered bool      // the task's message is in a dead-letter queue
 	AllRead      bool      // the whole dead-letter queue was read; if not, no FAILED claim counts as overdue
 }
@@ -46,7 +47,7 @@ func (s *Stored) Overdue(c Circumstances) (due time.Time, overdue bool) {
 	due = c.Now.Add(-s.Age)
 	if waiting := task.WaitingFor(); waiting == nil && task.Status == StatusInProgress {
 		due = due.Add(task.lease())
-	} else if waiting != nil && waiting.Reason == WaitHandlerChanged { // during HandlerWait, deliveries do not write the claim
+	} else if waiting != nil && waiting.Reason == WaitHandlerChanged { // while the task waits up to HandlerWait for a compatible handler, deliveries do not write the claim
 		due = due.Add(HandlerWait)
 	}
 	due = message.Latest(due, task.NotBefore)
@@ -68,7 +69,7 @@ type Candidates struct {
 	Unsearched time.Time
 }
 
-// Discarded reports whether an operator has given up the task since a worker last acquired it.
+// Discarded reports whether an operator has discarded the task since a worker last acquired its claim.
 func (c *Claim) Discarded() bool {
 	return c.Waiting != nil && c.Waiting.Reason == WaitDiscarded && c.Waiting.Fence == c.Fence
 }
@@ -87,7 +88,8 @@ func Discard(current *Claim, age time.Duration, fence int64, p Policy) (next Cla
 	return next, true
 }
 
-// RecordDiscard stores the decision of Discard.
+// RecordDiscard records in the claim that an operator has discarded the task's message. The function Discard
+// decides whether the claim is changed.
 func (m *Manager) RecordDiscard(ctx context.Context, id string, fence int64) error {
 	_, err := m.update(ctx, id, func(current *Claim, age time.Duration, _ string) (Claim, bool, error) {
 		next, write := Discard(current, age, fence, m.Policy)

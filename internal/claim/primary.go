@@ -16,7 +16,7 @@ func (m *Manager) ReadPrimary(ctx context.Context, id string) (*Claim, error) {
 	return current, err
 }
 
-// StoredOnPrimary is ReadPrimary with the claim's ETag and age.
+// StoredOnPrimary reads a claim with its ETag and age. The primary replica decides whether the claim exists.
 func (m *Manager) StoredOnPrimary(ctx context.Context, id string) (*Stored, error) {
 	stored, err := m.readPrimary(ctx, m.Store.Record(id))
 	if err != nil {

@@ -25,13 +25,13 @@ type Repair struct {
 
 	// These identify the replaced payload. They are empty if it never had a claim.
 
-	Fingerprint string `json:"fingerprint,omitzero"` // the former Claim.Fingerprint
+	Fingerprint string `json:"fingerprint,omitzero"` // Claim.Fingerprint before the repair
 	Digits      string `json:"digits,omitzero"`      // the former Claim.Digits
 
 	// The fields below are set only on an existing queue, where no execution records the repair.
 
 	By     string `json:"by,omitzero"`     // the operator
-	Reason string `json:"reason,omitzero"` // as the operator gave it
+	Reason string `json:"reason,omitzero"` // the operator's reason for the repair
 	Before string `json:"before,omitzero"` // the start of the replaced body, if the operator's tool had it
 	After  string `json:"after,omitzero"`  // the start of the new body
 }
@@ -63,7 +63,8 @@ func (c *Claim) Repairable() error {
 // unproven is the value of ProvenRun once a replay has discarded the record of a call with an unknown outcome.
 const unproven = -1
 
-// proven reports whether the journal accounts for the calls of every run.
+// proven reports whether the journal still records every call, from any run, that may have had an effect. A
+// repair requires that.
 func (c *Claim) proven() bool { return c.Run == cmp.Or(c.ProvenRun, 1) }
 
 // enterRun moves the claim to another run. If the journal accounts for all calls so far, ProvenRun advances too.
@@ -74,7 +75,7 @@ func (c *Claim) enterRun(run int) {
 	c.Run = run
 }
 
-// RepairedIn returns the first run of the present payload, or 0 if it is the original.
+// RepairedIn returns the first run that used the newest repaired payload, or 0 if the payload was never repaired.
 func (c *Claim) RepairedIn() int {
 	if len(c.Repairs) == 0 {
 		return 0
@@ -90,7 +91,8 @@ func (r *Request) hasReplacedPayload(c *Claim) bool {
 	return slices.ContainsFunc(c.Repairs, func(p Repair) bool { return r.hasPayload(p.Fingerprint, p.Digits) })
 }
 
-// otherPayload decides on a request whose payload is not the claim's (C7, C20, C21).
+// otherPayload decides what happens to a message whose payload differs from the claim's: it is rejected, dropped
+// or accepted as a repair (C7, C20, C21).
 func (a *acquisition) otherPayload(old Claim) (Claim, State, bool) {
 	req := &a.req
 	later := req.Run > old.Run
@@ -120,7 +122,7 @@ func (a *acquisition) repair(old Claim) Claim {
 	next := old
 	next.Status, next.Starts, next.Deadline, next.Warning = StatusInProgress, 0, time.Time{}, ""
 	next.enterRun(a.req.Run)
-	// Signals count from the run in which the operator made the repair (Repair.Run). That is earlier than the
+	// The workflow may consume only signals from the run of the repair (Repair.Run) or later. That run precedes the
 	// request's run if the repaired execution failed before any worker saw it, and was replayed.
 	next.Journal = journal.Journal{KeyRun: a.req.Run, Signals: old.Signals, SignalsFrom: cmp.Or(a.req.Repair.Run, a.req.Run)}
 	next.Rounds = old.Rounds
@@ -136,9 +138,9 @@ func (a *acquisition) recordRepair(c *Claim, fingerprint, digits string) {
 	c.Repairs = append(slices.Clip(c.Repairs), r)
 }
 
-// endRepairedRun decides on the message of a repaired execution whose claim was resolved, cancelled or failed
-// before a worker could store the repair. The execution is waiting for the repaired run, so the message must
-// report an outcome for it.
+// endRepairedRun handles the message of a run whose payload an operator has repaired, if the claim was resolved,
+// cancelled or failed before a worker could store the repair. The execution is waiting for that run, so the worker
+// must still report an outcome.
 func (a *acquisition) endRepairedRun(old Claim) (Claim, State, bool) {
 	switch {
 	case old.Status == StatusCompleted:
@@ -151,7 +153,7 @@ func (a *acquisition) endRepairedRun(old Claim) (Claim, State, bool) {
 		next := cancelled(old, a.owner, a.policy)
 		return next, State{Kind: Cancelled, Claim: next}, true
 	}
-	failure := *old.Failure // its reason and outcome still decide what a replay needs
+	failure := *old.Failure // Keep the old failure's reason and outcome, because they decide which options a replay requires.
 	failure.Description = fmt.Sprintf("the repaired payload was not run, because %v: replay with the previous payload", old.Repairable())
 	old.enterRun(a.req.Run)
 	return a.fail(old, failure)

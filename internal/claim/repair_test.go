@@ -196,7 +196,7 @@ func TestRepair_IsAConflictBelowFormat3(t *testing.T) {
 			})
 		}
 		fail(task())
-		fail(resubmitted(2, task().Fingerprint)) // a resubmit with the same payload needs no upgrade
+		fail(resubmitted(2, task().Fingerprint)) // Resubmitting the same payload works without an upgrade of the database format.
 		if state := w.notAcquired(m, resubmitted(3, "sha256:edited")); state.Reason != message.IdempotencyKeyReused {
 			t.Errorf("the edit is %s %s, want a conflict", state.Kind, state.Reason)
 		}

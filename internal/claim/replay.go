@@ -8,16 +8,17 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Eligibility is what an operator must supply for a replay to make progress.
+// Eligibility states whether a failed claim can be replayed as it is, or needs more, such as a new idempotency
+// key.
 type Eligibility int
 
-// The eligibilities. The zero value means that the claim has not failed.
+// What a replay of a claim would need. The zero value means that the claim has not failed.
 const (
 	ReplayNotFailed      Eligibility = iota
 	ReplaySafe                       // a plain replay runs and cannot cause a second effect
 	ReplayNeedsNewKey                // under the same key, the downstream would only repeat its rejection
 	ReplayNeedsAssertion             // an operator must assert that nothing was applied
-	ReplayNeedsHandler               // a plain replay is harmless, but runs only on the previous handler
+	ReplayNeedsHandler               // a plain replay is harmless, but needs the handler's previous version
 )
 
 // defaultKeyLife is assumed for a claim that does not record its key window: the
@@ -42,7 +43,8 @@ func (c *Claim) Replay(now time.Time) Eligibility {
 	return ReplaySafe
 }
 
-// KeyExpiresAt is when a call with an unknown outcome can no longer be repeated.
+// KeyExpiresAt returns when the pending call's idempotency key can no longer be relied on. After that, a call with
+// an unknown outcome cannot safely be repeated.
 func (c *Claim) KeyExpiresAt() time.Time {
 	return c.Pending.FirstCallAt.Add(cmp.Or(time.Duration(c.KeySeconds)*time.Second, defaultKeyLife))
 }
@@ -66,11 +68,13 @@ func (c *Claim) PermitsNewKey(asserted bool) bool {
 	return c.NewKeyAllowed() || asserted && c.StoredError()
 }
 
-// shortCall is the longest call timeout that the default replay delay allows for.
+// shortCall is the longest call timeout that the default wait before an asserted replay covers. ReplayDelay adds
+// any longer timeout to that wait.
 const shortCall = 55 * time.Second
 
-// ReplayDelay is how long after the failure the last call may still take effect, so
-// that an asserted replay must wait. base is the configured delay for short calls.
+// ReplayDelay returns how long after the task's failure its last call may still take effect. A replay in which an
+// operator asserts that nothing was applied must wait this long. base is the configured delay; a call timeout
+// longer than shortCall is added to it.
 func (c *Claim) ReplayDelay(base time.Duration) time.Duration {
 	if timeout := time.Duration(c.CallSeconds) * time.Second; timeout > shortCall {
 		return base + timeout
@@ -93,7 +97,7 @@ func reopen(old Claim, req *Request) Claim {
 	switch {
 	case req.NewKey && (old.NewKeyAllowed() || req.Asserted):
 		next.KeyRun = req.Run
-	case !req.Asserted: // without an assertion, the new run inherits what is known about earlier calls
+	case !req.Asserted: // unless the operator asserts that nothing was applied, the new run inherits the state of earlier calls
 		next.Pending.Accepted, next.Pending.FirstCallAt = old.Pending.Accepted, old.Pending.FirstCallAt
 		if old.InDoubt() {
 			next.Pending.Unrecorded = int(old.Fence) // any attempt so far may have applied the step

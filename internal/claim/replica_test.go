@@ -8,8 +8,8 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// lagging makes reads without a session token return old versions. An error response carries a
-// token for the current one.
+// lagging makes reads without a session token return old versions of claims. An error response carries a session
+// token with which the current version can be read.
 func (w *env) lagging(behind time.Duration) {
 	w.t.Helper()
 	if err := w.hub.SetLag("claims", control.Lag{Duration: control.Duration(behind)}); err != nil {
@@ -19,7 +19,7 @@ func (w *env) lagging(behind time.Duration) {
 
 // A second worker does not acquire a claim merely because its replica does not have the claim yet (claim/C1, C9).
 func TestReplica_MissingClaimIsNotAcquiredTwice(t *testing.T) {
-	for _, first := range []bool{true, false} { // a create that conflicts, or a read that finds nothing
+	for _, first := range []bool{true, false} { // true: worker-2 starts with a create, which conflicts; false: with a read, which finds nothing
 		withEnv(t, func(t *testing.T, w *env) {
 			w.lagging(time.Hour)
 			w.acquire(w.manager("worker-1"), task())

@@ -16,7 +16,7 @@ type Request struct {
 	Schedule Schedule  // limits how long the task waits for a worker with its previous handler
 	NotAfter time.Time // Schedule.NotAfter, or a later time that a workflow's wait has put in the message
 	Resumes  bool      // the message continues a workflow or a failed run, so it never creates the claim
-	Carrier  string    // the original id of the message
+	Carrier  string    // the message's id; for a scheduled retry, the id of the original message
 	Signals  int       // if a signal caused this message (a wake-up): the claim's SignalCount when it was sent
 	WakeUp   string    // if a signal on an existing queue caused this message: the id of that wake-up
 
@@ -33,11 +33,11 @@ type Identity struct {
 	ID          string
 	TaskType    string
 	Fingerprint string
-	Digits      string // message.Digits of the payload
+	Digits      string // distinguishes payloads whose Fingerprint is equal only because it rounds long decimals
 	Origin      *Origin
 }
 
-// Replay is the run that a message requests, and what an operator has added to it.
+// Replay holds the run number that a message requests, and the options that an operator chose for that run.
 type Replay struct {
 	Run         int
 	Asserted    bool    // an operator asserts that nothing was applied
@@ -57,10 +57,11 @@ type Handler struct {
 // Source describes the queue that a task's messages come from. It is set when a message is decoded.
 type Source struct {
 	// HasReconciler means that the reconciler resends a lost message, and that operators can list a waiting task.
-	// Without a reconciler, any message may be its task's only message, and HandlerWait limits a wait for a handler.
+	// Without a reconciler, any message may be its task's only message, and HandlerWait limits how long a task waits
+	// for a worker that has its handler.
 	HasReconciler bool
-	// HasExecution means that an execution starts every run, and retains every payload.
-	// Without one, the dead letter must record its claim and run.
+	// HasExecution means that the orchestrator has an execution for the task, which starts each run and retains each
+	// payload. Without an execution, a dead letter must itself record which claim and run it belongs to.
 	HasExecution bool
 	Expires      bool // a task that has not started expires with its message's time to live
 }

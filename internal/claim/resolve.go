@@ -13,14 +13,14 @@ import (
 	"oneeffect/internal/message"
 )
 
-// ResolveRequest is an operator's statement that a failed run's step was applied.
+// ResolveRequest is an operator's statement that a step of a failed run did take effect in the downstream.
 type ResolveRequest struct {
 	Run   int
 	Step  string // empty: the step at which the run failed
-	All   bool   // the later steps were applied too
+	All   bool   // the operator states that Step and all later steps were applied
 	Ref   string
-	Value jsontext.Value // may be nil
-	Force bool           // accept a value that sets no expected field
+	Value jsontext.Value // the step's result; may be nil
+	Force bool           // accept Value even if it sets none of the fields that the handler expects
 
 	By, Reason string
 	Now        time.Time
@@ -44,8 +44,8 @@ func (r ResolveRequest) Validate() error {
 	return message.CheckText("the step", r.Step, message.MaxName)
 }
 
-// WithoutNull returns the request without its value if that is JSON null. Null normally means "no value". The
-// exception is a workflow's step, whose function may really have returned nil.
+// WithoutNull returns the request without its value if that is JSON null, which normally means "no value". Do not
+// use it for the result of a workflow's step, whose function may really have returned nil.
 func (r ResolveRequest) WithoutNull() ResolveRequest {
 	if r.Value.Kind() == 'n' {
 		r.Value = nil
@@ -144,7 +144,7 @@ func (c *Claim) Repeats(r ResolveRequest) *journal.Resolution {
 	return nil
 }
 
-// resolveAgain decides on a step that an operator has resolved before. The step's result reference never changes.
+// resolveAgain handles a resolve of a step that is already resolved. The step's result reference never changes.
 // Its value can be corrected, unless a call of a later step may have been applied.
 func resolveAgain(current Claim, step string, r ResolveRequest, p Policy) (Claim, bool, error) {
 	stored := current.ResultOf(step)
@@ -197,7 +197,7 @@ func completeByOperator(current Claim, r Result, now time.Time, owner string, p 
 	next.Status, next.Result, next.Failure, next.Pending.Accepted = StatusCompleted, &r, nil, nil
 	next.Fence, next.Owner = current.Fence+1, owner
 	next.retain(p)
-	next.Pending.Unrecorded++ // grows with Fence, so that their difference, the stored cleanFence, is unchanged
+	next.Pending.Unrecorded++ // The claim stores Fence minus Unrecorded as cleanFence. Raise both, so that this value stays the same.
 	next.Attempts = append(slices.Clip(next.Attempts), Attempt{Fence: next.Fence, Owner: owner, End: EndResolved})
 	return next
 }
@@ -222,8 +222,8 @@ func (c *Claim) failedStep() (step journal.PlannedStep, known bool) {
 	return step, !c.Plan.Idempotent && c.Plan.NonIdempotent == "" && (c.Pending.CallStarted || c.Starts > 0)
 }
 
-// StepToResolve names, for an operator, the step that a resolve of the claim's run applies
-// to. It is empty if the handler has no steps or the claim does not identify it.
+// StepToResolve returns the name of the step that an operator's resolve marks as done. It returns "" if the
+// handler has no steps, or if the claim does not identify the step.
 func (c *Claim) StepToResolve() string {
 	if resolved := c.AwaitsRun(); resolved != nil {
 		return resolved.Step
@@ -248,7 +248,7 @@ func (c *Claim) Unfinished() (names []string) {
 	return names
 }
 
-// Resolve stores the result of a failed run's step, and returns the claim.
+// Resolve stores the result that an operator supplies for a failed run's step, and returns the updated claim.
 func (m *Manager) Resolve(ctx context.Context, id string, r ResolveRequest) (Claim, error) {
 	return m.update(ctx, id, func(current *Claim, _ time.Duration, owner string) (Claim, bool, error) {
 		if current == nil {

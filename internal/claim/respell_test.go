@@ -6,8 +6,8 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// A repair that changes only how a number is written has the same fingerprint, so it is recognised by its run
-// (claim/C20, C21).
+// If a repair changes only how a number is written, the payload keeps its fingerprint. Messages with the old and
+// the new payload are then told apart by their run numbers (claim/C20, C21).
 func TestRepair_OfASpellingIsToldApartByItsRun(t *testing.T) {
 	respelled := func(r *claim.Request) { r.Repair = &claim.Repair{Run: 2} }
 	old := held(failed)

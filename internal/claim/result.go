@@ -21,11 +21,11 @@ type Result struct {
 // MaxValue is the largest result value that a claim stores. A larger one is replaced by its digest.
 const MaxValue = 64 << 10
 
-// MaxStepValue is the largest value that is stored for later steps.
+// MaxStepValue is the largest step result, in bytes, that is stored for later steps to read.
 const MaxStepValue = 16 << 10
 
-// MaxValuePerStep is the most that a claim stores for each of a handler's declared steps, on
-// average. A workflow's journal has one limit for all its results.
+// MaxValuePerStep returns the average number of result bytes that a claim can store for each of a handler's
+// declared steps. In a workflow, the results of all steps share one size limit.
 func MaxValuePerStep(h *handler.Handler) int {
 	if h.Workflow == nil {
 		return MaxValue
@@ -33,8 +33,8 @@ func MaxValuePerStep(h *handler.Handler) int {
 	return min(MaxValue, (MaxValue+journal.MaxValues)/max(len(h.Steps), 1))
 }
 
-// NewResult computes the digest of a downstream's result. omitted is the digest of a
-// value that the handler has already dropped for its size.
+// NewResult returns a Result with its digest. If the handler has already dropped the value because it is too
+// large, omitted is the digest of that value.
 func NewResult(ref string, value jsontext.Value, omitted string) (Result, error) {
 	r := Result{Ref: ref, Value: value, Omitted: omitted}
 	var whole []byte

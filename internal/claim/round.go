@@ -8,8 +8,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Continue ends the round of a workflow that has nothing pending, and starts the next (C28). The task's
-// lifetime starts again. So does the history of attempts, because the new round's steps have the same names.
+// Continue ends a workflow's round and starts the next (claim/C28). No step or wait may be pending. It restarts
+// the task's lifetime. It also starts a new history of attempts, because the new round reuses the steps' names.
 func (c *Claim) Continue(payload string, now time.Time) {
 	if ignored := c.Ignored(); len(ignored) > 0 { // warn now, because NextRound removes the record of these signals
 		c.Warning = fmt.Sprintf("signal %q was accepted but not consumed in round %d: its value does not decode into the type that the workflow expects", ignored[len(ignored)-1], c.Round())
@@ -22,8 +22,8 @@ func (c *Claim) Continue(payload string, now time.Time) {
 	}
 }
 
-// Continue ends the workflow's round with the holder's next write: see Claim.Continue. If a signal is stored
-// first, that write conflicts, and the change is then applied to the claim that has the signal.
+// Continue ends the workflow's round (see Claim.Continue). The holder's next write of the claim stores that
+// change. If a signal is stored first, the write conflicts, and the change is applied again to the updated claim.
 func (l *Lease) Continue(payload string, now time.Time) {
 	l.mu.Lock()
 	l.calls = nil

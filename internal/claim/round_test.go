@@ -21,7 +21,8 @@ func heldWorkflow() *claim.Claim {
 	return c
 }
 
-// After a round with an effect, the task's effect is never reported as none or compensated (claim/C28).
+// If an earlier round of a workflow changed the downstream, the task's Effect is never "none" or "compensated"
+// (claim/C28).
 func TestContinue_EarlierEffectIsNeverNoneOrCompensated(t *testing.T) {
 	c := heldWorkflow()
 	if c.Continue("1", requested); c.Effect() != journal.EffectNone {
@@ -102,8 +103,8 @@ func TestResolve_RepeatDoesNotResolveALaterRound(t *testing.T) {
 	}
 }
 
-// A resolve with an earlier round's result reference resolves a different step of a later round only if it names
-// that step (claim/C15).
+// A resolve that repeats the result reference of an earlier round may be a duplicate request. It resolves a
+// different step of a later round only if the request names that step (claim/C15).
 func TestResolve_RepeatDoesNotResolveAnotherStepOfALaterRound(t *testing.T) {
 	c := heldWorkflow()
 	c.Record(journal.Entry{Name: "charge", Ref: "ch_1"})
@@ -142,7 +143,8 @@ func TestCopySignals_KeepsTheOrderOfArrival(t *testing.T) {
 	}
 }
 
-// A message that arrives after its signal acquires the claim, and the signal is retained (claim/C29).
+// A signal may arrive before the message that starts its workflow. That message still acquires the claim,
+// and the signal is retained (claim/C29).
 func TestAcquire_TakesTheSignalsThatPrecedeItsMessage(t *testing.T) {
 	req := request()
 	req.Source, req.Origin = claim.ExistingQueue, &claim.Origin{Consumer: "orders", Key: "7", MessageID: "m1"}

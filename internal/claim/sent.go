@@ -49,12 +49,15 @@ func (c *Claim) sentByFinished(step journal.PlannedStep) wire.Sent {
 	}
 	recorded := c.newestCall(step.Name, keyRun)
 	if unrecorded := step.Lookup || len(c.Attempts) == MaxAttempts; recorded == (wire.Sent{}) && unrecorded && keyRun == c.KeyRun && !c.Resolved(step.Name) {
-		return step.Route.With(c.Key(c.ID, step.Name)) // a handler cannot change a step that was applied (C11)
+		// The history lacks the call, so rebuild its record from the step's declaration. That is accurate, because a
+		// handler cannot change a step that was applied (claim/C11).
+		return step.Route.With(c.Key(c.ID, step.Name))
 	}
 	return recorded
 }
 
-// keyRunOf returns the KeyRun, which is part of the idempotency key, that was current when a step finished.
+// keyRunOf returns the value that Claim.KeyRun had when a step finished. That value is part of the step's
+// idempotency key.
 func (c *Claim) keyRunOf(step string) (keyRun int, known bool) {
 	for _, a := range slices.Backward(c.Attempts) {
 		if slices.ContainsFunc(a.Calls, func(r CallRecord) bool { return r.Step == step && r.Effect == handler.Applied.String() }) {

@@ -48,9 +48,9 @@ func (c *Claim) AcceptsSignal(e Execution, s journal.Signal) error {
 	return nil
 }
 
-// endsWait reports whether the workflow is past its first round, and is waiting for this signal. Such a signal
-// is accepted beyond the usual limits. Otherwise unread signals, which carry over from round to round, could
-// fill the claim and keep the awaited signal out.
+// endsWait reports whether the workflow is past its first round, and is waiting for this signal. Such a signal is
+// accepted even beyond the usual limits on stored signals. Otherwise unread signals, which carry over from round
+// to round, could fill the claim and keep the awaited signal out.
 func (c *Claim) endsWait(s journal.Signal) bool {
 	return c.Round() > 1 && c.Workflow != nil && c.Workflow.Wait.Awaits(s.Name) && !c.Signalled()
 }
@@ -130,7 +130,8 @@ func Signal(current *Claim, e Execution, s journal.Signal, p Policy) (next Claim
 	if next.NeedsWakeUp() {
 		next.NotBefore = time.Time{}
 	}
-	// A NotBefore in the future lets the indexed search for overdue claims skip this placeholder claim.
+	// Until the task's message arrives, the claim only stores signals. Set NotBefore in the future, so that the
+	// indexed search for overdue claims skips it.
 	if next.AwaitsMessage() {
 		next.TTL, next.NotBefore = seconds(earlyRetention), s.At.Add(earlyRetention)
 		next.Waiting = &Waiting{Reason: WaitMessage, Description: "a signal has arrived, and no worker has received a message with this type and key"}
@@ -174,8 +175,9 @@ func (m *Manager) Signal(ctx context.Context, e Execution, s journal.Signal) (*C
 	return &current, nil
 }
 
-// CopySignals adds the signals of a placeholder claim (early) to the task's own claim (current, which may be
-// nil). The placeholder has another id of the same task: a change of worker settings can change the id (C29).
+// CopySignals adds the signals in early to the task's own claim, current, which may be nil. early is a
+// placeholder: a claim that only stores signals that arrived before the task's message. It has a different id for
+// the same task, because a change of worker settings can change the id (claim/C29).
 //
 // If both claims are placeholders, early has the former id. Its signals are then older, and are placed first.
 func CopySignals(current *Claim, e Execution, early *Claim, p Policy) (next Claim, write bool) {

@@ -55,7 +55,7 @@ func TestSignal_EndsOnlyItsOwnWait(t *testing.T) {
 	if other.NeedsWakeUp() || !other.NotBefore.Equal(c.NotBefore) {
 		t.Errorf("after another signal it is due at %v", other.NotBefore)
 	}
-	for range 2 { // a repeat must need a wake-up too, because the relay may have crashed before sending it
+	for range 2 { // a repeated signal needs a wake-up too, because the relay may have crashed before sending the first
 		if c = signalled(t, &c, "2"); !c.NeedsWakeUp() {
 			t.Error("it needs no wake-up")
 		}
@@ -65,7 +65,7 @@ func TestSignal_EndsOnlyItsOwnWait(t *testing.T) {
 	}
 }
 
-// If the signal arrives while the holder releases the claim to wait for it, the holder keeps the claim
+// If a signal arrives while a worker is releasing the claim to wait for that signal, the worker keeps the claim
 // (claim/C17).
 func TestSignal_DuringTheReleasingWriteKeepsTheLease(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {

@@ -28,7 +28,7 @@ var (
 	begun     = requested.Add(-time.Hour)
 )
 
-// situation is everything that Acquire depends on. The claim, if one exists, has run 2 and fence
+// situation is one combination of the inputs of Acquire. The stored claim, if any, is always in run 2 with fence
 // 4.
 type situation struct {
 	status      claim.Status // "" if no claim exists
@@ -75,7 +75,7 @@ func (a age) duration() time.Duration {
 	return [...]time.Duration{305 * time.Second, 306 * time.Second}[a]
 }
 
-// moment is a time relative to the request.
+// moment specifies whether a time is before, at or after the request to acquire the claim.
 type moment int
 
 const (

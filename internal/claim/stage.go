@@ -8,7 +8,7 @@ import (
 
 // stagedChange is a change to a workflow's journal that may not be stored yet.
 type stagedChange struct {
-	number int // the value of journal.Workflow.Changes once it is applied
+	number int // the value of journal.Workflow.Changes after this change is applied
 	apply  func(*Claim)
 }
 
@@ -17,10 +17,10 @@ type stagedChange struct {
 func (l *Lease) Stage(change func(*Claim)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	// Stored changes stay in the list, because a lagging replica may return a claim without them.
+	// l.staged retains even the changes that are already saved, because a read from a lagging replica may lack them.
 	l.staged = append(l.staged, stagedChange{l.current().Workflow.Changes + 1, change})
 	if !l.current().Pending.CallStarted {
-		l.calling = false // Release is safe again, because every write now includes the call's result
+		l.calling = false // the claim may be released again: its next write will include the call's result
 	}
 }
 
@@ -48,7 +48,7 @@ func (l *Lease) withStaged() Claim {
 	return *c
 }
 
-// Save stores the staged changes, even after the lease has expired.
+// Save writes the changes that Stage has buffered in memory, even after the lease has expired.
 func (l *Lease) Save(ctx context.Context) error {
 	if err := l.write(ctx, func(*Claim) {}); err != nil {
 		return fmt.Errorf("save the workflow's journal: %w", err)

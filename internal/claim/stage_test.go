@@ -33,7 +33,8 @@ func save(t *testing.T, lease *claim.Lease) {
 	}
 }
 
-// A staged journal entry is stored exactly once, whether or not an unconfirmed write was applied (claim/C16, C9).
+// A journal entry that was added with Lease.Stage is stored exactly once, even after a write that got no
+// response and may or may not have been applied (claim/C16, C9).
 func TestStage_IsSavedOnceAfterAnUnconfirmedWrite(t *testing.T) {
 	for name, lost := range map[string]control.Rule{"applied": {When: "after", Do: "drop"}, "not applied": {Do: "drop"}} {
 		t.Run(name, func(t *testing.T) {
@@ -58,7 +59,7 @@ func TestStage_IsSavedOnceAfterAnUnconfirmedWrite(t *testing.T) {
 	}
 }
 
-// A journal entry that is staged during a renewal is not lost (claim/C16).
+// A journal entry that Lease.Stage adds in memory while a lease renewal is in flight is not lost (claim/C16).
 func TestStage_SurvivesARenewalInFlight(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task(carriedBy("task")))
@@ -75,7 +76,8 @@ func TestStage_SurvivesARenewalInFlight(t *testing.T) {
 	})
 }
 
-// No staged journal entry is lost if a lagging replica returns an older claim (claim/C16).
+// A journal entry that is staged, but not yet confirmed as written, is not lost if a lagging replica returns an
+// older claim (claim/C16).
 func TestStage_SurvivesAReadBackFromALaggingReplica(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		var acquired claim.Stored
@@ -106,7 +108,8 @@ func TestStage_SurvivesAReadBackFromALaggingReplica(t *testing.T) {
 	})
 }
 
-// Once the result of a non-idempotent call is staged, the holder may release the claim (claim/C16).
+// Once the result of a non-idempotent call is staged (added in memory, for the next write to save), the holder may
+// release the claim (claim/C16).
 func TestStage_ResultAllowsTheReleaseAfterANonIdempotentCall(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task(carriedBy("task")))

@@ -16,7 +16,7 @@ type Stored struct {
 	// WrittenAt is the claim's last write by the clock of Cosmos DB. While a worker holds the claim,
 	// only that worker's writes count (C23).
 	WrittenAt time.Time
-	Age       time.Duration // the response's Date minus WrittenAt (C6)
+	Age       time.Duration // the time since WrittenAt, measured by the Date header of the Cosmos DB response (claim/C6)
 }
 
 // NewStored returns c with its age. written is the document's _ts, and now is the response's Date.
@@ -57,8 +57,8 @@ func (s *Stored) claim() (*Claim, time.Duration) {
 // Store holds claims. Its errors wrap those of package message; an operation without a
 // response returns message.ErrUnknown.
 type Store interface {
-	// Record opens a session on one claim. It passes on the session token of each response,
-	// including errors, so that a read returns at least what the session has already seen.
+	// Record returns a handle for one claim. The handle sends the Cosmos DB session token of its last response, even
+	// of an error, so a read is never older than what the handle has already seen.
 	Record(id string) Record
 }
 
@@ -67,9 +67,9 @@ type Record interface {
 	Read(ctx context.Context) (Stored, error)
 	// Exists queries the primary replica, which never lags.
 	Exists(ctx context.Context) (bool, error)
-	// Create writes the first version, or returns message.ErrExists.
+	// Create writes a new claim, or returns message.ErrExists.
 	Create(ctx context.Context, c Claim) (ETag, error)
-	// Replace overwrites the version with the given ETag, or returns message.ErrConflict.
+	// Replace overwrites the claim if it still has the given ETag, and otherwise returns message.ErrConflict.
 	Replace(ctx context.Context, c Claim, unchanged ETag) (ETag, error)
 	// Delete removes the version with the given ETag, or returns message.ErrConflict. It is used only for a claim
 	// that holds nothing but signals.

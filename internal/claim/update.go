@@ -15,7 +15,7 @@ import (
 // was cancelled.
 func (c *Claim) StartCall() { c.Pending.CallStarted = !c.CancelRequested }
 
-// WithdrawCall records that the call was not made after all.
+// WithdrawCall clears callStarted, to record that the pending step's call was not made after all.
 func (c *Claim) WithdrawCall() { c.Pending.CallStarted = false }
 
 // Complete stores the task's result.
@@ -68,10 +68,10 @@ func (c *Claim) stopIfCancelled() {
 	}
 }
 
-// Proof is what reading the claim back proves about a holder's write (C9).
+// Proof is what a holder learns about its unconfirmed write by reading the claim again (claim/C9).
 type Proof int
 
-// The proofs. The zero value is invalid.
+// The values of Proof. The zero value is invalid.
 const (
 	_       Proof = iota
 	Applied       // the write is stored
@@ -79,8 +79,8 @@ const (
 	Fenced        // the write can never be stored: the claim has another holder, or is finished
 )
 
-// ReadBack decides what became of a write by the holder with the given owner and fence. Only the write's nonce
-// proves that it was applied, because the holder's earlier writes have the same owner and fence.
+// ReadBack decides from the stored claim whether a holder's write was applied. Only the write's nonce proves that
+// it was, because the holder's earlier writes have the same owner and fence.
 func ReadBack(current *Claim, owner string, fence int64, mine func(nonce string) bool) Proof {
 	switch {
 	case current != nil && mine(current.Nonce):
@@ -91,8 +91,8 @@ func ReadBack(current *Claim, owner string, fence int64, mine func(nonce string)
 	return Fenced
 }
 
-// AcquiredBy reports whether an acquisition has succeeded, even if its response was lost.
-// Each acquisition has a new owner, so no other can have written it (C9).
+// AcquiredBy reports whether owner holds the claim, which shows that its acquisition succeeded even if the response
+// was lost. Each acquisition uses a unique owner value, so no other acquisition can have written that value (C9).
 func AcquiredBy(current Claim, owner string) bool {
 	return current.Owner == owner && current.held()
 }

@@ -19,7 +19,7 @@ import (
 type Carrier struct {
 	WakeUp  string    `json:"wakeUp,omitzero"`  // the id of a signal's wake-up message; empty for the producer's message
 	Signals int       `json:"signals,omitzero"` // the claim's SignalCount when the wake-up was sent
-	Since   time.Time `json:"since"`            // when this message became the carrier
+	Since   time.Time `json:"since"`            // when this message became the one that continues the workflow
 }
 
 // handedOver reports whether the request's message can be dropped, because another message continues the workflow.
@@ -27,7 +27,7 @@ func (r *Request) handedOver(c *Claim) bool {
 	switch {
 	case r.WakeUp == c.Carrier.WakeUp, r.Run > c.Run:
 		return false
-	// A message with a different payload is left to acquisition.otherPayload.
+	// Do not drop a message with a different payload here: acquisition.otherPayload handles that conflict.
 	case !r.hasPayload(c.Fingerprint, c.Digits) && (!r.Resumes || !r.hasReplacedPayload(c)):
 		return false
 	// This is the producer's message, not a wake-up. If it was enqueued after a wake-up took over the workflow, the
@@ -46,9 +46,9 @@ func (r *Request) handOver(old, next *Claim) {
 	}
 }
 
-// SignalFormat is the database format that signals on an existing queue require. An earlier
-// worker would stop the workflow, and would dead-letter both of its messages.
+// SignalFormat is the database format that signals on an existing queue require. A worker of an earlier release
+// would stop the workflow, and would dead-letter both its timer message and its wake-up message.
 const SignalFormat = message.Format4
 
-// SignalFeature is the feature's name in the error for a database below SignalFormat.
+// SignalFeature names signals in the error that is returned if the database format is older than SignalFormat.
 const SignalFeature = "signals on an existing queue"

@@ -60,21 +60,22 @@ func (c *Claim) retain(p Policy) {
 	c.TTL = max(c.TTL, p.ttl())
 }
 
-// continueWorkflow adjusts an acquisition to the claim of a workflow. A workflow does not declare its steps in
-// advance: only running its function shows whether it matches the journal. So the request is treated as if its
-// handler declared the step that the claim records.
+// continueWorkflow adjusts the request to acquire c, which is a workflow's claim. A workflow does not declare its
+// steps in advance, so only running the workflow function shows whether the code matches the journal. The request
+// is therefore treated as if its handler declared the step that the claim records.
 func (a *acquisition) continueWorkflow(c *Claim) {
 	due := c.Workflow.Carrier == a.req.Carrier || a.req.Run > c.Run || c.NeedsWakeUp() && a.req.Signals == c.SignalCount()
 	a.overtakes = !due
 	a.req.NotAfter = c.LastsUntil(a.req.NotAfter)
-	// A repair keeps the request's own handler declaration, because it starts with an empty journal.
+	// A request that brings an operator's repair keeps its own handler declaration, because the repaired workflow
+	// starts with an empty journal.
 	if a.req.Plan.Workflow && a.req.hasPayload(c.Fingerprint, c.Digits) && !a.req.bringsRepair(c) {
 		a.req.Handler = Handler{Plan: c.Plan, Key: journal.KeyWindow{Length: time.Duration(c.KeySeconds) * time.Second}}
 	}
 }
 
-// carry records that the requesting message now continues the workflow, so that the workflow's other messages may
-// be dropped.
+// carry records that the message being handled is now the one that continues the workflow. The workflow's
+// other messages may then be dropped.
 func (a *acquisition) carry(c *Claim) {
 	if c.Workflow != nil && a.req.Source.HasReconciler {
 		w := c.Edit()
@@ -87,7 +88,7 @@ func (a *acquisition) carry(c *Claim) {
 // or due, because the holder may have lost the lock on its own message.
 func (c *Claim) Superseded(originalID string, signals int, now time.Time) bool {
 	w := c.Workflow
-	// A claim with fewer signals than the message states was read from a lagging replica.
+	// If the claim has fewer signals than the message's count, it was read from a lagging replica.
 	if w == nil || w.Carrier == "" || w.Carrier == originalID || c.SignalCount() < signals {
 		return false
 	}

@@ -86,7 +86,8 @@ func TestWorkflow_ClaimOutlastsItsLastTimer(t *testing.T) {
 // If a workflow's claim is lost, its scheduled message is rejected instead of starting the workflow again
 // (claim/C18).
 func TestWorkflow_TimerNeverStartsTheTaskAgain(t *testing.T) {
-	// Asserted changes nothing here: the operator made that assertion before the workflow ran its steps.
+	// The request carries an operator's assertion that nothing was applied. That must not allow a restart, because
+	// the workflow has run steps since the assertion.
 	timer := request(carriedBy("task"), func(r *claim.Request) { r.Resumes, r.Asserted = true, true })
 	for name, current := range map[string]*claim.Claim{"no claim": nil, "a signal has recreated the claim": new(signalled(t, nil, "1"))} {
 		if _, state, write := claim.Acquire(current, 0, timer, ours, policy); state.Reason != message.ClaimMissing || write {
@@ -183,7 +184,7 @@ func TestResolve_WorkflowStep(t *testing.T) {
 	c = acquiredAt(t, &c, requested, ofRun(2))
 	begin(&c, handler.Step{Name: "mail"}, 0)
 	c.Fail(journal.Failure{Reason: message.DeadlinePassed, Outcome: journal.EffectPartial})
-	resolve(claim.ResolveRequest{Value: two}, false, "")              // a late repetition does not resolve the next step
+	resolve(claim.ResolveRequest{Value: two}, false, "")              // repeating ship's resolve must not resolve mail
 	resolve(claim.ResolveRequest{Step: "ship", Value: one}, true, "") // ship's value can be corrected, because mail was not applied
 	if step, _ := c.PendingStep(); step.Name != "" || len(c.Workflow.Entries) != 2 || string(c.ResultOf("ship").Value) != "1" {
 		t.Fatalf("%q is pending after %+v", step.Name, c.Workflow.Entries)
@@ -232,8 +233,8 @@ func TestDocument_Format3MapsToTheJournalAndBack(t *testing.T) {
 	}
 }
 
-// If a handler changes from a list of steps to a workflow or back, the reason for waiting names a step with an
-// effect (claim/C11).
+// If a handler changes from a list of steps to a workflow or back, a started task waits. The description of
+// that wait names the last step that has or may have an effect (claim/C11).
 func TestWorkflow_ChangeOfKindNamesAStepWithAnEffect(t *testing.T) {
 	list := journal.PlanOf([]handler.Step{{Name: "z", Idempotent: true}, {Name: "a", Idempotent: true}, {Name: "b", Idempotent: true}})
 	asList := func(r *claim.Request) { r.Plan = list }

@@ -22,7 +22,7 @@ func (l *Lease) writeWhileValid(ctx context.Context, change func(*Claim)) error 
 	return l.write(ctx, change)
 }
 
-// write waits for any write in flight and then applies a change.
+// write waits for any write in flight, and then writes the claim with the given change.
 func (l *Lease) write(ctx context.Context, change func(*Claim)) error {
 	select {
 	case <-l.writer:
@@ -67,14 +67,14 @@ func (l *Lease) renew() {
 	}
 	ctx, cancel := context.WithTimeout(l.ctx, remaining)
 	defer cancel()
-	// The holder learns of a failure when the lease expires and cancels its context.
+	// The error is not returned: if renewals keep failing, the lease expires, which cancels the holder's context.
 	err := l.apply(ctx, func(*Claim) {})
-	if l.manager.Renewed != nil && (err == nil || !l.closer.Load()) { // Close cancels a renewal that is no longer needed
+	if l.manager.Renewed != nil && (err == nil || !l.closer.Load()) { // Do not report a failure after Close, which cancels a running renewal on purpose.
 		l.manager.Renewed(ctx, l.claim.ID, err)
 	}
 }
 
-// sentWrite is one try to store a change.
+// sentWrite records one request that was sent to write the claim.
 type sentWrite struct {
 	nonce string
 	at    Reading
@@ -154,8 +154,8 @@ func (l *Lease) readBack(ctx context.Context, mine []sentWrite) (Proof, error) {
 	return proof, nil
 }
 
-// adopt remembers the stored claim and its ETag. The last argument is the time at which the holder's successful
-// write was sent, and the lease then counts from that time. If it is zero, the lease is not renewed.
+// adopt remembers the stored claim and its ETag. sent is when the holder sent its successful write, and the lease
+// counts from then. If sent is zero, the lease is not renewed.
 func (l *Lease) adopt(c Claim, etag ETag, sent Reading) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

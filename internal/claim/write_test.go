@@ -123,8 +123,8 @@ func TestWrite_AppliedLateCountsOnce(t *testing.T) {
 	}
 }
 
-// An abandoned write is applied while the holder's next write is in flight. The holder must not mistake one for
-// the other (claim/C9).
+// Cosmos DB applies a write that the lease holder has given up on, while the holder's next write is in flight.
+// The holder must not mistake the first write for the second (claim/C9).
 func TestWrite_AppliedDuringNextIsNotConfused(t *testing.T) {
 	for _, first := range writes[:2] { // only the renewal and StartCall
 		for _, next := range writes {

@@ -26,7 +26,7 @@ const (
 	maxRetryWait   = 5 * time.Second
 )
 
-// tokenVariable holds a bearer token, for issuers other than Entra ID.
+// tokenVariable names the environment variable with a bearer token, for issuers other than Entra ID.
 const tokenVariable = "ORCHESTRATOR_TOKEN"
 
 // connect creates the API clients, which add the given headers to every request.
@@ -47,8 +47,8 @@ func (a *app) connect(header http.Header) (err error) {
 	return err
 }
 
-// retryIfBusy repeats a request after a 503, which is safe because each change carries
-// an idempotency key or an ETag, or has no further effect. Other errors are reported at once.
+// retryIfBusy repeats a request after a 503. That is safe because every request that changes something carries an
+// idempotency key or an ETag, or has no further effect when repeated. Other errors are reported at once.
 func retryIfBusy(tries int, err error) (time.Duration, bool) {
 	e, ok := errors.AsType[*client.Error](err)
 	if !ok || e.Status != http.StatusServiceUnavailable || tries == maxTries {
@@ -112,8 +112,8 @@ func (a *app) apiError(err error) error {
 // rejection is an error response, formatted for a terminal.
 type rejection struct{ response *client.Error }
 
-// kind is the name of the problem type, as listed in docs/reference/api.md. It is empty if the
-// response did not come from the API.
+// kind returns the name of the API error's type, as listed in docs/reference/api.md. It is empty if the response
+// did not come from the API.
 func (r rejection) kind() api.Problem {
 	return api.Problem(strings.TrimPrefix(r.response.Type, apierror.TypePrefix))
 }

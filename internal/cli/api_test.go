@@ -96,7 +96,8 @@ func TestAPI_RetriesAfter503(t *testing.T) {
 	}
 }
 
-// The submission may have been accepted, so it must be repeated under the generated key.
+// After a lost response, the submission may have been accepted. taskctl must print the idempotency key that it
+// generated, so that the user can repeat the submission with that key.
 func TestSubmit_LostResponsePrintsItsKey(t *testing.T) {
 	var requested atomic.Pointer[http.Request]
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

@@ -91,7 +91,8 @@ func (t *target) withClaim(ctx context.Context, key, messageType string, list bo
 	return a.printMatches(keyMatches{Messages: foundRecords(ctx, db, op.Fleet.Now, found), Complete: true})
 }
 
-// recordsOfKey returns a consumer's claims and receipts with a key or, if orID is set, its claim with that id.
+// recordsOfKey returns the consumer's claims and receipts that have the given key. If orID is set, it first tries
+// key as a claim id.
 func (a *app) recordsOfKey(ctx context.Context, db *cosmos.Database, op *standalone.Operator, key, messageType string, orID bool) ([]standalone.Found, error) {
 	if orID && message.CheckExecutionID(key) == nil {
 		stored, err := db.Claims().Record(key).Read(ctx)
@@ -105,7 +106,7 @@ func (a *app) recordsOfKey(ctx context.Context, db *cosmos.Database, op *standal
 		return standalone.Find(ctx, db.Finder(), setupsOf(op.Fleet, op.ConsumerName()), key)
 	}
 	stored, err := op.Claim(ctx, messageType, key)
-	// For a message without a type, the TYPE column of a list shows the handler's name. The operator may have
+	// For a message without a type, taskctl's TYPE column shows the handler's name. The operator may have
 	// copied that name into --message-type, so also try the key without a type.
 	if errors.Is(err, message.ErrNotFound) {
 		if stored, err = op.Claim(ctx, "", key); errors.Is(err, message.ErrNotFound) || err == nil && stored.Claim.TaskType != messageType {

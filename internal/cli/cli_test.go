@@ -19,7 +19,7 @@ type result struct {
 
 var checkValue = regexp.MustCompile(`(^| |:)(\d+)-[0-9a-f]{4}\b`)
 
-// words returns all output with single spaces, and with the IDs of dead letters reduced to their numbers.
+// words returns stdout and stderr with whitespace collapsed, and with dead-letter IDs such as 7-3fa2 cut to 7.
 func (r result) words() string {
 	return checkValue.ReplaceAllString(strings.Join(strings.Fields(r.out+r.errOut), " "), "$1$2")
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// completionTimeout limits the wait after the tab key.
+// completionTimeout limits how long shell completion waits for a response after the user presses Tab.
 const completionTimeout = 2 * time.Second
 
-// completeIDs completes the ids of recent executions, optionally of some statuses. It
-// completes nothing if the orchestrator does not respond.
+// completeIDs returns a shell completion for the ids of recent executions, limited to the given statuses, if any.
+// It offers no ids if the orchestrator does not respond.
 func (a *app) completeIDs(statuses ...string) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		return a.completeFromList(c.Context(), statuses, func(l listing) (ids []string) {
@@ -29,7 +29,7 @@ func (a *app) completeIDs(statuses ...string) cobra.CompletionFunc {
 	}
 }
 
-// completeTypes completes the task types of recent executions.
+// completeTypes returns a shell completion that offers the task types of recent executions.
 func (a *app) completeTypes() cobra.CompletionFunc {
 	return func(c *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		return a.completeFromList(c.Context(), nil, func(l listing) (types []string) {

@@ -175,7 +175,7 @@ tasks whose dead letter is gone. Send those messages again.`,
 		func(c *cobra.Command, _ []string) error { return l.listMessages(c.Context(), causes) })
 }
 
-// printCauses prints groups of dead letters, each with the flags that select it.
+// printCauses prints the dead letters grouped by cause, with the command-line flags that select each group.
 func (l *letters) printCauses(s deadletter.Summary) error {
 	var rows [][]string
 	for _, g := range s.Groups {

@@ -30,8 +30,8 @@ func (l *letters) whyNoDeadLetter(ctx context.Context, op *standalone.Operator, 
 		return get
 	}
 	defer db.Close()
-	// Peek at the queue before reading the claim. If a replayed message has left the queue by then, the claim shows
-	// that.
+	// Peek at the queue before reading the claim. If a worker has already taken a replayed message from the queue, the
+	// claim then shows the replay.
 	backlog, backlogErr := op.Bus.Oldest(ctx, op.Source.Entity(), op.Source.RetryQueue)
 	found, err := l.app.recordsOfKey(ctx, db, op, name, "", true)
 	switch _, notID := deadletter.ParseID(strings.TrimPrefix(name, standalone.RetryPrefix)); {
@@ -71,7 +71,7 @@ func adviceIfHeld(ctx context.Context, db *cosmos.Database, source standalone.So
 	return api.AdviceIfHeld(states, source.Entity(), c.TaskType)
 }
 
-// peekTimeout limits a search of the dead letters that only improves advice.
+// peekTimeout limits the search for a claim's dead letter. The result only refines the advice that taskctl prints.
 const peekTimeout = 10 * time.Second
 
 // lacksDeadLetter reports whether a search of the source has shown that a claim has no dead letter.

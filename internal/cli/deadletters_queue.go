@@ -130,7 +130,8 @@ func (l *letters) discardMessages(c *cobra.Command, args []string) error {
 	})
 }
 
-// act runs an action, and prints each result. It fails if any selected dead letter was rejected.
+// act runs an action, such as a replay, on the selected dead letters, and prints each result. It returns an
+// error if the action was rejected for any of them.
 func (l *letters) act(ctx context.Context, args []string, pick standalone.Pick, done string, run func(*standalone.Operator, standalone.Action) (deadletter.Progress, error)) error {
 	if named := len(args)+len(l.sequences) > 0; named && l.all || !named && !l.all && !l.filtered() {
 		return command.Usage(errors.New("pass either IDs or --all; a filter without IDs implies --all"), l.showsIDs())
@@ -193,7 +194,7 @@ type messageView struct {
 	Verdict     deadletter.Verdict `json:"verdict"`
 	Result      string             `json:"result,omitzero"`
 	Why         string             `json:"why"`
-	Body        string             `json:"body,omitzero"` // the start of a message that has no claim
+	Body        string             `json:"body,omitzero"` // the start of the message's body; set only if the message has no claim
 	Preview     string             `json:"preview,omitzero"`
 
 	FailedStep     string   `json:"failedStep,omitzero"`
@@ -216,7 +217,8 @@ type messageStream struct {
 	}
 }
 
-// addMessage prints a dead letter. result is empty in a list.
+// addMessage prints a dead letter. result is the outcome of the operator's action on it, or "" if the command only
+// lists dead letters.
 func (s *messageStream) addMessage(r standalone.Result, result string) error {
 	if !s.partitioned && r.Sequence > servicebus.LastSequence {
 		s.partitioned = true

@@ -57,8 +57,8 @@ func (l *letters) namedTask(ctx context.Context, args []string) (last client.Dea
 	return last, nil
 }
 
-// showTask prints a dead letter of the task queue. The whole payload comes from the execution, so it is available
-// only if the execution still has the same payload.
+// showTask prints a dead letter of the task queue. It reads the full payload from the execution, so it omits the
+// payload if that has since been replaced.
 func (l *letters) showTask(ctx context.Context, args []string, bodyOnly bool) error {
 	d, err := l.namedTask(ctx, args)
 	if err != nil {

@@ -33,8 +33,8 @@ func shownID(id string, sequence int64) string {
 	return cmp.Or(plain(id), strconv.FormatInt(sequence, 10))
 }
 
-// listTasks reads up to --limit dead letters of the task queue, and prints those that match the filter. If its
-// last argument is true, it groups them by cause.
+// listTasks reads up to --limit dead letters of the task queue, and prints those that match the filter. If
+// causes is true, it groups them by cause.
 func (l *letters) listTasks(c *cobra.Command, causes bool) (err error) {
 	if l.limit < 1 && c.Flags().Changed("limit") {
 		return command.Usage(fmt.Errorf("--limit %d: must be positive", l.limit), "omit it to list every dead letter")

@@ -122,7 +122,8 @@ func (a *app) requiredEntities(s *constraints.Settings) []requiredEntity {
 	}
 }
 
-// deriveTiming adapts the default durations to the lock durations, as the services do.
+// deriveTiming derives the worker's timing and the lock renewal intervals from the LockDuration of each Service
+// Bus entity, as the running services do.
 func deriveTiming(s constraints.Settings) constraints.Settings {
 	s.Worker = s.Worker.WithTiming(constraints.Timing{Lock: s.Tasks.Lock.Value}.Derive(s.Handlers))
 	s.Orchestrator.LockRenewal.Value = s.Events.Lock.Value / 3
@@ -232,7 +233,8 @@ func onOff(on bool) string {
 	return "off"
 }
 
-// standardTierMaxMessage is the size limit of the tiers that do not report one.
+// standardTierMaxMessage is the largest message, in bytes, on the Service Bus tiers that do not report their
+// limit.
 const standardTierMaxMessage = 256 << 10
 
 func (d *deployment) addEntity(want requiredEntity, e servicebus.Entity) {
@@ -349,7 +351,7 @@ func violated(v constraints.Violation) finding {
 	return finding{v.ID, stateBroken, fmt.Sprintf("%s %s %s; otherwise %s", v.Left, v.Must, v.Right, v.Consequence), v.Remedy}
 }
 
-// printChecks prints findings and their summary, and fails if one is broken.
+// printChecks prints findings and their summary. It returns an error if any finding has the state stateBroken.
 func (a *app) printChecks(findings []finding, summary, next string) error {
 	paint := command.Painter(a.Stdout, a.Env)
 	rows := make([][]string, len(findings))

@@ -15,7 +15,7 @@ import (
 )
 
 // doctorStandalone checks the entities and containers that workers on existing queues use. Another system owns the
-// entities, so no remedy is to recreate one: each remedy changes an entity's setting or the worker.
+// entities, so it never advises recreating one, only changing a setting of the entity or of the worker.
 func (a *app) doctorStandalone(ctx context.Context, sources []sourceWorkers) error {
 	manager, err := a.openManager()
 	if err != nil {
@@ -100,8 +100,8 @@ func (d *deployment) addEntitiesOf(ctx context.Context, manager *servicebus.Mana
 	return nil
 }
 
-// addExisting checks an entity that the worker receives from. It may have sessions and
-// duplicate detection.
+// addExisting checks an existing queue or subscription from which the worker receives. Sessions and duplicate
+// detection are both allowed on it.
 func (d *deployment) addExisting(name string, e servicebus.Entity, readErr error) error {
 	if err := d.addRead(name, readErr); readErr != nil {
 		return err

@@ -12,8 +12,8 @@ import (
 
 const manualPage = "../../docs/reference/taskctl.md"
 
-// example is one step of a documentation page: a command from a console block, or a state that an HTML comment
-// requests for the downstream.
+// example is one step of a documentation page. It is either a command from a console block, or an HTML comment
+// that tells the test which state to put the downstream in.
 type example struct {
 	line   string
 	code   int

@@ -42,7 +42,7 @@ type foundRecord struct {
 	Entity     string           `json:"entity,omitzero"`
 	Receipt    *receipt.Receipt `json:"receipt,omitzero"`
 
-	readAt time.Time // by the clock of Cosmos DB
+	readAt time.Time // when the record was read, by the clock of Cosmos DB
 }
 
 func (r foundRecord) stored() claim.Stored {
@@ -141,7 +141,8 @@ func (a *app) findKey(ctx context.Context, key string, callers, messageTypes []s
 
 var errNoOrchestratorURL = errors.New("--orchestrator-url is not set")
 
-// withoutOrchestrator returns why a search of the database alone is incomplete, or nil if it is not.
+// withoutOrchestrator returns why a search of Cosmos DB alone, without the orchestrator's API, would be
+// incomplete. It returns nil if such a search is complete.
 func withoutOrchestrator(fleet registry.Fleet) error {
 	switch {
 	case len(fleet.Registrations) == 0:
@@ -231,7 +232,7 @@ func (a *app) printMatches(f keyMatches) error {
 	return a.Print(nil, []string{"KEY", "CONSUMER", "TYPE", "STATUS", "AGE", "RECORD", "DETAIL"}, rows)
 }
 
-// outcome returns the status, age, record and detail columns.
+// outcome returns the record's cells for the status, age, record and detail columns of "taskctl find".
 func (r foundRecord) outcome() []string {
 	c := r.Claim
 	var repairOf string // for a repaired event: the key and entity that it had before the repair

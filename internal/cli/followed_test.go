@@ -32,7 +32,7 @@ func (s *system) putShopClaim(t *testing.T, key string, c claim.Claim) {
 	s.Must(err)
 }
 
-// expectOnly checks that a command prints one text, and none of the others.
+// expectOnly runs a taskctl command line, and checks that it prints want and none of the unwanted texts.
 func (s *system) expectOnly(t *testing.T, line string, code int, want string, unwanted ...string) {
 	t.Helper()
 	got := taskctl(t, s.env, strings.Fields(line)...)

@@ -61,7 +61,7 @@ lines. The variables and secret files that it names must exist. No request is se
 	}
 }
 
-// sampleTask is the task that render and verify build requests for.
+// sampleTask is the task for which "taskctl handlers render" and "taskctl handlers verify" build requests.
 type sampleTask struct {
 	id, step, earlier string // the values of the command's flags
 

@@ -15,7 +15,8 @@ import (
 // helpWidth is the maximum width of help text. It is also used if the output is not a terminal.
 const helpWidth = 100
 
-// connectionHelp is the only place that lists the flags which every command accepts.
+// connectionHelp returns the help topic "connection", the only one that lists the flags which every command
+// accepts.
 func connectionHelp() *cobra.Command {
 	c := &cobra.Command{Use: "connection", Short: "Flags and variables that connect taskctl to Azure"}
 	c.SetHelpFunc(func(c *cobra.Command, _ []string) {

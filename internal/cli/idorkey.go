@@ -43,7 +43,7 @@ func byIDOrKey[T any](ctx context.Context, a *app, text string, request func(id 
 
 var errNoSuchKey = errors.New("no execution has the key")
 
-// ambiguousKey is the error of a key that several executions have.
+// ambiguousKey is the error for a key that matches several executions.
 type ambiguousKey struct {
 	key string
 	ids []string
@@ -60,7 +60,7 @@ func candidates(ids []string) string {
 	return plain(strings.Join(ids, ", "))
 }
 
-// idOfKey returns the id of the only execution with a key.
+// idOfKey returns the id of the execution that has the given idempotency key. Exactly one must have it.
 func (a *app) idOfKey(ctx context.Context, key string) (string, error) {
 	ids, err := a.idsOfKey(ctx, key)
 	switch {

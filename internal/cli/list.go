@@ -21,7 +21,7 @@ import (
 const (
 	pageSize = 200 // the API's maximum
 	maxList  = 10_000
-	maxPages = 200 // a page of older executions may be empty although more follow
+	maxPages = 200 // limits the requests of one list, because any number of pages may be empty
 )
 
 const callerUsage = "token subject that may have used the key with a release that did not store keys"
@@ -103,7 +103,7 @@ func (a *app) listPages(ctx context.Context, o client.PageOptions, limit int) (l
 	for range maxPages {
 		o.Limit = min(limit-len(l.Executions), pageSize)
 		page, err := a.api.ListPage(ctx, o)
-		if e, ok := errors.AsType[*client.Error](err); ok && o.Details && strings.Contains(e.Detail, `"details"`) { // the first release has no such parameter
+		if e, ok := errors.AsType[*client.Error](err); ok && o.Details && strings.Contains(e.Detail, `"details"`) { // an orchestrator of the first release rejects the query parameter "details"
 			o.Details = false
 			page, err = a.api.ListPage(ctx, o)
 		}

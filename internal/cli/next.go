@@ -41,10 +41,10 @@ type claimSource struct {
 	operator *standalone.Operator // has no connections; only its settings are filled in
 }
 
-// claimSourceOf describes a source. It also predicts whether a replay with these flags could send its message to
-// the source's workers.
+// claimSourceOf collects what taskctl needs to suggest the next command for a task of an existing queue. That
+// includes whether a replay could send its message to the source's workers.
 func claimSourceOf(source standalone.Source, fleet registry.Fleet, flags string) claimSource {
-	registered, _ := fleet.RetryQueue(source.Entity()) // if the workers' retry queues differ, the suggested command reports it
+	registered, _ := fleet.RetryQueue(source.Entity()) // This fails if the workers use different retry queues. The suggested command reports that error when it is run.
 	source.RetryQueue = cmp.Or(source.RetryQueue, registered)
 	s := claimSource{api.Source{Now: cmp.Or(fleet.Now, time.Now()), ReplayDelay: defaultReplaySettle}, flags, &standalone.Operator{Source: source, Fleet: fleet}}
 	if source.Entity() != "" {
@@ -58,9 +58,9 @@ func (s claimSource) namedClaim(stored claim.Stored, name string) namedTask {
 	return namedTask{Situation: api.SituationOfClaim(stored, s.Source), name: printableOr(name, stored.Claim.ID), sourceFlags: s.flags}
 }
 
-// checkedClaim is like namedClaim, with one more check. If a failed task has no dead letter, and a pause or
-// outage holds back its type, it may already have been replayed. The advice then explains that, instead of
-// suggesting commands that need the dead letter.
+// checkedClaim returns a claim's task with the advice for the operator. If a failed task has no dead letter, and a
+// pause or outage holds back its type, it may already have been replayed. The advice then explains that, instead
+// of suggesting commands that need the dead letter.
 func (a *app) checkedClaim(ctx context.Context, s claimSource, stored claim.Stored, name string) namedTask {
 	t := s.namedClaim(stored, name)
 	if t.Offers.Verdict == "" || s.operator.Source.Entity() == "" {

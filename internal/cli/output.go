@@ -41,8 +41,8 @@ func (a *app) keyOrID(key, id string) string {
 	return plain(cmp.Or(key, id))
 }
 
-// keysFirst puts keys in the first column of a table, and moves the ids from there to the
-// last. A table without any key is returned unchanged.
+// keysFirst puts the tasks' business keys in the first column of a table, and moves their ids from the first
+// column to the last. If all keys are empty, it returns the table unchanged.
 func (a *app) keysFirst(keys, header []string, rows [][]string) ([]string, [][]string) {
 	if cmp.Or(keys...) == "" {
 		return header, rows
@@ -106,7 +106,7 @@ type progress struct {
 	to      io.Writer
 	enabled bool
 	last    string
-	printed time.Time // when bar last printed a line without a terminal
+	printed time.Time // when progress.bar last printed a line; used if the output is not a terminal
 }
 
 func (a *app) progress() *progress {

@@ -113,7 +113,7 @@ func (b *replayBatch) checkRun(ids []string) error {
 // --sequence names. A row for a dead letter also has that dead letter's run.
 func (b *replayBatch) namedRows(ctx context.Context, ids []string) (rows []*replayRow, _ error) {
 	for _, id := range ids {
-		if err := checkID(id); err != nil && (id == "" || len(id) > maxKey) { // an invalid id may still be a valid key
+		if err := checkID(id); err != nil && (id == "" || len(id) > maxKey) { // The argument may be a key, which need not be a valid execution id.
 			return nil, err
 		}
 		rows = append(rows, &replayRow{ExecutionID: id, failedRun: b.run})

@@ -22,11 +22,11 @@ const (
 	notEligible     = "left"
 )
 
-// replayRow is one execution to replay, and then its result.
+// replayRow identifies an execution to replay, and holds the result of that replay.
 type replayRow struct {
 	Key         string `json:"key,omitzero"`
-	Sequence    int64  `json:"sequence,omitzero"` // the sequence number of the dead letter that selected it, if any
-	ID          string `json:"id,omitzero"`       // the ID of the dead letter that selected it, if any
+	Sequence    int64  `json:"sequence,omitzero"` // the sequence number of the dead letter through which the execution was selected, if any
+	ID          string `json:"id,omitzero"`       // the ID of the dead letter through which the execution was selected, if any
 	ExecutionID string `json:"executionId"`
 	Result      string `json:"result"`
 	Run         int    `json:"run,omitzero"`
@@ -52,7 +52,7 @@ type replayReport struct {
 	total    int
 	results  map[string]int // counts by result
 	invalid  int            // how many replayed executions had failed with InvalidPayload
-	rejected replayRow      // combines the flags notFound and unknownOutcome of all rejected rows
+	rejected replayRow      // has notFound or unknownOutcome set if any rejected row has that field set
 }
 
 func (a *app) newReplayReport() *replayReport {
@@ -144,7 +144,8 @@ func formatSkips(byCause map[string]int) string {
 	return fmt.Sprintf("%d skipped (%s)", total, strings.Join(causes, ", "))
 }
 
-// advice returns the next step after rejected replays. Only an unknown outcome suggests an assertion.
+// advice tells the operator what to do after replays were rejected. It suggests --assert-not-applied only if a
+// call's outcome is unknown.
 func (b *replayBatch) advice(rejected replayRow) string {
 	switch {
 	case !b.asserted && !b.newKey && rejected.unknownOutcome:

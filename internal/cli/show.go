@@ -53,7 +53,7 @@ type record struct {
 	id       string // the id that app.read requested, after resolving a key to its execution
 }
 
-// recordOf converts the results of a client call, including its error.
+// recordOf converts an execution from the API client to a record. If err is set, it adds an exit code and advice.
 func (a *app) recordOf(e client.Execution, err error) (record, error) {
 	r := record{status: e, etag: e.Response.ETag}
 	if err != nil {
@@ -174,8 +174,8 @@ func (a *app) show(response client.Execution, err error) error {
 	return a.printWorkflow(e.status.Workflow)
 }
 
-// factRows returns table rows for the idempotency key that each step has sent, and for the JSON that a resolve or
-// a signal should have.
+// factRows returns table rows that show the idempotency key that each step has sent, and the form of JSON value
+// that the task expects from a resolve or a signal.
 func factRows(sent []wire.StepSent, expected *wire.Expected) (rows [][]string) {
 	for _, s := range sent {
 		text := wire.Describe(s.Sent)
@@ -239,7 +239,7 @@ func statusRows(e client.Execution) (rows [][]string) {
 	}
 	add("replay", e.Replay.Verdict+detail(flagNames.Replace(e.Replay.Why)))
 	after := "replay after"
-	if e.Replay.Verdict == "safe" { // only a replay with an assertion must wait for this time
+	if e.Replay.Verdict == "safe" { // a plain replay is allowed now; only one with an assertion must wait until NotBefore
 		after = "assert after"
 	}
 	add(after, formatTime(e.Replay.NotBefore))

@@ -144,7 +144,8 @@ func (a *app) sendSignal(ctx context.Context, name string, s client.Signal, forc
 	return a.printSignal("execution", r)
 }
 
-// printSignal prints the confirmation of an accepted signal. kind is the label for the id of its task.
+// printSignal prints the confirmation of an accepted signal. kind is the label next to the task's id, such as
+// "execution".
 func (a *app) printSignal(kind string, r client.SignalReceipt) error {
 	if r.Warning != "" {
 		fmt.Fprintln(a.Stderr, "warning:", plain(r.Warning))

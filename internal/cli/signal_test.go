@@ -17,8 +17,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// These values cause a warning, not an error, because scripts written for earlier releases may send them. That
-// applies to the task queue and to an existing queue.
+// A signal value that is empty or of the wrong type causes a warning, not an error, because scripts written for
+// earlier releases may send such values. That applies to the task queue and to an existing queue.
 func TestSignal_WarnsOfADoubtfulValue(t *testing.T) {
 	t.Parallel()
 	for value, warning := range map[string]string{

@@ -132,7 +132,7 @@ func (a *app) awaitSmoke(ctx context.Context, id string, timeout time.Duration) 
 	}
 }
 
-// readDemo reads a document of the demo downstream. It sends no token and follows no redirect.
+// readDemo reads a document from the demo downstream. It sends no access token and follows no redirect.
 func (a *app) readDemo(ctx context.Context, url string, into *smokeResult) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

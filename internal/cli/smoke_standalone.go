@@ -24,7 +24,7 @@ import (
 	"oneeffect/internal/worker"
 )
 
-// standaloneSmoke holds the flags of smoke for a worker on an existing queue.
+// standaloneSmoke holds the flags of "taskctl smoke" for a worker on an existing queue.
 type standaloneSmoke struct {
 	sourceFlags
 	body    string

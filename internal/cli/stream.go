@@ -17,7 +17,7 @@ const streamBlock = 1000
 // the first field of a JSON object.
 type stream[T any] struct {
 	app    *app
-	line   *progress // cleared before each write
+	line   *progress // the terminal's progress line, which is cleared before each write
 	field  string
 	header []string
 
@@ -26,7 +26,7 @@ type stream[T any] struct {
 	key  func(T) string
 	keys []string
 
-	started bool // a block has been printed
+	started bool // part of the output has been printed
 	count   int
 	rows    [][]string
 	text    bytes.Buffer
@@ -63,7 +63,7 @@ func (s *stream[T]) flush() {
 		s.err = cmp.Or(s.err, err)
 		return
 	}
-	if !s.started && s.key != nil { // the first block decides the columns
+	if !s.started && s.key != nil { // the first rows to be printed decide whether there is a KEY column
 		if len(s.rows) < streamBlock && cmp.Or(s.keys...) == "" {
 			s.key, s.keys = nil, nil
 		} else {
@@ -81,7 +81,8 @@ func (s *stream[T]) flush() {
 	s.started, s.rows, s.keys = true, nil, nil
 }
 
-// end completes the output. In JSON, the fields of the given struct follow the array.
+// end completes the output. In JSON output, it closes the array of rows and then adds the fields of the struct
+// rest.
 func (s *stream[T]) end(rest any) error {
 	if s.app.Output == command.JSON {
 		fields, err := command.IndentedJSON(rest, "")

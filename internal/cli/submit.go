@@ -24,8 +24,8 @@ import (
 // maxPayload is the API's limit for a request body.
 const maxPayload = 1 << 20
 
-// submission is the body of POST /v1/executions. Tasks stays encoded, so that the API
-// validates it.
+// submission is the body of POST /v1/executions. The field Tasks is passed on as raw JSON, for the API to
+// validate.
 type submission struct {
 	ExecutionID string         `json:"executionId,omitzero"`
 	Type        string         `json:"type,omitzero"`
@@ -148,7 +148,8 @@ func (a *app) awaitResult(ctx context.Context, id string) error {
 	return command.Failed(fmt.Errorf("%s is %s", id, e.Status), "taskctl timeline -- "+id)
 }
 
-// adviseResubmit names the key under which to repeat a submission that may have been accepted.
+// adviseResubmit adds advice to the error of a submission that may have been accepted: submit the task again with
+// the same idempotency key.
 func adviseResubmit(err error, key string) error {
 	e, ok := errors.AsType[*command.Error](err)
 	if _, rejected := rejectionKind(err); !ok || key == "" || errors.Is(err, client.ErrInvalidHeader) || rejected && e.Code != command.ExitUnreachable {

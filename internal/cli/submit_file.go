@@ -22,7 +22,7 @@ const batchLines = 1000
 type fileOptions struct {
 	taskfile.Options
 	path     string
-	scope    string // part of every derived key, and the prefix of keys from --key-column
+	scope    string // part of each idempotency key derived from a row, and the prefix of keys from --key-column
 	runAt    time.Time
 	printIDs bool
 	dryRun   bool
@@ -106,7 +106,8 @@ func fileError(err error) error {
 	return command.Usage(errors.New(strings.Join(lines, "\n")), "nothing was submitted; correct this and run the command again")
 }
 
-// keyed returns a row's submission with its key.
+// keyed returns a row's submission. It derives an idempotency key if the row has neither a key nor an execution ID,
+// and prefixes a key from --key-column with the scope, if any.
 func (o fileOptions) keyed(row taskfile.Row) (s client.Submission, err error) {
 	switch s, err = row.Submission, row.Err; {
 	case err != nil:

@@ -51,11 +51,11 @@ func rowKeys(scope string, text []byte, s client.Submission) (key string, previo
 		return "", nil, err
 	}
 	compact := jsontext.Value(bytes.Clone(text))
-	if err := compact.Format(); err != nil { // also minimises escapes
+	if err := compact.Format(); err != nil { // removes whitespace and needless escapes in strings
 		return "", nil, err
 	}
-	// A line that differs only in Unicode normalisation gets the same key, so the API
-	// rejects it instead of running it again.
+	// Lines that differ only in Unicode normalisation get the same idempotency key. The API then rejects the second
+	// line as a reused key, instead of running the task again.
 	key = lineKey(scope, norm.NFC.Bytes(value))
 	forms := [][]byte{text}
 	for _, form := range [][]byte{compact, typeFirst} {
@@ -79,8 +79,8 @@ func lineKey(scope string, text []byte) string {
 	return fmt.Sprintf("line-%x", sha256.Sum256(fmt.Appendf(nil, "%q%s", scope, text)))
 }
 
-// canonical returns the same row for all rows with equal values. Its output must never change, because idempotency
-// keys are derived from it.
+// canonical normalises the row's JSON, so that rows with equal values become identical. Its output must never change,
+// because idempotency keys are derived from it.
 func (r row) canonical() (c row, err error) {
 	c = row{Type: r.Type, RunAt: r.RunAt}
 	for _, task := range r.Tasks {
@@ -102,7 +102,7 @@ func withSpaces(compact []byte) []byte {
 	return text
 }
 
-// The ASCII characters that encoding/json, json_encode and System.Text.Json escape by default.
+// These replace the ASCII characters that the JSON encoders of Go, PHP and .NET escape by default.
 var (
 	goEscapes     = strings.NewReplacer("<", `\u003c`, ">", `\u003e`, "&", `\u0026`)
 	phpEscapes    = strings.NewReplacer("/", `\/`)

@@ -73,7 +73,7 @@ func TestSubmit_FileIdentifiesLinesByValue(t *testing.T) {
 		submitLines(t, server.URL, "0 created, 0 existing, 1 rejected", `{"type":"job","payload":{"city":"Zu\u0308rich/😀","n":100}}`)
 		submitLines(t, server.URL, "0 created, 3 existing, 1 rejected|line 4:", strings.Repeat(`{"type":"job"}`+"\r", 2)+"\n\ufeff"+`{"type":"job"}`, "x")
 
-		// A line's key equals the key that 0.2.0 derived from the line's canonical text. That must never change.
+		// A line's idempotency key must always equal the key that release 0.2.0 derived from the line's canonical JSON.
 		underTextKey(`{"type":"job","payload":{"a":0.5,"b":"é"}}`)
 		submitLines(t, server.URL, "0 created, 1 existing", `{"payload":{"b":"\u00e9","a":5e-1},"type":"job"}`)
 

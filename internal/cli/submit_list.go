@@ -32,8 +32,8 @@ func (u *upload) joinIfSubmitted(ctx context.Context, file *taskfile.File) error
 	return err
 }
 
-// checkedRows yields the file's rows. It first checks them, a batch at a time, for lists whose elements were
-// already submitted: see checkLists.
+// checkedRows yields the file's rows, checking them a batch at a time. A row that holds a list, such as
+// {"value":[…]}, may be rejected because one of its elements was already submitted as a task: see checkLists.
 func (u *upload) checkedRows(ctx context.Context, file *taskfile.File) iter.Seq2[taskfile.Row, error] {
 	return func(yield func(taskfile.Row, error) bool) {
 		var rows []taskfile.Row
@@ -134,7 +134,8 @@ func fingerprintOf(taskType string, payload []byte) string {
 	return fingerprint
 }
 
-// lookupFailed returns err, except in a dry run, which warns once and continues without lookups.
+// lookupFailed handles an error from checking whether rows were already submitted. It returns err, except in a dry
+// run, which warns once and skips further checks.
 func (u *upload) lookupFailed(ctx context.Context, err error) error {
 	if err == nil || !u.dryRun || ctx.Err() != nil {
 		return err
@@ -146,7 +147,8 @@ func (u *upload) lookupFailed(ctx context.Context, err error) error {
 	return nil
 }
 
-// submitted returns for each row the id of the execution that the caller has submitted under its key, or "".
+// submitted returns, for each row, the id of the execution that this API caller has already submitted with
+// the row's key, or "" if there is none.
 func (u *upload) submitted(ctx context.Context, rows []taskfile.Row) (ids []string, err error) {
 	const size = batchLines - 1
 	ids = make([]string, len(rows))

@@ -154,7 +154,8 @@ func TestSubmit_FindsElementsUnderAnyKeyColumn(t *testing.T) {
 	})
 }
 
-// An object such as {"value":[…]} stays one task if it has the --key-column field itself, as in taskctl 0.3.0.
+// An object such as {"value":[…]} is not split into a list of tasks if it has the field that --key-column names.
+// It is submitted as one task, as in taskctl 0.3.0.
 func TestSubmit_KeepsAPageThatHasTheKeyColumnOneTask(t *testing.T) {
 	t.Parallel()
 	_, env := startOrchestrator(t)

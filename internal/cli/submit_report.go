@@ -21,7 +21,7 @@ const (
 	maxRanges          = 20
 )
 
-// fileReport counts the rows of "submit --file", and prints each distinct message once.
+// fileReport counts the rows of "submit --file" by result, and prints each distinct error or warning once.
 type fileReport struct {
 	Created    int           `json:"created"`
 	Existing   int           `json:"existing"`
@@ -44,7 +44,8 @@ type acceptedRow struct {
 	Created     bool   `json:"created"`
 }
 
-// repeatedMessage is a printed message and the later lines that it applies to.
+// repeatedMessage is a message that was printed for one line of the input file, with the later lines that caused the
+// same message.
 type repeatedMessage struct {
 	text   string
 	first  int
@@ -81,7 +82,7 @@ func (r *fileReport) accept(line int, key string, result client.BatchResult) {
 	}
 }
 
-// noteIfIdentical counts a row whose execution, named by id, is also that of an earlier row.
+// noteIfIdentical counts and reports a row that has the same execution ID as an earlier row of the file.
 func (r *fileReport) noteIfIdentical(line int, id string) {
 	if r.seen[id] {
 		r.Identical++
@@ -155,7 +156,7 @@ func (r *fileReport) finish(err error) error {
 	if r.Identical > 0 {
 		summary += fmt.Sprintf("; %d identical to an earlier line", r.Identical)
 	}
-	if r.printIDs && r.app.Output != command.JSON { // standard output has only the rows
+	if r.printIDs && r.app.Output != command.JSON { // keep the summary out of the ID list on standard output
 		fmt.Fprintln(r.app.Stderr, summary)
 		return err
 	}

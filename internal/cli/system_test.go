@@ -17,7 +17,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-// system is a fixture on loopback, and the environment that points taskctl at it.
+// system has emulators that listen on localhost, and the environment variables that point taskctl at them.
 type system struct {
 	*fixture.Fixture
 	env process.Environment

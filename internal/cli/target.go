@@ -29,11 +29,11 @@ Otherwise it uses the orchestrator.`
 	registrationTimeout = 3 * time.Second // limits an optional read of the workers' registrations
 )
 
-// target is the source that a command acts on: the orchestrator's task queue, or an existing
-// queue or subscription.
+// target is the Service Bus entity that a command acts on: the orchestrator's task queue, or an existing queue or
+// subscription.
 type target struct {
 	app        *app
-	alias      bool // the command is one of "taskctl standalone"
+	alias      bool // the command is a subcommand of "taskctl standalone"
 	isExisting bool
 	changed    func(flag string) bool
 	source     standalone.Source
@@ -99,13 +99,14 @@ func (t *target) existing(ctx context.Context) (bool, error) {
 	return !strings.EqualFold(t.source.Queue, message.Tasks), nil
 }
 
-// The kinds of source, for onlyOn.
+// The kinds of queue to which a flag may be restricted, as the error of onlyOn names them.
 const (
 	existingQueues = "an existing queue"
 	taskQueue      = "the orchestrator's task queue"
 )
 
-// onlyOn rejects flags that the command would ignore, because they are for the other kind of source.
+// onlyOn returns a usage error if any of the flags is set, because the command would ignore it. kind names the
+// source to which the flags do apply: existingQueues or taskQueue.
 func onlyOn(c *cobra.Command, kind string, flags ...string) error {
 	if i := slices.IndexFunc(flags, c.Flags().Changed); i >= 0 {
 		return command.Usage(fmt.Errorf("--%s applies only to %s", flags[i], kind), "omit it; --queue, or --topic and --subscription, select an existing queue")
@@ -130,8 +131,8 @@ func (a *app) registrations(ctx context.Context) (fleet registry.Fleet) {
 	return fleet
 }
 
-// nameSources extends the advice if the orchestrator did not respond: it lists the flags of each registered
-// existing queue. It does not try those queues itself, because the same key may identify another task there.
+// nameSources adds advice to err if the orchestrator did not respond: the flags that select each existing queue with
+// a registered worker. It does not try those queues itself, because the same key may identify another task there.
 func (a *app) nameSources(ctx context.Context, err error) error {
 	e, ok := errors.AsType[*command.Error](err)
 	if !ok || !errors.Is(err, errNoOrchestrator) {
@@ -144,7 +145,8 @@ func (a *app) nameSources(ctx context.Context, err error) error {
 	return &command.Error{Code: e.Code, Err: err, Next: "for an existing queue, add " + strings.Join(choices, ", or ") + "; for the orchestrator, " + e.Next}
 }
 
-// sourceChoices returns the flags of each existing queue or subscription that has a registered worker.
+// sourceChoices returns, for each existing queue or subscription with a registered worker, the command-line flags
+// that select it.
 func sourceChoices(fleet registry.Fleet) (choices []string) {
 	for _, s := range fleet.Setups() {
 		if s.Standalone() {

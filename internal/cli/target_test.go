@@ -25,7 +25,8 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// startShop dead-letters messages of the queue "shop", given as "TYPE BODY". No orchestrator responds.
+// startShop starts a system with no reachable orchestrator, and puts the messages in the dead-letter queue of the
+// queue "shop". Each message has the form "TYPE BODY".
 func startShop(t *testing.T, messages ...string) *system {
 	t.Helper()
 	s := startSystem(t, func(c *broker.Config) { c.Queues = append(c.Queues, broker.QueueConfig{Name: "shop"}) }, "")

@@ -206,8 +206,8 @@ func (p *binaries) watchInATerminal(t *testing.T) {
 	}
 }
 
-// An interrupted batch finishes the current replay and prints how to resume. Resuming does not
-// replay a task that has failed again, even after a kill.
+// replayInATerminal checks that an interrupted bulk replay finishes the current task and prints how to resume.
+// Resuming does not replay a task that has failed again, even if the command was killed.
 func (p *binaries) replayInATerminal(t *testing.T) {
 	var ids []string
 	p.rule(t, "refused", `{"entity":"/customers"}`, `"do":"answer","status":400`)
@@ -266,8 +266,8 @@ func (p *binaries) holdReplayOf(t *testing.T, id, until string, start, then func
 	p.control(t, "DELETE", "rules/held", "")
 }
 
-// wantLetters waits for the dead letters of a run, and returns their ids in queue order. It
-// fails if an execution had a later run.
+// wantLetters waits until the given run of each execution in ids has a dead letter, and returns the ids in queue
+// order. It fails the test if an execution had a later run.
 func (p *binaries) wantLetters(t *testing.T, ids []string, run int) (found []string) {
 	t.Helper()
 	p.until(t, "dead letters", func() bool {

@@ -120,7 +120,7 @@ func (a *app) pauseWarnings(ctx context.Context) (findings []finding) {
 	return findings
 }
 
-// notSentWhilePaused is the error of a smoke test whose task would only wait.
+// notSentWhilePaused returns the error for a smoke test that sends no task, because the task type is paused.
 func notSentWhilePaused(taskType, operator, reason string) error {
 	return command.Failed(fmt.Errorf("nothing was sent: type %s is paused%s%s", plain(taskType), by(operator), detail(reason)), "run taskctl resume "+plain(taskType))
 }

@@ -56,7 +56,7 @@ or is still running when --for expires.`,
 type watched struct {
 	id       string
 	timeline diagram.Timeline
-	printed  map[string]bool // the events printed so far; this stays small, because a timeline is limited
+	printed  map[string]bool // the events printed so far; this stays small, because a timeline has a limited number of events
 	loaded   bool            // the timeline was read at least once
 }
 
@@ -167,7 +167,7 @@ func (a *app) printNewEvents(ctx context.Context, w *watched, line *progress) er
 	if err != nil {
 		return err
 	}
-	w.timeline, w.loaded, w.id = t, true, cmp.Or(t.ExecutionID, w.id) // w.id may have been a key until now
+	w.timeline, w.loaded, w.id = t, true, cmp.Or(t.ExecutionID, w.id) // the user may have given a key, so switch to the execution's id
 	for _, m := range t.Entries {
 		if err := a.printEvent(w, m, line); err != nil {
 			return err

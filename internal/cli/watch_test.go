@@ -27,7 +27,7 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// pipeListener is an in-memory listener, for virtual time.
+// pipeListener is an in-memory net.Listener, which works under testing/synctest's virtual time.
 type pipeListener struct {
 	accepted chan net.Conn
 	closed   chan struct{}
@@ -256,7 +256,8 @@ func TestWatch_ReplacesExpiredAndSilentStreams(t *testing.T) {
 	})
 }
 
-// Without a stream a watch polls every second. When interrupted, it prints how to resume.
+// If the orchestrator's event stream is unavailable, taskctl watch polls every second. When interrupted, it
+// prints how to resume.
 func TestWatch_PollsWithoutAStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startWatch(t, 0, nil) // no subscribers are allowed
@@ -274,7 +275,8 @@ func TestWatch_PollsWithoutAStream(t *testing.T) {
 	})
 }
 
-// watchOverAProxy uses the real orchestrator, behind a proxy that breaks the stream once.
+// watchOverAProxy tests "taskctl watch" against the real orchestrator, behind a proxy that breaks the event stream
+// once.
 func (p *binaries) watchOverAProxy(t *testing.T) {
 	target, err := url.Parse(p.env.Get("ONEEFFECT_TASKCTL_ORCHESTRATOR_URL"))
 	if err != nil {

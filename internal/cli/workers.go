@@ -39,8 +39,8 @@ alone. Workers of 0.2.0 and earlier do not register.`,
 	return c
 }
 
-// configured reports whether a flag or environment variable sets the orchestrator's URL, and the Cosmos DB
-// endpoint.
+// configured reports whether a flag or environment variable sets the orchestrator's URL (hasAPI), and
+// whether one sets the Cosmos DB endpoint (hasStore).
 func (a *app) configured(c *cobra.Command) (hasAPI, hasStore bool) {
 	return c.Flags().Changed("orchestrator-url") || a.Env.Get("ONEEFFECT_TASKCTL_ORCHESTRATOR_URL") != "",
 		c.Flags().Changed("cosmos-endpoint") || a.Env.Get("ONEEFFECT_TASKCTL_COSMOS_ENDPOINT") != ""

@@ -18,7 +18,8 @@ import (
 const (
 	// longestLease is how far back the search for leased claims goes. The default lease is at most five minutes.
 	longestLease = time.Hour
-	// leaseMargin is the default -challenger-margin. It covers the differences between clocks.
+	// leaseMargin is how long after its expiry a lease is still treated as held, to allow for clock differences.
+	// It equals the default of the worker's -challenger-margin.
 	leaseMargin = 5 * time.Second
 )
 
@@ -29,12 +30,12 @@ type stopCheck struct {
 	storeTimeout time.Duration // the Cosmos DB timeout that is assumed for a worker that does not register
 
 	since   time.Time // claims that were last written before this time have no valid lease
-	quietAt time.Time // when the writes of a worker that does not register can no longer be applied
+	quietAt time.Time // when the last writes of any unregistered worker have timed out
 	leased  bool      // the last poll found a lease
 }
 
-// interval returns the time between two polls. It is longer while leases remain, because searching the claims
-// costs more than reading the registrations.
+// interval returns the time between two checks whether the workers have stopped. It is longer while claims are
+// still leased, because searching the claims costs more than reading the workers' registrations.
 func (s *stopCheck) interval() time.Duration {
 	if s.leased {
 		return 5 * time.Second
@@ -55,8 +56,8 @@ func (s *stopCheck) poll(ctx context.Context) ([]registry.Activity, error) {
 	if len(active) > 0 {
 		return active, nil
 	}
-	// Workers of earlier releases do not register. If one may exist, wait until its last write can no longer be
-	// applied. A lease that remains after all registered workers have stopped proves that one exists. One may also
+	// Workers of earlier releases do not register. If such a worker may exist, wait until its last write can no
+	// longer be applied. It certainly exists if a lease remains after all registered workers have stopped. It may also
 	// exist if the database is below format version 3, or has no registrations.
 	if first := s.since.IsZero(); s.leased || first && (fleet.Format < message.Format3 || len(fleet.Registrations) == 0) {
 		s.quietAt = fleet.Now.Add(s.storeTimeout + time.Second) // the clock of Cosmos DB has whole seconds
@@ -70,7 +71,8 @@ func (s *stopCheck) poll(ctx context.Context) ([]registry.Activity, error) {
 	return active, nil
 }
 
-// leases returns the claims whose lease is running, and narrows the period of the next search.
+// leases returns an Activity for each claim whose lease may still be valid. It advances s.since, so that the next
+// search covers a shorter period.
 func (s *stopCheck) leases(ctx context.Context, fleet registry.Fleet) (active []registry.Activity, err error) {
 	held, err := s.db.Finder().Held(ctx, cmp.Or(s.since, fleet.Now.Add(-longestLease)))
 	if err != nil {

@@ -68,7 +68,8 @@ type stopResult struct {
 	WaitingFor []registry.Activity `json:"waitingFor"`
 }
 
-// awaitStop polls until the check finds no activity, and prints each change.
+// awaitStop polls until the workers have stopped running tasks, or until the timeout. It prints what it is waiting
+// for whenever that changes.
 func (a *app) awaitStop(ctx context.Context, check *stopCheck, timeout time.Duration) error {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -55,7 +55,7 @@ func withStopping(t *testing.T, test func(*testing.T, stopping)) {
 	fixture.Run(t, o, func(t *testing.T, f *fixture.Fixture) { test(t, stopping{f, t, f.OpenCosmos("taskctl")}) })
 }
 
-// start returns once the worker has started a call for each order.
+// start starts a worker, and returns once that worker has started a call for each order.
 func (s stopping) start(id, queue string, orders ...string) (stop func()) {
 	_, stop = services.StartWorker(s.Fixture, id, func(c *workersvc.Config, _ *process.Deps) {
 		c.Queue, c.Format, c.Key, c.Type = queue, "json", ".body.id", "ship"

@@ -18,16 +18,15 @@ const (
 	maxParkedBytes = 32 << 20
 )
 
-// throttleWindow is how long after halving the limit further throttling is ignored. It is probably caused by the
-// work that was already running.
+// throttleWindow is how long the limiter ignores throttling after it has halved the concurrency limit.
+// Throttling in that time is probably caused by work that was already running.
 const throttleWindow = time.Second
 
-// Semaphore counts running handlers. Limiters that share one run no more handlers
-// together than its capacity.
+// Semaphore counts running handlers. Its capacity limits their total across all the Limiters that share it.
 type Semaphore chan struct{}
 
-// Limiter counts the slots of one receiver. Throttling halves the limit. A limit of n then grows by one after n
-// successful deliveries.
+// Limiter limits how many messages one receiver handles at once. Throttling halves the limit. A limit of n then
+// grows by one after n successful deliveries.
 type Limiter struct {
 	configured int
 	// running limits the handlers that run at once. Counting occupied slots is not enough for that: a handler that
@@ -40,7 +39,7 @@ type Limiter struct {
 	used        int
 	parked      int
 	parkedBytes int
-	finishing   int // messages whose handler has called Slot.Release
+	finishing   int // messages that are still being handled, but have released their slot
 	successes   int // successful deliveries since the last throttling or increase of the limit
 	halvedAt    time.Time
 }
@@ -86,7 +85,7 @@ func (l *Limiter) Occupy(n int) {
 	l.used += n
 }
 
-// Free returns n slots. A negative n occupies slots.
+// Free releases n slots. A negative n occupies slots.
 func (l *Limiter) Free(n int) {
 	l.Occupy(-n)
 	select {
@@ -95,7 +94,7 @@ func (l *Limiter) Free(n int) {
 	}
 }
 
-// Park frees the slot of a message that is still held. size is the length of its body.
+// Park frees the concurrency slot of a message that waits while still locked. size is the length of the message body.
 func (l *Limiter) Park(size int) {
 	l.mu.Lock()
 	l.parked, l.parkedBytes = l.parked+1, l.parkedBytes+size
@@ -103,7 +102,7 @@ func (l *Limiter) Park(size int) {
 	l.Free(1)
 }
 
-// Unpark reverses Park, even if no slot is free.
+// Unpark makes a waiting message occupy a slot again after Park has freed it, even if that exceeds the limit.
 func (l *Limiter) Unpark(size int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -126,7 +125,8 @@ func (l *Limiter) StartFinishing() bool {
 	return ok
 }
 
-// StopFinishing reverses StartFinishing, even if no slot is free.
+// StopFinishing makes a message occupy a slot again after StartFinishing has freed it, even if that exceeds the
+// limit.
 func (l *Limiter) StopFinishing() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -140,7 +140,7 @@ func (l *Limiter) Usage() (used, limit int) {
 	return l.used, l.limit
 }
 
-// Throttle halves the limit, and returns it before and after. Occupied slots stay occupied.
+// Throttle halves the concurrency limit, and returns the old and the new limit. Occupied slots stay occupied.
 func (l *Limiter) Throttle() (before, after int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -152,8 +152,8 @@ func (l *Limiter) Throttle() (before, after int) {
 	return before, l.limit
 }
 
-// RecordSuccess counts a settled delivery, and reports whether that restored the
-// configured limit.
+// RecordSuccess counts a settled delivery. It reports whether that raised a reduced concurrency limit back to its
+// configured value.
 func (l *Limiter) RecordSuccess() (restored bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -36,7 +36,7 @@ func TestLimiter_ThrottlingHalvesLimitAndSuccessRestoresIt(t *testing.T) {
 			t.Errorf("%d slots after cancellation", n)
 		}
 		time.Sleep(throttleWindow)
-		s.Throttle() // 8 are used, the limit is 4
+		s.Throttle() // lowers the limit to 4 while 8 slots are in use
 		s.Free(4)
 		if n := s.tryAcquire(); n != 0 {
 			t.Errorf("%d slots free, 4 of 4 are used", n)

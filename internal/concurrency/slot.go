@@ -15,7 +15,7 @@ type Slot struct {
 	Limiter *Limiter
 	Size    int // the size of the message's body, in bytes
 
-	// These end a wait early.
+	// A handler's wait ends early if the receiver stops, or if the session's or the message's lock is lost.
 	Stopping    <-chan struct{} // closed when the receiver has stopped receiving
 	SessionLost <-chan struct{} // closed when the session's lock is lost; nil without a session
 	Lock        Lock            // the message's own lock; unused in a session
@@ -45,10 +45,10 @@ func (s *Slot) LockExpired() bool {
 	return s.SessionLost == nil && (l.lost.Load() || time.Since(l.Since) >= time.Duration(l.extended.Load())+l.Duration)
 }
 
-// Enter waits until another handler may run.
+// Enter blocks until the concurrency limit allows one more handler, and counts the caller as running.
 func (s *Slot) Enter() { s.Limiter.running <- struct{}{} }
 
-// Exit reverses Enter, unless Release already has.
+// Exit frees the capacity that Enter acquired, so that another handler may run. It does nothing after Release.
 func (s *Slot) Exit() {
 	if !s.released {
 		<-s.Limiter.running
@@ -72,12 +72,14 @@ func (s *Slot) Wait(ctx context.Context, delay time.Duration) bool {
 	}
 }
 
-// Park waits like Wait, for a message whose handler is not running.
+// Park waits for delay while a message stays locked and its handler is not running. It returns false early if ctx
+// is cancelled, the receiver stops or the lock is lost.
 func (s *Slot) Park(ctx context.Context, delay time.Duration) bool {
 	return s.ParkUntil(ctx, delay, nil)
 }
 
-// ParkUntil is like Park, but closing the channel ends the wait as if the delay had passed.
+// ParkUntil frees the message's slot while it waits for the delay to pass or for wake to close. It returns false
+// if the wait is cut short, such as by shutdown or a lost lock. The message's handler must not be running.
 func (s *Slot) ParkUntil(ctx context.Context, delay time.Duration, wake <-chan struct{}) bool {
 	s.Limiter.Park(s.Size)
 	defer s.Limiter.Unpark(s.Size)

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Constraint is one rule that the settings must satisfy. All lists them.
+// Constraint is one rule that the settings must satisfy. The function [All] returns every constraint.
 type Constraint struct {
 	ID    string // such as "H1"
 	Rule  string // one sentence for the documentation and taskctl doctor
@@ -28,7 +28,7 @@ type Violation struct {
 	Must        string // the comparison, such as "must be at most"
 	Consequence string
 	Remedy      string // which settings to raise or lower
-	Advisory    bool   // the settings are safe, but cost time or dead letters
+	Advisory    bool   // the settings are safe, but may cause delays or needless dead letters
 }
 
 func (v Violation) Error() string {
@@ -64,7 +64,7 @@ func Split(violations []Violation) (unsafe, advisory []Violation) {
 type Unchecked struct {
 	ID      string
 	Formula string
-	Missing []string // the symbols of the unknown values
+	Missing []string // the variables in Formula whose values are unknown
 }
 
 func (u Unchecked) String() string {
@@ -93,7 +93,7 @@ func Check(s Settings) (violations []Violation, unchecked []Unchecked) {
 			same := func(other Unchecked) bool {
 				return other.ID == u.ID && other.Formula == u.Formula && slices.Equal(other.Missing, u.Missing)
 			}
-			if !slices.ContainsFunc(unchecked, same) { // a clause repeats for each handler
+			if !slices.ContainsFunc(unchecked, same) { // a constraint is evaluated per handler; list it only once
 				unchecked = append(unchecked, u)
 			}
 		case !c.holds():
@@ -106,7 +106,7 @@ func Check(s Settings) (violations []Violation, unchecked []Unchecked) {
 	return violations, unchecked
 }
 
-// clauses returns the clauses of every constraint, with the values of s.
+// clauses returns the individual conditions of every constraint, filled in with the values of s.
 func clauses(s Settings) []clause {
 	t := termsOf(s)
 	var all []clause
@@ -118,19 +118,19 @@ func clauses(s Settings) []clause {
 	return all
 }
 
-// check collects the clauses of one constraint.
+// check collects the inequalities (clauses) that one configuration constraint consists of.
 type check struct {
 	id      string
 	clauses []clause
 
-	condition string // printed before the formula
+	condition string // describes when the constraint applies; printed before its formula
 	applies   bool
-	missing   []string // the unknown values of the condition
+	missing   []string // the settings that the condition depends on, but whose values are not known
 
 	advisory bool
 }
 
-// clause is one inequality.
+// clause is one inequality between settings that a configuration constraint requires.
 type clause struct {
 	id          string
 	condition   string
@@ -171,7 +171,7 @@ func (c *check) atLeast(left, right expr, consequence string) {
 	c.add(left, atLeast, right, consequence)
 }
 
-// advise marks the remaining clauses of the constraint as advisory.
+// advise makes the clauses that are added after this call advisory: violating one causes only a warning.
 func (c *check) advise() { c.advisory = true }
 
 // is adds a clause that requires the boolean setting s to have the given value.

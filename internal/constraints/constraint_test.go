@@ -161,7 +161,7 @@ func TestCheck_EachConstraintCanFailAlone(t *testing.T) {
 	}
 }
 
-// validSettings returns valid settings that together make every clause apply.
+// validSettings returns several valid configurations. Every clause of every constraint applies to at least one.
 func validSettings() []Settings {
 	official, unreconciled, fastRenewal := Defaults(), Defaults(), Defaults()
 	useMicrosoftEmulator(&official)
@@ -284,7 +284,7 @@ func TestCheck_ReportsUnknownValuesAsUnchecked(t *testing.T) {
 			t.Errorf("%s passes with nothing known", r.ID)
 		}
 	}
-	for name, mutations := range violators { // one unknown value makes the clause unchecked
+	for name, mutations := range violators { // a constraint is reported as unchecked if any of its settings is unknown
 		if name == "H12" || name == "H28" {
 			continue // several settings violate these constraints, each independently
 		}
@@ -341,7 +341,7 @@ func TestViolation_RemedyFixesIt(t *testing.T) {
 			mutate(&s)
 			violations, _ := Check(s)
 			v := violations[0]
-			// The excepted constraints can be violated by constants alone, which no remedy can change.
+			// H1, H8, H14 and H27 may lack a remedy, because they can be violated by constants that no setting changes.
 			if v.Remedy == "" && name != "H1" && name != "H8" && name != "H14" && name != "H27" {
 				t.Errorf("%s, change %d: no remedy", name, i)
 			}

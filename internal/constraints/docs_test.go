@@ -104,7 +104,7 @@ func readEmulatorConfig(t *testing.T, path string) Settings {
 				s.Events = e
 			case "reservations":
 				s.Reservations = e
-			case "evidence": // used only by the probes, so no constraint applies
+			case "evidence": // only "taskctl evidence run" uses this topic, so no constraint applies
 			default:
 				t.Errorf("config.json has an unexpected topic %s", topic.Name)
 			}
@@ -124,7 +124,7 @@ func TestEmulatorConfig_MatchesDefaults(t *testing.T) {
 		t.Error(v)
 	}
 	for _, u := range unchecked {
-		if !strings.Contains(u.Formula, "M_max") { // M_max is the maximum message size, which the file does not have
+		if !strings.Contains(u.Formula, "M_max") { // the emulator's config file lacks M_max, the maximum message size
 			t.Error(u)
 		}
 	}

@@ -17,7 +17,7 @@ const (
 	unitBool
 )
 
-// expr is one side of a clause: a setting, or arithmetic on settings. Besides its value it
+// expr is one side of a comparison in a constraint: a setting, or arithmetic on settings. Besides its value it
 // records how it was computed, so that a violation can name the settings to change.
 type expr struct {
 	value    int64
@@ -29,7 +29,7 @@ type expr struct {
 	symbols   []symbol
 	missing   []string // the symbols whose value is unknown
 	raisedBy  []string // the settings that increase the value when raised
-	loweredBy []string // the settings that decrease it when raised
+	loweredBy []string // the settings that decrease the value when raised
 }
 
 // symbol stands for a setting in formulas.
@@ -72,7 +72,7 @@ func sizeSetting(name, meaning, owner string, s Count) expr {
 	return a
 }
 
-// literal returns a value that is part of the constraint itself.
+// literal returns a constant operand of a constraint, as opposed to a setting.
 func literal(value int64, u unit) expr {
 	a := expr{value: value, unit: u, operands: 1}
 	a.formula, a.text = a.formatConstant(), a.formatValue()
@@ -154,16 +154,16 @@ func longer(a, b expr) expr {
 	return both
 }
 
-// define gives a compound expression its own symbol. The advice for a violation then names only the given
-// settings, because a list of every operand would not help.
+// define gives a compound expression a name, which replaces it in formulas. The advice for a violated constraint
+// then suggests changing only the adjustable settings, because a list of every operand would not help.
 func (a expr) define(name, meaning, text string, adjustable ...expr) expr {
 	a.symbols = append(a.symbols, symbol{name, meaning + ": " + a.formula})
 	a.formula, a.text, a.operands = name, text+" "+a.formatValue(), 1
 	return a.adjustedBy(adjustable...)
 }
 
-// adjustedBy makes the advice for a violation name only the given settings. That can leave out a setting that
-// also changes the other side of the inequality.
+// adjustedBy makes the advice for a violated constraint suggest only the given settings as ways to change a. Use
+// it to leave out a setting that also changes the other side of the inequality.
 func (a expr) adjustedBy(settings ...expr) expr {
 	a.raisedBy, a.loweredBy = nil, nil
 	for _, s := range settings {

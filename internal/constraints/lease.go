@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// leaseConstraints cover one attempt: lock, lease, call and settlement.
+// leaseConstraints returns the rules for the timing settings of one attempt: its lock, lease, call and settlement.
 func leaseConstraints() []Constraint {
 	return []Constraint{
 		{"H1", "The lock duration is within Service Bus limits, and a lock is renewed three times per duration.", func(c *check, t terms) {

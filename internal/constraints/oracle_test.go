@@ -2,7 +2,8 @@ package constraints
 
 import "time"
 
-// The oracle restates every constraint in plain arithmetic, independently of expr.
+// This file is a test oracle: it restates every configuration constraint in plain arithmetic, without using the
+// type expr that is under test.
 
 func attemptOf(s Settings, h Handler) time.Duration {
 	w := s.Worker.StoreTimeout.Value

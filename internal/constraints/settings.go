@@ -22,13 +22,13 @@ func Is[T any](name string, value T) Setting[T] {
 	return Setting[T]{Name: name, Value: value}
 }
 
-// Constant returns a setting that the operator cannot change, so no remedy names it.
+// Constant returns a setting that the operator cannot change, so no error message advises changing it.
 func Constant[T any](name string, value T) Setting[T] {
 	return Setting[T]{Name: name, Value: value, constant: true}
 }
 
-// Settings holds the known values of one deployment. infra/check sends them as JSON, so the
-// field names are an interface.
+// Settings holds the known configuration values of one deployment. infra/check passes them as JSON, so renaming a
+// field would break it.
 type Settings struct {
 	Tasks        Entity // the task queue
 	Events       Entity // the topic task-events and its subscription
@@ -43,14 +43,14 @@ type Settings struct {
 
 	TaskLife        Duration // the time from a task's creation to its notAfter
 	ExecutionID     Count    // maximum length in characters
-	MessageIDSuffix Count    // maximum length appended to an execution ID
+	MessageIDSuffix Count    // maximum length of the suffix that a MessageId adds to an execution ID
 }
 
 // Entity is a queue, or a topic and its subscription combined.
 type Entity struct {
 	Lock            Duration
 	MaxDelivery     Count
-	TTL             Duration // the shorter of the topic's and the subscription's
+	TTL             Duration // message TTL; for a subscription, the shorter of its own and its topic's
 	DeadLetter      Switch   // expired messages are dead-lettered
 	DuplicateWindow Duration
 	MaxMessage      Count // the largest message, in bytes
@@ -73,13 +73,13 @@ type Worker struct {
 	Lease            Duration
 	Renewal          Duration // the interval between renewals of a lease
 	OwnerMargin      Duration // the owner stops this long before its lease expires
-	ChallengerMargin Duration // another worker waits this long after the lease expires
+	ChallengerMargin Duration // after a lease expires, another worker waits this long before it takes over
 	BusyWait         Duration
 	Buffered         Duration // how long a message may wait for a free handler
 	PublishTimeout   Duration
-	KeyMargin        Duration // subtracted from the key window
+	KeyMargin        Duration // safety margin: retries stop this long before the key window ends
 	Keep             Duration // claim retention, from the last write
-	MaxAttempts      Count    // the most interruptions of one task
+	MaxAttempts      Count    // a task fails after this many attempts that ended in a crash or an expired lease
 	Cooldown         Duration // the autoscaler's delay before it removes workers
 }
 
@@ -107,16 +107,16 @@ type Orchestrator struct {
 	ReconcilePeriod  Duration
 	ReconcileBudget  Duration // the timeout of one pass of the reconciler
 	FirstRedispatch  Duration // the age at which a task is first resent; it then doubles
-	ReplayAge        Duration // the oldest dead letter that may be replayed
+	ReplayAge        Duration // the maximum age at which a dead letter may be replayed
 	UnknownReplayAge Duration // the minimum age for replaying an unknown outcome
-	Outage           Duration // the Cosmos DB outage that events must survive
+	Outage           Duration // the length of a Cosmos DB outage that events must survive
 }
 
 // Projector holds the projector's settings.
 type Projector struct {
 	Process
 	KeepReceipts Duration
-	ReplayAge    Duration // the oldest dead-lettered reservation that may be replayed
+	ReplayAge    Duration // the maximum age at which a dead-lettered stock reservation may be replayed
 	WebhookRetry Duration // how long a webhook sender retries
 }
 

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// terms holds the settings as expressions, each with its symbol.
+// terms holds the settings as operands for the constraints. Each operand has a symbol, its short name in a
+// formula.
 type terms struct {
 	Settings
 	lock, maxDelivery, ttl, window     expr // the task queue's settings
@@ -140,7 +141,7 @@ func processesOf(s Settings) []process {
 	return all
 }
 
-// entity holds the settings of one queue or subscription as expressions.
+// entity holds the settings of one queue or subscription, as operands for the configuration constraints.
 type entity struct {
 	lock, maxDelivery, ttl expr
 	deadLetter             expr

@@ -13,8 +13,8 @@ const (
 	ShortLock = 15 * time.Second // the shortest lock for which Timing.Derive satisfies every constraint
 )
 
-// The range of a derived grace period. The deployment templates send SIGKILL after two
-// minutes.
+// The minimum and maximum shutdown grace period that Timing.Derive chooses. The deployment templates send SIGKILL
+// after two minutes.
 const (
 	minGrace = 90 * time.Second
 	maxGrace = 115 * time.Second
@@ -146,7 +146,7 @@ func (t Timing) Worker() Worker {
 	}
 }
 
-// Flags returns the durations as worker arguments.
+// Flags formats the durations as command-line flags of the worker.
 func (t Timing) Flags() string {
 	w := t.Worker()
 	flags := "-lock=" + formatDuration(t.Lock)

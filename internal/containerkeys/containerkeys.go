@@ -10,7 +10,8 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-// Unusable lists the keys of a container that would make its writes fail.
+// Unusable returns an error for each key setting of a Cosmos DB container that would make oneeffect's writes fail:
+// a hierarchical partition key, or a unique key that its documents would violate.
 func Unusable(found *azcosmos.ContainerProperties) (errs []error) {
 	key := found.PartitionKeyDefinition
 	if len(key.Paths) > 1 {

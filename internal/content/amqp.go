@@ -12,13 +12,12 @@ import (
 	"oneeffect/internal/amqpvalue"
 )
 
-// FromAMQP converts a decoded AMQP value to JSON, with sorted keys. Binary becomes base64, a
-// UUID or a timestamp its usual text, and a described value what it describes. The error
-// does not quote the value.
+// FromAMQP converts a decoded AMQP value to JSON, with sorted keys. Binary becomes base64, and a UUID or
+// timestamp becomes its usual text. An AMQP described value loses its descriptor. The error does not quote the value.
 func FromAMQP(v any) (jsontext.Value, error) { return new(conversion).toJSON(v) }
 
-// ErrUnknownAMQPType means that go-amqp has changed how it represents a value. A guess could change
-// the key or fingerprint of a task.
+// ErrUnknownAMQPType means that go-amqp has changed how it represents a value. The value is rejected, because
+// guessing its meaning could change a task's key or payload fingerprint.
 var ErrUnknownAMQPType = errors.New("oneeffect cannot read a value that this version of go-amqp has decoded: build with the version in oneeffect's go.mod, then replay the message")
 
 var errValueTooLarge = fmt.Errorf("its JSON would exceed %d MiB", MaxSize>>20)
@@ -42,7 +41,8 @@ func (c *conversion) toJSON(v any) (jsontext.Value, error) {
 	return text, nil
 }
 
-// plainValue returns a value that json.Marshal encodes as FromAMQP describes.
+// plainValue converts a decoded AMQP value to a Go value that json.Marshal can encode. For example, a timestamp
+// becomes an RFC 3339 string.
 func (c *conversion) plainValue(v any) (any, error) {
 	if c.values++; c.values > MaxSize/2 { // in JSON, each value needs at least one character and a separator
 		return nil, errValueTooLarge

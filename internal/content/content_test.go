@@ -153,7 +153,7 @@ func TestUnquote_OnlyObjectsAndArrays(t *testing.T) {
 // received returns the value as go-amqp decodes it from the wire.
 func received(wire string) (_ any, err error) {
 	defer func() {
-		if recover() != nil { // go-amqp is not under test
+		if recover() != nil { // a panic in go-amqp only means that it does not support the value
 			err = errors.ErrUnsupported
 		}
 	}()
@@ -221,7 +221,8 @@ func FuzzBody(f *testing.F) {
 	})
 }
 
-// FuzzUnwrap_RoundTrip sends any text through every wrapper.
+// FuzzUnwrap_RoundTrip checks that any text is recovered from a body that is wrapped in gzip, UTF-16, UTF-32 or
+// .NET's binary XML.
 func FuzzUnwrap_RoundTrip(f *testing.F) {
 	f.Add("Zürich <&>\r\n😀\ufffd", uint8(3))
 	f.Fuzz(func(t *testing.T, text string, cut uint8) {

@@ -16,10 +16,11 @@ const (
 	bytesElement      = "base64Binary"
 )
 
-// readTextContract returns the contents of a string or a byte array in textual XML. Other
-// XML is no error: it may be what the handler wants.
+// readTextContract unwraps a string or byte array that .NET's DataContractSerializer has written as textual XML.
+// It returns any other XML unchanged, because the handler may expect it.
 func (b Body) readTextContract() (_ Body, wrapped bool) {
-	// In every encoding, only a byte order mark and zero bytes precede the first character.
+	// Skip a body that is not XML. In any encoding, only a byte order mark, zero bytes and white space can
+	// precede the first "<".
 	if !bytes.HasPrefix(bytes.TrimLeft(b.Data, "\x00\xef\xbb\xbf\xfe\xff \t\r\n"), []byte("<")) {
 		return b, false
 	}
@@ -60,8 +61,8 @@ func onlyElement(document []byte) (name xml.Name, text []byte, ok bool) {
 	}
 }
 
-// Record types of .NET's binary XML, [MC-NBFX]. A text record whose type is greater by one
-// also ends its element.
+// Record types of .NET's binary XML format, which MC-NBFX specifies. Each text record has a variant, numbered
+// type+1, that also closes the current element.
 const (
 	endElement   = 0x01
 	xmlns        = 0x08
@@ -81,12 +82,12 @@ var (
 	errContractDamaged = errors.New("the body is a damaged DataContract string or byte array: correct the producer, or use -format raw")
 )
 
-// isBinaryXML reports whether data starts with an element and its namespace.
+// isBinaryXML reports whether data starts like .NET binary XML: with an element and its namespace declaration.
 func isBinaryXML(data []byte) bool {
 	return len(data) > 2 && data[0] == shortElement && bytes.HasPrefix(data[min(2+int(data[1]), len(data)):], []byte{xmlns})
 }
 
-// startOf returns the records that start an element of contractNamespace.
+// startOf returns the .NET binary XML encoding of an element's start tag, in the namespace contractNamespace.
 func startOf(element string) []byte {
 	start := append([]byte{shortElement, byte(len(element))}, element...)
 	return append(append(start, xmlns, byte(len(contractNamespace))), contractNamespace...)
@@ -123,8 +124,8 @@ func readBinaryContract(data []byte) (contents []byte, isText bool, err error) {
 	return contents, isText, nil
 }
 
-// readText reads the value of a text record. inString is true inside a string element, and false inside a byte
-// array.
+// readText reads the value of a text record in .NET's binary XML. inString is true inside a string element, and
+// false inside a byte array.
 func readText(record byte, data []byte, inString bool) (value, rest []byte, ok bool) {
 	switch record {
 	case emptyText:

@@ -9,7 +9,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// maxIndentDepth limits indentation, which would otherwise grow with the square of the depth.
+// maxIndentDepth is the deepest nesting that is indented. Without a limit, the output would grow with the square
+// of the depth.
 const maxIndentDepth = 32
 
 // IndentJSON formats untrusted JSON for a reader, with two spaces per level and prefix before
@@ -65,9 +66,9 @@ func IndentJSON(text []byte, prefix string) []byte {
 	return EscapeControls(out)
 }
 
-// EscapeControls writes the characters that control a terminal or reorder text as \uXXXX: C0
-// except JSON's white space, DEL, C1, and Unicode's bidirectional controls and line separators.
-// Valid JSON has them only in strings, so its value stays equal.
+// EscapeControls replaces the characters that control a terminal or reorder text with \uXXXX. These are the C0
+// controls except JSON's white space, DEL, the C1 controls, and Unicode's bidirectional controls and line
+// separators. Valid JSON has them only in strings, so escaping does not change its value.
 func EscapeControls(text []byte) []byte {
 	out := make([]byte, 0, len(text))
 	for len(text) > 0 {

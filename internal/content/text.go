@@ -41,8 +41,8 @@ func (b Body) Text() []byte {
 	return text
 }
 
-// JSON is like Text, for a body that should be JSON. It does not validate the JSON. JSON starts with an ASCII
-// character, so the zero bytes at its start identify UTF-16 and UTF-32 more reliably than the declared charset.
+// JSON returns a body that should be JSON as UTF-8, without validating it. JSON starts with an ASCII character, so
+// the zero bytes at its start identify UTF-16 and UTF-32 more reliably than the declared charset.
 func (b Body) JSON() []byte {
 	if wide := WideEncoding(b.Data); wide != nil && !b.IsText {
 		text, _ := decodeExactly(wide, b.Data)
@@ -51,7 +51,7 @@ func (b Body) JSON() []byte {
 	if text := b.Text(); bytes.Equal(text, b.Data) || jsontext.Value(text).IsValid() || !jsontext.Value(b.Data).IsValid() {
 		return text
 	}
-	return b.Data // UTF-8 that is labelled as UTF-16
+	return b.Data // the body is really UTF-8, although it is labelled as UTF-16
 }
 
 // Readable returns the body for a person to read: decoded if possible, and otherwise as sent.
@@ -107,8 +107,8 @@ func decodeExactly(e encoding.Encoding, data []byte) ([]byte, bool) {
 
 func trimBOM(text []byte) []byte { return bytes.TrimPrefix(text, []byte("\ufeff")) }
 
-// Unquote returns the object or array that a JSON string holds. It returns any other
-// text unchanged, and false. The JavaScript SDK sends such a string for JSON.stringify(x).
+// Unquote decodes doubly encoded JSON: a JSON string that contains an object or array. It returns any other text
+// unchanged, and false. The JavaScript SDK sends such a string if the message body is JSON.stringify(x).
 func Unquote(text []byte) ([]byte, bool) {
 	var s string
 	if jsontext.Value(text).Kind() != '"' || json.Unmarshal(text, &s) != nil {

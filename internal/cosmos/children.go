@@ -31,8 +31,8 @@ const (
 
 type childGroup struct {
 	companion
-	First   int            `json:"first"`   // index of the child in the first slot
-	Results []*childResult `json:"results"` // nil: still running
+	First   int            `json:"first"`   // the index of the child whose result is Results[0]
+	Results []*childResult `json:"results"` // an entry is nil while its child is running
 }
 
 type childResult struct {
@@ -78,7 +78,7 @@ func (s *ExecutionStore) Join(ctx context.Context, id string, j execution.Joined
 		if full {
 			return r.run(ctx, r.readMain, r.readChildGroups)
 		}
-		if !errors.Is(err, message.ErrNotFound) { // a parent of format version 1 has no groups
+		if !errors.Is(err, message.ErrNotFound) { // In database format 1, a parent has no separate child group documents, so patch the parent itself below.
 			return execution.Stored{}, err
 		}
 	}
@@ -168,8 +168,8 @@ func (d *executionDocument) merge(i int, result childResult) {
 // change.
 const progressMark = "~"
 
-// ifUnchanged returns the If-Match value for a write to an execution's own document. It removes the suffix that
-// starts with progressMark.
+// ifUnchanged returns the If-Match value for a write to an execution's own document. A fan-out parent's ETag may
+// end with progressMark and a count of child results. That suffix is unknown to Cosmos DB, and is removed.
 func ifUnchanged(etag execution.ETag) (*azcore.ETag, error) {
 	if own, _, marked := strings.Cut(string(etag), progressMark); marked {
 		return ifMatch(own + `"`)

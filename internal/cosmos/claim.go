@@ -34,9 +34,8 @@ func (s *ClaimStore) RequireFormat(ctx context.Context, required int, feature st
 // to expire, so a process that relies on leases must not start (K4).
 var ErrNoClock = errors.New("cannot read the Cosmos DB clock")
 
-// CheckClock reads a claim that does not exist, and checks that the response has a Date
-// header. Any error but ErrNoClock means that the read failed. As a worker's first
-// request, it also loads the format version.
+// CheckClock reads a claim that does not exist, and returns ErrNoClock if the response has no Date header. Any other
+// error means that the read failed. A worker calls CheckClock first, so it also loads the database format version.
 func (s *ClaimStore) CheckClock(ctx context.Context) error {
 	const missing = "startup.check"
 	o := operation{name: "read the Cosmos DB clock"}
@@ -172,7 +171,7 @@ func ifMatch(unchanged string) (*azcore.ETag, error) {
 
 const queryCreatedBy = "SELECT c.id, c.origin.messageId FROM c WHERE ARRAY_CONTAINS(@ids, c.origin.messageId)"
 
-// searchedIDs limits the message ids of one query, and so its size.
+// searchedIDs is the maximum number of message ids in one query. It limits the query's size.
 const searchedIDs = 1000
 
 // CreatedBy returns, by message id, the ids of the claims that messages of an existing

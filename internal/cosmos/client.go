@@ -130,7 +130,7 @@ type Database struct {
 	discoveredAt time.Time // when the last read of the account document started
 	closed       bool
 
-	life        context.Context // cancelled by Close, which stops background discoveries
+	life        context.Context // cancelled by Close, which stops background reads of the account document
 	end         context.CancelFunc
 	discoveries sync.WaitGroup
 }

@@ -50,7 +50,7 @@ func TestOpen_DoesNoIO(t *testing.T) {
 	})
 }
 
-// A failed account discovery is not cached: the next operation retries it (cosmos/K7).
+// A failure to read the Cosmos DB account's properties is not cached: the next operation tries again (cosmos/K7).
 func TestDiscovery_IsRetriedAfterFailure(t *testing.T) {
 	refused := &net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
 	for name, c := range map[string]struct {
@@ -91,7 +91,7 @@ func TestDiscovery_IsRetriedAfterFailure(t *testing.T) {
 	}
 }
 
-// Operations that start together wait for the same account discovery (cosmos/K7).
+// Operations that start together share one read of the Cosmos DB account's properties (cosmos/K7).
 func TestDiscovery_IsSharedByConcurrentOperations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -224,7 +224,7 @@ func TestWrite_LostResponseOverTCPIsUnknown(t *testing.T) {
 	}
 }
 
-// conn counts what is written to it.
+// conn counts the calls of its Write method.
 type conn struct {
 	net.Conn
 	writes *atomic.Int32

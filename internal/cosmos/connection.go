@@ -23,14 +23,14 @@ import (
 	"oneeffect/internal/message"
 )
 
-// connection is one SDK client. It must discover the account before its first request,
-// and is unusable for five minutes if that fails (K7).
+// connection is one SDK client. The SDK must read the account's properties before the first request, and the
+// client is unusable for five minutes if that read fails (cosmos/K7).
 type connection struct {
 	client     *azcosmos.Client
 	items      map[string]*azcosmos.ContainerClient // by configured name
 	traced     bool                                 // the client creates spans for its operations
 	discovered atomic.Bool
-	retired    atomic.Bool // if set, this client rejects requests that bypass Database.do: see the type direct
+	retired    atomic.Bool // the client was closed or replaced, so it rejects requests that bypass Database.do
 }
 
 // connections are a database's two clients, which share a transport. The SDK spends as
@@ -38,7 +38,7 @@ type connection struct {
 // without tracing.
 type connections struct{ traced, untraced *connection }
 
-// drop closes and removes a client, and reports whether it was still current.
+// drop closes and removes c if it is still one of the two clients, and reports whether it was.
 func (cs *connections) drop(c *connection) bool {
 	for _, at := range []**connection{&cs.traced, &cs.untraced} {
 		if c != nil && *at == c {
@@ -84,7 +84,7 @@ func (d *Database) connect(ctx context.Context) (*connection, error) {
 	return *at, nil
 }
 
-// dial creates a client. Discovery happens on its first use.
+// dial creates an SDK client. The SDK reads the account's metadata only when the client is first used.
 func (d *Database) dial(traced bool) (*connection, error) {
 	c, traces := &connection{traced: traced}, tracing.Provider{}
 	if traced {
@@ -115,8 +115,8 @@ func (d *Database) dial(traced bool) (*connection, error) {
 	return c, nil
 }
 
-// discard drops a client whose discovery failed. Operations that wait for the same
-// discovery get its error too.
+// discard drops an SDK client that failed to read the account's metadata (GET /). All operations that wait for
+// that request get its error.
 func (d *Database) discard(ctx context.Context, c *connection) {
 	d.mu.Lock()
 	first := d.current.drop(c)
@@ -134,8 +134,8 @@ func isDiscovery(req *policy.Request) bool {
 	return strings.Trim(req.Raw().URL.Path, "/") == ""
 }
 
-// discovery is the pipeline policy that applies the timeout to account discovery (K3),
-// and cancels it on Close.
+// discovery is a pipeline policy for the SDK's request for the account's metadata, such as its regions. It applies
+// Options.Timeout to that request (cosmos/K3), and cancels the request when the Database is closed.
 type discovery struct{ d *Database }
 
 func (p discovery) Do(req *policy.Request) (*http.Response, error) {
@@ -158,13 +158,14 @@ func (p discovery) Do(req *policy.Request) (*http.Response, error) {
 	return response, err
 }
 
-// withoutValues hides an operation's context values from a discovery. The SDK keeps
-// unsynchronised tracing state there, and refreshes the account concurrently.
+// withoutValues is a context that hides its parent's values. It is for reads of the account's metadata (GET /),
+// which the SDK makes concurrently with an operation, whose context holds unsynchronised tracing state.
 type withoutValues struct{ context.Context }
 
 func (withoutValues) Value(any) any { return nil }
 
-// discover registers a running account discovery (GET /), so that Close waits for it.
+// discover records that the SDK has started to read the account's metadata (GET /), so that Close waits for that
+// request. It returns false if the database is already closed.
 func (d *Database) discover() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -179,14 +180,14 @@ func (d *Database) discover() bool {
 // after a 429. It runs inside all of the SDK's retry policies, so it sees their retries too.
 type attempts struct {
 	c         *connection
-	throttled func() // may be nil
+	throttled func() // called for each 429 response; may be nil
 }
 
 func (p attempts) Do(req *policy.Request) (*http.Response, error) {
 	if isDiscovery(req) {
 		return req.Next()
 	}
-	p.c.discovered.Store(true) // the SDK sends nothing else before discovery succeeds
+	p.c.discovered.Store(true) // the SDK sends other requests only after it has read the account document
 	op, ok := req.Raw().Context().Value(operationKey{}).(*operation)
 	if !ok {
 		return req.Next()
@@ -209,7 +210,7 @@ func (p attempts) Do(req *policy.Request) (*http.Response, error) {
 	}
 }
 
-// send makes one attempt.
+// send sends the HTTP request to Cosmos DB once, without retries.
 func (p attempts) send(req *policy.Request, op *operation) (*http.Response, error) {
 	if err := req.Raw().Context().Err(); err != nil {
 		return nil, err // the request was not sent, so it was certainly not applied
@@ -252,8 +253,8 @@ func bufferBody(r *http.Request, body []byte) error {
 	return nil
 }
 
-// lastAttempt is the time that must remain before the deadline for another attempt. A write that the deadline cuts
-// off has an unknown outcome, whereas a write that is never sent is known not to be applied.
+// lastAttempt is the least time that must remain before the deadline to retry a request. A write that the deadline
+// cuts off has an unknown outcome, whereas a write that is never sent is known not to be applied.
 const lastAttempt = 100 * time.Millisecond
 
 // throttleBackoff is the least wait after a 429. Its jitter spreads throttled callers out.

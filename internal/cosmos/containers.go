@@ -27,7 +27,7 @@ type Container struct {
 	TTL     int32    // seconds, or perItem
 	Indexed []string // the paths that queries use; indexing others would only make writes cost more
 
-	IndexBenefit string // what the indexed paths are good for besides cost; added to the index policy warning
+	IndexBenefit string // ends the warning about a different indexing policy, with what else the recommended policy improves besides cost
 }
 
 // Table lists the required containers. Setup creates them if it has an account key. Otherwise the deployment
@@ -54,12 +54,12 @@ func Containers() []string {
 	return names
 }
 
-// table is the part of Table that this deployment uses, under the default names.
+// table returns the definitions of the containers that this deployment uses, under their default names.
 func (d *Database) table() []Container {
 	return slices.DeleteFunc(Table(), func(c Container) bool { return d.options.ClaimsOnly && c.ID != containerClaims })
 }
 
-// Containers returns the configured names of the containers that Setup covers.
+// Containers returns the configured names of the Cosmos DB containers that this deployment uses.
 func (d *Database) Containers() []string {
 	var names []string
 	for _, c := range d.table() {
@@ -68,12 +68,12 @@ func (d *Database) Containers() []string {
 	return names
 }
 
-// ErrDiffers reports that the containers do not match Table.
+// ErrDiffers reports that the database's containers differ from the required definitions in Table.
 var ErrDiffers = errors.New("the database configuration differs from the required one")
 
-// Setup creates missing containers if it has an account key, and then compares all of
-// them with Table. ErrDiffers lists every difference; existing containers are not
-// changed. A database without a format version gets one.
+// Setup creates missing containers if it has an account key, and then compares all containers with their required
+// definitions (Table). ErrDiffers lists every difference; existing containers are not changed. Setup also stores a
+// database format version if there is none.
 func (d *Database) Setup(ctx context.Context) error {
 	if d.options.Key != "" {
 		if err := d.create(ctx); err != nil {

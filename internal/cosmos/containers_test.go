@@ -20,8 +20,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// token is a credential that the emulator accepts: it has the key in place of a
-// signature.
+// token is a fake Entra ID credential that the emulator accepts. Its JWT has the emulator's account key in place
+// of a signature.
 type token struct{}
 
 func (token) GetToken(context.Context, policy.TokenRequestOptions) (azcore.AccessToken, error) {

@@ -9,8 +9,8 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// This test checks that noDiagnostics hides no other context values. That the SDK records no diagnostics is
-// checked in test/bench.
+// noDiagnostics hides one context value to keep the Cosmos DB SDK from recording diagnostics. All other context
+// values must still reach the transport. test/bench checks that no diagnostics are recorded.
 func TestNoDiagnostics_TransportSeesTheCallersContextValues(t *testing.T) {
 	type traceContextKey struct{}
 	for name, key := range map[string]any{

@@ -61,13 +61,13 @@ var (
 )
 
 // age returns the time between a document's last write and the response. Both times come
-// from Cosmos DB, in whole seconds (K4).
+// from Cosmos DB, in whole seconds (cosmos/K4).
 func age(header http.Header, text []byte) (time.Duration, error) {
 	written, now, err := timestamps(header, text)
 	return now.Sub(written), err
 }
 
-// timestamps returns a document's _ts and its response's Date.
+// timestamps returns when a document was last written (_ts), and the time in the response's Date header.
 func timestamps(header http.Header, text []byte) (written, now time.Time, err error) {
 	sent := header.Get("Date")
 	if sent == "" {

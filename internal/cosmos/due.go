@@ -10,9 +10,9 @@ import (
 	"oneeffect/internal/storeclock"
 )
 
-// queryDue selects the executions that the reconciler must check. With the indexes that Table lists, Cosmos DB
-// loads no idle or scheduled execution for it. Without them the result is the same, but Cosmos DB loads every
-// RUNNING execution whose last write was at or before @newest.
+// queryDue selects the executions that the reconciler must check. With the indexes that Setup creates, Cosmos DB
+// loads no execution whose idleUntil or runAt is still ahead. Without those indexes the result is the same, but
+// Cosmos DB loads every RUNNING execution whose last write was at or before @newest.
 const queryDue = "SELECT c.id, c._ts FROM c WHERE c.kind = @kind AND c.status = @status AND c._ts <= @newest" +
 	" AND (NOT IS_DEFINED(c.idleUntil) OR c.idleUntil <= @now)" +
 	" AND (NOT IS_DEFINED(c.runAt) OR c.runAt <= @latestRunAt)"

@@ -14,8 +14,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// translate maps an operation's error to one of message.Err…. A response becomes text, so
-// that no status code or SDK error type reaches the caller.
+// translate maps an operation's error to a sentinel such as message.ErrNotFound. An error response is included
+// only as text, so that no status code or SDK error type reaches the caller.
 func (o *operation) translate(err error) error {
 	if err == nil {
 		return nil
@@ -121,11 +121,11 @@ func substatus(response *azcore.ResponseError) string {
 	return response.RawResponse.Header.Get(headerSubstatus)
 }
 
-// maxCause limits how much of the service's message an error includes.
+// maxCause limits how much of Cosmos DB's error message an error includes.
 const maxCause = 240
 
-// errorBodies serialises errorBody. The SDK returns one failed account discovery to every
-// operation that waited for it, and runtime.Payload writes to the response.
+// errorBodies serialises the calls of errorBody, in which runtime.Payload modifies the response. A response can be
+// shared: if the SDK fails to read the account's metadata, every operation that waited for it gets the same error.
 var errorBodies sync.Mutex
 
 func errorBody(response *azcore.ResponseError) ([]byte, error) {

@@ -72,7 +72,7 @@ func encodeEntries(entries []execution.Entry) (documents [][]byte, err error) {
 	return documents, nil
 }
 
-// write runs an operation through s.do, and returns the execution's new ETag.
+// write runs send as one Cosmos DB operation, and returns the execution's new ETag.
 func (s *ExecutionStore) write(ctx context.Context, o *operation, id string, send func(context.Context, *azcosmos.ContainerClient) (azcore.ETag, error)) (execution.ETag, error) {
 	var etag azcore.ETag
 	err := s.do(ctx, o, id, func(ctx context.Context, items *azcosmos.ContainerClient) (err error) {
@@ -99,8 +99,8 @@ func executeBatch(ctx context.Context, items *azcosmos.ContainerClient, batch az
 	return response.OperationResults[0].ETag, nil
 }
 
-// rollbackCause returns the first failure of a batch that is not merely a failed
-// dependency.
+// rollbackCause returns the error of the operation that made a transactional batch fail. It skips the other
+// operations, which report 424 Failed Dependency.
 func rollbackCause(results []azcosmos.TransactionalBatchResult) batchError {
 	for _, r := range results {
 		if r.StatusCode >= 300 && r.StatusCode != http.StatusFailedDependency {
@@ -110,13 +110,13 @@ func rollbackCause(results []azcosmos.TransactionalBatchResult) batchError {
 	return batchError{http.StatusFailedDependency}
 }
 
-// Change applies a transition in one conditional patch. Fields that the change does not
-// name are left as they are, including those of later versions.
+// Change updates an execution in one conditional patch. Fields that the change does not set are left as they are,
+// including fields that a later release has added.
 func (s *ExecutionStore) Change(ctx context.Context, id string, change execution.Change, unchanged execution.ETag) (execution.ETag, error) {
 	return s.newRead(id).patch(ctx, operation{name: "update execution"}, guardedPatch(change, unchanged))
 }
 
-// Reopen applies a change and creates an outbox entry in one transactional batch.
+// Reopen updates an execution, as for a replay, and creates an outbox entry in the same transactional batch.
 func (s *ExecutionStore) Reopen(ctx context.Context, id string, change execution.Change, entry execution.Entry, unchanged execution.ETag) (execution.ETag, error) {
 	p := guardedPatch(change, unchanged)
 	outbox, err := encode(entry)
@@ -263,8 +263,8 @@ func (s *ExecutionStore) MarkStopped(ctx context.Context, entry execution.Entry)
 	})
 }
 
-// DeleteEntry deletes an outbox entry. If the entry is gone, another process has sent the same
-// message.
+// DeleteEntry deletes an outbox entry. An entry that is already gone means that another process has sent the
+// message too.
 func (s *ExecutionStore) DeleteEntry(ctx context.Context, entry execution.Entry) error {
 	o := &operation{name: "remove outbox entry " + entry.ID, write: true}
 	err := s.do(ctx, o, entry.ExecutionID, func(ctx context.Context, items *azcosmos.ContainerClient) error {

@@ -85,8 +85,8 @@ func TestExecutionStore_FailedCreateWritesNothing(t *testing.T) {
 			t.Errorf("a second create changed the execution: %s", text(t, stored.Execution))
 		}
 
-		// An entry cannot exist without its execution. If one did, the batch would still
-		// have to roll back.
+		// An outbox entry never exists without its execution in practice. Create one anyway, to check that a conflict on
+		// the entry rolls back the whole batch.
 		e2, entry := sampleExecution("e2")
 		stray := []byte(text(t, entry))
 		if _, err := w.sdk("executions").CreateItem(t.Context(), azcosmos.NewPartitionKeyString("e2"), stray, nil); err != nil {
@@ -189,8 +189,8 @@ func TestExecutionStore_ChangeMatchesWith(t *testing.T) {
 	})
 }
 
-// A child's first result is one patch without a read, regardless of other writes to the parent. The response
-// contains the parent (execution/E1).
+// Recording a child's first result in its parent takes one patch and no read, regardless of other writes to the
+// parent. The response contains the parent (execution/E1).
 func TestExecutionStore_JoinAppliesOnceWithoutRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -215,7 +215,7 @@ func TestExecutionStore_JoinAppliesOnceWithoutRead(t *testing.T) {
 				t.Errorf("child %d: returned %s\nstored %s", i, text(t, returned), text(t, stored))
 			}
 			_, err = w.db.Executions().Join(t.Context(), "e1", joined, note)
-			wantError(t, err, message.ErrConflict) // the child is already joined
+			wantError(t, err, message.ErrConflict) // the parent already has this child's result
 			joined.Index++
 			_, err = w.db.Executions().Join(t.Context(), "e1", joined, note)
 			wantError(t, err, message.ErrConflict) // another child has that index

@@ -12,10 +12,10 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The minimum intervals between two account discoveries.
+// The minimum intervals between two reads of the Cosmos DB account's regions, which detect a failover.
 const (
-	recheckAfter = 10 * time.Second // applies after a failed request
-	refreshAfter = 30 * time.Second // applies while reading the change feed, which may not fail after a failover
+	recheckAfter = 10 * time.Second // the interval after a request has failed
+	refreshAfter = 30 * time.Second // applies while reading the change feed, where a failover might cause no error
 )
 
 // regions are the endpoints to which the SDK sends writes and reads.
@@ -37,8 +37,8 @@ func (a account) regions() (r regions) {
 	return r
 }
 
-// followAccount stores the result of a discovery, and drops the clients if the regions have
-// changed (K10). Operations in progress finish on their old client.
+// followAccount stores the account properties that the SDK has just read. If the regions have changed, it drops
+// the SDK clients (cosmos/K10). Operations in progress finish on their old client.
 func (d *Database) followAccount(ctx context.Context, found account) {
 	d.mu.Lock()
 	from, to := d.account.regions(), found.regions()
@@ -60,7 +60,8 @@ func (d *Database) writeRegion() string {
 	return d.account.regions().write
 }
 
-// recheck reads the account document again if err is a failure, in case the account has failed over (K10).
+// recheck reads the account document again if err is a failure, in case the account has failed over
+// (cosmos/K10).
 func (d *Database) recheck(ctx context.Context, err error) {
 	if err == nil || isResult(err) || errors.Is(ctx.Err(), context.Canceled) {
 		return

@@ -66,7 +66,7 @@ func status(code int, substatus string) func(*http.Request) (*http.Response, err
 	}
 }
 
-// failWith fails every request like a connection does.
+// failWith returns a round trip function that fails every request with the given network error.
 func failWith(op string, errno syscall.Errno) func(*http.Request) (*http.Response, error) {
 	return func(*http.Request) (*http.Response, error) {
 		return nil, &net.OpError{Op: op, Net: "tcp", Err: os.NewSyscallError(op, errno)}
@@ -176,7 +176,7 @@ func TestFailover_RestartsTheChangeFeed(t *testing.T) {
 	})
 }
 
-// Failed requests start an account discovery at most every ten seconds (cosmos/K10).
+// After failed requests, the client rereads the account's regions at most every ten seconds (cosmos/K10).
 func TestFailover_LimitsDiscoveries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTwoRegions(t, status(503, ""))

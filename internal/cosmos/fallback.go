@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	plainAfter = 3                // consecutive 500 or 501 responses after which the fallback is used
+	plainAfter = 3                // after this many 500 or 501 responses in a row, a kind of request is replaced by simpler requests
 	plainFor   = 10 * time.Minute // how long the fallback is used before the usual request is tried again
 )
 
@@ -38,7 +38,7 @@ type forms struct {
 }
 
 type formState struct {
-	works      bool // the last conclusive response was a success
+	works      bool // Cosmos DB supports this kind of request, as far as its responses have shown
 	failures   int  // the number of failures since the last success
 	plainUntil time.Time
 }
@@ -74,11 +74,11 @@ func (d *Database) withFallback(ctx context.Context, f form, usual, plain func()
 		if d.formFailed(ctx, f, 1, err) && f == formChangeFeed {
 			return plain()
 		}
-	// Until this kind of request has succeeded once, a 412 is suspect too: an implementation that does not support
-	// a condition may always evaluate it to false.
+	// Until this kind of request has succeeded once, a 412 may also mean that it is unsupported: a server that does
+	// not support a condition may always evaluate it to false.
 	case unsupported, errors.Is(err, message.ErrConflict) && !state.works:
 		if err := plain(); err != nil {
-			return err // the fallback failed too, so the kind of request was not the cause
+			return err // the fallback failed too, so an unsupported feature was not the cause
 		}
 		d.formFailed(ctx, f, plainAfter, err)
 		return nil

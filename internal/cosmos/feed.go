@@ -21,8 +21,8 @@ const (
 	feedConcurrency = 8  // partitions read at once; a page can have 4 MB
 	minFeedPage     = 50 // items requested per partition
 
-	// A busy partition never returns an empty page. It has been read to the present once a
-	// page that is not full ends with an item this recent.
+	// feedPresent decides when a busy partition's change feed has caught up, since it never returns an empty page. It
+	// has caught up when a page is not full, and the page's last item is at most this old.
 	feedPresent = 2 * time.Second
 
 	// If a query replaces the change feed, each pass overlaps the previous pass by queryOverlap, because a replica may
@@ -30,9 +30,9 @@ const (
 	queryOverlap = 10 * time.Second
 )
 
-// feedPosition is a position in the change feed of one physical partition. The SDK's own
-// continuation is not used: it reads partitions one by one, cannot report that all of them
-// were visited, and fails for good after a split into more than eight.
+// feedPosition is a position in the change feed of one physical partition. The SDK's own continuation token is not
+// used: it reads partitions one by one, cannot report that all of them were visited, and fails permanently after
+// a split into more than eight partitions.
 type feedPosition struct {
 	Range azcosmos.FeedRange
 	ETag  string // empty before the first response
@@ -40,15 +40,15 @@ type feedPosition struct {
 	Done  bool   // the current pass over all partitions has caught up with this partition
 }
 
-// errRewound means that a position may be ahead of the change feed. Cosmos DB does not reject such
-// a position: it would skip as many new writes as were lost.
+// errRewound means that a saved position may be ahead of the change feed, because a failover or restore has lost
+// writes. Cosmos DB does not reject such a position: the feed would skip as many new writes as were lost.
 var errRewound = fmt.Errorf("%w: Cosmos DB may have lost writes in a failover or restore: start again", message.ErrRefused)
 
 // feedStart is where a change feed request starts.
 type feedStart struct {
 	etag  string
 	since time.Time
-	token string // if set, the session that the replica must have reached
+	token string // optional Cosmos DB session token
 }
 
 // setHeaders sets the start position on a change feed request. It writes the date with GMT, as HTTP requires; the
@@ -67,11 +67,12 @@ func (s *feedStart) setHeaders(r *http.Request) {
 	}
 }
 
-// feedCursor is a position in the change feed, or in the query that replaces it (K11).
+// feedCursor is a position in the change feed, or in the query that is used if Cosmos DB rejects the change feed
+// (cosmos/K11).
 type feedCursor struct {
 	Positions []feedPosition // empty until the change feed has been read
 	Since     time.Time      // the time from which changes are read while Positions is empty
-	Query     string         // the continuation token of the fallback query
+	Query     string         // the continuation token of the query that is used if the account rejects the change feed
 	NextSince time.Time      // becomes Since once the fallback query has returned its last page
 	Region    string         // the write region at the first read
 }

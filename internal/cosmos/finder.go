@@ -17,7 +17,7 @@ import (
 	"oneeffect/internal/registry"
 )
 
-// Finder reads what the workers of existing queues have stored about a key.
+// Finder reads what the workers of existing queues have stored about a message's deduplication key.
 type Finder struct{ d *Database }
 
 // Finder returns the Finder of the database.
@@ -34,8 +34,8 @@ func (f Finder) Scopes(ctx context.Context) ([]registry.Scope, error) {
 	return list.entries, err
 }
 
-// AddScopes adds scopes to the stored list. It writes only if a scope is new. If the list is full, the oldest
-// scopes are dropped.
+// AddScopes adds to the stored list of scopes, which tools combine with a message's key to compute its claim id or
+// receipt key. It writes only if a scope is new. If the list is full, the oldest scopes are dropped.
 func (f Finder) AddScopes(ctx context.Context, scopes []registry.Scope) error {
 	stored, err := f.Scopes(ctx)
 	if err != nil || !slices.ContainsFunc(scopes, func(s registry.Scope) bool { return !slices.Contains(stored, s) }) {
@@ -62,8 +62,8 @@ func (f Finder) Claim(ctx context.Context, id string) (claim.Stored, error) {
 	return f.d.Claims().Record(id).Read(ctx)
 }
 
-// Receipts returns, by entity, up to limit receipts that a container has under any of the keys.
-// The entity is unknown, so it queries every partition by id, which is always indexed.
+// Receipts returns up to limit receipts that have any of the keys, grouped by the entity that their event changed.
+// The caller does not know the entity, so Receipts queries every partition by id, which is always indexed.
 func (f Finder) Receipts(ctx context.Context, container string, keys []string, limit int) (map[string][]receipt.Receipt, error) {
 	properties, err := f.d.readContainer(ctx, container)
 	if err != nil || properties == nil {

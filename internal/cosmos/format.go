@@ -13,7 +13,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// FormatRefresh is how long a process caches a database format version that is lower than a caller needs.
+// FormatRefresh is how long a process caches the database's format version while that version is too low for a
+// caller.
 const FormatRefresh = 5 * time.Second
 
 // formatID is the ID of the item that stores the database format version. It is in the claims container, the
@@ -32,18 +33,17 @@ type formatCache struct {
 	checked time.Time
 }
 
-// get returns the cached format version, and whether the caller must read it again because it is below the
-// wanted version. The caller must do so even if another caller has just started a read. Until that read
-// finishes, the cached version may be hours old, and a task would be postponed to wait for an upgrade that has
-// already happened.
+// get returns the cached format version. refresh is true if that is below wanted and was not read recently.
+// refresh stays true while another caller's read is in progress: the cached version may be hours old, and using it
+// would postpone a task to wait for an upgrade that has already happened.
 func (c *formatCache) get(wanted int) (version int, refresh bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.version, c.version < wanted && (c.version == 0 || time.Since(c.checked) >= FormatRefresh)
 }
 
-// raise caches the version that was just read, unless the cached one is higher. After a failed read, the caller
-// passes 0.
+// raise caches the database format version that was just read, unless the cached version is higher. After a failed
+// read, the caller passes 0.
 func (c *formatCache) raise(version int) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,14 +67,14 @@ func (d *Database) Format(ctx context.Context, wanted int) (int, error) {
 	return version, err
 }
 
-// KnownFormat returns the version that was last read, or 0. It makes no request.
+// KnownFormat returns the database format version that was last read, or 0. It makes no request.
 func (d *Database) KnownFormat() int {
 	version, _ := d.format.get(0)
 	return version
 }
 
-// EnsureFormat records a format version if the database has none. A service calls it before its first write,
-// because only an empty database gets the latest version.
+// EnsureFormat records a database format version if none is stored. A service must call it before writing anything
+// else, because the latest version is recorded only if the database is still empty.
 func (d *Database) EnsureFormat(ctx context.Context) error {
 	// Requesting version 2 refreshes a cached version 1, which initFormat may have assumed without recording it.
 	_, err := d.Format(ctx, message.Format2)
@@ -94,8 +94,7 @@ func (d *Database) RequireFormat(ctx context.Context, required int, feature stri
 	return err
 }
 
-// StoredFormat reads the recorded version and writes nothing. It returns 0 if no
-// version has been recorded yet.
+// StoredFormat reads the database's format version and writes nothing. It returns 0 if none is recorded yet.
 func (d *Database) StoredFormat(ctx context.Context) (int, error) {
 	return d.readFormat(ctx, "")
 }

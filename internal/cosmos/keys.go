@@ -40,7 +40,7 @@ type keyDocument struct {
 
 func keyDigest(key string) string { return execution.IDForKey("", key) }
 
-// callerCache is what this process knows of the stored list of callers, which only grows.
+// callerCache caches the stored list of API callers that have submitted a task with a key. That list only grows.
 type callerCache struct {
 	listed atomic.Pointer[[]string]
 
@@ -50,8 +50,9 @@ type callerCache struct {
 
 func (d *Database) callerList() *listItem[string] { return &listItem[string]{d: d, id: callersID} }
 
-// listCaller adds a caller to the stored list, and reports whether the list has it. If another goroutine is
-// updating the list, listCaller returns false instead of waiting. That only costs the write of a keyDocument.
+// listCaller adds an API caller to the stored list that searches by key use, and reports whether the caller is now
+// listed. If another goroutine is updating the list, it returns false instead of waiting. The only cost is that
+// the execution then needs a keyDocument to be found.
 func (d *Database) listCaller(ctx context.Context, caller string) bool {
 	c := &d.callers
 	if listed := c.listed.Load(); listed != nil && (slices.Contains(*listed, caller) || len(*listed) >= maxCallers) {
@@ -80,21 +81,21 @@ func (d *Database) listCaller(ctx context.Context, caller string) bool {
 	return slices.Contains(list.entries, caller)
 }
 
-// needsKeyDocument reports whether a search could not derive the execution's ID from its
-// key. A child is found through its parent.
+// needsKeyDocument reports whether an execution needs a document that maps its key to its ID, because a search by
+// key could not compute the ID. A child execution needs none: it is found through its parent.
 func (s *ExecutionStore) needsKeyDocument(ctx context.Context, e execution.Execution) bool {
 	if e.Key == "" || e.ParentID != "" {
 		return false
 	}
-	// The caller is listed even if this execution needs a keyDocument, so that a search also finds the executions
-	// that the caller submitted under earlier releases.
+	// A search by key derives an execution ID for each API caller in a stored list. Add the caller even if this
+	// execution gets a keyDocument, so that a search also finds what the caller submitted under earlier releases.
 	listed := s.d.listCaller(ctx, e.Caller())
 	return !listed || e.ID != execution.IDForKey(e.Caller(), e.Key)
 }
 
-// createKeyDocument writes a keyDocument separately, for a fan-out so large that its batch has no room for the
-// document. If the batch then fails, the document is harmless: a search finds no execution with that key under
-// this ID.
+// createKeyDocument writes the document by which a search finds an execution from its idempotency key. It is for a
+// fan-out so large that its transactional batch has no room for the document. If that batch then fails, the document
+// is harmless: a search finds no execution with that key under this ID.
 func (s *ExecutionStore) createKeyDocument(ctx context.Context, id string, document []byte) error {
 	err := s.do(ctx, &operation{name: "index the key of " + id, write: true, create: true}, id, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		_, err := items.CreateItem(ctx, azcosmos.NewPartitionKeyString(id), document, nil)
@@ -112,7 +113,8 @@ func (s *ExecutionStore) Callers(ctx context.Context) ([]string, error) {
 	return list.entries, err
 }
 
-// IndexedUnder returns the IDs of up to limit executions whose key has a keyDocument.
+// IndexedUnder returns the IDs of up to limit executions with the given idempotency key. It finds only executions
+// for which an index document (keyDocument) was written.
 func (s *ExecutionStore) IndexedUnder(ctx context.Context, key string, limit int) (ids []string, err error) {
 	err = s.d.onItems(ctx, &operation{name: "find executions by key"}, containerExecutions, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		pages := items.NewQueryItemsPager("SELECT VALUE c.executionId FROM c WHERE c.kind = @kind AND c.type = @digest", azcosmos.NewPartitionKey(), &azcosmos.QueryOptions{

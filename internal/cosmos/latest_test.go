@@ -14,7 +14,7 @@ import (
 )
 
 func TestLatest_CoversASplitThatTheSDKHasNotSeen(t *testing.T) {
-	for _, splitAt := range []int{0, 1, 2} { // the split happens before the probe request with this number
+	for _, splitAt := range []int{0, 1, 2} { // splitAt is how many PATCH requests Latest has sent before the physical partitions split.
 		t.Run(fmt.Sprint(splitAt), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)

@@ -18,10 +18,10 @@ type layout receipt.Layout
 // exactly. Even with escaping, both copies together stay below the 2 MB limit of a batch.
 const maxExactState = 512 << 10
 
-// itemFields are the fields of an item whose names do not depend on the layout.
+// itemFields are the fields of a projection's state document whose names are fixed, rather than configured.
 type itemFields struct {
 	Version int64 `json:"version"`
-	// Exact is the state as text, if Cosmos DB may round one of its numbers.
+	// Exact is the state as JSON text. It is set only if Cosmos DB might round a number in the state.
 	Exact   string         `json:"exactState,omitzero"`
 	TTL     int            `json:"ttl,omitzero"`
 	Unknown jsontext.Value `json:",embed"`
@@ -66,7 +66,8 @@ func (l layout) decodeItem(text []byte) (receipt.Item, error) {
 		return receipt.Item{}, fmt.Errorf("decode item: %w: %w", message.ErrRefused, err)
 	}
 	item := receipt.Item{State: stored.Fields[l.StateField], Version: stored.Version}
-	// If the two copies differ by more than rounding, another writer has changed the state, and Exact is outdated.
+	// Exact is a copy of the state as text, whose numbers Cosmos DB cannot round. If it differs from the state field
+	// by more than rounding, another writer has changed the state, and Exact is outdated.
 	if stored.Exact != "" && equalWhenRounded(jsontext.Value(stored.Exact), item.State.Clone()) {
 		item.State = jsontext.Value(stored.Exact)
 	}

@@ -33,7 +33,7 @@ type listDocument[T any] struct {
 	TTL     int32              `json:"ttl"`               // -1: never expires
 }
 
-// storedList is a list as it was read. Without an etag, the document does not exist.
+// storedList is a list as it was read from its Cosmos DB document. An empty etag means that no document exists.
 type storedList[T any] struct {
 	entries []T
 	outages []typestate.Outage

@@ -13,13 +13,13 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Load reads an execution. The result is no older than what this process has seen (K5).
+// Load reads an execution. It never returns an older version than this process has already seen (cosmos/K5).
 func (s *ExecutionStore) Load(ctx context.Context, id string) (execution.Stored, error) {
 	r := s.newRead(id)
 	return r.run(ctx, r.readMain, r.readChildGroups, r.readPayloads, r.readRepairs)
 }
 
-// LoadState is Load without the payloads that are stored separately.
+// LoadState reads an execution like Load, but omits the payloads that are stored in separate documents.
 func (s *ExecutionStore) LoadState(ctx context.Context, id string) (execution.Stored, error) {
 	r := s.newRead(id)
 	return r.run(ctx, r.readMain, r.readChildGroups, r.omitRepaired)
@@ -42,8 +42,8 @@ func (s *ExecutionStore) LoadPrimary(ctx context.Context, id string) (execution.
 	return r.run(ctx, r.confirmAtPrimary, r.readMain, r.readChildGroups, r.readPayloads, r.readRepairs)
 }
 
-// executionRead assembles an execution from its documents. Each request carries the
-// session token of the one before, so no document is older than the previous one.
+// executionRead assembles an execution from its Cosmos DB documents. Each request carries the session token of the
+// previous response, so no read sees an older state than the read before it.
 type executionRead struct {
 	store       *ExecutionStore
 	id, session string

@@ -14,8 +14,9 @@ import (
 // maxStoredMessage limits a stored message, in bytes, so that its base64 form fits into an item of 2 MB.
 const maxStoredMessage = 1 << 20
 
-// messageDocument is the message of a workflow that waits for a signal on an existing queue. It is an
-// item of its own, because every write of a claim is charged for its size.
+// messageDocument stores a copy of a workflow's Service Bus message while the workflow waits for a signal on an
+// existing queue. It is separate from the claim, because a larger claim would cost more request units on every
+// write.
 type messageDocument struct {
 	ID      string `json:"id"`
 	Message []byte `json:"message"`
@@ -24,7 +25,7 @@ type messageDocument struct {
 
 func messageItem(id string) string { return "~message:" + id } // no claim ID contains "~"
 
-// StoreMessage stores an encoded message for some time. No other message may have its id.
+// StoreMessage stores an encoded message for the given retention. The id must be unique to that message.
 func (s *ClaimStore) StoreMessage(ctx context.Context, id string, encoded []byte, retention time.Duration) error {
 	if len(encoded) > maxStoredMessage {
 		return fmt.Errorf("store message: %w: it has %d bytes, and the limit is %d", message.ErrRefused, len(encoded), maxStoredMessage)
@@ -40,7 +41,7 @@ func (s *ClaimStore) StoreMessage(ctx context.Context, id string, encoded []byte
 	})
 }
 
-// Message reads what StoreMessage has stored.
+// Message returns the copy of a task's Service Bus message that StoreMessage has stored.
 func (s *ClaimStore) Message(ctx context.Context, id string) ([]byte, error) {
 	var document messageDocument
 	item := messageItem(id)
@@ -54,7 +55,8 @@ func (s *ClaimStore) Message(ctx context.Context, id string) ([]byte, error) {
 	if !errors.Is(err, message.ErrNotFound) {
 		return document.Message, err
 	}
-	// The item is not in its claim's partition, so a replica may have the claim and still lack the item.
+	// Read again from the primary. The message is stored in another partition than its claim, so a lagging replica
+	// may lack the message although the claim is visible.
 	document, err = readFromPrimary[messageDocument](ctx, s.d, "read current message", item)
 	return document.Message, err
 }

@@ -17,9 +17,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// meters are the standard database instruments, duration and request charge, which
-// include throttled attempts. The throttled counter is ours: no other metric shows an
-// operation that was throttled and then succeeded.
+// meters holds the metrics of Cosmos DB operations. duration and charge are standard database metrics, and include
+// throttled attempts. throttled is specific to oneeffect: no other metric shows an operation that was throttled
+// and then succeeded.
 type meters struct {
 	duration  dbconv.ClientOperationDuration
 	charge    metric.Float64Histogram
@@ -31,8 +31,8 @@ type meters struct {
 	known map[series]*options
 }
 
-// series identifies the attributes of a measurement. The number of series is limited by
-// containers, operations and statuses.
+// series is the attributes of one metric time series. Each field has few possible values, so the number of
+// series is bounded.
 type series struct {
 	container, operation string
 	status               int
@@ -57,7 +57,7 @@ func newMeters(o Options) (*meters, error) {
 	return m, errors.Join(errs[:]...)
 }
 
-// begin returns the start time, and whether the operation is measured.
+// begin starts timing a Cosmos DB operation. It returns the start time, or false if the metrics are disabled.
 func (m *meters) begin(ctx context.Context, o *operation) (time.Time, bool) {
 	if o.measured = m.duration.Enabled(ctx) || m.charge.Enabled(ctx); !o.measured {
 		return time.Time{}, false
@@ -84,7 +84,7 @@ type options struct {
 	add    []metric.AddOption
 }
 
-// optionsFor returns the cached options of a series.
+// optionsFor returns the OpenTelemetry options with the attributes of one metric series. It caches them.
 func (m *meters) optionsFor(key series) *options {
 	m.mu.RLock()
 	known := m.known[key]

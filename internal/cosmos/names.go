@@ -14,8 +14,8 @@ const (
 	containerWebhooks   = "webhooks"
 )
 
-// ContainerNames lets several deployments share a database. An empty name is the
-// field's name in lower case.
+// ContainerNames holds the names of the Cosmos DB containers, so that several deployments can share a database.
+// An empty field defaults to the field's name in lower case, such as "claims".
 type ContainerNames struct {
 	Claims, Executions, Inventory, Webhooks string
 }
@@ -28,7 +28,7 @@ func (n ContainerNames) WithDefaults() ContainerNames {
 	}
 }
 
-// resolve maps a default name to the configured one. Other names are unchanged.
+// resolve maps a container's default name to its configured name. Other names are unchanged.
 func (n ContainerNames) resolve(container string) string {
 	switch container {
 	case containerClaims:

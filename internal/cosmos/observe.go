@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/containerkeys"
 )
 
-// Observed is the actual configuration of an account and its database.
+// Observed is the actual configuration of a Cosmos DB account and its database.
 type Observed struct {
 	Differences []error                  // how the containers differ from what Table requires
 	Missing     []string                 // the default names of the containers that do not exist
@@ -24,7 +24,8 @@ type Observed struct {
 	ManyWriters bool // multi-region writes are enabled
 }
 
-// Observe reads the configuration and changes nothing.
+// Observe reads the settings of the Cosmos DB account and its containers, and reports how the containers differ
+// from the required ones. It changes nothing.
 func (d *Database) Observe(ctx context.Context) (Observed, error) {
 	o := Observed{Expires: map[string]time.Duration{}}
 	for _, want := range d.table() {
@@ -77,8 +78,8 @@ type account struct {
 	Readable   []location `json:"readableLocations"`
 }
 
-// saveAccount stores the account document from a discovery's response. It ignores an unreadable response, which
-// the SDK reports itself.
+// saveAccount records the account's regions and consistency level from the response to the SDK's request for the
+// account properties. It ignores an unreadable response, which the SDK reports itself.
 func (d *Database) saveAccount(ctx context.Context, response *http.Response) {
 	if response.StatusCode != http.StatusOK {
 		return

@@ -27,17 +27,17 @@ type operation struct {
 	id     string // the object's ID, unless name includes it
 	write  bool
 	create bool       // the operation is a create, so a 404 means that the container is missing
-	body   []byte     // the request's body, if the caller has it: see bufferBody
+	body   []byte     // the request's body, if known; lets net/http send headers and body in one write
 	feed   *feedStart // set on a read of the change feed
 
 	session string // the session token of the last response, even an error response (K5)
 	reached bool   // the SDK has tried to send the request at least once
-	lost    bool   // an attempt may have been applied without confirmation
+	lost    bool   // a request may have been applied although no response confirmed it
 	date    string // the Date header of the last response
 
 	measured        bool
 	claim           bool    // the operation is on the claims container, so id identifies a claim
-	container, verb string  // as telemetry reports them
+	container, verb string  // the names of the container and the operation in telemetry
 	status          int     // the last response's status, or 0 if there was none
 	substatus       string  // the last response's substatus
 	charge          float64 // request units of all responses
@@ -46,9 +46,9 @@ type operation struct {
 
 type operationKey struct{}
 
-// attempted records the result of one attempt. For a read, only the last attempt matters. Once an attempt of a
-// write may have been applied without confirmation, the write's outcome stays unknown. Its error is then wrapped
-// so that the SDK does not retry it (K2).
+// attempted records the result of one HTTP attempt. For a read, only the last attempt matters. Once an
+// attempt of a write may have been applied without confirmation, the write's outcome stays unknown. The error is
+// then wrapped so that the SDK does not retry the write (cosmos/K2).
 func (o *operation) attempted(response *http.Response, err error) error {
 	o.reached = true
 	doubt := err != nil && !neverSent(err)
@@ -73,8 +73,8 @@ func (o *operation) attempted(response *http.Response, err error) error {
 	return err
 }
 
-// rolledBack records why a batch was rolled back, and reports whether it was throttled.
-// That status is in the body of the 207, where no SDK policy looks.
+// rolledBack records why a batch was rolled back, and reports whether it was throttled. A batch reports a 429 in
+// the body of a 207 response, where the SDK's retry policies do not look.
 func (o *operation) rolledBack(r batchError) (throttled bool) {
 	o.status = r.status
 	if throttled = r.status == http.StatusTooManyRequests; throttled {
@@ -106,8 +106,8 @@ func neverSent(err error) bool {
 	return ok && opErr.Op == "dial"
 }
 
-// lostWrite hides an error from the SDK's retry policies, which resend writes after some
-// errors on an open connection.
+// lostWrite wraps the error of a write to hide it from the SDK's retry policies. After some errors on an open
+// connection, those policies would send the write again.
 type lostWrite struct{ cause error }
 
 func (e lostWrite) Error() string { return e.cause.Error() }

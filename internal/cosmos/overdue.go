@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// queryLate selects the claims that may be overdue. With the indexes that Table lists, Cosmos DB loads no claim of
-	// another status and no sleeping workflow for it. Without them, it uses the index of _ts and loads every claim of
-	// the period.
+	// queryLate selects the claims that may be overdue. With oneeffect's indexing policy, Cosmos DB loads neither
+	// claims of another status nor sleeping workflows. Without that policy, it uses the index on _ts and loads every
+	// claim that was last written in the queried period.
 	queryLate = queryPeriod + " AND (c.notBefore <= @due OR NOT IS_DEFINED(c.notBefore)) AND c.origin.consumer = @consumer"
 	// queryWaiting selects the claims that wait for a signal. With the indexes that Table lists, Cosmos DB loads only
 	// the claims that are not due or have no notBefore. Storing the awaited signal removes notBefore.
@@ -24,7 +24,7 @@ const (
 	queryAny     = queryWritten + " AND c.origin.consumer = @consumer"
 	queryWritten = "SELECT * FROM c WHERE c._ts <= @newest AND c._ts > @oldest"
 
-	searchesID = "~overdue" // the item that lists each consumer's last search
+	searchesID = "~overdue" // ID of the item that records when each consumer's claims were last searched
 
 	// A search requests no further page once it has spent this many request units, or found this many claims.
 	maxSearchUnits = 1000
@@ -36,8 +36,8 @@ const (
 // overdue.
 var lateAges = []time.Duration{claim.OverdueAfter, claim.OverdueAfter + 10*time.Minute, 2 * time.Hour, 12 * time.Hour, 72 * time.Hour, 100 * 365 * 24 * time.Hour}
 
-// Late searches for the consumer's claims with the given status whose message may be lost, because it is long
-// overdue.
+// Late searches a consumer's claims with the given status for tasks that are long overdue, and whose messages may
+// therefore be lost.
 func (f Finder) Late(ctx context.Context, consumer string, status claim.Status) (claim.Candidates, error) {
 	found, err := f.search(ctx, claimSearch{"search for overdue claims", queryLate, consumer, status, lateAges, maxLateClaims})
 	if err == nil && len(found.Claims) > 0 {
@@ -46,14 +46,15 @@ func (f Finder) Late(ctx context.Context, consumer string, status claim.Status) 
 	return found, err
 }
 
-// Waiting searches for the claims of a consumer whose wait for a signal has not ended. It requests no
-// further page once it has limit claims.
+// Waiting searches a consumer's claims for workflows that are still waiting for a signal. It requests no further
+// page once it has found limit claims.
 func (f Finder) Waiting(ctx context.Context, consumer string, limit int) (claim.Candidates, error) {
 	ages := slices.Concat([]time.Duration{0}, lateAges)
 	return f.search(ctx, claimSearch{"search for tasks that wait for a signal", queryWaiting, consumer, claim.StatusInProgress, ages, limit})
 }
 
-// HasClaims reports whether a search finds any claim of a consumer before it reaches its limit.
+// HasClaims reports whether it finds any claim of the consumer. The search is limited, so false does not prove
+// that none exists.
 func (f Finder) HasClaims(ctx context.Context, consumer string) (bool, error) {
 	ages := slices.Concat([]time.Duration{0}, lateAges)
 	found, err := f.search(ctx, claimSearch{"search for a claim of the consumer", queryAny, consumer, "", ages, 1})

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// addClaims stores n released claims of the consumer orders, which are due after d.
+// addClaims stores n released claims for the consumer "orders". Their tasks are due after d.
 func (w *world) addClaims(prefix string, n int, status claim.Status, d time.Duration) {
 	for i := range n {
 		c := sample(fmt.Sprint(prefix, i))
@@ -32,7 +32,7 @@ func (w *world) late(consumer string) (found claim.Candidates, units float64) {
 	return found, units
 }
 
-// indexOnly gives a container the index policy of an earlier release.
+// indexOnly makes a container index only the given paths, to imitate the index policy of an earlier release.
 func (w *world) indexOnly(container string, paths ...string) {
 	read, err := w.sdk(container).Read(w.Context(), nil)
 	w.Must(err)

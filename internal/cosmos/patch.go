@@ -23,12 +23,14 @@ type conditionalPatch struct {
 	patchBuilder
 	where   string
 	holds   func(guarded) bool
-	ifMatch *azcore.ETag // a further condition, or nil
+	ifMatch *azcore.ETag // if set, the document must also have this ETag
 
-	item  string                             // the ID of the document to patch; empty for the execution itself
-	form  form                               // the kind of request, for withFallback; derived if it is empty or batch is set
-	batch func(*azcosmos.TransactionalBatch) // adds writes to the same transaction, or nil
-	read  func(azcosmos.ItemResponse) error  // if set, receives the patched document; cannot be combined with batch
+	item string // the ID of the document to patch; empty for the execution itself
+	form form   // the kind of request, for withFallback; derived if it is empty or batch is set
+	// form is the kind of request, which withFallback replaces with simpler requests if Cosmos DB does not support it.
+	// It is derived from the other fields if it is empty or batch is set.
+	batch func(*azcosmos.TransactionalBatch)
+	read  func(azcosmos.ItemResponse) error // if set, receives the patched document; cannot be combined with batch
 }
 
 // guarded has every field that a patch condition reads, from executions, child groups and outbox entries.
@@ -86,8 +88,8 @@ func (r *executionRead) checkAndPatch(ctx context.Context, o operation, p condit
 	return "", fmt.Errorf("%s %s: gave up after %d write conflicts: %w", o.name, r.id, maxPlainAttempts, message.ErrTransient)
 }
 
-// readAtPrimary reads a document in a transactional batch, which runs on the primary replica. On a lagging
-// replica's copy, a true condition could appear false.
+// readAtPrimary reads a document's latest version, by using a transactional batch, which runs on the primary
+// replica. On a lagging replica's copy, a patch condition that holds could appear false.
 func (r *executionRead) readAtPrimary(ctx context.Context, name, item string) (current guarded, err error) {
 	err = r.do(ctx, operation{name: name}, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		batch := items.NewTransactionalBatch(r.key())

@@ -28,10 +28,10 @@ const (
 type executionDocument struct {
 	execution.Execution
 	Numbers []string `json:"payloadNumbers,omitzero"` // the original text of each inline payload's numbers
-	TTL     int64    `json:"ttl,omitzero"`            // set if a schedule or a wait delays the start of the retention
+	TTL     int64    `json:"ttl,omitzero"`            // TTL is set if the execution must be retained longer, because it is scheduled or its workflow waits.
 
-	// execution.Stored explains Extended and IdleUntil. Here IdleUntil is in Unix seconds, so that a query can compare
-	// it.
+	// Extended is set once the reconciler has raised notAfter or set IdleUntil for a waiting workflow. The reconciler
+	// skips the execution until IdleUntil, which is in Unix seconds so that a query can compare it.
 	Extended  bool  `json:"extended,omitzero"`
 	IdleUntil int64 `json:"idleUntil,omitzero"`
 
@@ -39,7 +39,7 @@ type executionDocument struct {
 
 	// These require format version 2.
 	SeparatePayload bool `json:"separatePayload,omitzero"`
-	ChildGroups     int  `json:"partGroups,omitzero"` // the number of childGroup documents
+	ChildGroups     int  `json:"partGroups,omitzero"` // how many extra documents (childGroup) hold the results of the child executions
 
 	// UnsentRun and MarkedETag store the unsent mark: see execution.Stored. They require format version 3.
 	UnsentRun  int            `json:"unsentRun,omitzero"`
@@ -61,14 +61,15 @@ func companionOf(e execution.Execution, id, kind string) companion {
 	return companion{ID: id, ExecutionID: e.ExecutionID, Kind: kind, TTL: int64(life / time.Second)}
 }
 
-// payloadDocument has the payload of a task, or those of a fan-out. It never changes.
+// payloadDocument stores the payload of a task, or the payloads of a parent execution's children. It never
+// changes.
 type payloadDocument struct {
 	companion
 	Payloads []jsontext.Value `json:"payloads"`
 	Numbers  []string         `json:"payloadNumbers,omitzero"`
 }
 
-// payloads points at the execution's payload, or at those of its children.
+// payloads returns a pointer to the execution's payload or, if it has children, to each child's payload.
 func (d *executionDocument) payloads() []*jsontext.Value {
 	if len(d.Children) == 0 {
 		return []*jsontext.Value{&d.Payload}

@@ -10,8 +10,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// RateStore stores the reserved calls of each rate limit that all workers share, in an item of the claims
-// container.
+// RateStore records the calls that workers have reserved under their shared rate limits. It keeps one item per
+// task type in the claims container.
 type RateStore struct {
 	d *Database
 

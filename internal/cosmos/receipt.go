@@ -43,8 +43,8 @@ func (d *Database) Webhooks() *ReceiptStore {
 	return d.Receipts(receipt.Layout{Container: containerWebhooks, KeyField: "resource", StateField: "state"})
 }
 
-// Create creates the container unless it exists, with an index of the state and of the given
-// paths. It requires an account key.
+// Create creates the container unless it exists. The container indexes the items' state field and the given paths.
+// Create requires an account key.
 func (s *ReceiptStore) Create(ctx context.Context, indexed ...string) error {
 	return s.d.createContainer(ctx, Container{ID: s.layout.Container, Key: "/" + s.layout.KeyField, TTL: perItem, Indexed: append([]string{"/" + s.layout.StateField + "/*"}, indexed...)})
 }
@@ -72,7 +72,7 @@ func (s *ReceiptStore) CheckContainer(ctx context.Context, log *slog.Logger) err
 	return nil
 }
 
-// Sync brings the entity's session up to date, by reading its state document in a transactional batch. A batch
+// Sync updates the entity's Cosmos DB session token, by reading its state document in a transactional batch. A batch
 // runs on the primary replica, so its session token covers every committed write, even if the document is missing.
 func (s *ReceiptStore) Sync(ctx context.Context, entity string) error {
 	_, err := s.HasItem(ctx, entity)
@@ -84,7 +84,7 @@ func (s *ReceiptStore) HasItem(ctx context.Context, entity string) (bool, error)
 	return s.has(ctx, &operation{name: "read current item of " + entity}, entity, itemID)
 }
 
-// HasReceipt reports whether the primary replica has the receipt of a key.
+// HasReceipt reports whether an event key has a receipt. It reads from Cosmos DB's primary replica.
 func (s *ReceiptStore) HasReceipt(ctx context.Context, entity, key string) (bool, error) {
 	return s.has(ctx, &operation{name: fmt.Sprintf("read current receipt of %q", key)}, entity, receipt.ID(key))
 }
@@ -111,8 +111,8 @@ func (s *ReceiptStore) Check(ctx context.Context) error {
 	return err
 }
 
-// Item reads the state document of a projection's entity. The result is no older than what this process has seen
-// (K5).
+// Item reads the state document of a projection's entity. The result is no older than any version that this
+// process has already seen (cosmos/K5).
 func (s *ReceiptStore) Item(ctx context.Context, entity string) (receipt.Stored, error) {
 	var stored receipt.Stored
 	var unreadable bool
@@ -165,8 +165,8 @@ func (s *ReceiptStore) Insert(ctx context.Context, entity string, r receipt.Rece
 	})
 }
 
-// Apply creates a receipt and replaces the entity's state document, if its ETag still matches, in one
-// transactional batch.
+// Apply creates a receipt and replaces the entity's state document in one transactional batch. The batch fails
+// unless the state document still has the given ETag.
 func (s *ReceiptStore) Apply(ctx context.Context, entity string, r receipt.Receipt, next receipt.Item, unchanged receipt.ETag) (receipt.ETag, error) {
 	return s.write(ctx, entity, r, true, func(batch *azcosmos.TransactionalBatch) error {
 		condition, err := ifMatch(string(unchanged))
@@ -217,7 +217,8 @@ func (s *ReceiptStore) write(ctx context.Context, entity string, r receipt.Recei
 			duplicate = replaces && len(response.OperationResults) > 1 && response.OperationResults[1].StatusCode == http.StatusConflict
 			return receiptRollbackCause(response.OperationResults)
 		}
-		// The second result, if there is one, belongs to the state document: a batch without one has no outbox entries.
+		// Return the ETag of the state document (the second result), or of the receipt if the batch wrote nothing else.
+		// The second result is never an outbox entry's: those are written only after a state document.
 		if n := min(len(response.OperationResults), 2); n > 0 {
 			etag = response.OperationResults[n-1].ETag
 		}
@@ -249,8 +250,8 @@ func receiptRollbackCause(results []azcosmos.TransactionalBatchResult) batchErro
 	return rollbackCause(results)
 }
 
-// do runs an operation on the projection's container with the session token of one entity, and saves the token of
-// the response.
+// do runs an operation on the projection's container. It sends the Cosmos DB session token of the entity's
+// partition, and saves the token of the response.
 func (s *ReceiptStore) do(ctx context.Context, o *operation, entity string, send func(context.Context, *azcosmos.ContainerClient) error) error {
 	sent := s.sessions.of(entity)
 	o.session = sent

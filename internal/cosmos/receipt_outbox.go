@@ -13,7 +13,7 @@ import (
 // Outbox prepares the entries that store a receipt's outgoing messages.
 type Outbox func(ctx context.Context, entity string, r receipt.Receipt) (Entries, error)
 
-// Entries is the outbox's part of a receipt's batch.
+// Entries adds outbox entries to the transactional batch that stores a projection's receipt.
 type Entries struct {
 	Add    func(*azcosmos.TransactionalBatch) error
 	Finish func(committed bool) // called once; committed is false if the outcome is unknown
@@ -30,7 +30,7 @@ func (s *ReceiptStore) entriesOf(ctx context.Context, entity string, r receipt.R
 func (s *ReceiptStore) Container(ctx context.Context) (*azcosmos.ContainerClient, error) {
 	c, err := s.d.connect(ctx)
 	if err == nil && !c.discovered.Load() {
-		err = s.Check(ctx) // discards the client if its discovery fails (K7)
+		err = s.Check(ctx) // Check discards the SDK client if the client cannot discover the account's endpoints (cosmos/K7).
 	}
 	if err != nil {
 		return nil, err

@@ -69,7 +69,7 @@ func TestReceiptStore_RoundTripInOneBatch(t *testing.T) {
 	})
 }
 
-// Users query these documents, so their shape is an interface.
+// Users query the stored documents directly, so their JSON must stay compatible.
 func TestReceiptStore_StoredJSON(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

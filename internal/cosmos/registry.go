@@ -100,7 +100,7 @@ type Registrar struct {
 	namespaces []string
 }
 
-// Registrar returns the Registrar of a worker.
+// Registrar returns a Registrar, which records a worker and its configuration in Cosmos DB.
 func (d *Database) Registrar(setup registry.Setup, id, version string) *Registrar {
 	worker := registry.Worker{ID: id, Version: version, StoreSeconds: d.options.Timeout.Seconds()}
 	return &Registrar{d: d, last: registry.Entry{Process: rand.Text()[:12], Setup: setup, Worker: worker}}
@@ -125,8 +125,8 @@ func (r *Registrar) Renew(ctx context.Context) error {
 // stalled.
 func (r *Registrar) SetStalled(cause string) { r.last.Worker.Stalled = cause }
 
-// SetSendCheck sets the result of the worker's check that it can send messages, for later writes of the
-// registration.
+// SetSendCheck records whether the worker was able to send messages. Later writes of the worker's registration
+// include this result.
 func (r *Registrar) SetSendCheck(c *registry.SendCheck) { r.last.Worker.SendCheck = c }
 
 // Namespaces returns the Service Bus namespaces of all registered workers that share this worker's consumer
@@ -191,7 +191,7 @@ func (d *Database) requireFormatMarker(ctx context.Context) error {
 	if cached, _ := d.format.get(message.Format2); err != nil || cached >= message.Format2 {
 		return err
 	}
-	version, err := d.StoredFormat(ctx) // initFormat may have assumed the cached version 1 without recording it
+	version, err := d.StoredFormat(ctx) // The cached version 1 may only have been assumed, so check that the database really stores a version.
 	if err == nil && version == 0 {
 		return errors.New("the database has no format version yet: start the orchestrator, or run taskctl setup")
 	}

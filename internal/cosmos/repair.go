@@ -13,8 +13,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// repairDocument has the payload of one repair, by which an operator has replaced a failed task's payload. The
-// submitted payload stays stored too. The document requires format version 3, and never changes.
+// repairDocument stores the payload with which an operator has replaced a failed task's payload. The original
+// payload stays stored too. The document requires format version 3, and never changes.
 type repairDocument struct {
 	companion
 	Text string `json:"text"` // JSON as text, because Cosmos DB would rewrite its numbers

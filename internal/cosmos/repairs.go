@@ -14,11 +14,11 @@ type reservedRepair struct {
 }
 
 // ReserveRepair stores the digest of a dead letter's new body, unless a digest is already stored for that dead
-// letter. It returns the stored digest. If the list is full, the oldest reservations are dropped: a reservation
-// matters only until its dead letter is removed.
+// letter. It returns the stored digest. All digests share one Cosmos DB item. If that item is full, the oldest are
+// dropped: a digest matters only until its dead letter is removed.
 func (f Finder) ReserveRepair(ctx context.Context, deadLetter, digest string) (stored string, err error) {
 	if claims, err := f.d.readContainer(ctx, f.d.options.Containers.Claims); err != nil || claims == nil {
-		return digest, err // a worker with only projections needs no claims container
+		return digest, err // no claims container exists if the workers run only projections
 	}
 	if err := f.d.requireFormatMarker(ctx); err != nil {
 		return "", err

@@ -14,8 +14,8 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-// sessionsKept limits the cached session tokens. Without its token, a read may be as
-// stale as a read by another process.
+// sessionsKept limits the number of cached Cosmos DB session tokens. If a partition's token has been evicted, a
+// read may miss this process's own writes.
 const sessionsKept = 1024
 
 // sessions caches the latest session token of each recently used partition key. The zero
@@ -41,15 +41,15 @@ func SessionLSN(token string) uint64 {
 	return lsn
 }
 
-// sessionVersion returns the version in a token, which changes with a failover.
+// sessionVersion returns the version part of a Cosmos DB session token. The version changes with a failover.
 func sessionVersion(token string) string {
 	_, rest, _ := strings.Cut(token, ":")
 	version, _, _ := strings.Cut(rest, "#")
 	return version
 }
 
-// advance caches the session token of a response. The parameter sent is the token that its request carried. If a
-// concurrent request has cached a newer token meanwhile, that one stays.
+// advance caches token, the session token of a response. sent is the token that the request carried. If a
+// concurrent request has cached a newer token meanwhile, advance keeps the newer token.
 func (s *sessions) advance(id, sent, token string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -71,7 +71,7 @@ func (s *sessions) advance(id, sent, token string) {
 // token is sent.
 const suspectMark = "?"
 
-// readItem is a point read in the session of ctx's operation.
+// readItem makes a point read with the session token of the operation that ctx carries.
 func readItem(ctx context.Context, items *azcosmos.ContainerClient, key azcosmos.PartitionKey, id string) (response azcosmos.ItemResponse, err error) {
 	err = inSession(ctx, items, key, id, func(token *string) (err error) {
 		response, err = items.ReadItem(ctx, key, id, &azcosmos.ItemOptions{SessionToken: token})

@@ -76,7 +76,7 @@ func nonEmpty[T any](all []T, err error) error {
 	return err
 }
 
-// forEachSession runs test in virtual time for each kind of session.
+// forEachSession runs test in virtual time, once for each store that retains Cosmos DB session tokens.
 func forEachSession(t *testing.T, test func(t *testing.T, w *world, open func(*cosmos.Database, string) session)) {
 	t.Helper()
 	for name, open := range sessionKinds {
@@ -151,8 +151,8 @@ func TestSession_ReplacesRejectedToken(t *testing.T) {
 	}
 }
 
-// A session retains its token until the primary replica supplies another, so no lagging replica serves a read
-// (cosmos/K5, K9).
+// A client keeps its Cosmos DB session token until the primary replica supplies a new one, so that no lagging
+// replica can serve its reads (cosmos/K5, K9).
 func TestSession_RetainsTokenUntilPrimaryResponds(t *testing.T) {
 	for name, primary := range map[string]func(*http.Request) (*http.Response, error){
 		"503":         withOldToken(respondWith(503, "", "")),

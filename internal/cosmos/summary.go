@@ -130,8 +130,8 @@ func (s *ExecutionStore) querySummaries(ctx context.Context, o *operation, where
 	return page, next, nil
 }
 
-// Outbox lists the outbox entries of one execution, such as an unsent run, or each child
-// that has not started.
+// Outbox lists the outbox entries of one execution, such as the entry for a task that is not sent yet, or for a
+// child execution that has not started.
 func (s *ExecutionStore) Outbox(ctx context.Context, id string) ([]execution.Entry, error) {
 	return readKind[execution.Entry](ctx, s.newRead(id), "read the outbox of", execution.KindOutbox)
 }

@@ -27,7 +27,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// The span has the attributes of the current semantic conventions, and no older ones (cosmos/K8).
+// A Cosmos DB span has the attributes of OpenTelemetry's current semantic conventions, and no older ones
+// (cosmos/K8).
 func TestTelemetry_OperationHasSpanAndMetrics(t *testing.T) {
 	w := newWorld(t)
 	spans := tracetest.NewSpanRecorder()
@@ -47,7 +48,7 @@ func TestTelemetry_OperationHasSpanAndMetrics(t *testing.T) {
 	request.End()
 
 	ended := spans.Ended()
-	if len(ended) != 3 { // no span for any attempt, and none for the discovery
+	if len(ended) != 3 { // single HTTP attempts and the read of the account document get no spans
 		t.Fatalf("%d spans, want two operations and their parent: %v", len(ended), ended)
 	}
 	statuses := []string{"201", "409"}
@@ -92,7 +93,8 @@ func TestTelemetry_OperationHasSpanAndMetrics(t *testing.T) {
 	wantMeasured(t, reader, map[string]int{"create_item 201": 1, "create_item 409": 1})
 }
 
-// An unsampled operation spends no allocations on a span. A root span is left to the sampler (cosmos/K8).
+// An operation in an unsampled trace allocates no span. If the operation has no parent span, the sampler decides
+// (cosmos/K8).
 func TestTelemetry_UnsampledOperationHasOnlyMetrics(t *testing.T) {
 	w := newWorld(t)
 	spans, reader := tracetest.NewSpanRecorder(), sdkmetric.NewManualReader()
@@ -214,7 +216,7 @@ func wantMeasured(t *testing.T, reader sdkmetric.Reader, want map[string]int) {
 	}
 }
 
-// measured returns counts by instrument, operation, status and container.
+// measured collects the metrics, and returns their counts by instrument, operation, status and container.
 func measured(t *testing.T, reader sdkmetric.Reader) map[string]int {
 	t.Helper()
 	var all metricdata.ResourceMetrics

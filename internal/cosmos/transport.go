@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// minPool is the number of idle connections retained at any concurrency.
+// minPool is the base limit of idle connections per host. newPool raises the limit with the concurrency.
 const minPool = 100
 
 // pool is the default transport: the SDK's settings, with enough idle connections

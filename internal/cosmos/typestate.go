@@ -18,14 +18,15 @@ const (
 	maxOutages = 200
 )
 
-// TypeStore keeps the state of task types in two documents of the claims container, so
-// that reading all of it takes no query.
+// TypeStore stores the pauses and the workers' reports of all task types in two documents of the claims container,
+// so that reading them needs no query.
 type TypeStore struct {
 	pauses  listItem[typestate.Pause]
 	reports listItem[typestate.Report]
 }
 
-// Types returns a new TypeStore. Reuse it: it caches session tokens, so that its reads see its own writes.
+// Types returns a new store for the pauses and circuit breakers of task types. Reuse the store: it caches session
+// tokens, so that its reads see its own writes.
 func (d *Database) Types() *TypeStore {
 	return &TypeStore{
 		pauses:  listItem[typestate.Pause]{d: d, id: "~paused"},
@@ -55,9 +56,9 @@ func (s *TypeStore) Share(ctx context.Context, change func(typestate.Shared) []t
 	return typestate.Shared{Pauses: list.entries, Outages: list.outages, Now: list.at}, err
 }
 
-// States returns the pauses of task types and the workers' unexpired reports. That costs two point reads, or three
-// while a worker reports a circuit breaker. If a worker is no longer live, or is in another namespace, its report
-// is reduced to the fact that tasks may still be deferred.
+// States returns the pauses of task types, and the workers' unexpired reports of the types that they hold back.
+// That costs two point reads, or three while a worker reports a circuit breaker. If a worker is no longer live, or
+// is in another namespace, its report loses the breaker state and shows only that tasks may still be deferred.
 func (s *TypeStore) States(ctx context.Context) (typestate.States, error) {
 	pauses, err := s.Pauses(ctx)
 	if err != nil {
@@ -108,8 +109,8 @@ func (s *TypeStore) SetPause(ctx context.Context, p typestate.Pause) error {
 	})
 }
 
-// Report replaces the reports of one worker. If the document is full, the oldest
-// reports of other workers are dropped.
+// Report replaces what one worker has reported about the state of its task types. All workers share one document.
+// If it is full, the oldest reports of other workers are dropped.
 func (s *TypeStore) Report(ctx context.Context, worker string, reports []typestate.Report) error {
 	return s.reports.update(ctx, func(all []typestate.Report, now time.Time) []typestate.Report {
 		all = slices.DeleteFunc(all, func(r typestate.Report) bool { return r.Worker == worker || reportExpired(r) })

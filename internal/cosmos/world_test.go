@@ -25,7 +25,7 @@ type world struct {
 func newWorld(t *testing.T) *world {
 	t.Helper()
 	w := newAccount(t)
-	w.Must(w.db.Setup(t.Context())) // through w.db, so that it has discovered the account
+	w.Must(w.db.Setup(t.Context())) // using w.db here makes it read the account's metadata before the test starts
 	w.wire.reset()
 	return w
 }
@@ -39,7 +39,7 @@ func newAccount(t *testing.T) *world {
 	return w
 }
 
-// open opens another recorded client. change may be nil.
+// open opens another client whose requests w.wire records. change adjusts its options, and may be nil.
 func (w *world) open(change func(*cosmos.Options)) *cosmos.Database {
 	w.t.Helper()
 	return w.OpenCosmos("worker-1", func(o *cosmos.Options) {
@@ -49,7 +49,7 @@ func (w *world) open(change func(*cosmos.Options)) *cosmos.Database {
 	})
 }
 
-// sdk returns the SDK's client of a container, for what the stores do not offer.
+// sdk returns the SDK's client of a container, for operations that this package does not provide.
 func (w *world) sdk(container string) *azcosmos.ContainerClient {
 	w.t.Helper()
 	items, err := w.CosmosSDK("sdk").NewContainer(cosmos.DefaultDatabase, container)
@@ -80,7 +80,7 @@ type wire struct {
 	}
 
 	mu   sync.Mutex
-	fail func(*http.Request) (*http.Response, error) // intercepts requests; returning nil, nil forwards one
+	fail func(*http.Request) (*http.Response, error) // intercepts requests; if it returns nil, nil, the request is forwarded
 	sent []*http.Request
 }
 
@@ -109,7 +109,7 @@ func (w *wire) reset() {
 	w.sent = nil
 }
 
-// requests returns the recorded requests.
+// requests returns the recorded requests. discoveries are the reads of the account's metadata (GET /).
 func (w *wire) requests() (operations, discoveries []*http.Request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

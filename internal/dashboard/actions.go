@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	maxActions = 32  // actions that are running, or retained in case their form is submitted again
-	maxListed  = 200 // results of each outcome on a page
+	maxActions = 32  // limits the bulk actions that are running, or retained in case their form is resubmitted
+	maxListed  = 200 // the most results that a page lists per outcome, such as failed or skipped
 )
 
 // result is the outcome of an action for one dead letter or execution.
@@ -25,7 +25,7 @@ type result struct {
 	NeedsCheck bool // the task may have had an effect, so an operator must check the downstream
 }
 
-// tally is what an action has done so far.
+// tally holds the results so far of a bulk action or its preview.
 type tally struct {
 	deadletter.Progress
 	Listed     map[deadletter.Outcome][]result
@@ -135,7 +135,7 @@ func (all *actions) start(r *http.Request, preview bool, run func(*http.Request,
 	return a, nil
 }
 
-// shutDown interrupts the actions and waits for them. An interruption loses no dead letter.
+// shutDown cancels the operator actions that are running, and waits for them. Cancelling loses no dead letter.
 func (all *actions) shutDown() {
 	all.mu.Lock()
 	all.stop()

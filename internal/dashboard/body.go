@@ -25,7 +25,7 @@ type shownBody struct {
 	Size              int
 	Binary, Truncated bool
 	Download          string // the URL of the complete content
-	Field, Editable   string // the name and text of the repair form's field
+	Field, Editable   string // the name and the initial text of the input field in the repair form
 }
 
 func showPayload(payload []byte, download string) *shownBody {

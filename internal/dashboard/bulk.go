@@ -17,8 +17,9 @@ const (
 	partTimeout      = time.Minute // the timeout for writing one part of a progress page
 )
 
-// bulkRequest describes a bulk action or its preview. A preview covers the dead letters that match Filter. The
-// confirmed action changes those that are in IDs and still match. A cancel selects executions, by Filter alone.
+// bulkRequest describes a bulk action or its preview. A preview covers the dead letters that match Filter. A
+// confirmed replay or discard changes the dead letters in IDs that still match Filter. A cancel ignores IDs, and
+// applies to the executions that match Filter.
 type bulkRequest struct {
 	Action  string // replay, discard or cancel
 	Preview bool
@@ -26,7 +27,7 @@ type bulkRequest struct {
 	IDs     []string
 	Reason  string
 
-	Previewed int // in a confirmed action, how many items its preview listed for change
+	Previewed int // set on confirmation: how many items the preview said would change
 }
 
 var errSelection = invalid("the selection cannot be read; reload the page")
@@ -36,9 +37,9 @@ type bulkPage struct {
 	bulkRequest
 	tally
 	Source  string
-	Results []result // failed, then skipped, then done
+	Results []result // the failed items first, then the skipped ones, then the successful ones
 	Confirm string   // for the confirmation form: the IDs that the action would change
-	Gone    int      // how many previewed items no longer match
+	Gone    int      // how many items from the preview no longer match the filter
 	Stopped *problem
 }
 
@@ -51,16 +52,16 @@ func (p bulkPage) Inert() *deadletter.Filter {
 		return nil
 	}
 	p.Filter.Verdict = deadletter.Inert
-	// Other skipped messages may also have the verdict Inert, but could not run even on a fixed worker. Exclude them by
-	// also filtering on the dead-letter reason.
+	// The filter should select only messages that can run once the worker is fixed. Others, such as a compensated
+	// task, may have the verdict Inert too. Exclude those by also filtering on the dead-letter reason.
 	if slices.ContainsFunc(skipped, func(r result) bool { return r.isSpent(p.Source) }) {
 		p.Filter.Reason = skipped[i].Reason
 	}
 	return &p.Filter
 }
 
-// bulk previews a replay or discard, and performs it once confirmed. The confirmation names
-// the previewed dead letters, so it changes no others, and any replica can accept it.
+// bulk previews a replay or discard, and performs it once confirmed. The confirmation form lists the previewed
+// dead letters. So no other dead letter is changed, and any replica can process the form.
 func (s *Server) bulk(w http.ResponseWriter, r *http.Request, name string) {
 	if !readForm(w, r) {
 		return
@@ -88,7 +89,7 @@ func (s *Server) runBulk(w http.ResponseWriter, r *http.Request, data bulkPage, 
 	}
 	streaming := s.showProgress(w, r, a, data)
 	if !a.hasFinished() {
-		return // the browser has left
+		return // the browser has disconnected
 	}
 	data.tally, data.Confirm = a.tally, strings.Join(a.tally.planned, " ")
 	data.Results = slices.Concat(data.Listed[deadletter.Failed], data.Listed[deadletter.Skipped], data.Listed[deadletter.Done])
@@ -120,9 +121,9 @@ func readBulk(r *http.Request, name string) (bulkRequest, error) {
 	return request, checkReason(request.Reason)
 }
 
-// showProgress waits for an action. If that takes a while, it starts the page and appends a
-// progress bar every second, of which the style sheet shows the last. That needs no script,
-// and keeps the connection busy.
+// showProgress waits for a bulk action. If that takes a while, it starts to stream the page, and appends a
+// progress bar every second. The style sheet hides all but the last bar. That needs no JavaScript, and keeps the
+// connection from becoming idle.
 func (s *Server) showProgress(w http.ResponseWriter, r *http.Request, a *action, data bulkPage) (streaming bool) {
 	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
@@ -145,7 +146,7 @@ func (s *Server) showProgress(w http.ResponseWriter, r *http.Request, a *action,
 	}
 }
 
-// renderPart sends a part of a page at once.
+// renderPart renders one template and flushes it to the browser, without waiting for the rest of the page.
 func (s *Server) renderPart(w http.ResponseWriter, name string, data bulkPage) error {
 	response := http.NewResponseController(w)
 	_ = response.SetWriteDeadline(time.Now().Add(partTimeout)) // not every writer has a deadline

@@ -14,7 +14,7 @@ import (
 
 const cancellationsPath = "/cancellations"
 
-// bulkCancel previews the cancel of a type's running executions, and performs it once confirmed.
+// bulkCancel cancels all running executions of a task type. Until the operator confirms, it only shows a preview.
 func (s *Server) bulkCancel(w http.ResponseWriter, r *http.Request) {
 	if !readForm(w, r) {
 		return

@@ -63,7 +63,7 @@ func TestBulkCancel_ReachesEveryPageOfThePreviewedPeriod(t *testing.T) {
 		d.ArmExecutions(control.Rule{Match: control.Match{Key: "task-2"}, Do: "answer", Status: http.StatusForbidden, Times: 1})
 		const outcome = "201 cancelled, 0 skipped, 1 failed. 1 had finished since the preview."
 		d.postCancel(confirm, http.StatusOK, outcome)
-		d.postCancel(confirm, http.StatusOK, `task-2</a></th><td data-label="Result">failed`) // a reload repeats nothing
+		d.postCancel(confirm, http.StatusOK, `task-2</a></th><td data-label="Result">failed`) // submitting the form again shows the same result, and cancels nothing more
 		d.wantStatus(execution.Running, "early", "other-type", "late", "task-2")
 		d.wantStatus(execution.Cancelled, "task-0", "task-202")
 		if e := d.Load("task-0").Execution; e.CancelledBy().Reason != "wrong file" {

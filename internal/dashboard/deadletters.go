@@ -23,7 +23,7 @@ const (
 	inputTime       = "2006-01-02T15:04" // the format of <input type="datetime-local">
 )
 
-// letterQueue is the dead letters of the orchestrator, or of an existing queue.
+// letterQueue gives access to the dead letters of the orchestrator's task queue, or of an existing queue.
 type letterQueue interface {
 	// page returns one page of rows, and the next page's cursor or "". r's query parameters "from" and "limit"
 	// select the page.
@@ -49,7 +49,8 @@ func (l letterRow) awaitsWorker(source string) bool {
 	return source != "" && l.Verdict == deadletter.Inert && (l.Reason == message.InvalidMessage || l.Reason == message.UnknownTaskType)
 }
 
-// isSpent reports whether no bulk replay can run the message, even with a fixed worker. A compensated task is an example.
+// isSpent reports whether a bulk replay cannot run the message, even after the worker is corrected. That is true of
+// a compensated task, for example.
 func (l letterRow) isSpent(source string) bool {
 	return l.Verdict == deadletter.Inert && !l.awaitsWorker(source)
 }
@@ -87,7 +88,7 @@ type deadLettersPage struct {
 // Filtered reports whether any field of the filter is set.
 func (p deadLettersPage) Filtered() bool { return len(filterQuery(p.Filter)) > 0 }
 
-// Link is the address of a group's messages, within the current filter.
+// Link returns the URL of the page that lists one group of dead letters, with the current filter still applied.
 func (p deadLettersPage) Link(group deadletter.Filter) string {
 	query := maps.Clone(p.Query)
 	query.Del("from")
@@ -105,7 +106,9 @@ type bulkTarget struct {
 	Source string
 	Filter deadletter.Filter
 
-	inert, awaitsWorker bool // each is set only if it is known to be true of every selected dead letter
+	// inert means that there is nothing to replay, and awaitsWorker that no worker could read or handle the message.
+	// A field is set only if it is known to be true of every selected dead letter.
+	inert, awaitsWorker bool
 }
 
 // CanReplay is false if a bulk replay would skip the whole selection.
@@ -114,8 +117,8 @@ func (t bulkTarget) CanReplay() bool {
 	return !t.inert && !needsAssertion && (t.Source != "" || !t.Filter.Unreadable)
 }
 
-// AfterWorkerFix returns the filter with which to replay the selection once the worker is fixed. It returns nil
-// unless the messages failed because no worker could read or handle them.
+// AfterWorkerFix returns the filter with which to replay the selected dead letters once the worker is fixed. It
+// returns nil unless the messages failed because no worker could read or handle them.
 func (t bulkTarget) AfterWorkerFix() *deadletter.Filter {
 	if !t.awaitsWorker {
 		return nil
@@ -124,8 +127,8 @@ func (t bulkTarget) AfterWorkerFix() *deadletter.Filter {
 	return &t.Filter
 }
 
-// Within returns the target of a group's bulk buttons: its dead letters that also match the page's filter. count
-// is the size of the group. Verdicts are known only for the rows on this page.
+// Within returns what the bulk buttons of a group of dead letters act on: the group's dead letters that also
+// match the page's filter. count is the size of the group. Verdicts are known only for the rows on this page.
 func (p deadLettersPage) Within(group deadletter.Filter, count int) bulkTarget {
 	group.Key, group.Verdict, group.Since, group.Until = p.Filter.Key, p.Filter.Verdict, p.Filter.Since, p.Filter.Until
 	var rows []letterRow

@@ -27,7 +27,8 @@ func (s *Server) execution(w http.ResponseWriter, r *http.Request, escaped strin
 	s.showExecution(w, r, id, rejectedForm{})
 }
 
-// showExecution renders the current execution, with the error of a rejected form, if any.
+// showExecution renders the page of an execution in its current state. If the operator's form submission was
+// rejected, the page also shows that error.
 func (s *Server) showExecution(w http.ResponseWriter, r *http.Request, id string, rejected rejectedForm) {
 	if s.showOnlyError(w, r, "/", rejected) {
 		return

@@ -26,7 +26,7 @@ type findPage struct {
 	Key     string
 	Done    string        // the success message
 	Results []keyResult   // one for each source that has the key, or could not be searched
-	Early   []earlySignal // signal forms, shown if no source has the key
+	Early   []earlySignal // forms to signal a workflow that has not started; shown if no source has the key
 }
 
 // keyResult is the result of searching one source for a business key.
@@ -123,7 +123,8 @@ func (s *Server) findIn(ctx context.Context, source Source, key string) (result 
 	return result
 }
 
-// claimTask describes a claim's task. If the last failure has a dead letter, the task offers that dead letter's actions.
+// claimTask builds the dashboard's view of a task from its claim. If the last failure has a dead letter, the view
+// offers the actions for that dead letter, such as replay.
 func claimTask(source Source, key string, stored *claim.Stored, letters []deadletter.Message, states typestate.States) task {
 	own := slices.DeleteFunc(slices.Clone(letters), func(m deadletter.Message) bool {
 		return m.ClaimID != stored.Claim.ID || m.NeverRan() || m.Verdict == deadletter.AlreadyDone
@@ -133,7 +134,7 @@ func claimTask(source Source, key string, stored *claim.Stored, letters []deadle
 	}
 	t := task{Situation: api.SituationOfClaim(*stored, source.forActions()), Timeline: drawTimeline(api.TimelineOfClaim(*stored))}
 	if t.Failed() {
-		t.Offers, t.Instead = api.Offers{}, adviceMissing // every action needs the dead letter
+		t.Offers, t.Instead = api.Offers{}, adviceMissing // offer no action, because all of them need the task's dead letter
 		if held := api.AdviceIfHeld(states, source.Source.Entity(), t.Type); held != "" {
 			t.Instead = sentence(held)
 		}

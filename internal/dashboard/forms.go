@@ -20,7 +20,7 @@ const (
 	maxLargeForm = 8 << 20  // fits the IDs of half a million dead letters, or a message's body
 )
 
-// readForm parses a form, or writes a problem and returns false.
+// readForm parses the request's form. If that fails, it sends an error response and returns false.
 func readForm(w http.ResponseWriter, r *http.Request) bool {
 	media, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	if err != nil || media != "application/x-www-form-urlencoded" {

@@ -23,7 +23,7 @@ type listPage struct {
 	Statuses     []statusCheckbox
 	Type         string
 	Text         string
-	First        bool // only the first page gets live updates
+	First        bool // this is the first page, the only one that gets live updates
 	Filtered     bool
 }
 

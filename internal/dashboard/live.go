@@ -46,7 +46,8 @@ func newLive(maxSubscribers int) *Live {
 	return &Live{maxSubscribers: maxSubscribers, lastID: rand.Uint64(), changed: map[string]execution.Summary{}, subscribers: map[chan []byte]struct{}{}, wake: make(chan struct{}, 1)}
 }
 
-// Publish queues changes without blocking. An empty page means that anything may have changed.
+// Publish queues changed executions for the connected browsers, without blocking. An empty page argument means
+// that any execution may have changed.
 func (l *Live) Publish(page []execution.Summary) {
 	l.mu.Lock()
 	l.reload = l.reload || len(page) == 0
@@ -122,8 +123,8 @@ func (l *Live) broadcast() {
 	}
 }
 
-// encodeEvent returns the queued changes, or a reload event if they are unknown or too many.
-// The caller holds the lock.
+// encodeEvent returns a server-sent event with the queued changes. If the changes are unknown or too many, the event
+// tells the browser to reload instead. The caller holds l.mu.
 func (l *Live) encodeEvent() []byte {
 	if !l.reload && len(l.changed) <= maxChanges {
 		if text, err := json.Marshal(slices.Collect(maps.Values(l.changed))); err == nil {
@@ -202,7 +203,7 @@ func (l *Live) serve(w http.ResponseWriter, r *http.Request) {
 // IsNotStream reports whether r is an ordinary request rather than one for the event stream.
 func IsNotStream(r *http.Request) bool { return r.URL.Path != "/live" }
 
-// stream writes to one subscriber.
+// stream writes live updates to one browser.
 type stream struct {
 	w          http.ResponseWriter
 	controller *http.ResponseController

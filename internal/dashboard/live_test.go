@@ -46,7 +46,7 @@ func (b *subscriber) got() string {
 	return b.text.String()
 }
 
-// subscribe opens a stream. done is closed when it finishes.
+// subscribe opens the dashboard's stream of live updates. done is closed when the stream ends.
 func subscribe(ctx context.Context, p *dashboard.Server, path string, header ...string) (b *subscriber, done chan struct{}) {
 	b, done = &subscriber{ResponseRecorder: httptest.NewRecorder()}, make(chan struct{})
 	r := httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil)
@@ -241,7 +241,7 @@ func TestLive_ReloadsWhenChangesAreUnknown(t *testing.T) {
 		p, stop := startLive(t, 1)
 		base := p.Live.LastEventID()
 		b, done := subscribe(t.Context(), p, streamURL(p))
-		// The first change is sent at once. The pause after it collects the next three.
+		// The first change is sent at once. The next three arrive during the pause that follows, and are sent together.
 		p.Live.Publish(changed("first"))
 		synctest.Wait()
 		before := b.got()
@@ -257,8 +257,8 @@ func TestLive_ReloadsWhenChangesAreUnknown(t *testing.T) {
 	})
 }
 
-// Event IDs from another replica, or from before a restart, cause a reload even if both processes have sent the
-// same number of events (dashboard/P3).
+// A browser that reconnects with an event ID from another replica, or from before a restart, is told to reload.
+// This holds even if both processes have sent the same number of events (dashboard/P3).
 func TestLive_ReloadsOnAnotherProcessID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		before, stopBefore := startLive(t, 1)
@@ -276,7 +276,7 @@ func TestLive_ReloadsOnAnotherProcessID(t *testing.T) {
 	})
 }
 
-// All viewers share one read of Cosmos DB (dashboard/P3).
+// All browsers share one reader of the Cosmos DB change feed (dashboard/P3).
 func TestLive_SubscribersShareOneChangeFeed(t *testing.T) {
 	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		requestsPerMinute := func(while func()) int {

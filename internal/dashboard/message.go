@@ -30,7 +30,8 @@ func messageAddress(action, source, id string) string {
 	return strings.TrimSuffix(messagePath+"/"+action, "/") + "?" + url.Values{"source": {source}, "id": {id}}.Encode()
 }
 
-// messageTask describes a dead letter's task. It offers no repair of a body that cannot be edited in a form.
+// messageTask returns the dashboard's view of a dead letter's task. It does not offer the repair action if the
+// body is binary or too large for an HTML form.
 func messageTask(source Source, m deadletter.Message, rejected rejectedForm) task {
 	t := task{
 		Situation: api.SituationOfMessage(m, source.forActions()), Body: showBody(m.Dead, messageAddress("body", source.Name, m.ID)),
@@ -55,7 +56,7 @@ func messageTask(source Source, m deadletter.Message, rejected rejectedForm) tas
 	return t
 }
 
-// readMessage returns the dead letter that the address of r names.
+// readMessage returns the dead letter that the query parameters "source" and "id" select.
 func (s *Server) readMessage(r *http.Request) (Source, deadletter.Message, error) {
 	source, err := s.source(r, r.URL.Query().Get("source"))
 	if err != nil {
@@ -65,7 +66,7 @@ func (s *Server) readMessage(r *http.Request) (Source, deadletter.Message, error
 	return source, m, queueProblem(err)
 }
 
-// showMessage renders the current message, with the error of a rejected form, if any.
+// showMessage reads the dead letter that the URL names and renders its page, with a rejected form's error, if any.
 func (s *Server) showMessage(w http.ResponseWriter, r *http.Request, rejected rejectedForm) {
 	if s.showOnlyError(w, r, sourcesPath, rejected) {
 		return
@@ -88,7 +89,7 @@ func (s *Server) showMessage(w http.ResponseWriter, r *http.Request, rejected re
 	s.render(w, r, rejected.status(), "message.html", data)
 }
 
-// downloadBody sends the body as it is in the queue, as a file that no browser renders.
+// downloadBody responds with a message's unmodified body, as a file download that no browser renders.
 func (s *Server) downloadBody(w http.ResponseWriter, r *http.Request) {
 	_, m, err := s.readMessage(r)
 	if err != nil {

@@ -24,7 +24,8 @@ var messageConfirmations = map[string]string{
 	"discard": "Dead letter discarded.",
 }
 
-// submitMessage performs an action on one dead letter, unless it has changed since the operator saw it.
+// submitMessage handles a form that requests an action on one dead letter. It does not perform the action if the
+// dead letter has changed since the operator saw it.
 func (s *Server) submitMessage(w http.ResponseWriter, r *http.Request, name string) {
 	if !readForm(w, r) {
 		return
@@ -91,10 +92,11 @@ func editedBody(text string, m deadletter.Message) []byte {
 	if original, _ := standalone.ReadableBody(m.Dead); !strings.Contains(original, "\r\n") {
 		text = strings.ReplaceAll(text, "\r\n", "\n")
 	}
-	return append([]byte{}, text...) // nil would mean no repair
+	return append([]byte{}, text...) // not nil even if text is empty, because nil means that the body was not edited
 }
 
-// resolveRequest reads the resolve form, and applies the checks that the API has for an execution.
+// resolveRequest reads the form that resolves a task of an existing queue. It validates the values as the
+// API does when it resolves an execution.
 func resolveRequest(form url.Values, by string) (claim.ResolveRequest, error) {
 	o, err := readResolve(form)
 	r := claim.ResolveRequest{Step: o.Step, All: o.All, Ref: o.ResultRef, Value: jsontext.Value(o.Value), Force: o.Force, By: by, Reason: o.Reason, Now: time.Now().UTC()}

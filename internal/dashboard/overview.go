@@ -26,7 +26,7 @@ type overviewPage struct {
 	Charts   []chart
 }
 
-// chart is a bar chart whose SVG coordinates are the bucket's index and count.
+// chart is a bar chart. In its SVG, one horizontal unit is one element of Counts, and a bar's height is its count.
 type chart struct {
 	Title, Class string
 	Counts       []int

@@ -98,8 +98,8 @@ func (s *Server) logAction(r *http.Request, name string, source Source, id strin
 		slog.String("id", id), slog.Int("count", count), slog.String("by", source.Operator.Name), slog.String("reason", r.PostForm.Get("reason")))
 }
 
-// queueProblem converts an error of Service Bus or Cosmos DB for display. Its text is safe to show, because the
-// operator accesses both services with their own permissions.
+// queueProblem converts an error of Service Bus or Cosmos DB for display. The error's text is safe to show,
+// because the operator accesses both services with their own permissions.
 func queueProblem(err error) error {
 	_, isProblem := errors.AsType[*problem](err)
 	_, reused := errors.AsType[deadletter.ReusedError](err)

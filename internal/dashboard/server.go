@@ -54,7 +54,7 @@ var assetFiles embed.FS
 
 // Options configures a Server.
 type Options struct {
-	API            http.Handler // nil in taskctl console
+	API            http.Handler // the orchestrator's API; nil when "taskctl console" serves the dashboard
 	Queues         Queues       // optional; existing queues and subscriptions
 	Evidence       http.Handler // optional; served under /evidence/
 	SignOut        string       // the sign-out path; empty without browser sign-in
@@ -66,7 +66,7 @@ type Options struct {
 	Workers func(context.Context) (registry.Report, error)
 }
 
-// Server serves the dashboard while Run runs.
+// Server serves the dashboard. Its Run method must be running while it serves requests.
 type Server struct {
 	Live *Live
 
@@ -78,7 +78,7 @@ type Server struct {
 	version   string // the assets' digest, which is part of their paths
 }
 
-// New returns a Server in front of an API, of existing queues, or of both.
+// New returns a dashboard server for the orchestrator's API, for existing queues, or for both.
 func New(o Options) (*Server, error) {
 	assets, err := fs.Sub(assetFiles, "assets")
 	if err != nil {
@@ -118,7 +118,8 @@ func digest(files fs.FS) (string, error) {
 // Handler serves the dashboard and the API.
 func (s *Server) Handler() http.Handler { return api.OwnOrigin(http.HandlerFunc(s.route)) }
 
-// route serves the pages that every dashboard has, and passes on the other requests.
+// route serves the pages for existing queues, dead letters and workers, and the static assets. Other requests go
+// to routeOrchestrator, or get 404 if the dashboard runs without an orchestrator.
 func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 	get, post, path := isGet(r), r.Method == http.MethodPost, r.URL.EscapedPath()
 	switch {
@@ -214,13 +215,13 @@ type layout struct {
 	HasSources   bool // the dashboard has pages for existing queues
 	SignOut      string
 	Section      string // the current navigation entry
-	LastEventID  uint64 // the last live event that the page includes
+	LastEventID  uint64 // the ID of the last live update that the rendered page already reflects
 	Problem      *problem
 	Alarms       alarms
 	Now          time.Time
 }
 
-// Nonce returns a new value for a form, by which a repeated submission is recognised.
+// Nonce returns a new random value to embed in a form, so that a repeated submission can be recognised.
 func (layout) Nonce() string { return rand.Text() }
 
 func (s *Server) layout(r *http.Request, title, section string) layout {

@@ -248,7 +248,8 @@ func TestForms_AreHiddenWithoutOperateRole(t *testing.T) {
 	})
 }
 
-// A user who may not read sees only the result of a form, never its page (dashboard/P2).
+// A user without the Read role who submits a form sees only its result, not the execution's page
+// (dashboard/P2).
 func TestForms_ShowNoTaskWithoutReadRole(t *testing.T) {
 	withDashboard(t, func(t *testing.T, d *testDashboard) {
 		d.submit(`{"executionId":"82f3","type":"letter.print","payload":{"iban":"DE89"}}`)

@@ -24,7 +24,8 @@ const (
 	maxReading  = 8                // how many sources are read at a time
 )
 
-// Queues gives the dashboard the existing queues and subscriptions, which no API serves.
+// Queues gives the dashboard direct access to existing queues and subscriptions, which the orchestrator's API does
+// not cover.
 type Queues interface {
 	Sources(ctx context.Context) ([]Source, error)
 	// Find returns the claims and receipts that the source's workers have stored under a key.
@@ -61,7 +62,8 @@ func (s *Server) source(r *http.Request, name string) (Source, error) {
 	return Source{}, &problem{Status: http.StatusNotFound, Title: "Not found", Detail: fmt.Sprintf("this dashboard has no source %+.100q", name)}
 }
 
-// letterQueue returns the dead letters of a source, or for "" those of the orchestrator.
+// letterQueue returns the dead letters of the named queue or subscription. An empty name selects the orchestrator's
+// task queue.
 func (s *Server) letterQueue(r *http.Request, name string) (letterQueue, error) {
 	if name == "" && s.opts.API != nil {
 		return taskLetters{s}, nil
@@ -143,7 +145,7 @@ func (s *Server) sources(w http.ResponseWriter, r *http.Request) {
 	s.render(w, r, http.StatusOK, "sources.html", data)
 }
 
-// setPause pauses or resumes a task type without the API.
+// setPause pauses or resumes a task type directly in Cosmos DB, without calling the orchestrator's API.
 func (s *Server) setPause(w http.ResponseWriter, r *http.Request, paused bool) {
 	if !readForm(w, r) {
 		return

@@ -27,7 +27,8 @@ type stepRow struct {
 	Sent wire.Sent
 }
 
-// stepTable lists a task's steps. The page folds the Earlier rows, so that the Latest are in view.
+// stepTable lists a task's steps. The dashboard collapses the rows in Earlier, so that those in Latest are
+// in view.
 type stepTable struct {
 	Earlier, Latest []stepRow
 }

@@ -17,12 +17,12 @@ import (
 // for a message of an existing queue alike: what happened, what has been applied, what to do now.
 type task struct {
 	api.Situation
-	Body       *shownBody // nil if no message is at hand
-	Timeline   *timeline  // nil if nothing is recorded
+	Body       *shownBody // the message's body; nil if the message is not available
+	Timeline   *timeline  // nil if the task has no recorded history
 	CanOperate bool
 	Instead    string // advice that replaces the usual one, because the task's message is missing
 
-	CannotRepair  string // for a message: why a repair is not offered
+	CannotRepair  string // why a repair is not offered; only for a message of an existing queue
 	AwaitedSignal string // the name of the signal that the signal form sends; set by SignalForms
 
 	address  func(action string) string
@@ -68,7 +68,7 @@ var waitHeadlines = map[string]string{
 // Failed reports whether the task has failed, or its message is a dead letter.
 func (t task) Failed() bool { return t.Status == execution.Failed }
 
-// Headline states what happened.
+// Headline returns a one-line summary of the task's state, such as "The task completed".
 func (t task) Headline() string {
 	switch {
 	case t.Status == execution.Completed:
@@ -123,7 +123,7 @@ func (t task) WaitDescription() string {
 	return w.Description
 }
 
-// Applied describes what the task has applied. It does not call the effect of a running task partial or unknown.
+// Applied describes the task's effect for the dashboard. It never labels a running task "partial" or "unknown".
 func (t task) Applied() string {
 	running, steps := t.Status == execution.Running, t.appliedSteps()
 	switch {
@@ -162,7 +162,7 @@ func (t task) NeedsCheck() bool { return t.Next() == api.NextCheck }
 // Blocked reports whether the operator cannot take the next action, because no message can be sent to the workers.
 func (t task) Blocked() bool { return t.Next() == api.NextUnblock }
 
-// Unblock returns the cause of Offers.CannotSend, and its fix.
+// Unblock explains why no message can be sent to the task's workers, and how to fix that.
 func (t task) Unblock() string { return detailOf(queueProblem(t.Offers.CannotSend)) }
 
 var waitAdvice = map[string]string{
@@ -171,7 +171,8 @@ var waitAdvice = map[string]string{
 	claim.WaitHandlerChanged: "Deploy the handler that started this task.",
 }
 
-// Advice states what to do, unless the task NeedsCheck or is Blocked.
+// Advice tells the operator what to do next. It does not cover a task for which the operator must first check the
+// downstream (NeedsCheck), or for which no message can be sent (Blocked).
 func (t task) Advice() string {
 	switch next := t.Next(); {
 	case t.Discarded:
@@ -204,7 +205,7 @@ func (t task) Advice() string {
 	return ""
 }
 
-// Why returns the explanation of the verdict, or "" if the page already gives the same advice in its own words.
+// Why explains why a replay of the task is or is not safe. It returns "" if the page already shows that advice.
 func (t task) Why() string {
 	plainDoubt := t.Offers.Assert && t.Offers.Verdict == deadletter.OutcomeUnknown && !t.FailedWith(message.ClaimMissing)
 	if !t.Offers.Compensation.Unverified && (t.Discarded || t.Offers.CannotSend != nil || plainDoubt || t.StoppedByDownstream()) {

@@ -28,7 +28,8 @@ type taskForm struct {
 	entered  url.Values
 }
 
-// Form returns the form of an action. "assert" is the replay that asserts that nothing was applied.
+// Form returns the HTML form for the named operator action. The name "assert" selects a replay in which the operator
+// asserts that nothing was applied.
 func (t task) Form(name string) taskForm {
 	action, asserts := name, name == "assert"
 	if asserts {
@@ -55,8 +56,8 @@ func (t task) OffersNewKey() bool {
 	return t.Offers.NewKey && t.FailedWith(message.DownstreamRejected) && (!recorded || sent.Key != "")
 }
 
-// SignalForms returns one copy of the task for each awaited signal, to render that signal's form. Only the form
-// that was submitted shows a rejection.
+// SignalForms returns one copy of the task for each awaited signal, to render that signal's form. After a
+// rejected submission, only the submitted form shows the error.
 func (t task) SignalForms() (forms []task) {
 	names := t.AwaitedSignals()
 	submitted := max(slices.Index(names, t.rejected.form.Get("awaited")), 0)
@@ -70,8 +71,8 @@ func (t task) SignalForms() (forms []task) {
 	return forms
 }
 
-// SignalKey is the idempotency key of the signal form, so that submitting it twice signals
-// once. After an outage the key stays, because the signal may have been stored.
+// SignalKey returns the signal form's idempotency key, so that submitting the form twice sends one signal. After a
+// 5xx error the same key is used again, because the signal may have been stored.
 func (t task) SignalKey() string {
 	if key := t.Form("signal").Value("key"); key != "" && t.rejected.problem.Status >= http.StatusInternalServerError {
 		return key
@@ -79,9 +80,9 @@ func (t task) SignalKey() string {
 	return rand.Text()
 }
 
-// valueField is the JSON value of a resolve or a signal.
+// valueField is the form field in which an operator enters the JSON value of a resolve or a signal.
 type valueField struct {
-	Example string // empty if any value fits
+	Example string // an example of the JSON that the handler expects; empty if it accepts any value
 	Text    string
 
 	OfferUnchanged bool // show the checkbox "Use the example unchanged"
@@ -89,9 +90,10 @@ type valueField struct {
 	Unchanged      bool // the rejected form had "Use the example unchanged" selected
 }
 
-// ValueField prefills a form's value with an example of the JSON that the handler expects. A signal form offers
-// at once to send the example unchanged, because a value such as false can be a real answer. A resolve form
-// offers that only after a rejection, because the example is seldom a step's real result.
+// ValueField prefills a form's value with an example of the JSON that the handler expects. A signal form shows the
+// option "Use the example unchanged" from the start, because an example such as false can be the real value. A
+// resolve form shows that option only after the form was rejected, because the example is seldom a step's real
+// result.
 func (t task) ValueField(action string) valueField {
 	f, signal, example := t.Form(action), action == "signal", wire.ShapeOf(t.Expected, "")
 	if signal {
@@ -108,7 +110,7 @@ func (t task) ValueField(action string) valueField {
 	switch step := f.Value("step"); {
 	case signal:
 		v.OfferForce = wire.CheckSignal(t.Expected, strings.TrimSpace(f.Value("name")), []byte(v.Text)) != nil
-	case step != "" && step != t.FailedStep: // the page has no example to check another step's value against
+	case step != "" && step != t.FailedStep: // the expected JSON is known only for the failed step, so this value cannot be checked
 		v.OfferForce = v.Text != ""
 	default:
 		v.OfferForce = example.CheckInput([]byte(v.Text)) != nil
@@ -116,13 +118,13 @@ func (t task) ValueField(action string) valueField {
 	return v
 }
 
-// errUnedited rejects a form that still has the zero values that it was prefilled with.
+// errUnedited rejects a form whose value is still the prefilled example.
 var errUnedited = invalid("the value is still the example, so nothing was changed: edit it, or select “Use the example unchanged” if you mean these values")
 
 // exampleOf returns the example JSON with which the form's value field was prefilled.
 func exampleOf(form url.Values) shape.Example { return shape.Example{JSON: form.Get("example")} }
 
-// readValue reads the value of a resolve or a signal. It is nil if the field is empty.
+// readValue returns the JSON in the field "value" of a resolve or signal form, or nil if that field is empty.
 func readValue(form url.Values) (jsontext.Value, error) {
 	value := jsontext.Value(strings.TrimSpace(form.Get("value")))
 	if len(value) == 0 {
@@ -142,7 +144,7 @@ func readResolve(form url.Values) (wire.Resolve, error) {
 	value, err := readValue(form)
 	r := wire.Resolve{Force: form.Get("force") == "yes"}
 	r.ResolveOptions = wire.ResolveOptions{Reason: form.Get("reason"), ResultRef: form.Get("resultRef"), Value: []byte(value), All: form.Get("all") == "yes"}
-	if r.All && (err == nil || errors.Is(err, errUnedited)) { // no step is left to read the value
+	if r.All && (err == nil || errors.Is(err, errUnedited)) { // All steps are being resolved, so no later step reads the value, and its fields need no check.
 		return r, nil
 	}
 	r.Step, r.Force = form.Get("step"), r.Force || form.Get("unchanged") == "yes" && exampleOf(form).IsCopy(value)
@@ -164,10 +166,11 @@ func readSignal(form url.Values) (s standalone.SignalRequest, err error) {
 	return s, err
 }
 
-// unexpectedValue rejects a value that does not fit the example.
+// unexpectedValue returns the form's error for a value that lacks the expected fields. The error points to the
+// checkbox that accepts the value anyway.
 func unexpectedValue(err error) error { return invalid(err.Error() + ", or " + forceBox) }
 
-// readPayload reads the repair form of an execution.
+// readPayload returns the new JSON payload from the form with which an operator repairs an execution.
 func readPayload(form url.Values) ([]byte, error) {
 	payload := jsontext.Value(strings.TrimSpace(form.Get("payload")))
 	if err := payload.Compact(); err != nil {

@@ -17,7 +17,7 @@ func drawTimeline(t diagram.Timeline) *timeline {
 	return &timeline{d, template.HTML(diagram.SVG(d))} //nolint:gosec // the SVG escapes all input (diagram/G3)
 }
 
-// arrowClass returns the classes that the SVG gives an arrow.
+// arrowClass returns the CSS classes that an arrow has in the SVG sequence diagram.
 func arrowClass(a diagram.Arrow) string {
 	class := "mark-" + string(a.Mark)
 	switch {

@@ -14,7 +14,7 @@ const (
 	workersPath = "/workers"
 
 	bannerTTL     = 5 * time.Second
-	bannerTimeout = 2 * time.Second // the longest that refreshing the banner may delay a page
+	bannerTimeout = 2 * time.Second // the longest that a page waits for the worker status that its banner shows
 )
 
 type workersPage struct {
@@ -74,13 +74,14 @@ func (b *banner) get() (_ alarms, outdated bool) {
 	return b.alarms, outdated
 }
 
-// currentAlarms returns the alarms for a page. It ignores a failed read, which the workers page reports.
+// currentAlarms returns the alarms to show in a page's banner. It ignores a failure to read the list of workers,
+// because the workers page reports that failure.
 func (s *Server) currentAlarms(r *http.Request) alarms {
 	cached, outdated := s.banner.get()
 	if !outdated || s.opts.Workers == nil {
 		return cached
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), bannerTimeout) // other viewers get the result too
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), bannerTimeout) // Other viewers share the cached result, so this request's cancellation must not stop the read.
 	defer cancel()
 	report, _ := s.opts.Workers(ctx)
 	return s.banner.set(report)

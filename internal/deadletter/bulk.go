@@ -14,14 +14,14 @@ import (
 // Outcome is what a bulk action did with one dead letter.
 type Outcome string
 
-// The outcomes.
+// The outcomes of a bulk action for one dead letter.
 const (
-	Done    Outcome = "done"    // applied or, in a dry run, planned
+	Done    Outcome = "done"    // the action succeeded or, in a dry run, would be attempted
 	Skipped Outcome = "skipped" // Plan returned an error, and nothing was changed
 	Failed  Outcome = "failed"  // the planned change returned an error
 )
 
-// Result is the outcome for one dead letter.
+// Result is the outcome of a bulk action for one dead letter.
 type Result[T any] struct {
 	Item    T
 	Outcome Outcome
@@ -31,7 +31,7 @@ type Result[T any] struct {
 
 // Progress counts the results of a bulk action.
 type Progress struct {
-	Total                 int // an upper limit until the action has finished
+	Total                 int // the number of items to process; an upper bound until the action has finished
 	Done, Skipped, Failed int
 }
 
@@ -47,21 +47,24 @@ func (p *Progress) Add(o Outcome) {
 	}
 }
 
-// Handled returns the number of results.
+// Handled returns how many items the bulk action has processed, including those that were skipped or failed.
 func (p Progress) Handled() int { return p.Done + p.Skipped + p.Failed }
 
 // RemovalBatch is the most dead letters that a bulk discard collects before it removes them.
 const RemovalBatch = 1000
 
-// ErrRemovalContinues is the error of a removal that goes on after the request's deadline.
+// ErrRemovalContinues reports that the request's deadline passed before a dead letter was removed. The removal
+// continues in the background.
 var ErrRemovalContinues = errors.New("the message is deep in the queue, and is being removed in the background")
 
-// Bulk drives every replay, resolve and discard of several dead letters or executions: it plans,
-// applies, removes and reports.
+// Bulk replays, resolves or discards several dead letters or executions. For each item, it plans and applies the
+// change, removes the dead letter and reports the result.
 type Bulk[T any] struct {
 	Progress // the counts so far; the caller sets Total
 	DryRun   bool
-	Discard  bool // the action is a discard: a result is reported after the removal, and fails if that fails
+	// Discard is set if the action is a discard. An item's result is then reported only after its dead letter's
+	// removal, and is a failure if the removal fails.
+	Discard bool
 
 	// Plan returns the change to apply, or why the dead letter must stay. It must not
 	// write, because a dry run calls it too.
@@ -79,7 +82,7 @@ type Bulk[T any] struct {
 	Remove     func([]delivery.Ref) (left []delivery.Ref, err error)
 	RemovalDue func(done int) bool
 
-	done       []delivery.Ref // applied, and not yet removed
+	done       []delivery.Ref // dead letters whose action has succeeded, and which are not yet removed
 	unreported []Result[T]
 }
 
@@ -97,7 +100,8 @@ func (b *Bulk[T]) Run(ctx context.Context, items iter.Seq2[T, error]) (at T, err
 	return at, cmp.Or(err, b.flush())
 }
 
-// RunParallel handles all items, MaxParallel at a time. It then removes their dead letters in one call, and reports.
+// RunParallel handles all items, MaxParallel at a time. It then removes their dead letters in one call, and passes
+// the results to Report.
 func (b *Bulk[T]) RunParallel(items []T) error {
 	results := make([]Result[T], len(items))
 	_ = concurrency.ForEach(len(items), MaxParallel, func(i int) error { // each error is stored in its result
@@ -145,8 +149,8 @@ func (b *Bulk[T]) record(r Result[T]) {
 	}
 }
 
-// flush removes the dead letters of the items that were applied. It then reports the results that were waiting for
-// that removal.
+// flush removes the dead letters for which the bulk action has succeeded. It then reports the results that were
+// waiting for that removal.
 func (b *Bulk[T]) flush() error {
 	if len(b.done) == 0 {
 		return b.report()

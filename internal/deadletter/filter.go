@@ -26,8 +26,8 @@ func (e EmptyFieldError) Error() string {
 	return fmt.Sprintf("%+.64q is empty: give it a value, or omit it to match any", string(e))
 }
 
-// UnmarshalJSON rejects a field that is present but empty. It would otherwise be ignored,
-// and a caller's unset variable would select every dead letter.
+// UnmarshalJSON rejects a filter field that is present but empty. If such a field were ignored, an unset variable
+// in a caller's script would select every dead letter.
 func (f *Filter) UnmarshalJSON(text []byte) error {
 	var fields map[string]jsontext.Value
 	if err := json.Unmarshal(text, &fields); err != nil {
@@ -53,8 +53,8 @@ func (f Filter) Matches(d delivery.Dead, taskType string) bool {
 // matchesCause reports whether f.Cause is the given cause, or a full description that causeOf reduces to it.
 func (f Filter) matchesCause(cause string) bool { return f.Cause == cause || causeOf(f.Cause) == cause }
 
-// MatchesKey checks the key of a message of an existing queue. The id of a CloudEvent or an
-// Event Grid event matches without its source.
+// MatchesKey reports whether the filter accepts the key of a message of an existing queue. The key of a
+// CloudEvent or an Event Grid event has the form "source id", and f.Key may be just the id.
 func (f Filter) MatchesKey(key string) bool {
 	source, id, scoped := strings.Cut(key, " ")
 	return f.Key == "" || f.Key == key || scoped && f.Key == id && strings.ContainsAny(source, "/:")

@@ -4,7 +4,8 @@ import "testing"
 
 var allVerdicts = []Verdict{Inert, PayloadConflict, AlreadyDone, HorizonExpired, OutcomeUnknown, RejectionStored, HandlerChanged, Safe}
 
-// A bulk replay runs only safe tasks, and explicitly selected ones whose handler has changed (deadletter/O6).
+// A bulk replay runs only tasks with the verdict Safe. It also runs those with HandlerChanged, but only if they
+// are explicitly selected (deadletter/O6).
 func TestFilter_ReplaysOnlyWhatCannotRepeatAnEffect(t *testing.T) {
 	for _, v := range allVerdicts {
 		for _, f := range []Filter{{}, {Type: "ship"}, {Cause: "timeout"}} {

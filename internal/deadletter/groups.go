@@ -8,8 +8,8 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// maxCauses is how many causes of one type and reason are listed separately. With more,
-// the descriptions evidently contain task data, and one group stands for all of them.
+// maxCauses is how many different causes are listed for the dead letters of one task type and reason. More causes
+// suggest that the descriptions contain task data, so those dead letters then form a single group.
 const maxCauses = 20
 
 // Group counts the dead letters of one type, reason and cause.
@@ -18,7 +18,7 @@ type Group struct {
 	Count   int       `json:"count"`
 	Oldest  time.Time `json:"oldest"`
 	Newest  time.Time `json:"newest"`
-	Example string    `json:"example"` // one full description
+	Example string    `json:"example"` // the full error description of one dead letter in the group
 }
 
 // Summary is the response of GET /v1/dead-letters/groups.
@@ -28,10 +28,11 @@ type Summary struct {
 	Truncated bool    `json:"truncated"` // some dead letters are in no group: time ran out, or there are too many groups
 }
 
-// maxKinds limits the listed pairs of type and reason, because a producer can send any number of different types.
+// maxKinds limits how many pairs of task type and dead-letter reason are listed, because a producer can send any
+// number of different types.
 const maxKinds = 1000
 
-// Groups counts dead letters by group.
+// Groups sorts dead letters into groups of similar failures within each task type and reason, and counts them.
 type Groups struct {
 	Filter Filter // the filter that all counted dead letters match
 
@@ -55,7 +56,7 @@ func (g *Groups) Add(d delivery.Dead, taskType string) {
 	g.byKind[kind] = addToGroups(g.byKind[kind], one)
 }
 
-// Summary returns what has been counted.
+// Summary returns the groups of dead letters that have been counted so far.
 func (g *Groups) Summary() Summary {
 	summary := g.summary
 	for _, groups := range g.byKind {

@@ -8,10 +8,11 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// ID is a delivery.Ref as an operator reads and types it, such as "17-4f2a".
+// ID identifies a dead letter in the form that an operator reads and types, such as "17-4f2a": its sequence number
+// and the start of its digest.
 type ID struct {
 	Sequence int64
-	Check    string // the start of the digest; if empty, the ID names whichever message has the sequence number
+	Check    string // the first four hex digits of Ref.Digest; if empty, any message with this sequence number matches
 }
 
 // IDOf returns the ID of a dead letter.
@@ -26,7 +27,7 @@ func (e InvalidIDError) Error() string {
 	return fmt.Sprintf("%+.64q is not the ID of a dead letter: copy one from a list, such as 17-4f2a", string(e))
 }
 
-// ParseID reads an ID or a bare sequence number.
+// ParseID parses a dead letter's ID, such as "17-4f2a", or its sequence number alone, such as "17".
 func ParseID(text string) (ID, error) {
 	if parts := idPattern.FindStringSubmatch(text); parts != nil {
 		if sequence, err := strconv.ParseInt(parts[1], 10, 64); err == nil {

@@ -15,12 +15,12 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// Message is a dead letter of an existing queue or subscription with its claim, as read at
-// one moment. Package standalone finds the claim.
+// Message is a snapshot of a dead letter and of its task's claim, on an existing queue or subscription. Package
+// standalone finds the claim.
 type Message struct {
 	delivery.Dead
 	ID           string // the dead letter's ID, with the prefix "retry:" if Entity is the retry queue
-	Entity       string // the queue or subscription that dead-lettered it
+	Entity       string // the queue or subscription that dead-lettered the message
 	SourceFlags  string // the taskctl flags that select its source, for commands in the advice
 	Run          int    // the run that the message requested
 	ClaimID      string // the id of the message's claim; empty if it is unknown
@@ -43,7 +43,7 @@ type Message struct {
 	tooOld    bool             // the message is so old that no worker would run it
 	unheld    bool             // no worker holds Claim, and no retry is scheduled for later
 	abandoned *claim.Execution // set if noteAbandoned has marked Claim FAILED in memory, but not in Cosmos DB
-	unstarted *claim.Execution // set if a repair may first mark Claim FAILED; see noteUnstarted
+	unstarted *claim.Execution // set if no worker holds Claim and nothing was applied, so that a repair may mark it FAILED
 }
 
 // Judge sets the verdict from the message's claim, which is nil if none is stored.
@@ -52,7 +52,7 @@ func (m *Message) Judge(stored *claim.Stored, now time.Time) {
 	if stored != nil {
 		m.ClaimID, m.Claim, m.claimAge = stored.Claim.ID, &stored.Claim, stored.Age
 		if written := now.Add(-stored.Age); written.Before(m.since) {
-			m.since = written // the message is a late duplicate, so count its age from the claim
+			m.since = written // the message is a late duplicate, so measure its age from the claim's last write
 		}
 		m.noteAbandoned(now)
 		m.noteUnstarted(now)
@@ -224,5 +224,6 @@ func (m *Message) noteAbandoned(now time.Time) {
 
 const defaultReason = "DeadLettered"
 
-// ReasonOf returns a dead letter's reason, or a default: one that was moved by hand may have none.
+// ReasonOf returns a dead letter's reason, or a default, because a message that was moved by hand may have no
+// reason.
 func ReasonOf(d delivery.Dead) string { return cmp.Or(d.Reason, defaultReason) }

@@ -26,8 +26,8 @@ type ReplayOptions struct {
 	ReplayDelay time.Duration // how long after a failure its last call may still take effect
 }
 
-// Replay returns the message to send for a replay, and changes nothing. The message
-// reopens only the run that Judge saw, so sending it more than once starts one run.
+// Replay returns the message to send for a replay, and changes nothing. The message requests a specific run
+// number, based on the claim that was passed to Judge, so sending it more than once starts only one run.
 func (m Message) Replay(o ReplayOptions) (delivery.Dead, error) {
 	if m.Repairs(o) {
 		return m.repair(o)
@@ -63,8 +63,8 @@ func (m Message) Replay(o ReplayOptions) (delivery.Dead, error) {
 	return out, nil
 }
 
-// JoinRun returns the message to send for a duplicate dead letter, after the replay of the first one has
-// requested the given run. The message joins that run. It never starts another, even if that run has already failed.
+// JoinRun returns the message that replays m when another dead letter of the same task has already been replayed
+// as the given run. The message joins that run, and never starts a new run, even if the given run has failed.
 func (m Message) JoinRun(run int, o ReplayOptions) delivery.Dead {
 	out := m.Resubmission(o.Reason)
 	setRun(out, run, o)
@@ -142,8 +142,8 @@ func (m Message) CarriesTask() bool {
 	return m.unheld && m.Verdict != PayloadConflict && m.Verdict != AlreadyDone
 }
 
-// PlanResolve returns the claim as a resolve would leave it, or why the dead letter cannot
-// be resolved. Unless that claim is COMPLETED, steps remain.
+// PlanResolve returns the claim as a resolve would leave it, or why the dead letter cannot be resolved. If the
+// returned claim is not COMPLETED, the task still has steps to run.
 func (m Message) PlanResolve(r claim.ResolveRequest) (claim.Claim, error) {
 	switch {
 	case m.Verdict == PayloadConflict:

@@ -6,7 +6,7 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// Permits is what an operator can do with a Message, apart from a discard and a repair.
+// Permits lists what an operator may do with a dead letter. It does not cover discarding or repairing.
 type Permits struct {
 	Replay    bool // a replay is possible, perhaps only with Asserted or NewKey
 	Assertion bool // a replay accepts ReplayOptions.Asserted, and the option changes its result
@@ -14,8 +14,9 @@ type Permits struct {
 	Resolve   bool
 }
 
-// Permits finds the allowed actions by calling Replay and PlanResolve, so that a form cannot disagree with them.
-// It ignores ReplayOptions.ReplayDelay: a replay that comes too early gets an error that states how long to wait.
+// Permits returns the actions that an operator may take on the dead letter. It tries Replay and PlanResolve, so
+// that the dashboard offers only actions that those methods accept. It ignores ReplayOptions.ReplayDelay: a replay
+// that comes too early gets an error that states how long to wait.
 func (m Message) Permits() (p Permits) {
 	m.claimAge = math.MaxInt64
 	replays := func(asserted, newKey bool) bool {

@@ -18,8 +18,7 @@ const (
 	MaxParallel = 16
 )
 
-// Pages peeks at the queue from a sequence number to its end. It yields no empty page, and an
-// error is its last value.
+// Pages peeks at the queue from a sequence number to its end. It yields no empty page, and stops after an error.
 func Pages(ctx context.Context, q Queue, from int64) iter.Seq2[[]delivery.Dead, error] {
 	return func(yield func([]delivery.Dead, error) bool) {
 		for next := from; ; {
@@ -42,10 +41,10 @@ func Pages(ctx context.Context, q Queue, from int64) iter.Seq2[[]delivery.Dead, 
 type Extent struct {
 	Count  int
 	Last   int64     // the highest sequence number
-	Newest time.Time // the latest enqueue time; a partitioned queue does not number in order
+	Newest time.Time // the latest enqueue time; in a partitioned queue, sequence numbers are not in time order
 }
 
-// Add extends e to a dead letter.
+// Add counts the dead letter d, and extends e to cover it.
 func (e *Extent) Add(d delivery.Dead) {
 	e.Count, e.Last = e.Count+1, max(e.Last, d.Sequence)
 	if d.EnqueuedAt.After(e.Newest) {
@@ -53,7 +52,7 @@ func (e *Extent) Add(d delivery.Dead) {
 	}
 }
 
-// Covers reports whether a dead letter lies within e.
+// Covers reports whether a dead letter is no newer than e's end, by both sequence number and enqueue time.
 func (e Extent) Covers(d delivery.Dead) bool {
 	return d.Sequence <= e.Last && !d.EnqueuedAt.After(e.Newest)
 }
@@ -70,7 +69,7 @@ const (
 type Selector[T any] struct {
 	// Candidate reports whether a dead letter may match, judging by the message alone.
 	Candidate func(delivery.Dead) (bool, error)
-	// Judge reads the records of candidates, and returns those that match, in order.
+	// Judge reads the candidates' records from Cosmos DB, and returns the candidates that match, in order.
 	Judge func(context.Context, []delivery.Dead) ([]T, error)
 }
 

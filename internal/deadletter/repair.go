@@ -119,8 +119,8 @@ func (m Message) whyConflict() string {
 	return why
 }
 
-// Repairs reports whether a replay with these options replaces the payload of the message's claim
-// or of the message itself.
+// Repairs reports whether a replay with these options changes the task's payload. Either o.Body replaces the
+// message's body, or the message's body replaces a conflicting payload in the claim.
 func (m Message) Repairs(o ReplayOptions) bool {
 	return o.Body != nil || o.NewKey && m.Reason == message.IdempotencyKeyReused
 }

@@ -35,13 +35,15 @@ func CompensationOf(c *claim.Claim) (s wire.Compensation) {
 	return s
 }
 
-// blockedBy reports whether an operator resolved the entry with the given index, and its compensation has failed.
+// blockedBy reports whether the workflow has failed while compensating the step at the given journal index, and an
+// operator had resolved that step.
 func blockedBy(c *claim.Claim, index int) bool {
 	failed, pending := c.PendingStep()
 	return pending && failed.Undoes == index+1 && c.Resolved(c.Workflow.Entries[index].Name) && !inDoubt(c)
 }
 
-// WhyResolvedSteps returns the advice on the resolved steps of a failed workflow, or "". c may be nil.
+// WhyResolvedSteps returns a warning if a failed workflow's compensations act on step results that an operator
+// supplied with a resolve. Otherwise it returns "". c may be nil.
 func WhyResolvedSteps(c *claim.Claim) string {
 	if !compensating(c) {
 		return ""
@@ -65,7 +67,7 @@ func WhyResolvedSteps(c *claim.Claim) string {
 	return strings.Join(advice, "; ")
 }
 
-// withResolvedSteps appends the text of WhyResolvedSteps, if any, to the advice why.
+// withResolvedSteps appends to why any advice about the steps of a failed workflow that an operator has resolved.
 func withResolvedSteps(why string, c *claim.Claim) string {
 	if more := WhyResolvedSteps(c); more != "" {
 		return why + "; " + more

@@ -85,7 +85,7 @@ func IsTaskOf(task message.Task, e execution.Execution) bool {
 	return err == nil && fingerprint == request && message.SameDigits(digits, message.Digits(task.Payload))
 }
 
-// Advice predicts a replay of the execution, which must be FAILED.
+// Advice reports whether the execution can safely be replayed or repaired, and why. The execution must be FAILED.
 func (r Record) Advice() *wire.Eligibility {
 	a := &wire.Eligibility{RepairAllowed: r.Repairable() == nil, NoClaim: r.Claim == nil, Correction: CorrectionOf(r.Claim), Compensation: CompensationOf(r.Claim)}
 	a.Verdict, a.Why = r.verdict()
@@ -169,8 +169,8 @@ func (r Record) WhyParentCancelled() string {
 	return why
 }
 
-// WhyStoredError is the advice for an execution whose call may have succeeded, while the downstream repeats an
-// error for its key.
+// WhyStoredError returns the advice for an operator when a call may have succeeded, but the downstream returns
+// the same stored error whenever the call's idempotency key is sent again.
 func WhyStoredError(c *claim.Claim) string {
 	return repeatsError(c) + ": check the downstream, then resolve it, or replay with assertNothingApplied and newKey"
 }

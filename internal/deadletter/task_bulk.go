@@ -21,8 +21,8 @@ type BulkRequest struct {
 	Filter TaskFilter // wire.BulkRequest.Filter, converted by ForTasks
 }
 
-// ReplayAll replays the selected dead letters that Filter.Replays allows. describe turns
-// the error for one dead letter into the detail of its result.
+// ReplayAll replays the selected dead letters whose replay cannot repeat an effect. describe turns the error for
+// one dead letter into the detail text of that dead letter's result.
 func ReplayAll(ctx context.Context, s Source, req BulkRequest, by execution.Operator, describe func(error) string) (wire.BulkResponse, error) {
 	return runBulk(ctx, s, req, describe, false, func(t Task) (func() error, error) {
 		switch {
@@ -35,7 +35,8 @@ func ReplayAll(ctx context.Context, s Source, req BulkRequest, by execution.Oper
 	})
 }
 
-// DiscardAll is like ReplayAll, for the dead letters that Filter.Discards allows.
+// DiscardAll discards the dead letters that req selects. A dead letter whose call may have succeeded is discarded
+// only if the filter selects it explicitly (see Filter.Discards).
 func DiscardAll(ctx context.Context, s Source, req BulkRequest, by execution.Operator, describe func(error) string) (wire.BulkResponse, error) {
 	return runBulk(ctx, s, req, describe, true, func(t Task) (func() error, error) {
 		switch {
@@ -81,7 +82,7 @@ func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error
 		case r.Outcome == Failed:
 			result.Detail = describe(r.Err)
 		case !discard && (t.Reason == message.InvalidPayload || t.Reason == message.WorkflowFailed || t.Reason == message.WorkflowStopped):
-			result.Detail = t.Why // warns that the replay fails again
+			result.Detail = t.Why // warns that a replay will fail again
 		case t.Compensation.NeedsCheck():
 			result.Detail = t.Why
 		}
@@ -92,7 +93,8 @@ func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error
 	return response, err
 }
 
-// Follow posts a request to the API, then each request that continues it, and reports their results.
+// Follow posts a bulk request, and then each response's Next request until there is none. It calls report with the
+// result for every dead letter.
 func Follow(request wire.BulkRequest, post func(wire.BulkRequest) (wire.BulkResponse, error), report func(wire.BulkResult, Progress) error) (p Progress, _ error) {
 	for next := &request; next != nil; {
 		page, err := post(*next)

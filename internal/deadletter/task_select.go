@@ -19,7 +19,7 @@ type Source interface {
 	Queue
 	Find(ctx context.Context, executionID string) (Record, error)
 	Replay(context.Context, Task, execution.Operator) error
-	// Dismiss records a discard.
+	// Dismiss records that an operator has discarded the task's dead letter.
 	Dismiss(context.Context, Task, execution.Operator) error
 	// RemoveAll is like Queue.Remove, but the removal may continue in the background after ctx has expired.
 	RemoveAll(context.Context, []delivery.Ref) (left []delivery.Ref, err error)
@@ -45,13 +45,14 @@ func (f Filter) ForTasks(executionsOfKey []string) (TaskFilter, error) {
 	return TaskFilter{f, executionsOfKey, ids}, nil
 }
 
-// matches checks everything but the verdict.
+// matches reports whether a dead letter passes the filter, ignoring the filter's replay verdict.
 func (f TaskFilter) matches(d delivery.Dead, t Task) (bool, error) {
 	named, err := f.ids.Has(d)
 	return (named || f.IDs == nil) && f.Matches(d, t.Type) && (f.Key == "" || slices.Contains(f.executions, t.ExecutionID)), err
 }
 
-// endsBefore reports whether the filter has IDs, and all their sequence numbers are below sequence.
+// endsBefore reports whether the filter selects dead letters by ID, and all of those have a sequence number below
+// sequence.
 func (f TaskFilter) endsBefore(sequence int64) bool {
 	return len(f.ids) > 0 && slices.Max(slices.Collect(maps.Keys(f.ids))) < sequence
 }
@@ -70,7 +71,8 @@ func Select(ctx context.Context, s Source, f TaskFilter, from int64, limit int) 
 // summaryTime is how long Summarise reads before it returns what it has.
 const summaryTime = 30 * time.Second
 
-// Summarise counts the matching dead letters of the task queue by group. It reads nothing from Cosmos DB.
+// Summarise counts the matching dead letters of the task queue by task type, reason and cause. It reads nothing
+// from Cosmos DB.
 func Summarise(ctx context.Context, q Queue, f TaskFilter) (Summary, error) {
 	groups := Groups{Filter: f.Filter}
 	complete, err := scanTasks(ctx, q, f, 0, summaryTime, groups.Add)

@@ -11,8 +11,8 @@ import (
 // can replace the payload (a repair) only in a FAILED claim. A repair therefore first marks the claim FAILED,
 // which also stops any retry that is still queued.
 
-// noteUnstarted prepares to mark the claim FAILED, if no worker holds it and nothing was applied. A scheduled
-// retry prevents that until it is due, unless this dead letter is that retry.
+// noteUnstarted records in m that a repair may mark the claim FAILED, if no worker holds the claim and nothing was
+// applied. If a retry is scheduled, the repair must wait until it is due, unless this dead letter is that retry.
 func (m *Message) noteUnstarted(now time.Time) {
 	if !m.Claim.Unstarted() {
 		return
@@ -23,7 +23,8 @@ func (m *Message) noteUnstarted(now time.Time) {
 	m.unstarted = &claim.Execution{ID: m.ClaimID, Run: m.Claim.Run, DeadLetter: message.MessageExpired, Now: now, NotAfter: now}
 }
 
-// stopped returns m with its claim marked FAILED in memory, if noteUnstarted has found that a repair may do so.
+// stopped returns m with its claim marked FAILED in memory, so that an operator can replace the payload. It changes
+// nothing if a worker holds the claim or a call may have been applied.
 func (m Message) stopped() Message {
 	if m.unstarted == nil {
 		return m
@@ -34,8 +35,9 @@ func (m Message) stopped() Message {
 	return m
 }
 
-// For prepares m for a replay with options o. If they replace the payload, the claim may be marked FAILED in
-// memory. Call FailAbandoned on the result to store that, before sending the replay.
+// For returns m prepared for a replay with options o. If o replaces the payload of a task that has not started, the
+// result's claim may be marked FAILED, but only in memory. Call FailAbandoned on the result to store that status
+// before sending the replay.
 func (m Message) For(o ReplayOptions) Message {
 	if m.Repairs(o) {
 		return m.stopped()

@@ -12,38 +12,38 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// Verdict is the replay eligibility of a dead letter or a failed execution.
+// Verdict states whether a dead letter or a failed execution can be replayed without repeating an effect.
 type Verdict = string
 
 // The verdicts.
 const (
 	Inert           Verdict = "inert"            // there is nothing to replay for this message
-	PayloadConflict Verdict = "payload conflict" // the message differs from its record
+	PayloadConflict Verdict = "payload conflict" // the message's payload differs from that of its execution or claim
 	AlreadyDone     Verdict = "already done"     // the execution or claim is completed
-	HorizonExpired  Verdict = "horizon expired"  // too old, out of runs, or without its claim
+	HorizonExpired  Verdict = "horizon expired"  // the task is too old, has used all its runs, or has lost its claim
 	OutcomeUnknown  Verdict = "outcome unknown"  // a replay needs the operator's assertion that nothing was applied
-	RejectionStored Verdict = "rejection stored" // a replay needs a new key to make progress
-	HandlerChanged  Verdict = "handler changed"  // a replay runs only on the previous handler
+	RejectionStored Verdict = "rejection stored" // the downstream would repeat its rejection unless the replay uses a new key
+	HandlerChanged  Verdict = "handler changed"  // a replay runs only with the previous version of the handler
 	Safe            Verdict = "safe"             // a replay runs, and causes no second effect
 )
 
-// Verdicts returns every verdict, in the order in which they are offered.
+// Verdicts returns every verdict, in the order in which they are listed for operators.
 func Verdicts() []Verdict {
 	return []Verdict{Safe, AlreadyDone, OutcomeUnknown, RejectionStored, HandlerChanged, HorizonExpired, PayloadConflict, Inert}
 }
 
-// NeedsCheck reports whether an operator must check for an effect before a discard.
-// HorizonExpired counts because it replaces OutcomeUnknown as a dead letter ages.
+// NeedsCheck reports whether an operator must check the downstream for an effect before discarding a dead
+// letter. That includes HorizonExpired, because an OutcomeUnknown dead letter gets that verdict once it is too old.
 func NeedsCheck(v Verdict) bool {
 	return v == OutcomeUnknown || v == HorizonExpired || v == HandlerChanged
 }
 
-// inDoubt reports whether a claim's last call may have succeeded. Its replay can still be Safe,
-// because the downstream deduplicates the call, but a discard would leave the doubt unanswered.
+// inDoubt reports whether a claim's last call may have succeeded. A replay can still be Safe, because the
+// downstream deduplicates the call. After a discard, however, the call's outcome would stay unknown.
 func inDoubt(c *claim.Claim) bool { return c != nil && c.Effect() == journal.EffectUnknown }
 
-// wording is the advice that differs between a Task and a Message, because one names the
-// API's fields and the other taskctl's flags.
+// wording holds the operator advice that depends on the kind of dead letter. Advice for a Task (sent by the
+// orchestrator) names API fields. Advice for a Message (from an existing queue) names taskctl flags.
 type wording struct{ safe, rejectionStored, storedError, outcomeUnknown, assertion string }
 
 // judgeClaim returns the verdict that a claim alone implies, with its advice. A claim
@@ -96,9 +96,9 @@ func CorrectionOf(c *claim.Claim) wire.Correction {
 	return wire.Correction{Step: step, ResultRef: c.ResultOf(step).Ref, Example: c.Expects(step).JSON}
 }
 
-// rejectedInDoubt reports whether a step was rejected after an earlier call of it that may have been applied.
-// Further rejections do not show whether that call was applied, so a plain replay would never pass the rejection
-// to a workflow function.
+// rejectedInDoubt reports whether the downstream rejected a step after an earlier call of that step may have been
+// applied. A plain replay does not help: another rejection would not show whether the earlier call was applied, so
+// the workflow function would never receive it.
 func rejectedInDoubt(c *claim.Claim) bool {
 	return c != nil && c.Status == claim.StatusFailed && c.Failure.Reason == message.DownstreamRejected && c.InDoubt()
 }

@@ -17,8 +17,8 @@ const whyCompensated = "every applied step was compensated, so nothing is left t
 const whyUncompensated = "its compensations have finished, but an applied step has none: undo that step yourself if necessary, then discard it; " +
 	"a replay by id runs only compensations that were added since, for steps before the compensated ones"
 
-// judgeWorkflow returns the verdict of a failed workflow whose replay cannot repeat an effect.
-// The advice is empty if a replay simply retries the pending step.
+// judgeWorkflow returns the verdict, and advice for the operator, for a failed workflow whose replay cannot repeat
+// an effect. The advice is empty if a replay simply retries the pending step.
 func judgeWorkflow(c *claim.Claim) (Verdict, string) {
 	w, reason := c.Workflow, c.Failure.Reason
 	step, pending := c.PendingStep()

@@ -33,7 +33,7 @@ type DeadLetterQueue interface {
 	// Remove deletes dead letters. It returns those that may remain, in order, with the cause. To reach a dead
 	// letter, it locks every message ahead of it, so two concurrent calls obstruct each other.
 	Remove(ctx context.Context, refs []Ref) (left []Ref, err error)
-	// Forwarded reports whether this is an ordinary queue that dead letters are forwarded to.
-	// Browse then also returns Foreign messages.
+	// Forwarded reports whether this is an ordinary queue that dead letters are forwarded to. Browse may then also
+	// return dead letters of other queues or subscriptions, with Foreign set.
 	Forwarded() bool
 }

@@ -17,11 +17,11 @@ const (
 	PropertyExpiresAt          = "oneeffect-expires-at"           // RFC 3339
 	PropertyNotAfter           = "oneeffect-not-after"            // RFC 3339
 	PropertyClaim              = "oneeffect-claim"
-	PropertyFailedRun          = "oneeffect-failed-run"    // a FailedRun
+	PropertyFailedRun          = "oneeffect-failed-run"    // the run that failed, as an encoded FailedRun
 	PropertyType               = "oneeffect-type"          // the task type of a dead letter without a claim
 	PropertyKey                = "oneeffect-key"           // the key of a dead letter without a claim
-	PropertyUnverifiedID       = "oneeffect-unverified-id" // "true": see Metadata.UnverifiedID
-	PropertyReceipts           = "oneeffect-receipts"      // the Receipts of an event that a projection rejected
+	PropertyUnverifiedID       = "oneeffect-unverified-id" // "true" if the original MessageId may come from a tool that resubmitted the message
+	PropertyReceipts           = "oneeffect-receipts"      // identifies the receipts of an event that a projection rejected
 )
 
 // Application properties that a replay adds to a message of an existing queue.
@@ -44,7 +44,7 @@ type Metadata struct {
 	SessionID          string
 	Properties         map[string]any // application properties; read-only
 	OriginalID         string         // the producer's MessageId
-	OriginalIDType     string         // its AMQP type, unless that is string
+	OriginalIDType     string         // the AMQP type of OriginalID; empty for a string
 	OriginalEnqueuedAt time.Time      // when Service Bus enqueued the producer's message
 	ExpiresAt          time.Time      // when the producer's message expires; zero if it never does, and in a replay
 	TypedCorrelationID bool           // the CorrelationId is an AMQP number, UUID or binary
@@ -62,7 +62,7 @@ type Delivery struct {
 	Count               int           // 1 on the first delivery
 	ConsecutiveFailures int           // for backoff; from the Settlement that scheduled this retry
 	Hops                int           // how many workers in a row lacked the handler for this message
-	NotAfter            time.Time     // from an earlier Settlement; set if the message continues a workflow
+	NotAfter            time.Time     // no attempt starts after this time; set if the message continues a workflow
 	InSession           bool          // the message blocks its session until it is settled
 	InPlace             bool          // every retry keeps the message locked
 	Sequence            int64         // the Service Bus sequence number
@@ -100,8 +100,8 @@ func (d Delivery) BrokerClock() func() time.Time {
 	return func() time.Time { return lockedAt.Add(time.Since(received)) }
 }
 
-// Dead is a message in a dead-letter queue. It is only a hint about its execution: a worker or
-// Service Bus wrote the reason, and the body may be invalid.
+// Dead is a message in a dead-letter queue. It does not prove what happened to its task: the reason may come from
+// Service Bus instead of a worker, and the body may be invalid.
 type Dead struct {
 	Metadata
 	Sequence      int64 // its sequence number in the dead-letter queue

@@ -32,7 +32,8 @@ func (m Metadata) FailedRun() FailedRun {
 // which oneeffect's own replay removes.
 func (m Metadata) Resubmitted() bool { return m.Text(PropertyClaim) != "" }
 
-// RepairProperties mark a replay that replaces the payload. The next replay of the message removes them.
+// RepairProperties are the application properties that mark a replay with a new payload. The next replay of the
+// message removes them.
 var RepairProperties = []string{PropertyRepair, PropertyRepairedBy, PropertyReplacedBody}
 
 // NoClaim is the value of PropertyRepair if the repaired message never had a claim.

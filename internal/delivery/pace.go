@@ -4,11 +4,11 @@ import "context"
 
 type backgroundKey struct{}
 
-// InBackground marks ctx as belonging to background work, which every replica does on its own. Such work may use
-// fewer of the Service Bus namespace's throttling credits than an operator's command.
+// InBackground marks ctx as belonging to background work, which every replica does on its own. Such work
+// gets a smaller share of the Service Bus namespace's throttling credits than an operator's command does.
 func InBackground(ctx context.Context) context.Context {
 	return context.WithValue(ctx, backgroundKey{}, true)
 }
 
-// IsBackground reports whether ctx comes from InBackground.
+// IsBackground reports whether InBackground has marked ctx as belonging to background work.
 func IsBackground(ctx context.Context) bool { return ctx.Value(backgroundKey{}) != nil }

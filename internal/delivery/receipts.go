@@ -2,8 +2,8 @@ package delivery
 
 import "github.com/go-json-experiment/json"
 
-// ReceiptRef identifies the receipt that a rejected event would have had. A duplicate of the event may still
-// create that receipt.
+// ReceiptRef identifies the receipt that an event would have had, if its projection had not rejected it. A
+// duplicate of the event may still create that receipt.
 type ReceiptRef struct {
 	Container string `json:"container"`
 	Entity    string `json:"entity"`
@@ -32,7 +32,8 @@ func (m Metadata) Replaces(event ReceiptRef) (original ReceiptRef, edited bool) 
 	return refs[0], refs[0] != event || len(refs) > 1 || m.Text(PropertyRepair) != ""
 }
 
-// ReceiptsWith returns the value of PropertyReceipts after the message's event was rejected.
+// ReceiptsWith returns the value of PropertyReceipts for the dead letter of a rejected event. The value is a JSON
+// list: the receipt reference of the original event, if an operator has edited it, and then that of event.
 func (m Metadata) ReceiptsWith(event ReceiptRef) string {
 	refs := []ReceiptRef{event}
 	if original, edited := m.Replaces(event); edited {

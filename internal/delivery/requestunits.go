@@ -16,14 +16,14 @@ func WithRequestUnits(ctx context.Context, c *RequestUnits) context.Context {
 	return context.WithValue(ctx, requestUnitsKey{}, c)
 }
 
-// RequestUnitsOf returns the context's counter, or nil.
+// RequestUnitsOf returns the counter of Cosmos DB request units that ctx carries, or nil.
 func RequestUnitsOf(ctx context.Context) *RequestUnits {
 	c, _ := ctx.Value(requestUnitsKey{}).(*RequestUnits)
 	return c
 }
 
-// Add records a charge.
+// Add records the request units that Cosmos DB charged for one request.
 func (c *RequestUnits) Add(units float64) { c.hundredths.Add(int64(units*100 + 0.5)) }
 
-// Take returns the units added since the last call.
+// Take returns the request units added since the last call of Take.
 func (c *RequestUnits) Take() float64 { return float64(c.hundredths.Swap(0)) / 100 }

@@ -6,22 +6,22 @@ import (
 	"oneeffect/internal/backoff"
 )
 
-// Settlement tells the receiver what to do with a message. The zero value is logged as an
-// error, and the message's lock expires.
+// Settlement tells the receiver what to do with a message. Given the zero value, the receiver logs an error and lets
+// the message's lock expire.
 type Settlement struct {
 	Action              Action
 	Delay               time.Duration   // ScheduleRetry: from now
 	ConsecutiveFailures int             // ScheduleRetry: passed to the next delivery, for backoff
 	Hops                int             // ScheduleRetry: how many workers in a row lacked the handler; passed to the next delivery
-	NotAfter            time.Time       // ScheduleRetry: passed to every later delivery, if set
+	NotAfter            time.Time       // for ScheduleRetry: no attempt starts after this time; later deliveries inherit it, if set
 	Yield               bool            // ScheduleRetry: another worker can run the task now
 	Wake                <-chan struct{} // ScheduleRetry: if the message waits locked, closing this channel ends the wait
 	InPlace             bool            // ScheduleRetry: keep the message locked and call the handler again
-	Claim               string          // DeadLetter: if set, stored on the message
-	Failed              FailedRun       // DeadLetter: if set, stored on the message
-	Receipts            string          // DeadLetter: the result of ReceiptsWith; if set, stored on the message
+	Claim               string          // DeadLetter: the id of the task's claim; if set, stored on the message
+	Failed              FailedRun       // DeadLetter: the run that failed; if set, it is stored on the message
+	Receipts            string          // DeadLetter: where a rejected event's receipts belong; if set, stored on the message
 	Run                 int             // DeadLetter: if set, replaces the run that the message requests
-	Type, Key           string          // DeadLetter: if set, stored on a message that has no claim to show them
+	Type, Key           string          // DeadLetter: the task's type and key; if set, stored on a message that has no claim
 	Reason              string          // DeadLetter: a reason code
 	Description         string          // DeadLetter: free text
 	Private             bool            // DeadLetter: the description may repeat the payload
@@ -31,7 +31,7 @@ type Settlement struct {
 	Err      error // the Cosmos DB or Service Bus error that caused the retry
 }
 
-// WithResult sets Finished and Err.
+// WithResult returns s with Finished and Err set. Those fields affect only the process's health status.
 func (s Settlement) WithResult(finished bool, err error) Settlement {
 	s.Finished, s.Err = finished, err
 	return s
@@ -76,13 +76,13 @@ func (a Action) String() string {
 	return "undecided"
 }
 
-// Done completes the message.
+// Done returns the settlement that completes the message.
 func Done() Settlement { return Settlement{Action: Complete} }
 
 // Redeliver abandons the message, which increases its delivery count.
 func Redeliver() Settlement { return Settlement{Action: Abandon} }
 
-// RetryAfter schedules a retry, at least a second from now. It spends no delivery count.
+// RetryAfter schedules a retry, at least a second from now. It does not raise the message's delivery count.
 func RetryAfter(delay time.Duration) Settlement {
 	return Settlement{Action: ScheduleRetry, Delay: max(delay, time.Second)}
 }
@@ -95,13 +95,14 @@ func InPlace(delay time.Duration) Settlement {
 	return s
 }
 
-// holdBackoff is the backoff of Hold. It makes the default ten deliveries outlast a Cosmos DB outage of 45 minutes,
-// while a short outage delays a message only by seconds. Max is the longest that a receiver keeps a message locked:
-// twice a five-minute lock.
+// holdBackoff sets how long a subscription's message waits, locked, after a failed delivery. It makes the default ten
+// deliveries outlast a Cosmos DB outage of 45 minutes, while a short outage delays a message only by seconds. Max is
+// the longest that a receiver keeps a message locked: twice a five-minute lock.
 var holdBackoff = backoff.Policy{Min: 10 * time.Second, Max: 10 * time.Minute, Early: 0.1}
 
-// Hold schedules the retry of a subscription's message after its count-th failed delivery. A subscription cannot
-// schedule a message, so the message waits locked and then spends one of its deliveries.
+// Hold returns the settlement that retries a subscription's message after its count-th failed delivery. A message
+// cannot be scheduled on a subscription, so it stays locked during the backoff, and its redelivery counts towards
+// MaxDeliveryCount.
 func Hold(count int) Settlement { return RetryAfter(holdBackoff.Delay(count - 1)) }
 
 // Reject moves the message to the dead-letter queue.
@@ -123,5 +124,6 @@ const (
 // Releasable reports whether Settlement.Yield may release the message to another receiver instead of keeping it locked.
 func (d Delivery) Releasable() bool { return d.InSession || d.Count <= lastRelease }
 
-// Offerable is like Releasable, with a lower limit. It applies if the next receiver may be no more able to run the task.
+// Offerable reports whether the message may be released to another receiver that might not be able to run the task
+// either. It allows a lower delivery count than Releasable.
 func (d Delivery) Offerable() bool { return d.InSession || d.Count <= lastOffer }

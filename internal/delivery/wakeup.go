@@ -13,7 +13,8 @@ const PropertyWakeUp = "oneeffect-wake-up"
 // NewWakeUp returns a value for PropertyWakeUp: the number of signals in the claim, and a random id.
 func NewWakeUp(signals int) string { return strconv.Itoa(signals) + " " + rand.Text() }
 
-// WakeUp returns the two parts of PropertyWakeUp, or zero values if the message has no valid one.
+// WakeUp returns a wake-up message's random id, and the number of signals that the claim had when it was sent. It
+// returns zero values if the message has no valid PropertyWakeUp.
 func (m Metadata) WakeUp() (signals int, id string) {
 	number, id, _ := strings.Cut(m.Text(PropertyWakeUp), " ")
 	signals, err := strconv.Atoi(number)

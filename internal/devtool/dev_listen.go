@@ -75,7 +75,7 @@ func (d *devSystem) controlAddress(ctx context.Context) string {
 	return defaultControl
 }
 
-// listen opens the address of a flag and records the actual port.
+// listen listens on the address given by the named flag, and updates the flag's value with the actual port.
 func (d *devSystem) listen(ctx context.Context, flag string) (net.Listener, error) {
 	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", *d.addresses[flag])
 	if err != nil {

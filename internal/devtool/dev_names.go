@@ -19,7 +19,8 @@ import (
 // devPrefix is put before the name of a built-in entity or container if the user already uses that name.
 const devPrefix = "oneeffect-dev-"
 
-// builtIns describes how the built-in services avoid the user's entities and containers.
+// builtIns holds the settings that keep the built-in services of "oneeffect dev" from using the user's own
+// entities and containers.
 type builtIns struct {
 	names       process.Names
 	noProjector bool
@@ -50,7 +51,9 @@ func chooseBuiltIns(file servicebus.Config, flags broker.Config) (b builtIns) {
 	for _, name := range []*string{&b.names.Containers.Inventory, &b.names.Containers.Webhooks} {
 		if hasContainer(file, *name) {
 			taken = append(taken, *name)
-			*name = devPrefix + *name // otherwise the database setup would check the user's container
+			// Rename the sample's container. Otherwise the database setup would validate the user's container of the
+			// same name.
+			*name = devPrefix + *name
 		}
 	}
 	if b.noProjector = len(taken) > 0; b.noProjector {

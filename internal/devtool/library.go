@@ -41,7 +41,8 @@ type library struct {
 	files       map[string][]byte // the copied source files, by path in the project; nil if Go downloads the module
 }
 
-// findLibrary returns the library that the -source flag names. Without the flag, it uses this binary's own source.
+// findLibrary returns the version or copy of the oneeffect module on which a generated project will depend: the
+// one that -source names or, without that flag, the one from which this binary was built.
 func (t Tool) findLibrary(ctx context.Context, source string) (library, error) {
 	if source == "" {
 		if build, ok := debug.ReadBuildInfo(); ok && build.Main.Sum != "" { // installed by "go install MODULE@VERSION"
@@ -64,7 +65,7 @@ func (t Tool) findLibrary(ctx context.Context, source string) (library, error) {
 	return library{}, fmt.Errorf("-source %s is neither a directory that contains module %s nor HOST/REPO.git@TAG", source, libraryModule)
 }
 
-// directives returns the library's lines in a new go.mod.
+// directives returns the lines with which a new go.mod requires oneeffect and, if necessary, replaces it.
 func (l library) directives() string {
 	lines := fmt.Sprintf("require %s %s\n", libraryModule, l.version)
 	if l.replacement != "" {
@@ -82,7 +83,7 @@ func (l library) editCommand() []string {
 	return append(args, "-replace="+libraryModule+"="+l.replacement)
 }
 
-// readLibrary returns the files that build copiedPackages on any platform.
+// readLibrary returns the source files that are needed to build copiedPackages on any platform.
 func (t Tool) readLibrary(ctx context.Context, source string) (map[string][]byte, error) {
 	list := []string{"list", "-deps", "-json=ImportPath,GoFiles,IgnoredGoFiles,EmbedFiles"}
 	output, err := t.runGo(ctx, source, append(list, copiedPackages...)...)
@@ -133,7 +134,8 @@ func unignore(names []string) []byte {
 	return rules
 }
 
-// addParentIgnoreFile adds parentIgnoreFile to files, if the library is copied and the project in dir lacks that file.
+// addParentIgnoreFile adds third_party/.gitignore to files, if oneeffect's source is copied into the project in
+// dir and the project lacks that file.
 func (l library) addParentIgnoreFile(dir string, files map[string][]byte) {
 	if l.files != nil && !exists(filepath.Join(dir, parentIgnoreFile)) {
 		files[parentIgnoreFile] = []byte(parentIgnoreRules)
@@ -148,8 +150,8 @@ func (t Tool) runGo(ctx context.Context, dir string, args ...string) ([]byte, er
 	return cmd.Output()
 }
 
-// findSource returns the source tree of this binary, or "". In an archive and after
-// "make build", the binary is in that tree's bin directory.
+// findSource returns the oneeffect source directory, or "". It tries installedFrom, the parent of the binary's
+// directory, and the working directory. A release archive and "make build" both put the binary in SOURCE/bin.
 func findSource(installedFrom string) string {
 	candidates := []string{installedFrom}
 	if binary, err := os.Executable(); err == nil {

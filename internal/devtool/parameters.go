@@ -15,8 +15,8 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// The parameters files are searched as text. They need not be JSON until azd has substituted
-// its variables, and an upgrade must preserve their layout and escapes.
+// The paths of a project's Bicep parameters files. They are searched as text, not parsed: they may be invalid JSON
+// until azd has substituted its variables, and an upgrade must preserve their layout and escapes.
 const (
 	mainParameters   = "infra/main.parameters.json"
 	workerParameters = "infra/worker.parameters.json"
@@ -85,7 +85,8 @@ func addParameters(text []byte, additions []addition) ([]byte, error) {
 	return text, nil
 }
 
-// parameterValue returns the zero value if the parameter is missing or is not a T.
+// parameterValue returns the named parameter's value from the text of a Bicep parameters file. It returns the zero
+// value if the parameter is missing or is not a T.
 func parameterValue[T any](text []byte, name string) (value T) {
 	var p struct{ Value T }
 	if start := findObject(text, name); start >= 0 && json.NewDecoder(bytes.NewReader(text[start-1:])).Decode(&p) == nil {
@@ -107,7 +108,7 @@ func readProject(dir string) (*project, error) {
 		p.Format = standalone.FormatTask
 		return p, nil
 	}
-	p.Format = standalone.FormatJSON // no upgraded file depends on the message format
+	p.Format = standalone.FormatJSON // any message format will do: the files that an upgrade rewrites do not depend on it
 	entity := strings.NewReplacer("~", "/").Replace
 	if name, subscription, isTopic := strings.Cut(parameterValue[string](text, "source"), "/"); isTopic {
 		p.Source.Topic, p.Source.Subscription = entity(name), subscription

@@ -19,7 +19,7 @@ import (
 // sampleType is the task type of the quickstart example.
 const sampleType = "customer.create"
 
-// project describes the worker that init writes, and is the data of its templates.
+// project describes the worker module that "oneeffect init" generates. It is the data for the file templates.
 type project struct {
 	standalone.Options
 	Source                 standalone.Source
@@ -68,8 +68,8 @@ func (p *project) addProjection(value string) error {
 	return err
 }
 
-// applyDefaults gives a project that names no queue or topic the defaults that fit the sample handler. If the
-// user names a source, -key gets no default, because only the producer decides which messages are duplicates.
+// applyDefaults sets defaults that fit the sample handler, if the project names no queue or topic. If it names
+// one, -key gets no default, because only that source's producer decides which messages are duplicates.
 func (p *project) applyDefaults() {
 	if !p.Enabled() || cmp.Or(p.Source.Queue, p.Source.Topic, p.Source.Subscription, p.ServiceBusID) != "" {
 		return
@@ -88,7 +88,7 @@ func (p *project) handlerType() string { return cmp.Or(p.Type, sampleType) }
 
 var entityName = regexp.MustCompile(`^([A-Za-z0-9]([\w./-]*[A-Za-z0-9])?)?$`)
 
-// validate rejects what the worker or Azure would reject after a deployment.
+// validate rejects project settings that the worker or Azure would otherwise reject only on deployment.
 func (p *project) validate() error {
 	if !p.Enabled() {
 		if p.Source != (standalone.Source{}) || cmp.Or(p.Key, p.Type, p.TypeFrom, p.ServiceBusID, p.CosmosID) != "" || len(p.Projections) > 0 {
@@ -129,7 +129,8 @@ func checkResourceID(flag, id, resourceType string) error {
 // resourceName returns an entity's name in Resource Manager, which writes / as ~.
 func resourceName(entity string) string { return strings.ReplaceAll(entity, "/", "~") }
 
-// TemplateSource returns QUEUE or TOPIC/SUBSCRIPTION, as resource names.
+// TemplateSource returns the worker's QUEUE or TOPIC/SUBSCRIPTION as Azure Resource Manager spells it: a slash
+// within a queue or topic name becomes ~.
 func (p *project) TemplateSource() string {
 	return cmp.Or(resourceName(p.Source.Queue), resourceName(p.Source.Topic)+"/"+p.Source.Subscription)
 }

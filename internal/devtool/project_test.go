@@ -13,7 +13,8 @@ import (
 	"oneeffect/infra"
 )
 
-// These tests do not compile the generated Bicep templates. infra/check does, and expands them with their parameters.
+// initIn runs "oneeffect init" for dir. The generated Bicep templates are not compiled here: infra/check compiles
+// them, and expands them with their parameters.
 
 func initIn(t *testing.T, dir, flags string) error {
 	t.Helper()

@@ -94,7 +94,8 @@ func (t Tool) remoteLibrary(ctx context.Context, dir string) (string, error) {
 	return libraryModule, nil
 }
 
-// updateModule points go.mod at the library. With tidy, it also updates go.sum and a vendor directory.
+// updateModule makes the go.mod in dir use the given copy or version of oneeffect. If tidy is set, it also updates
+// go.sum and any vendor directory.
 func (t Tool) updateModule(ctx context.Context, dir string, lib library, tidy bool) error {
 	commands := [][]string{lib.editCommand()}
 	if tidy {

@@ -88,7 +88,7 @@ func (u *upgradePlan) planLibrary() error {
 			upToDate++
 		case current == u.previous[name]:
 			u.replaceLibrary = true
-		case u.previous[name] == "" && strings.HasPrefix(path.Base(name), "."): // left by an editor or a file manager
+		case u.previous[name] == "" && strings.HasPrefix(path.Base(name), "."): // Ignore an unknown dot file, which an editor or a file manager has left.
 		default:
 			edited = append(edited, name)
 		}
@@ -147,7 +147,7 @@ func (u *upgradePlan) planParameters(name string) error {
 	return nil
 }
 
-// apply writes the checksums last, so that an interrupted upgrade can be repeated.
+// apply writes the upgraded files. It writes the checksum file last, so that an interrupted upgrade can be repeated.
 func (u *upgradePlan) apply(stdout io.Writer) error {
 	if u.replaceLibrary {
 		if err := os.RemoveAll(u.path(libraryDir)); err != nil {
@@ -167,7 +167,7 @@ func (u *upgradePlan) apply(stdout io.Writer) error {
 	return replaceFile(u.path(checksumFile), u.next.encode())
 }
 
-// replaceFile leaves the old content in place if the write fails.
+// replaceFile replaces a file atomically, so the old content remains if the write fails.
 func replaceFile(path string, content []byte) error {
 	temporary := path + "." + randomID()
 	defer os.Remove(temporary) // does nothing after the rename

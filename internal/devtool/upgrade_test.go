@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/process"
 )
 
-// The upgrade of a real project of release 0.3.0 is tested in test/compat.
+// newRelease is the flag that selects a made-up release to upgrade to.
 
 const newRelease = "-source=git.example/r.git@v2.0.0"
 

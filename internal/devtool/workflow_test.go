@@ -9,7 +9,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// The test runs the deploy job's scripts, with a shell function in place of azd. infra/check lints the workflow.
+// The test runs the scripts of the generated GitHub Actions deploy job, with a shell function in place of azd.
+// The workflow file itself is linted by infra/check.
 func TestWorkflow_DeploysOnlyWithTheEnvironmentsSettings(t *testing.T) {
 	dir := t.TempDir()
 	must(t, initIn(t, dir, ""))

@@ -37,10 +37,9 @@ func (s *story) possibleCall(w who, m Moment) {
 	s.steps = append(s.steps, step{from: w, to: downstream, Arrow: call, key: wire.DescribeKey(sent.Sent), doubt: "possibly not sent"})
 }
 
-// unrecorded returns the step and key of the call that attempt m may have made without recording it. It
-// returns the zero value unless the claim identifies that call. The attempt must have used the claim's
-// current keys, and either the handler has one step, or the attempt is the newest and its step is
-// unconfirmed.
+// unrecorded returns the step and idempotency key of a call that attempt m may have made without recording it, or
+// the zero value if they are not known. They are known only if m used the claim's current keys. In addition, the
+// handler must have only one step, or m must be the newest attempt and its step unconfirmed.
 func (s *story) unrecorded(m Moment) (none wire.StepSent) {
 	c := s.t.Claim
 	if c == nil || len(c.Sent) == 0 || m.KeyRun != c.KeyRun {
@@ -60,8 +59,8 @@ func (s *story) replayedSince(m Moment) bool {
 	return slices.ContainsFunc(attempts[:max(len(attempts)-1, 0)], func(e Moment) bool { return strings.HasPrefix(e.End, claim.EndFailed) })
 }
 
-// fold draws one remark in place of the attempts that follow entry i with the same calls and results. It
-// returns the number of those attempts.
+// fold shortens the diagram: if the attempts after timeline entry i repeat its calls and results, it draws one
+// remark in their place. It returns the number of those attempts.
 func (s *story) fold(i int) int {
 	rest := s.t.Entries[i:]
 	n := 0

@@ -235,7 +235,8 @@ func TestOf_ShowsLeaseOfFirstAttempt(t *testing.T) {
 	}
 }
 
-// A label that fits on neither side of its bullet goes on the line above, so that the two never overlap.
+// A text diagram draws an arrow from a lifeline to itself as a bullet with a label. If the label fits on neither
+// side, it goes on the line above, so that it never hides the bullet.
 func TestText_RemarkDoesNotHideItsBullet(t *testing.T) {
 	for n := 1; n <= 110; n += 3 {
 		label := strings.Repeat("x", n)

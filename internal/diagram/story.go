@@ -29,7 +29,7 @@ func Of(t Timeline) Diagram {
 	return s.diagram()
 }
 
-// who identifies a participant before the lifelines are put in order.
+// who identifies a participant of the sequence diagram, independently of the column in which it is drawn.
 type who struct {
 	kind Kind
 	name string
@@ -48,7 +48,7 @@ var (
 type step struct {
 	from, to who
 	Arrow
-	key    string // follows the label, and is never shortened
+	key    string // an idempotency key; it follows the label, and is never shortened
 	doubt  string // a note after the key, such as "possibly not sent"
 	remark bool   // drawn without a number
 }
@@ -99,8 +99,9 @@ func (s *story) worker(owner string) who {
 	return w
 }
 
-// diagram orders the lifelines and numbers the arrows. The operator appears only if an arrow starts there.
-// The same applies to the orchestrator, with its Cosmos DB lifeline, for a task of an existing queue.
+// diagram builds the sequence diagram: it orders the lifelines and numbers the arrows. The operator's lifeline
+// appears only if an arrow starts there. For a task of an existing queue, the orchestrator and its Cosmos DB
+// lifeline appear only if an arrow starts at the orchestrator.
 func (s *story) diagram() Diagram {
 	line := []who{broker}
 	if len(s.workers) == 0 {
@@ -136,7 +137,7 @@ func (s *story) diagram() Diagram {
 // maxKey is longer than any idempotency key that a worker records, including the header name.
 const maxKey = 500
 
-// maxName is the maximum length of a lifeline's name, in characters.
+// maxName is the maximum length of a participant's name in the sequence diagram, in characters.
 const maxName = 40
 
 // granted draws the attempt at entry i: the delivery, the acquisition of the claim, and how the attempt
@@ -169,7 +170,7 @@ func (s *story) granted(i int, m Moment) {
 	take := Arrow{At: m.At, Label: fmt.Sprintf("claim %s · IN_PROGRESS%s", s.id, s.lease(m))}
 	if b := s.before; b != nil {
 		deliver.Label = "deliver " + s.id + " again"
-		switch next := m.Fence == b.Fence+1; { // if the fences are not consecutive, the claim changed between the attempts
+		switch next := m.Fence == b.Fence+1; { // a gap means that the fence was raised between the two attempts
 		case b.End == claim.EndExpired:
 			deliver.Label, deliver.Mark = deliver.Label+" · lease expired", Expired
 			take.Label = fmt.Sprintf("read %s → IN_PROGRESS, lease stale · take over, fence %d", s.id, m.Fence)
@@ -198,7 +199,7 @@ func (s *story) granted(i int, m Moment) {
 	s.before = &m
 }
 
-// attempts returns the entries that come from the claim.
+// attempts returns the timeline entries that come from the claim, which describe the workers' attempts.
 func (s *story) attempts() []Moment {
 	return slices.DeleteFunc(slices.Clone(s.t.Entries), func(m Moment) bool { return m.Source != FromClaim })
 }
@@ -210,7 +211,9 @@ func (s *story) lease(m Moment) string {
 	lease := s.t.Claim.LeaseSeconds
 	for _, later := range slices.Backward(s.t.Entries) {
 		if later.Source == FromClaim && later.LeaseSeconds > 0 {
-			lease = later.LeaseSeconds // the earliest value wins, because 0 means "same as the next attempt"
+			// Find the first attempt's lease. An attempt records 0 if its lease equals the next attempt's, so the earliest
+			// non-zero value applies.
+			lease = later.LeaseSeconds
 		}
 	}
 	return " · lease " + duration(time.Duration(lease)*time.Second)
@@ -347,8 +350,8 @@ func (s *story) silent(w who, m Moment) {
 	s.add(w, w, Arrow{Label: "stopped before recording a result", Mark: Crash, Inferred: true})
 }
 
-// finder returns the process that found attempt m abandoned and ended it. The claim names only its latest writer.
-// If the claim was written again since, finder returns the claim store's lifeline instead.
+// finder returns the process that found attempt m abandoned and ended it. The claim names only its latest writer,
+// so after a later write that process is unknown. finder then returns the diagram's participant for the claims.
 func (s *story) finder(m Moment) who {
 	switch c := s.t.Claim; {
 	case c == nil || c.Fence != m.Fence+1:

@@ -83,7 +83,7 @@ func drawArrow(b *strings.Builder, d Diagram, a Arrow, y, width int) {
 		fmt.Fprintf(b, `<text class="time" x="8" y="%d">%s</text>`, y+4, clock(a.At))
 	}
 	if a.Number == 0 && a.Inferred {
-		label += " (inferred)" // a remark has no line whose style could show this
+		label += " (inferred)" // an arrow shows this by its line style, but a remark is only text
 	}
 	half := int(float64(utf8.RuneCountInString(label)) * svgLetter / 2)
 	middle := (from + to) / 2

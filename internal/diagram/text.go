@@ -34,7 +34,7 @@ func Text(d Diagram, columns int) string {
 	return b.String()
 }
 
-// list writes each arrow as a sentence, without lifelines.
+// list writes a sequence diagram as a plain list, with one sentence per arrow.
 func list(b *strings.Builder, d Diagram, room int) {
 	for i, a := range d.Arrows {
 		leftOut(b, d, i)
@@ -49,7 +49,7 @@ func leftOut(b *strings.Builder, d Diagram, i int) {
 	}
 }
 
-// aside formats an arrow's number and time for the gutter.
+// aside formats an arrow's number and time for the diagram's left margin.
 func aside(a Arrow) string {
 	number, at := "", ""
 	if a.Number > 0 {
@@ -70,8 +70,8 @@ func clock(t time.Time) string {
 	return t.UTC().Format("15:04:05.000")
 }
 
-// words returns an arrow's mark and inferred flag as a suffix, such as " [crash, inferred]", for output
-// without colours.
+// words returns a suffix for an arrow's label, such as " [crash, inferred]". It conveys the arrow's Mark and
+// Inferred fields in output without colours.
 func words(a Arrow) string {
 	var said []string
 	if a.Mark != Plain && a.Mark != Success && a.Mark != Decision && !strings.HasPrefix(a.Label, string(a.Mark)+":") {
@@ -94,8 +94,8 @@ type canvas struct {
 }
 
 const (
-	least     = 12 // minimum columns between lifelines
-	leastRoom = 60 // minimum value of canvas.room
+	least     = 12 // the minimum number of columns between the vertical lines of two participants
+	leastRoom = 60 // labels are never wrapped to fewer columns than this
 )
 
 func newCanvas(d Diagram) canvas {

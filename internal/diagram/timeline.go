@@ -63,7 +63,7 @@ type Claim struct {
 	Workflow *wire.Workflow `json:"workflow,omitzero"`
 }
 
-// Dispatch is the task message of one run.
+// Dispatch describes the task message of one run, and whether it has been sent.
 type Dispatch struct {
 	Run       int    `json:"run"`
 	MessageID string `json:"messageId"`
@@ -92,10 +92,10 @@ type Moment struct {
 	What   string           `json:"what"`
 	Run    int              `json:"run,omitzero"`
 	Fence  int64            `json:"fence,omitzero"`
-	By     string           `json:"by,omitzero"`    // FromExecution: who requested the action
-	From   execution.Status `json:"from,omitzero"`  // FromExecution: the previous status
-	To     execution.Status `json:"to,omitzero"`    // FromExecution: the new status
-	Owner  string           `json:"owner,omitzero"` // FromClaim: "pod/process/attempt"
+	By     string           `json:"by,omitzero"`    // who requested the action; set only if Source is FromExecution
+	From   execution.Status `json:"from,omitzero"`  // if Source is FromExecution, the execution's previous status
+	To     execution.Status `json:"to,omitzero"`    // if Source is FromExecution, the execution's new status
+	Owner  string           `json:"owner,omitzero"` // for an entry from the claim: the worker, as "pod/process/attempt"
 	End    string           `json:"end,omitzero"`   // FromClaim: how the attempt ended
 	// BusySeconds is how long the attempt's delivery had to wait because the claim was busy.
 	BusySeconds int `json:"busySeconds,omitzero"`
@@ -104,7 +104,8 @@ type Moment struct {
 	Detail       string `json:"detail,omitzero"`
 	// KeyRun is the run that chose the attempt's idempotency keys, or 0.
 	KeyRun int `json:"keyRun,omitzero"`
-	// Wait is the sleep or wait for a signal in which the attempt ended.
+	// Wait is set if the attempt ended because its workflow had to sleep or wait for a signal, and identifies that
+	// wait.
 	Wait string `json:"wait,omitzero"`
 	// Calls are the downstream calls that the attempt recorded.
 	Calls []claim.CallRecord `json:"calls,omitempty"`

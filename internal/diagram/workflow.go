@@ -9,8 +9,8 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// workflow returns the task's journal, or nil if the task is not a workflow. An attempt of a workflow can end
-// in any way without making a call, so the diagram must not infer a call from its end (diagram/G1).
+// workflow returns the task's journal, or nil if the task is not a workflow. A workflow's attempt may have made no
+// call, however it ended, so the diagram must not infer a call from the attempt's result (diagram/G1).
 func (s *story) workflow() *wire.Workflow {
 	if s.t.Claim == nil {
 		return nil
@@ -60,7 +60,8 @@ func (s *story) suspended(w who, m Moment, newest bool) {
 	s.add(w, claims, Arrow{Label: plain("release "+s.id+" · "+m.Wait, maxLabel-len(until)-1) + until}) // shorten the label, but never the time
 }
 
-// effectOf returns the label suffix with a failed workflow's outcome, if m is the attempt that failed it.
+// effectOf returns a label suffix that shows a failed workflow's effect, such as "partial". It returns ""
+// unless m is the attempt in which the workflow failed.
 func (s *story) effectOf(m Moment) string {
 	if s.workflow() == nil || s.t.Claim.Fence != m.Fence || s.t.Claim.Reason == message.StepResolved {
 		return ""

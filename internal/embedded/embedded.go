@@ -16,7 +16,7 @@ import (
 	"oneeffect/emulator/servicebus/broker"
 )
 
-// Emulators are one namespace and one account, with a common clock, event log and fault
+// Emulators are an emulated Service Bus namespace and Cosmos DB account, with a common clock, event log and fault
 // rules.
 type Emulators struct {
 	Hub        *control.Hub
@@ -57,7 +57,7 @@ func (e *Emulators) Close() error {
 
 const messageTTL = 14 * 24 * time.Hour
 
-// Entities builds a namespace. Adding an entity that exists has no effect.
+// Entities builds the configuration of an emulated Service Bus namespace. Adding an existing entity has no effect.
 type Entities struct {
 	broker.Config
 	Lock time.Duration // the lock duration of every queue and subscription

@@ -16,7 +16,7 @@ import (
 // Status of an execution.
 type Status = wire.Status
 
-// The states.
+// The statuses of an execution.
 const (
 	Running   Status = "RUNNING"
 	Completed Status = "COMPLETED"
@@ -27,8 +27,8 @@ const (
 // Statuses returns every status.
 func Statuses() []Status { return []Status{Running, Completed, Failed, Cancelled} }
 
-// Age limits of a task. Waiting for a downstream uses no attempts until the deadline, and
-// nothing runs after notAfter.
+// Age limits of a task. Until its deadline, a task can wait for an unavailable downstream without using up its
+// tries. After its lifetime (notAfter), no attempt starts.
 const (
 	DefaultDeadline = message.DefaultDeadline
 	TaskLifetime    = message.TaskLifetime
@@ -58,14 +58,14 @@ type Execution struct {
 	History     []Note         `json:"history"`
 	Unknown     jsontext.Value `json:",embed"`
 
-	Digits string    `json:"digits,omitzero"` // tells apart long decimals that Request rounds; see message.Digits
+	Digits string    `json:"digits,omitzero"` // Digits distinguishes payloads that differ only in long decimals, which the fingerprint in Request rounds.
 	RunAt  time.Time `json:"runAt,omitzero"`  // the earliest time at which the task may start
 	NewKey bool      `json:"newKey,omitzero"` // this run uses a new idempotency key
 
 	Key string `json:"key,omitzero"` // the idempotency key of the submission; see BusinessKey
 
 	KeyFromValues bool `json:"keyFromValues,omitzero"` // taskctl derived the key from a row of a file
-	ResolvingRun  int  `json:"resolvingRun,omitzero"`  // the run that an operator has started to resolve; see BarRepair
+	ResolvingRun  int  `json:"resolvingRun,omitzero"`  // the run that an operator has started to resolve; its payload can no longer be repaired
 
 	// Repairs lists the replacements of the payload by operators, and requires format version 3. After a repair,
 	// Payload is the newest payload, while Request and Digits still describe the submitted one.
@@ -120,7 +120,7 @@ func (e Execution) Task(run int, etag ETag) message.Task {
 type Note struct {
 	At     time.Time `json:"at"`
 	What   string    `json:"what"`        // "created", "completed", "failed", …
-	By     string    `json:"by,omitzero"` // the operator, or empty for an event
+	By     string    `json:"by,omitzero"` // the operator who made the change; empty if an event caused it
 	From   Status    `json:"from,omitzero"`
 	To     Status    `json:"to,omitzero"`
 	Run    int       `json:"run"`
@@ -165,9 +165,9 @@ type Entry struct {
 
 	// Notice is set on an entry that announces a final state instead of a task.
 	Notice *Notice `json:"notice,omitzero"`
-	// Signal is set on an entry that takes a signal to the claim instead of sending a task.
+	// Signal is set on an outbox entry whose purpose is to write this signal to the claim, not to send a task.
 	Signal *journal.Signal `json:"signal,omitzero"`
-	// Stopped is set on the Notice entry of a cancelled execution, once the cancel is recorded in all its claims.
+	// Stopped is set on a cancelled execution's Notice entry once all of that execution's claims record the cancel.
 	Stopped bool `json:"stopped,omitzero"`
 }
 

@@ -5,7 +5,7 @@ import "time"
 // Extension is a change to a RUNNING execution whose workflow, or a child's workflow, waits for a long time.
 // Zero fields change nothing.
 type Extension struct {
-	NotAfter  time.Time // raises notAfter, and retains every document of the execution beyond it
+	NotAfter  time.Time // the new notAfter; the execution's documents are then retained past this time
 	IdleUntil time.Time // the reconciler skips the execution until then, or until a signal or a replay
 }
 
@@ -13,12 +13,13 @@ const (
 	// minExtension is the smallest increase of notAfter that is stored, because each increase rewrites the payloads.
 	// Skipping a smaller one is safe: the documents are retained for much longer than this after notAfter.
 	minExtension = 7 * 24 * time.Hour
-	// minIdle is the shortest idle time that is stored. For a shorter one, the write would cost more than the
-	// reconciler's reads that it saves.
+	// minIdle is the shortest wait for which IdleUntil is stored, so that the reconciler skips the execution. For a
+	// shorter wait, the write would cost more than the reconciler's reads that it saves.
 	minIdle = time.Hour
 )
 
-// Extend returns the parts of an extension that are worth a write, and whether there are any.
+// Extend returns those of wanted.NotAfter and wanted.IdleUntil that are late enough to be worth a Cosmos DB write.
+// write is false if neither is.
 func Extend(current Execution, wanted Extension, now time.Time) (x Extension, write bool) {
 	if wanted.NotAfter.Sub(current.NotAfter) >= minExtension {
 		x.NotAfter = wanted.NotAfter

@@ -15,8 +15,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// MaxChildren limits a fan-out. One batch creates the parent and an outbox entry for each
-// child, and a batch has at most 100 operations.
+// MaxChildren is the most child executions that one parent can have. One transactional batch creates the parent
+// and an outbox entry for each child, and a batch has at most 100 operations.
 const MaxChildren = 90
 
 // GroupSize is the number of children whose results are stored in one document. With this size, the largest fan-out
@@ -24,7 +24,7 @@ const MaxChildren = 90
 // documents for the groups after the first.
 const GroupSize = 10
 
-// maxParentID leaves room for the suffix of a child's ID.
+// maxParentID is the maximum length of a parent execution's ID. It leaves room for a child's suffix, such as ":89".
 const maxParentID = message.MaxExecutionID - len(":89")
 
 // Child is a parent's record of one child execution. The parent's status is derived from
@@ -88,8 +88,8 @@ func (e Execution) NewChild(child string) (Execution, error) {
 	return Execution{}, fmt.Errorf("%w: %s is not a child of %s", message.ErrRefused, child, e.ExecutionID)
 }
 
-// AsChild returns the record that e's parent should have of e. It reports false while e's first run is RUNNING,
-// because the parent was created with that state.
+// AsChild returns the entry that e's parent execution should store for e. The second result is false while e's first
+// run is RUNNING, because the parent was created with that entry already.
 func (e Execution) AsChild() (Child, bool) {
 	c := Child{ExecutionID: e.ExecutionID, Type: e.Type, Status: e.Status, Run: e.Run}
 	switch {
@@ -183,9 +183,9 @@ func (c Child) supersedes(old Child) bool {
 	return old.Status == Running && c.Status != Running
 }
 
-// Conclude gives a parent the status that its children imply (E9): RUNNING while one
-// runs, then COMPLETED if all are, and otherwise FAILED. A FAILED parent runs again under
-// its next run number. A cancelled parent never changes.
+// Conclude derives a fan-out parent's status from its children (execution/E9): RUNNING while any child runs, then
+// COMPLETED if all have completed, and otherwise FAILED. A FAILED parent that becomes RUNNING again gets its next
+// run number. A cancelled parent never changes.
 func Conclude(parent Execution, now time.Time) (Change, Decision) {
 	status, failed := statusOf(parent.Children)
 	if len(parent.Children) == 0 || parent.Status == Cancelled || status == parent.Status {

@@ -113,7 +113,8 @@ func TestJoin_ReplayedChildRecoversParent(t *testing.T) {
 	}
 }
 
-// A parent finishes once (execution/E1), in the same state whether FirstJoin or Join records its children.
+// A parent execution finishes once (execution/E1). Its final state is the same whether the children's results are
+// recorded after reading the parent (Join) or without a read (FirstJoin).
 func TestJoin_WithoutReadEqualsJoinAfterRead(t *testing.T) {
 	for _, ends := range [][]execution.Status{{execution.Completed, execution.Completed}, {execution.Failed, execution.Completed}, {execution.Completed, execution.Failed}} {
 		seen, unseen := newParent(t, 2), newParent(t, 2)

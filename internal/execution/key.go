@@ -17,7 +17,8 @@ func IDForKey(caller, key string) string {
 	return base64.RawURLEncoding.EncodeToString(digest[:])
 }
 
-// PositionKey is the idempotency key of a batch item that has only the key of its batch.
+// PositionKey derives the idempotency key of a batch item that has none, from the batch's key and the item's
+// index.
 func PositionKey(batchKey string, index int) string {
 	return batchKey + "\x00" + strconv.Itoa(index)
 }
@@ -39,7 +40,7 @@ func BusinessKey(key string) string {
 	return strings.ToValidUTF8(key, "\uFFFD") // a header may contain any bytes
 }
 
-// Caller returns who submitted the execution. It is empty for a child.
+// Caller returns who submitted the execution. It is empty for a child execution.
 func (e Execution) Caller() string {
 	if len(e.History) == 0 {
 		return ""

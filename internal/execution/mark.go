@@ -14,8 +14,8 @@ func (s Stored) Marked() bool {
 	return s.Execution.Status == Running && s.UnsentRun == s.Execution.Run
 }
 
-// Version returns the ETag that API callers see. Clearing a Mark changes the stored ETag, but nothing that
-// callers can see. The ETag from their submission therefore stays valid until the execution really changes.
+// Version returns the ETag that API callers see. Clearing the "unsent" Mark changes the stored ETag, but no field
+// that callers can see. So Version keeps returning the submission's ETag until the execution really changes.
 func (s Stored) Version() ETag {
 	if s.MarkedETag != "" && s.Execution.Status == Running && len(s.Execution.History) == 1 && !s.Extended {
 		return s.MarkedETag

@@ -23,7 +23,7 @@ type Change struct {
 	// cleared after its task was sent.
 	Marked bool
 
-	// Joined is set if a child's state changes.
+	// Joined is set in a change to a fan-out's parent that records a child's new state.
 	Joined *Joined
 
 	// Reopened is set if a new run starts. That clears EndedAt and Failure, which remain
@@ -34,7 +34,7 @@ type Change struct {
 // Reopened holds the settings of a new run.
 type Reopened struct {
 	Run      int
-	Deadline time.Time // zero for a parent, which has no task: only its run changes
+	Deadline time.Time // zero for a parent execution, which has no task of its own and only gets a new run number
 	Asserted bool
 	NewKey   bool
 
@@ -46,7 +46,7 @@ type Reopened struct {
 // Decision is what an event does to an execution.
 type Decision int
 
-// The decisions.
+// The values of Decision.
 const (
 	_             Decision = iota
 	Transition             // the status changes
@@ -67,7 +67,7 @@ func (d Decision) String() string {
 // must write change on the condition that the execution is unchanged.
 func Next(current Execution, ev message.Event, now time.Time) (change Change, d Decision) {
 	if len(current.Children) > 0 {
-		return Change{}, Contradiction // a parent has no task: Join finishes it
+		return Change{}, Contradiction // a parent execution has no task of its own; only its children's results finish it
 	}
 	if ev.Completed != nil {
 		return completed(current, *ev.Completed, now)
@@ -117,7 +117,7 @@ func failed(current Execution, f message.Failed, now time.Time) (Change, Decisio
 	return Change{}, NoOp // failed already, or cancelled
 }
 
-// maxNotes limits how far late events can grow the history.
+// maxNotes is the length of an execution's history from which late events add no more notes.
 const maxNotes = 64
 
 // record adds a note to the history, unless it is there already or the history is full.

@@ -192,7 +192,7 @@ func TestStatuses_MatchDeclarations(t *testing.T) {
 	}
 }
 
-// caseOf names a case of the table. A failure has no digest.
+// caseOf names a test case by the status and the event type. For a completion, it adds the result's digest.
 func caseOf(current execution.Status, e message.Event) string {
 	if c := e.Completed; c != nil {
 		return fmt.Sprintf("%s %s %s", current, e.Type(), c.ResultDigest)

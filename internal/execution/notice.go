@@ -19,8 +19,8 @@ type Notice struct {
 // Finishes reports whether the change moves an execution into a final state.
 func (c Change) Finishes() bool { return c.Status != Running && c.Status != c.From }
 
-// NoticeEntry returns the outbox entry for a final state. A run reaches each state at
-// most once, so the IDs are unique.
+// NoticeEntry returns the outbox entry that announces an execution's final state. A run reaches each state at
+// most once, so the entry's ID and MessageID are unique.
 func NoticeEntry(id string, run int, n Notice) Entry {
 	state := strings.ToLower(string(n.Status))
 	return Entry{
@@ -32,7 +32,7 @@ func NoticeEntry(id string, run int, n Notice) Entry {
 // NoticeEntry returns the outbox entry for the final state that the change reaches.
 func (c Change) NoticeEntry(id string) Entry {
 	run := c.Note.Run
-	if c.Joined != nil || run == 0 { // the note has no usable run: it is about a child, or the history is full
+	if c.Joined != nil || run == 0 { // The history entry c.Note lacks this execution's run if it is about a child, or if the history is full.
 		run = c.FromRun
 	}
 	return NoticeEntry(id, run, Notice{Status: c.Status, EndedAt: c.EndedAt, Result: c.Result, Failure: c.Failure})
@@ -42,15 +42,15 @@ func (c Change) NoticeEntry(id string) Entry {
 // independently, so that an outage of one delays no other.
 type Lane int
 
-// The lanes.
+// The values of Lane. Each groups the outbox entries that need the same service.
 const (
-	LaneTasks         Lane = iota // needs the task queue
-	LaneCancels                   // needs only Cosmos DB
+	LaneTasks         Lane = iota // entries that are sent to the task queue
+	LaneCancels                   // outbox entries of cancels, which need only Cosmos DB
 	LaneNotifications             // needs the notification topic
 	Lanes                         // the number of lanes
 )
 
-// Lane returns the entry's lane.
+// Lane returns the group of outbox entries with which the relay sends this entry.
 func (e Entry) Lane() Lane {
 	switch {
 	case e.Notice == nil:

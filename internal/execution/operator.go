@@ -9,7 +9,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// MaxOperatorReason is the length of an operator's reason, in characters.
+// MaxOperatorReason is the maximum length, in characters, of the reason that an operator gives for an action.
 const MaxOperatorReason = 500
 
 // Operator is the author and reason of a manual action. Both go into the history.
@@ -58,7 +58,8 @@ func UncertainReason(reason string) bool {
 	return reason == message.OutcomeUnknown || reason == message.KeyWindowPassed || reason == message.ClaimMissing
 }
 
-// NeedsAssertion explains why a failure cannot be replayed without an assertion.
+// NeedsAssertion returns an error that explains why a task that failed with this reason can be replayed only if the
+// operator asserts that nothing was applied.
 func NeedsAssertion(reason string) error {
 	if reason == message.ClaimMissing {
 		return errors.New("the workflow's claim is missing, so a replay would repeat every step. If none was applied, replay with assertNothingApplied set to true. Otherwise finish the workflow yourself, and resolve with all")
@@ -66,7 +67,7 @@ func NeedsAssertion(reason string) error {
 	return fmt.Errorf("the downstream call may have succeeded (%s). If it did, resolve the execution. If it did not, replay with assertNothingApplied set to true", reason)
 }
 
-// MaxRuns limits how far replays can grow an execution's document.
+// MaxRuns limits the runs of one execution, so that replays cannot make its document grow without limit.
 const MaxRuns = 1000
 
 // Replay starts another run of a failed execution (E7). asserted means that an operator
@@ -87,7 +88,7 @@ func Replay(current Execution, o Operator, asserted bool, inFlight time.Duration
 	case current.Uncertain() && !asserted:
 		return Change{}, Refusal, NeedsAssertion(current.Failure.Reason)
 	case (asserted || current.Uncertain()) && now.Before(current.SettledAt(inFlight)):
-		// An assertion covers what has happened, not a call that is still in flight.
+		// An operator's assertion that nothing was applied cannot cover a call that is still in flight.
 		return Change{}, Refusal, fmt.Errorf("it failed with %s, and its last call may still take effect: replay after %s", current.Failure.Reason, current.SettledAt(inFlight).Format(time.RFC3339))
 	}
 	deadline := current.nextDeadline(now)
@@ -113,8 +114,8 @@ func (e Execution) nextDeadline(now time.Time) time.Time {
 	return e.NotAfter
 }
 
-// Continue starts the run that does the steps after a resolved one (E7). It needs no
-// assertion and no delay, because the resolved step is not called again.
+// Continue starts a run for the steps that follow a resolved step (execution/E7). Unlike a replay, it never
+// needs an operator's assertion or a delay, because the resolved step is not called again.
 func Continue(current Execution, step string, o Operator, now time.Time) (Change, Decision, error) {
 	switch {
 	case current.Status != Failed:
@@ -144,8 +145,8 @@ func KeepFailed(current Execution, step string, f Failure, o Operator, now time.
 	return Change{From: Failed, FromRun: current.Run, Status: Failed, Failure: &f, Note: note}, Record, nil
 }
 
-// Resolve completes a failed execution from its claim, which an operator has resolved as
-// applied. Nothing is called.
+// Resolve completes a failed execution after an operator has resolved its claim as applied. It makes no downstream
+// call.
 func Resolve(current Execution, c message.Completed, o Operator, now time.Time) (Change, Decision, error) {
 	switch {
 	case len(current.Children) > 0:

@@ -9,7 +9,7 @@ import (
 // Redispatch counts how often a run's task was sent again. It is a separate document,
 // because a write to the execution would invalidate the ETag of the task in flight.
 type Redispatch struct {
-	ID          string `json:"id"` // RedispatchID
+	ID          string `json:"id"` // the document's id; see RedispatchID
 	ExecutionID string `json:"executionId"`
 	Kind        string `json:"kind"` // KindRedispatch, which the relay ignores
 	Run         int    `json:"run"`

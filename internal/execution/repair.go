@@ -33,7 +33,8 @@ func (e Execution) RequestOf(run int) (request, digits string) {
 	return e.Request, e.Digits
 }
 
-// payloadOf returns the payload of a run, and the run of the repair that supplied it, or 0.
+// payloadOf returns the payload that a run used. If a repair supplied that payload, repairedIn is the run
+// that the repair started; otherwise it is 0.
 func (e Execution) payloadOf(run int) (payload jsontext.Value, repairedIn int) {
 	for _, r := range e.Repairs {
 		if r.Run > run {
@@ -51,13 +52,15 @@ func BarRepair(current Execution) Change {
 	return Change{From: Failed, FromRun: current.Run, Status: Failed, ResolvingRun: current.Run}
 }
 
-// HadRequest reports whether a fingerprint is that of the submitted payload, or of a repaired one.
+// HadRequest reports whether the fingerprint (request and digits) matches the execution's original payload, or a
+// payload that an operator's repair has supplied.
 func (e Execution) HadRequest(request, digits string) bool {
 	return e.Request == request && message.SameDigits(e.Digits, digits) ||
 		slices.ContainsFunc(e.Repairs, func(r Repair) bool { return r.Request == request && message.SameDigits(r.Digits, digits) })
 }
 
-// Repair adds a new payload to the change that starts a run. request is its fingerprint.
+// Repair adds an operator's corrected payload to c, a change that starts a new run. request is the fingerprint of
+// that payload.
 func (c *Change) Repair(current Execution, payload jsontext.Value, request string) {
 	c.Note.What = "replayed with a repaired payload"
 	c.Reopened.Repairs = append(slices.Clip(current.Repairs), Repair{

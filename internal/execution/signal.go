@@ -8,8 +8,8 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// SignalEntry returns the outbox entry that takes a signal to the claim of an execution. A
-// repeated request has the same entry.
+// SignalEntry returns the outbox entry from which a signal is copied into an execution's claim. A repeated request
+// gets the same entry ID.
 func SignalEntry(id string, run int, s journal.Signal) Entry {
 	return Entry{ID: KindOutbox + ":~signal:" + s.ID, ExecutionID: id, Kind: KindOutbox, Run: run, Signal: &s}
 }

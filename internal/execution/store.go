@@ -14,18 +14,18 @@ type ETag = wire.ETag
 type Stored struct {
 	Execution Execution
 	ETag      ETag
-	At        time.Time // the time of the response, by the clock of Cosmos DB; zero without a Date header
+	At        time.Time // the reconciler has applied an Extension, because a workflow waits for a long time
 
-	Extended  bool      // the reconciler has stored an Extension
-	IdleUntil time.Time // from the last Extension; zero after a signal or a replay
+	Extended  bool      // the reconciler has stored an Extension, as it does when a workflow waits for a long time
+	IdleUntil time.Time // the reconciler skips the execution until then; zero after a signal or a replay
 	WrittenAt time.Time // the time of the last write, by the clock of Cosmos DB; set only with IdleUntil
 
-	UnsentRun  int  // the run that is marked as unsent, or 0; see Mark
+	UnsentRun  int  // the run whose task message may not have been sent yet, or 0; see Mark
 	MarkedETag ETag // the ETag that the execution had before its Mark was cleared
 }
 
-// Cursor is the position of a listing. Pass an empty one to start. A listing returns an
-// empty one at its end.
+// Cursor is the position in a paged list. Pass "" for the first page. The cursor returned with the last page is
+// "".
 type Cursor string
 
 // Store holds executions and their outbox entries. Every error wraps one of message.Err…,
@@ -60,16 +60,17 @@ type Store interface {
 	// Reopen applies a change and creates an outbox entry in one transactional batch, or
 	// returns message.ErrConflict.
 	Reopen(ctx context.Context, id string, change Change, entry Entry, unchanged ETag) (ETag, error)
-	// Signal creates a signal's outbox entry, adds the note unless it is zero, and ends the
-	// execution's idle time, in one transactional batch. It returns message.ErrConflict
-	// unless the execution is RUNNING, and message.ErrExists if the entry exists.
+	// Signal creates a signal's outbox entry, adds n to the history unless n is zero, and clears the execution's
+	// IdleUntil, in one transactional batch. It returns message.ErrConflict unless the execution is RUNNING, and
+	// message.ErrExists if the entry exists.
 	Signal(ctx context.Context, entry Entry, n Note) (ETag, error)
 	// LoadEntry reads the outbox entry with the same ID, or returns message.ErrNotFound.
 	LoadEntry(ctx context.Context, entry Entry) (Entry, error)
-	// Extend applies an extension, or returns message.ErrConflict.
+	// Extend updates the notAfter and IdleUntil of an execution whose workflow waits for a long time. It returns
+	// message.ErrConflict if the execution has changed.
 	Extend(ctx context.Context, id string, x Extension, unchanged ETag) error
-	// EndIdleTime clears IdleUntil, so that the reconciler checks the execution again. The write needs no ETag, and
-	// changes the stored one.
+	// EndIdleTime clears IdleUntil, so that the reconciler checks the execution again. The write is unconditional,
+	// and changes the execution's ETag.
 	EndIdleTime(ctx context.Context, id string) error
 	// Reserve resets the age of an outbox entry, so that other relays skip it. It returns message.ErrConflict if
 	// another relay has reserved the entry since it was listed.
@@ -79,26 +80,27 @@ type Store interface {
 	// Unsent lists outbox entries older than age by the store's clock: about a hundred at
 	// a time, in no order.
 	Unsent(ctx context.Context, age time.Duration, after Cursor) ([]Entry, Cursor, error)
-	// UnsentIn is Unsent for one lane.
+	// UnsentIn is like Unsent, but lists only one Lane: the entries that wait for the same service.
 	UnsentIn(ctx context.Context, lane Lane, age time.Duration, after Cursor) ([]Entry, Cursor, error)
-	// MarkStopped sets Entry.Stopped, which also resets the entry's age.
+	// MarkStopped records in a cancelled execution's outbox entry that the cancel has reached all of the execution's
+	// claims. The write also resets the entry's age.
 	MarkStopped(ctx context.Context, entry Entry) error
-	// Unchanged lists the IDs of the executions with a given status whose last write has an age from "least" to "most",
-	// by the clock of Cosmos DB. It returns about a hundred at a time, in no order.
+	// Unchanged lists the IDs of the executions that have the given status and were last written between "least" and
+	// "most" ago, by the clock of Cosmos DB. It returns about a hundred at a time, in no order.
 	Unchanged(ctx context.Context, in Status, least, most time.Duration, after Cursor) ([]string, Cursor, error)
-	// Due lists the RUNNING executions that the reconciler should check, in pages like Unchanged. Their last write
-	// and their runAt are at least as old as age, and any IdleUntil has passed.
+	// Due lists the IDs of the RUNNING executions that the reconciler should check, about a hundred at a time. Their
+	// last write and their runAt are at least as old as age, and any IdleUntil has passed.
 	Due(ctx context.Context, age time.Duration, only NewlyDue, after Cursor) ([]string, Cursor, error)
-	// Redispatched reads the re-dispatch count and its age, or returns
-	// message.ErrNotFound.
+	// Redispatched reads how often the reconciler has resent an execution's task, and the age of that record. It
+	// returns message.ErrNotFound if there is no record.
 	Redispatched(ctx context.Context, id string) (Redispatched, error)
-	// Redispatch writes the next count; the ETag is empty for the first. It returns
-	// message.ErrConflict or message.ErrExists if another process wrote it first.
+	// Redispatch stores how often the reconciler has resent a task. The ETag is empty for the first resend. It
+	// returns message.ErrConflict or message.ErrExists if another process stored the new count first.
 	Redispatch(ctx context.Context, r Redispatch, unchanged ETag) error
 }
 
-// NewlyDue limits Store.Due to the executions that became due recently. By selects the reason, and Within how far
-// to look back. The zero value is no limit.
+// NewlyDue limits Store.Due to the executions that recently became due for the reconciler's check. By selects why
+// they became due, and Within how far to look back. The zero value selects all due executions.
 type NewlyDue struct {
 	By     DueBy
 	Within time.Duration
@@ -109,12 +111,12 @@ type DueBy int
 
 // The values of DueBy. Each corresponds to a range query on one indexed path.
 const (
-	DueByAge      DueBy = iota + 1 // the execution's last write is now old enough
-	DueByWait                      // the execution's IdleUntil has passed
-	DueBySchedule                  // the execution's runAt is now long enough ago
+	DueByAge      DueBy = iota + 1 // the execution has gone unchanged for long enough to check it
+	DueByWait                      // the execution's wait (IdleUntil) is over
+	DueBySchedule                  // the execution's scheduled start, runAt, is long enough ago to check it
 )
 
-// Redispatched is a re-dispatch count as it was read.
+// Redispatched is a stored count of how often a task was resent, with the document's ETag and age.
 type Redispatched struct {
 	Redispatch Redispatch
 	ETag       ETag
@@ -127,7 +129,7 @@ type Summary struct {
 
 	IdleUntil   time.Time `json:"-"` // the execution's workflow is suspended until about this time
 	Caller      string    `json:"-"`
-	UnstartedIn string    `json:"-"` // the parent of a child that has no execution yet
+	UnstartedIn string    `json:"-"` // the parent's id, set only for a child that has no execution yet
 }
 
 // Filter selects executions with any of the statuses and any of the types. An empty list
@@ -137,7 +139,7 @@ type Filter struct {
 	Types    []string
 	Since    time.Time // a whole second; if set, only executions created then or later
 
-	// ExceptTypes and DueBy take effect only in Cosmos DB queries.
+	// ExceptTypes and DueBy apply only to Cosmos DB queries. Filtering in memory ignores them.
 	ExceptTypes []string
 	DueBy       time.Time // a whole second; if set, excludes executions that are scheduled or suspended until later
 }

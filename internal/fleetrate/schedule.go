@@ -16,25 +16,26 @@ import (
 )
 
 const (
-	// maxAhead exceeds how far ahead any worker reserves tokens. A token beyond it must come from a wrong clock.
+	// maxAhead is further into the future than any worker reserves a call under the rate limit. A later reservation
+	// must come from a wrong clock.
 	maxAhead = time.Minute
-	// maxWaiting limits how many deferred tasks Schedule.book assumes to be queuing inside a worker. It is well below
-	// the number of tasks that can wait in one worker.
+	// Tasks that the rate limit has postponed may be redelivered together, and then queue inside a worker. maxWaiting
+	// is the longest such queue that Schedule.book allows for. It is well below what one worker can queue.
 	maxWaiting = 50
 )
 
-// Schedule is the stored state of one limit.
+// Schedule is the stored state of a rate limit that all workers share. A token is a time at which one call may start.
 type Schedule struct {
 	From     time.Time `json:"from"`
 	Interval int64     `json:"intervalNanoseconds"`
 	Reserved []byte    `json:"reserved"` // bit i is set if the token at From + i × Interval is reserved
 
-	NextReturn time.Time `json:"nextReturn,omitzero"` // tasks that the limit deferred are scheduled to return until this time, evenly spaced
+	NextReturn time.Time `json:"nextReturn,omitzero"` // NextReturn is the time up to which the retries of rate-limited tasks are already scheduled, evenly spaced.
 }
 
 func (s *Schedule) at(i int) time.Time { return s.From.Add(time.Duration(int64(i) * s.Interval)) }
 
-// free returns the first token that is not reserved and not before t.
+// free returns the index of the first unreserved rate-limit token that is due at or after t.
 func (s *Schedule) free(t time.Time) int {
 	i := max(int((int64(t.Sub(s.From))+s.Interval-1)/s.Interval), 0)
 	for i/8 < len(s.Reserved) && s.Reserved[i/8]&(1<<(i%8)) != 0 {
@@ -43,7 +44,7 @@ func (s *Schedule) free(t time.Time) int {
 	return i
 }
 
-// advance drops the tokens before now, and adapts the schedule to the interval.
+// advance drops the rate-limit tokens that were due before now, and sets the time between tokens to interval.
 func (s *Schedule) advance(now time.Time, interval time.Duration) {
 	var last time.Time
 	if n := len(s.Reserved); n > 0 {
@@ -60,16 +61,17 @@ func (s *Schedule) advance(now time.Time, interval time.Duration) {
 	}
 }
 
-// book records that a worker has deferred tasks, and advances NextReturn so that further tasks return after them.
-// The argument "until" is the end of their return times, and "booked" is how long their calls take at the limit.
-// Other workers may have chosen the same return times, so that tasks queue up when they return. To allow for that,
-// NextReturn always advances by a part of "booked", even if it is already later than "until".
+// book records that a worker has deferred tasks because of the rate limit. It advances NextReturn, so that tasks
+// which are deferred later are also redelivered later. until is the end of the period in which this worker's tasks
+// are redelivered. booked is how long their calls take at the rate limit. Other workers may have chosen the same
+// period, so NextReturn always advances by a part of booked, even if it is already later than until.
 func (s *Schedule) book(now, until time.Time, booked time.Duration) {
 	waiting := min(booked/2, maxWaiting*time.Duration(s.Interval))
 	s.NextReturn = message.Latest(until, message.Latest(s.NextReturn, now).Add(waiting))
 }
 
-// order describes the tokens that a worker wants to reserve: how many, in which period, and how far apart.
+// order describes the rate-limit tokens, one per call, that a worker wants to reserve: how many, in which period,
+// and how far apart.
 type order struct {
 	count       int
 	from, until time.Time
@@ -77,7 +79,8 @@ type order struct {
 	slack       time.Duration // how much shorter than gap one interval may be, after a longer one
 }
 
-// reserve takes the earliest free tokens that fit the order.
+// reserve takes up to o.count of the earliest free rate-limit tokens between o.from and o.until. Each token is
+// the time at which one call may start.
 func (s *Schedule) reserve(o order) (tokens []time.Time) {
 	for due, i := o.from, s.free(o.from); len(tokens) < o.count && !s.at(i).After(o.until); {
 		s.Reserved = append(s.Reserved, make([]byte, max(i/8+1-len(s.Reserved), 0))...)

@@ -9,7 +9,7 @@ import (
 
 var epoch = time.Unix(1e9, 0)
 
-// take reserves tokens as a worker does: it stores the changed schedule only if it gets any.
+// take reserves rate limit tokens as a worker does. It updates s only if at least one token was reserved.
 func take(s *Schedule, interval time.Duration, o order) []time.Time {
 	next := *s
 	next.Reserved = slices.Clone(s.Reserved)
@@ -32,7 +32,7 @@ func TestSchedule_SpacesTokensWhateverIsRequested(t *testing.T) {
 			now = now.Add(time.Duration(random.ExpFloat64() * float64(time.Second)))
 			o := order{count: 1 + random.IntN(50), from: now.Add(time.Duration(random.IntN(500)) * time.Millisecond), gap: interval * time.Duration(random.IntN(30)) / 10}
 			o.until = o.from.Add(lookAhead)
-			tokens := take(&s, interval*time.Duration(1+random.IntN(10)/9), o) // some workers have half the limit
+			tokens := take(&s, interval*time.Duration(1+random.IntN(10)/9), o) // some workers have half the rate limit
 			if len(tokens) > o.count || slices.ContainsFunc(tokens, o.from.After) || slices.ContainsFunc(tokens, o.until.Before) {
 				t.Fatalf("seed %d: got %v for %+v", seed, tokens, o)
 			}

@@ -12,30 +12,32 @@ import (
 )
 
 const (
-	// round is the least time between two writes of one worker.
+	// round is the minimum interval between the Cosmos DB writes with which one worker reserves rate limit tokens.
 	round = time.Second
-	// lookAhead is how far ahead a worker reserves tokens: just past its next write. It is kept short, because a
-	// worker's reserved tokens are lost when it stops.
+	// lookAhead is how far ahead a worker reserves rate-limit tokens: until just after it can next reserve more. It is
+	// kept short, because a worker's reserved tokens are lost when it stops.
 	lookAhead = round + round/4
-	// growth is the factor by which a worker enlarges its reservation if no token of the last one expired unused.
+	// growth is the factor by which a worker enlarges its next reservation of rate-limit tokens, if no token of its
+	// previous reservation expired unused.
 	growth = 8
-	// minInterval is the shortest time between two tokens. It keeps a stored Schedule below 10 KB.
+	// minInterval is the shortest time between two tokens of a rate limit. It keeps a stored Schedule below 10 KB.
 	minInterval = 50 * time.Microsecond
-	// maxLate limits how long after its time a token may still be used, however long the rate's period is.
+	// maxLate limits how long after its due time a rate-limit token may still be used, however long the rate's
+	// period is.
 	maxLate = 10 * time.Second
-	// maxLead limits how long a task may start before its token is due.
+	// maxLead limits how early a task may start, relative to the time at which the rate limit allows its call.
 	maxLead = time.Second
 	// maxDisagreement is how far the estimated Service Bus time may differ from Cosmos DB's before Send corrects it.
 	maxDisagreement = 2 * time.Second
-	// clockLife is how long the best estimate of the broker's clock is preferred to later ones.
+	// clockLife is how long SetClock keeps an estimate of the Service Bus time while newer estimates lag behind it.
 	clockLife = 10 * time.Second
 )
 
-// Store has the schedules of all task types.
+// Store holds each task type's schedule of rate-limit tokens, which all workers share.
 type Store interface {
-	// UpdateSchedule reads a schedule, which is zero at first. If change returns true, it makes one
-	// conditional write, and returns message.ErrConflict if another worker was faster. now is by
-	// the clock of Cosmos DB, which has whole seconds.
+	// UpdateSchedule passes a task type's schedule to change, or the zero Schedule if none is stored. If change
+	// returns true, UpdateSchedule makes one conditional write, and returns message.ErrConflict if another worker
+	// wrote first. now is the time by the clock of Cosmos DB, in whole seconds.
 	UpdateSchedule(ctx context.Context, taskType string, change func(s *Schedule, now time.Time) bool) error
 }
 
@@ -45,23 +47,23 @@ type Store interface {
 type Tokens struct {
 	interval, late time.Duration
 
-	held     []time.Time   // the times of the reserved tokens, sorted, by this process's clock
+	held     []time.Time   // held has the time at which each reserved token allows one call. It is sorted, and uses this process's clock.
 	assigned int           // how many tokens at the start of held are assigned to tasks
-	lead     time.Duration // the average time from a task's assignment until its request is ready
+	lead     time.Duration // the average time from assigning a token to a task until its request is ready
 	callTook time.Duration // the average duration of a call; zero until the first response
 
-	nextReturn time.Time     // the earliest return time for the next deferred task
-	booked     time.Duration // the time that ScheduleReturn has given out since the last write
+	nextReturn time.Time     // the earliest time to schedule the retry of the next task that the rate limit defers
+	booked     time.Duration // How long, at the rate limit, the calls take of the tasks that were deferred since the schedule was last written.
 
 	offset   time.Duration // the broker's clock minus this process's
 	offsetAt time.Time
 
-	// The following fields determine the size and time of the next reservation.
+	// The following fields determine when this worker next reserves rate-limit tokens, and how many.
 	used, expired int       // tokens used and expired since the last reservation
-	last          time.Time // the latest token that this worker has reserved
+	last          time.Time // when the latest rate limit token that this worker has reserved is due
 	writeTook     time.Duration
 	writtenAt     time.Time
-	free          time.Time // the time of the first token that no worker had reserved, as last read
+	free          time.Time // the earliest time for a call that no worker had reserved, as of the last read
 }
 
 // New returns a worker's Tokens for the given rate limit. It has reserved none yet.
@@ -70,8 +72,9 @@ func New(rate message.Rate) *Tokens {
 	return &Tokens{interval: max(time.Duration(interval), minInterval), late: min(rate.Period/10, maxLate), free: time.Now()}
 }
 
-// ScheduleReturn chooses when a task that cannot wait in this process should be delivered again. It reserves no
-// token. ok is false if that time is more than limit away, because too many tasks were deferred earlier.
+// ScheduleReturn chooses when to redeliver a task that cannot wait in this process for the rate limit. It
+// reserves no rate-limit token. ok is false if that time is more than limit away, because too many tasks were
+// deferred earlier.
 func (t *Tokens) ScheduleReturn(now time.Time, calls int, limit time.Duration) (at time.Time, ok bool) {
 	at = message.Latest(message.Latest(t.nextReturn, t.free), now)
 	if at.Sub(now) > limit {
@@ -82,7 +85,8 @@ func (t *Tokens) ScheduleReturn(now time.Time, calls int, limit time.Duration) (
 	return at, true
 }
 
-// Free returns the time of the first token that no worker had reserved when the schedule was last read.
+// Free returns the earliest time at which the shared rate limit allows a call that no worker has reserved, as of the
+// last read of the schedule.
 func (t *Tokens) Free() time.Time { return t.free }
 
 // SetClock records an estimate of the broker's time. Each estimate lags by the transit time of the message that
@@ -100,7 +104,8 @@ func (t *Tokens) dropExpired(now time.Time) {
 	}
 }
 
-// Wait returns how long it is until Assign may be called. ok is false if every token is assigned.
+// Wait returns the time until the next rate-limit token may be assigned to a task. ok is false if every token is
+// already assigned.
 func (t *Tokens) Wait(now time.Time) (wait time.Duration, ok bool) {
 	if t.dropExpired(now); t.assigned == len(t.held) {
 		return 0, false
@@ -108,13 +113,13 @@ func (t *Tokens) Wait(now time.Time) (wait time.Duration, ok bool) {
 	return max(t.held[t.assigned].Sub(now)-t.lead, 0), true
 }
 
-// Assign sets a token aside for a task.
+// Assign sets one of this worker's rate-limit tokens aside for a task.
 func (t *Tokens) Assign() { t.assigned++ }
 
 // Withdraw undoes Assign, for a task that made no request.
 func (t *Tokens) Withdraw() { t.assigned = max(t.assigned-1, 0) }
 
-// Ready records how long a task took from its assignment until it could make its request.
+// Ready records how long a task took, after it was assigned a rate limit token, until it could make its request.
 func (t *Tokens) Ready(took time.Duration) { t.lead = (t.lead + min(took, maxLead)) / 2 }
 
 // Called records how long a request took.
@@ -123,7 +128,8 @@ func (t *Tokens) Called(took time.Duration) {
 	t.callTook = (3*cmp.Or(t.callTook, took) + took) / 4
 }
 
-// Take uses a token if one is due. Otherwise it returns the wait for the next, or zero if none is held.
+// Take uses a rate-limit token if one is due. Otherwise it returns the time until the next token is due, or zero
+// if this worker has reserved none.
 func (t *Tokens) Take(now time.Time) (taken bool, wait time.Duration) {
 	if t.dropExpired(now); len(t.held) == 0 {
 		return false, 0
@@ -136,16 +142,16 @@ func (t *Tokens) Take(now time.Time) (taken bool, wait time.Duration) {
 	return true, 0
 }
 
-// Demand counts the tasks that need a token.
+// Demand counts a worker's tasks that need a token of the rate limit that all workers share.
 type Demand struct {
 	Waiting int           // all tasks that need a token
 	Ready   int           // the tasks that wait only for a token
 	Claimed int           // the tasks that have already acquired their claim
 	Slots   int           // how many tasks of the type may run at once
-	Pace    time.Duration // the worker's own least time between two calls, if it has one
+	Pace    time.Duration // the minimum time between two calls under this worker's own rate limit, if any
 }
 
-// Request is one attempt to reserve tokens.
+// Request is one attempt to reserve tokens of the rate limit that the workers share.
 type Request struct {
 	order                          // order.from is by this process's clock; Send computes order.until
 	interval, offset, delay, ahead time.Duration
@@ -157,8 +163,8 @@ type Request struct {
 	err             error
 }
 
-// Plan returns the next request to reserve tokens. If none is due, it returns how long to wait before calling Plan
-// again.
+// Plan returns the next request to reserve rate-limit tokens. If none is due, it returns how long to wait before
+// calling Plan again.
 func (t *Tokens) Plan(now time.Time, d Demand) (r *Request, wait time.Duration) {
 	// Reserve further ahead if Cosmos DB is slow: the next reservation needs a read and a write, and a slow write
 	// often conflicts.
@@ -176,8 +182,8 @@ func (t *Tokens) Plan(now time.Time, d Demand) (r *Request, wait time.Duration) 
 	if d.Waiting <= len(t.held)-t.assigned && t.used == 0 {
 		return nil, round / 4
 	}
-	// A token that expires unused is lost to all workers. So space the tokens no closer than this worker can make
-	// calls, and reserve more only while it uses all of them and has a backlog.
+	// A rate-limit token that expires unused is lost to all workers. So space the tokens no closer than this worker
+	// can make calls, and reserve more tokens only while the worker uses all that it has and tasks are waiting.
 	gap := max(d.Pace, (t.lead+t.callTook)*11/10/time.Duration(d.Slots))
 	count := max(t.used, d.Ready, 1)
 	if overtakes {
@@ -192,7 +198,8 @@ func (t *Tokens) Plan(now time.Time, d Demand) (r *Request, wait time.Duration) 
 	return &Request{order: o, interval: t.interval, offset: t.offset, delay: t.lead + t.writeTook, ahead: ahead, nextReturn: t.nextReturn, booked: t.booked}, 0
 }
 
-// Send reserves the requested tokens in the stored schedule. The caller need not hold the lock that guards Tokens.
+// Send reserves the requested rate-limit tokens in the task type's stored Schedule. The caller need not hold the
+// lock that guards Tokens.
 func (r *Request) Send(ctx context.Context, store Store, taskType string) {
 	sent := time.Now()
 	r.err = store.UpdateSchedule(ctx, taskType, func(s *Schedule, stored time.Time) bool {
@@ -219,7 +226,7 @@ func (r *Request) Send(ctx context.Context, store Store, taskType string) {
 	})
 }
 
-// Finish adds the tokens that r.Send has reserved to t, and returns the error of r.Send.
+// Finish adds to t the rate-limit tokens that r.Send has reserved, and returns the error of r.Send.
 func (t *Tokens) Finish(r *Request, now time.Time) error {
 	// The jitter keeps workers that have started together from colliding in every round.
 	t.writtenAt = now.Add(rand.N(round / 10))

@@ -9,7 +9,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// slowStore has one schedule, and delays the response to each read.
+// slowStore is a fake Store with one rate-limit schedule. It delays the response to each read.
 type slowStore struct {
 	schedule Schedule
 	delay    time.Duration

@@ -10,7 +10,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// own is a handler as cmd/worker/own.go would declare it.
+// own is a user-written handler with a fixed declaration and outcome.
 type own struct {
 	declared message.Declaration
 	outcome  message.Outcome

@@ -19,7 +19,8 @@ type Handler struct {
 	Steps  []Step // a handler that makes one call has one step, without a name
 	Retry  RetryPolicy
 	Limits message.Limits
-	// Deadline is how long a task may wait for its downstream. Zero selects its source's default.
+	// Deadline is how long a task may wait for its downstream. Zero selects the default for the worker's kind of
+	// queue.
 	Deadline time.Duration
 
 	Unquotes bool // if the payload is a string that holds a JSON object, the handler decodes that object
@@ -30,7 +31,7 @@ type Handler struct {
 	StepTimeout time.Duration
 }
 
-// RetryPolicy limits and spaces the calls of a run.
+// RetryPolicy sets how often a failed call is tried in one run, and the backoff between the calls.
 type RetryPolicy struct {
 	Attempts               int // the number of tries after which the task fails
 	BackoffMin, BackoffMax time.Duration
@@ -59,7 +60,7 @@ type Step struct {
 	NeedsValue bool // the workflow cannot continue without the result's value
 
 	// These fields apply only if the handler declares a fixed list of steps, and that list runs as a workflow.
-	Listed      bool     // the step is from such a list, so its Digest must not change even after it has finished
+	Listed      bool     // the step is from a fixed list, so its Digest must not change even after it has finished
 	Last        bool     // the step's result is also the result of the task
 	Later       []string // the names of the steps after it
 	Compensates bool     // the step runs only to undo another step
@@ -86,7 +87,7 @@ type Step struct {
 	Call Func
 
 	// Prepare, if set, waits for what a non-idempotent call needs, such as an access token. It runs before
-	// callStarted is saved, so a crash during the wait does not make the outcome unknown. If ready is false, the
+	// callStarted is saved, so a crash during the wait does not make the outcome unknown. If it returns false, its
 	// outcome has the cause NotSent.
 	Prepare func(context.Context) (o Outcome, ready bool)
 
@@ -103,9 +104,9 @@ type Step struct {
 	// Applied with the result, NotApplied if it found nothing, or Unknown after an error.
 	Lookup Func
 
-	// Probe, if set, checks the step's downstream without risking a task. It returns nil if
-	// the downstream has recovered from failures of the given class, and
-	// message.ErrNoProbe if it cannot check for that class. The class is empty before a worker's first call.
+	// Probe, if set, checks the step's downstream without using a real task. It returns nil if the downstream has
+	// recovered from the given class of failure, such as a timeout, and message.ErrNoProbe if it cannot check for that
+	// class. The class is empty for the check before a worker's first call.
 	Probe func(ctx context.Context, after message.FailureClass) error
 	// HasHealthCheck reports that Probe runs a user's Go function.
 	HasHealthCheck bool
@@ -120,8 +121,8 @@ func (e *ProbeError) Error() string { return e.Description }
 // whether the lease was lost, the process is stopping or the timeout has passed.
 type Func func(ctx context.Context, c Call) Outcome
 
-// Middleware surrounds a Func. kind is claim.KindCall, KindPoll or KindLookup. If the middleware calls next, its
-// own outcome is ignored. Otherwise that outcome only decides whether and when to retry.
+// Middleware wraps a Func. kind is claim.KindCall, KindPoll or KindLookup. If the middleware calls next, the Outcome
+// that the middleware returns is ignored. If it does not, its Outcome decides only whether and when to retry.
 type Middleware func(ctx context.Context, kind string, c Call, next func(context.Context) Outcome) Outcome
 
 // Call is the input of a Func.

@@ -14,7 +14,7 @@ import (
 type Outcome struct {
 	Kind Kind
 
-	Result    Result    // if Applied
+	Result    Result    // set if Kind is Applied
 	Operation Operation // if Accepted
 	Retry     Retry     // if NotApplied or Unknown
 	Cause     Cause     // if NotApplied or Unknown
@@ -27,10 +27,10 @@ type Outcome struct {
 	Sent Sent
 }
 
-// Kind is one of the four outcomes.
+// Kind classifies an Outcome: Applied, NotApplied, Unknown or Accepted.
 type Kind int
 
-// The zero value is no outcome, and is treated as Unknown.
+// The kinds of outcome of a call. The zero value is treated as Unknown.
 const (
 	_          Kind = iota
 	Applied         // the effect exists, from this call or an earlier one with the same key
@@ -48,39 +48,40 @@ type Result struct {
 	Omitted string         // sha256:… of a response that is too large to store
 }
 
-// Operation is what Poll needs to find an accepted operation.
+// Operation identifies work that the downstream has accepted but not finished, so that Poll can query its status.
 type Operation struct {
 	Ref string // for example a URL; if Poll returns it empty, the stored Ref stays
 
-	// Digest is stored with Ref. A handler that leaves secrets out of Ref uses it to
-	// check that it has restored them correctly.
+	// Digest is stored with Ref. A handler that leaves secrets out of Ref must put them back before it polls, and uses
+	// Digest to check the restored value.
 	Digest string
 }
 
 // Retry is the handler's advice on repeating a request that did not succeed.
 type Retry int
 
-// The kinds of advice.
+// The values of Retry, which tells the worker whether to repeat a failed call.
 const (
 	Final   Retry = iota // a repeat would end the same way
-	Counted              // a repeat may succeed, and this failure spends a try
-	Free                 // the downstream only asks to wait, which spends no try
+	Counted              // a repeat may succeed, and this failure counts towards the retry limit
+	Free                 // the downstream only asks to wait, which does not count towards the retry limit
 )
 
-// Cause marks the failures that have rules of their own.
+// Cause identifies failures that the worker handles specially, such as a request that was never sent.
 type Cause int
 
-// The causes. The zero value is an ordinary failure.
+// The values of Cause. The zero value is an ordinary failure.
 const (
 	_ Cause = iota
 
-	// NotSent, with NotApplied, means that no request was attempted, for example for lack
-	// of a token. Even a non-idempotent step may then be retried.
+	// NotSent, with NotApplied, means that no request was attempted, for example because no access token was
+	// available. Even a non-idempotent step may then be retried.
 	NotSent
-	// Stored means that the downstream repeats this response for every call with this key.
+	// Stored means that the downstream has stored this response, and returns it for every call with the same
+	// idempotency key.
 	Stored
-	// Conflict is a rejection that may also mean "an earlier call is still running", such
-	// as an undeclared 409. It is retried if an earlier call may have been applied.
+	// Conflict is a rejection that may also mean "an earlier call is still running", such as a 409 whose meaning the
+	// handler does not declare. The call is retried if an earlier call may have been applied.
 	Conflict
 )
 
@@ -89,7 +90,7 @@ type Report struct {
 	Status      int                  // HTTP status, or 0 without a response
 	Class       message.FailureClass // set if the failure concerns the downstream and not this task
 	Description string               // logged and traced, so it never quotes the payload
-	Warning     string               // a defect of an applied result; logged too
+	Warning     string               // a problem with the result of a call that was applied; logged
 	Detail      string               // may quote the payload, so it is stored but not logged
 	Excerpt     string               // the start of an error body; stored but not logged
 }

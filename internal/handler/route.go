@@ -13,12 +13,12 @@ import (
 // KeyForm is how an idempotency key is written.
 type KeyForm string
 
-// The forms of a key.
+// The forms in which an idempotency key can be sent.
 const (
 	Bare   KeyForm = "bare"
 	Quoted KeyForm = "quoted" // an RFC 8941 string, as in the IETF draft of Idempotency-Key
 	UUID   KeyForm = "uuid"   // derived from the key
-	Hashed KeyForm = "hashed" // the MessageID of a workflow's send
+	Hashed KeyForm = "hashed" // a hash of the key, used as the MessageID when a workflow sends a message
 )
 
 // Write returns key in the form f, or "" for an unknown form. Its results must never change between releases,
@@ -46,7 +46,7 @@ type Sent = wire.Sent
 // look for the call if the worker dies. It does not affect how the task runs.
 type Route struct {
 	Sent         // Sent.Key is set only if it cannot be derived from the idempotency key and Form
-	Form KeyForm `json:"form,omitzero"` // how the idempotency key is written
+	Form KeyForm `json:"form,omitzero"` // the format in which the idempotency key is sent, such as quoted or as a UUID
 }
 
 // With returns the description of a call that uses this route and the given idempotency key.
@@ -70,7 +70,8 @@ func (r Route) Observed(key string, o Outcome) Sent {
 	return StorableSent(sent)
 }
 
-// Limits of a stored Sent. The longest key that a worker derives fits.
+// The longest idempotency key, and the longest other field, of a Sent that is stored in a claim. Every key that a
+// worker derives fits.
 const (
 	maxSentKey  = 255
 	maxSentText = 160

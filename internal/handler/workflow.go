@@ -15,11 +15,11 @@ import (
 // Task, Type, Payload, Round and OriginalKey.
 type Workflow func(ask Ask, c Call) (Outcome, error)
 
-// Ask passes a request to the worker. If the task must wait or has failed, Ask does not
-// return: it ends the goroutine of the workflow function.
+// Ask passes a workflow function's request, such as to run a step or to sleep, to the worker. If the task must
+// wait or has failed, Ask does not return: it ends the goroutine of the workflow function.
 type Ask func(Request) Reply
 
-// Request is what a workflow function asks for.
+// Request is what a workflow function asks the worker to do next, such as run a step, sleep or wait for a signal.
 type Request struct {
 	Kind RequestKind
 	Step Step          // for AskStep and AskCompensate. Other kinds set only Step.Name; AskSignal also sets Step.Expects
@@ -29,8 +29,10 @@ type Request struct {
 	// An error means that the function cannot use the value. Read must not panic.
 	Read func(message.StepResult) error
 
-	Any     []Signal // for AskSignal with several signals; replaces Step.Expects and Read
-	Payload []byte   // for AskContinue: JSON
+	// Any lists the signals of an AskSignal request that waits for any of several. Step.Expects and Read are then
+	// unused.
+	Any     []Signal
+	Payload []byte // for AskContinue: the next round's payload, as JSON
 
 	Reason string // for AskStop: a dead-letter reason
 	Report Report // for AskStop
@@ -40,7 +42,7 @@ type Request struct {
 type Signal struct {
 	Name    string
 	Expects shape.Example
-	Read    func(message.StepResult) error // see Request.Read
+	Read    func(message.StepResult) error // receives the signal's value; an error means that it is unusable
 }
 
 // ReadSignal passes a signal's value to the Read function that the request has for that signal.
@@ -58,14 +60,14 @@ func (r Request) ReadSignal(name, value string) error {
 // RequestKind is the operation of a Request.
 type RequestKind int
 
-// The operations.
+// The requests that a workflow function can make to its worker.
 const (
 	_             RequestKind = iota
 	AskStep                   // run Step, or return its recorded result
 	AskCompensate             // register Step to undo the last applied step
 	AskSleep                  // continue after Wait
 	AskSignal                 // continue when the named signal arrives, or after Wait
-	AskPatched                // report whether the task is new enough for the named change
+	AskPatched                // Workflow.Patched: report whether the task takes the new branch of the named code change
 	AskStop                   // fail the task without compensations
 	AskContinue               // end the round, and start the function again with Payload
 )
@@ -74,7 +76,7 @@ const (
 type Reply struct {
 	Rejection *Rejection // AskStep: the downstream rejected the step, and nothing was applied
 	TimedOut  bool       // AskSignal: no signal arrived in time
-	Signal    string     // AskSignal: the name of the signal that ended the wait
+	Signal    string     // for an AskSignal request, the name of the signal that ended the wait
 	Patched   bool       // AskPatched: the task runs the changed code
 
 	// Err is set if the request was ignored, because it came from another goroutine or after the workflow function
@@ -82,14 +84,14 @@ type Reply struct {
 	Err error
 }
 
-// Rejection is the recorded form of a downstream's final refusal. A workflow function
-// that fails because of one returns an error that wraps it.
+// Rejection records that the downstream permanently rejected a step. A workflow function that fails for that
+// reason returns an error that wraps the Rejection.
 type Rejection struct {
 	Step        string `json:"-"`               // not stored, because the journal's entry has the name
 	Status      int    `json:"status,omitzero"` // the HTTP status, or 0
 	Description string `json:"description"`     // a summary of the step's error
 	Detail      string `json:"detail,omitzero"` // may quote the payload, so it is never logged
-	Stored      bool   `json:"stored,omitzero"` // the downstream repeats it under this key
+	Stored      bool   `json:"stored,omitzero"` // the downstream returns the same rejection for this idempotency key
 }
 
 func (r *Rejection) Error() string { return "step " + r.Step + " was rejected: " + r.Description }

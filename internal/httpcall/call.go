@@ -28,13 +28,13 @@ type Call struct {
 	mu       sync.Mutex
 	evidence evidence
 	last     result     // the result of the newest request that shows the downstream's health
-	urls     []*url.URL // the URLs of the newest requests, for Redact
+	urls     []*url.URL // the URLs of the newest requests, which Redact masks
 	span     *span      // the newest request's span, left open so that End can add the call's outcome
 	ended    bool
 	effect   handler.Sent // the newest request that may have an effect, preferring one with a key
 }
 
-// maxURLs limits the URLs that a call retains for Redact.
+// maxURLs limits how many request URLs a call remembers so that Redact can mask them.
 const maxURLs = 16
 
 type callKey struct{}
@@ -51,9 +51,10 @@ func callOf(ctx context.Context) *Call {
 	return call
 }
 
-// Correct checks a handler's outcome against the requests that the call made. If they contradict "not applied",
-// the outcome becomes unknown (H2). That does not change whether the task is retried, except after a Conflict.
-// Correct also adds the last status, for the circuit breaker and the backoff.
+// Correct checks a handler's outcome against the HTTP requests that the handler sent. If the outcome is "not applied"
+// but a request may have had an effect, the outcome becomes unknown (H2). Whether the task is retried stays the
+// same, except that a Conflict is then retried. Correct also adds the last HTTP status, for the circuit breaker and
+// the backoff.
 func (c *Call) Correct(o handler.Outcome) handler.Outcome {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -72,7 +73,8 @@ func (c *Call) Correct(o handler.Outcome) handler.Outcome {
 	return o
 }
 
-// Sent returns the host and the key header of the call's request, as far as the transport has seen them.
+// Sent returns the host and the idempotency key header of the call's request, if the transport has seen
+// them.
 func (c *Call) Sent() handler.Sent {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -86,7 +88,7 @@ func (c *Call) Unreachable() string {
 	return c.last.unreachable
 }
 
-// End finishes the call. The span of its last request receives the outcome.
+// End finishes the call, and records its outcome on the trace span of the call's last HTTP request.
 func (c *Call) End(o handler.Outcome) {
 	if c.onEnd != nil {
 		c.onEnd()
@@ -101,7 +103,7 @@ func (c *Call) End(o handler.Outcome) {
 	}
 }
 
-// retainSpan keeps s open until the next request or the call ends.
+// retainSpan keeps s open until the call makes its next request, or until the call ends.
 func (c *Call) retainSpan(s *span) {
 	c.mu.Lock()
 	if !c.ended {
@@ -124,8 +126,8 @@ type record struct {
 func (c *Call) start(r *request, own bool) (*record, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// A request that equals one in flight is blocked only if it is this call's own and its whole body was
-	// hashed. Otherwise it may be another task's request, or another upload with the same first bytes.
+	// If an identical request is in flight, r is blocked only if r certainly belongs to this call and its whole body
+	// was hashed. Otherwise r may be another task's request, or another upload that starts with the same bytes.
 	if c.step.AtMostOnce && r.effectful && c.evidence.repeats(r.identity, own && r.exact) {
 		c.evidence.blockRepeat()
 		c.report.noteRefused()
@@ -152,7 +154,8 @@ func (r *record) finish(got result, health bool) {
 	r.entry.applied = got.mayBeApplied()
 }
 
-// bodyFailed notes that the handler could not read the response, and may try again.
+// bodyFailed records that the handler could not read the response's body, and so may repeat a request that the
+// downstream has applied.
 func (r *record) bodyFailed() {
 	r.call.mu.Lock()
 	defer r.call.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/handler"
 )
 
-// Meaning is what a response implies for the effect, and whether to retry.
+// Meaning classifies an HTTP response: whether the call was applied, and whether to retry it.
 type Meaning struct {
 	Kind  handler.Kind
 	Retry handler.Retry
@@ -30,7 +30,7 @@ var (
 	unknownWait  = Meaning{handler.Unknown, handler.Free}
 )
 
-// Outcome returns an outcome with this meaning.
+// Outcome returns a handler.Outcome with the Kind and Retry of m, and the given description.
 func (m Meaning) Outcome(description string) handler.Outcome {
 	return handler.Outcome{Kind: m.Kind, Retry: m.Retry, Report: handler.Report{Description: description}}
 }
@@ -38,12 +38,12 @@ func (m Meaning) Outcome(description string) handler.Outcome {
 // Rules adapt the classification of HTTP statuses to one downstream.
 type Rules struct {
 	InProgress     int    // the status that means "an earlier call with this key is still running", or 0
-	ReplayedHeader string // the header that marks a stored response, if any
+	ReplayedHeader string // the header, if any, that marks a response as replayed for a repeated key
 	Repeatability  bool   // the downstream implements OASIS Repeatable Requests
 }
 
-// meaning is the table of status rules for a response that is not a 2xx. A replayed
-// response is one that the downstream stored under the key.
+// meaning classifies a status other than 2xx. replayed is true if the downstream repeated a response that it
+// had stored under the idempotency key.
 func (rules Rules) meaning(status int, replayed bool) Meaning {
 	switch {
 	case rules.InProgress != 0 && status == rules.InProgress:
@@ -55,13 +55,13 @@ func (rules Rules) meaning(status int, replayed bool) Meaning {
 	case status == http.StatusUnauthorized && !replayed:
 		return Deferred // wait for a valid credential
 	case status == http.StatusServiceUnavailable:
-		return unknownWait // usually not processed, but a proxy can also send it afterwards
+		return unknownWait // A 503 usually means that the request was not processed, but a proxy can also send one after processing.
 	case status == http.StatusRequestTimeout, status >= 500 && status <= 599:
 		return UnknownRetry
 	case status == http.StatusTemporaryRedirect, status == http.StatusPermanentRedirect:
 		return Rejected // not processed, and redirects are not followed
 	case status >= 400 && status <= 499:
-		return Rejected // includes a key that was reused for another request
+		return Rejected // includes the error for an idempotency key that was reused for another request
 	}
 	return UnknownFinal // other redirects (303 often follows a success) and undefined statuses
 }
@@ -85,14 +85,15 @@ func (rules Rules) replayed(r *Response) bool {
 	return value != "" && !strings.EqualFold(value, "false")
 }
 
-// Stored reports whether the downstream will repeat a rejection for every call with its key.
+// Stored reports whether the headers of r show that the downstream has stored this response, and will return it
+// for every call with the same idempotency key.
 func (rules Rules) Stored(r *Response) bool {
 	return rules.replayed(r) || rules.Repeatability && strings.EqualFold(r.Header.Get("Repeatability-Result"), "accepted")
 }
 
-// Classify applies the status rules to a result of http.Client.Do that is not a 2xx, and
-// returns and closes the body. An error is an unknown outcome unless a [Transport] marked it:
-// even a dial error can follow a redirect, or net/http's resend of an applied request.
+// Classify returns the outcome of an http.Client.Do that failed or got a status other than 2xx. It also
+// returns the response body, and closes it. An error is an unknown outcome unless a [Transport] marked the request
+// as unsent: even a dial error can follow a redirect, or net/http's resend of an applied request.
 func Classify(raw *http.Response, err error) (_ handler.Outcome, body []byte) {
 	if err != nil {
 		o := NoResponse(context.Background(), "the request", WithoutURL(err))
@@ -125,7 +126,7 @@ func NoResponse(ctx context.Context, name string, err error) handler.Outcome {
 	return o
 }
 
-// Reason puts the cause of a cancellation before the error that resulted from it.
+// Reason returns the text of err. If ctx was cancelled with a different cause, it returns "cause (err)".
 func Reason(ctx context.Context, err error) string {
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
 		return fmt.Sprintf("%v (%v)", cause, err)
@@ -136,9 +137,9 @@ func Reason(ctx context.Context, err error) string {
 // maxErrorBody limits how much of an error body is examined.
 const maxErrorBody = 64 << 10
 
-// Failed describes a response that is not a success. Only a problem's title goes
-// into the description, which is logged: it is the same for all problems of its kind
-// (RFC 9457, section 3.1.3), while the rest of the body may repeat the payload.
+// Failed returns the outcome of an unsuccessful response. The description is logged, and the body may repeat the
+// payload. So the description quotes only the title of a problem details body, which is the same for all errors
+// of its kind (RFC 9457, section 3.1.3).
 func (r *Response) Failed(m Meaning, description string) handler.Outcome {
 	o := m.Outcome(description)
 	o.Excerpt = strings.Join(strings.Fields(string(r.Body[:min(len(r.Body), maxErrorBody)])), " ")

@@ -30,7 +30,8 @@ func NewClient(base http.RoundTripper) *Client {
 // SetTelemetry sets the telemetry for requests that start from now on.
 func (c *Client) SetTelemetry(t *Telemetry) { c.transport.telemetry.Store(t) }
 
-// Begin is like the function [Begin]. The client also tracks the call as running until [Call.End].
+// Begin starts to track one downstream call, as the package-level [Begin] does. The client also lists the call as
+// running until [Call.End].
 func (c *Client) Begin(ctx context.Context, step Step) (context.Context, *Call) {
 	ctx, call := Begin(ctx, step)
 	call.onEnd = func() {
@@ -50,11 +51,11 @@ func (c *Client) HTTP(fallback *Call) *http.Client {
 	return &http.Client{Transport: clientTransport{c, fallback}, CheckRedirect: NoRedirect}
 }
 
-// NoRedirect is an http.Client's CheckRedirect that returns the redirect itself.
+// NoRedirect is a CheckRedirect function that makes an http.Client return a redirect instead of following it.
 func NoRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
-// owners returns the calls to which a request is attributed: the first candidate that is still running or, if none
-// is, all running calls.
+// owners returns the handler calls that may have sent an HTTP request. That is the first candidate that is still
+// running or, if there is none, every running call.
 func (c *Client) owners(candidates ...*Call) owners {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -96,7 +97,7 @@ func NewPool(concurrency int) *http.Transport {
 		MaxIdleConnsPerHost:    max(concurrency, minIdlePerHost),
 		IdleConnTimeout:        30 * time.Second, // shorter than the usual timeouts of load balancers
 		MaxResponseHeaderBytes: maxResponseHeader,
-		DisableCompression:     true, // YAML handlers decompress, whether or not they requested it
+		DisableCompression:     true, // YAML handlers decompress responses themselves, even those that were compressed without being asked.
 		ForceAttemptHTTP2:      true,
 		// A timeout cancels only its HTTP/2 stream. Without pings, calls would keep
 		// using a connection that has gone silent.

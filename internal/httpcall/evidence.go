@@ -27,7 +27,7 @@ type entry struct {
 	effectful bool
 	number    int
 	alone     bool // no other request was active when it started
-	applied   bool // its result shows that it may have been applied
+	applied   bool // the request's result shows that it may have had an effect
 }
 
 func (e *evidence) start(identity fingerprint, effectful bool) entry {

@@ -5,17 +5,18 @@ import (
 	"sync/atomic"
 )
 
-// Interventions record that the transport had to protect a call from its handler. The crash
-// test reports them, because the handler would be unsafe with any other client.
+// Interventions record the unsafe actions of a handler that the HTTP transport has blocked or corrected. The crash
+// test reports them, because the handler would be unsafe with any other HTTP client.
 type Interventions struct {
 	RefusedRepeat atomic.Bool // an at-most-once call repeated a request
-	Overruled     atomic.Bool // the requests contradicted the handler's "not applied"
+	Overruled     atomic.Bool // the handler reported "not applied", but a request may have had an effect
 	Abandoned     atomic.Bool // a request with an effect was cancelled because its call had ended
 }
 
 type interventionsKey struct{}
 
-// WithInterventions returns a context whose calls report to i.
+// WithInterventions returns a context that makes this package record in i when it intervenes in a handler's call,
+// for example by blocking a repeated request.
 func WithInterventions(ctx context.Context, i *Interventions) context.Context {
 	return context.WithValue(ctx, interventionsKey{}, i)
 }
@@ -32,7 +33,8 @@ func (i *Interventions) noteOverruled() {
 	}
 }
 
-// noteCancelled is called for a request with an effect whose context was cancelled. c may be nil.
+// noteCancelled records that a request which may have an effect was cancelled. If the call had already
+// ended, it reports the request as abandoned. c may be nil.
 func (c *Call) noteCancelled() {
 	if c == nil || c.report == nil {
 		return

@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-// maxInspected is how much of a request body identifies the request.
+// maxInspected is how many bytes of a request body are hashed to recognise a repeated request.
 const maxInspected = 64 << 10
 
 // fingerprint is equal for a request and its repeats. It omits the headers, in which SDKs
@@ -32,7 +32,7 @@ type request struct {
 	effectful  bool // the request may have an effect
 	resendable bool // net/http may resend it
 	identity   fingerprint
-	exact      bool // identity covers the whole body
+	exact      bool // the fingerprint in identity covers the whole body
 }
 
 // newRequest copies r. If it fails, it has closed r's body.
@@ -62,7 +62,7 @@ func newRequest(ctx context.Context, r *http.Request, kind Kind) (*request, erro
 	return q, nil
 }
 
-// key returns the request's idempotency key and its header, if that has a usual name.
+// key returns the name and value of the request's Idempotency-Key or X-Idempotency-Key header, if it has one.
 func (r *request) key() (header, key string) {
 	for _, name := range [...]string{"Idempotency-Key", "X-Idempotency-Key"} {
 		if key := r.Header.Get(name); key != "" {
@@ -85,7 +85,7 @@ func (r *request) peekBody() ([]byte, error) {
 	}
 	if r.exact = len(start) < maxInspected; r.exact {
 		r.closeBody()
-		r.Body = io.NopCloser(bytes.NewReader(start)) // net/http writes this type together with the headers
+		r.Body = io.NopCloser(bytes.NewReader(start)) // net/http recognises an in-memory reader, and sends its bytes together with the headers.
 		return start, nil
 	}
 	r.Body = struct {
@@ -103,8 +103,9 @@ func (r *request) closeBody() {
 
 var oauthGrant = regexp.MustCompile(`^(client_credentials|refresh_token|authorization_code|password|urn:.+)$`)
 
-// RequestsToken recognises an OAuth token request by its grant_type. The standard form is a
-// form body. Some servers accept JSON or a query, which count only at a token endpoint.
+// RequestsToken reports whether a request asks for an OAuth token, judging by its grant_type. The standard puts
+// grant_type in a form body. Some servers accept it in JSON or in the query, but that is recognised only if the
+// URL looks like a token endpoint.
 func RequestsToken(u *url.URL, mediaType string, body []byte) bool {
 	if mediaType == "application/x-www-form-urlencoded" {
 		if form, err := url.ParseQuery(string(body)); err == nil && oauthGrant.MatchString(form.Get("grant_type")) {

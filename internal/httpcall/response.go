@@ -98,10 +98,11 @@ func StatusClass(status int) message.FailureClass {
 	return ""
 }
 
-// longestAfter limits Retry-After. The task's deadline and key window also apply.
+// longestAfter caps the wait that a Retry-After header can request. The task's deadline and key window also apply.
 const longestAfter = 30 * 24 * time.Hour
 
-// minUnixTime separates a number of seconds from a Unix time, which many APIs send instead.
+// minUnixTime is the threshold at which a number in Retry-After is read as a Unix time, which many APIs send,
+// instead of as a delay in seconds.
 const minUnixTime = 1e9
 
 // RetryAfter parses Retry-After (RFC 9110 §10.2.3), which is seconds or a date. It also accepts
@@ -122,7 +123,7 @@ func RetryAfter(header http.Header, now time.Time) time.Duration {
 	if err != nil || math.IsNaN(seconds) {
 		return 0
 	}
-	if seconds > 1000*minUnixTime { // in milliseconds
+	if seconds > 1000*minUnixTime { // so large a value is a Unix time in milliseconds
 		seconds /= 1000
 	}
 	if seconds > minUnixTime {

@@ -48,7 +48,8 @@ type unsentError struct{ error }
 
 func (e unsentError) Unwrap() error { return e.error }
 
-// Timeout reports whether the wrapped error is a timeout. url.Error.Timeout needs it, because it does not unwrap.
+// Timeout reports whether the wrapped error is a timeout. This method is needed because url.Error.Timeout does not
+// unwrap errors.
 func (e unsentError) Timeout() bool {
 	network, ok := errors.AsType[net.Error](e.error)
 	return ok && network.Timeout()
@@ -67,7 +68,7 @@ func isDialError(err error) bool {
 	return ok && op.Op == "dial"
 }
 
-// errorClass classifies a request without a response. It is empty for a cancellation.
+// errorClass classifies the failure of a request that got no response. It returns "" if the request was cancelled.
 func errorClass(ctx context.Context, err error, sent bool) message.FailureClass {
 	network, _ := errors.AsType[net.Error](err)
 	timedOut := errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(context.Cause(ctx), ErrTimeout) || network != nil && network.Timeout()

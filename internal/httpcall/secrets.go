@@ -27,13 +27,13 @@ const (
 // CredentialName matches the name of a header, query parameter or variable with a credential.
 var CredentialName = regexp.MustCompile(`(?i)(api|access|auth|subscription|functions).?key|token$|secret|password|authorization|cookie|^sig$`)
 
-// Secrets are values of a request that a response or an error may repeat.
+// Secrets are the values in a request that must be masked if a response or an error repeats them.
 type Secrets struct {
 	Credentials []string // masked everywhere, results included
 	Suspects    []string // possibly secret; not masked in results, because they may be ordinary settings
 }
 
-// secretsOf returns the secrets of a Go handler's request, which may be nil.
+// secretsOf returns the values to redact for a Go handler's HTTP request. r may be nil.
 func secretsOf(r *http.Request) (s Secrets) {
 	if r == nil || r.URL == nil {
 		return s
@@ -50,7 +50,7 @@ func secretsOf(r *http.Request) (s Secrets) {
 	return s
 }
 
-// AddQuery adds the query parameters that are named like a secret.
+// AddQuery records as secrets the values of u's query parameters whose names suggest a secret.
 func (s *Secrets) AddQuery(u *url.URL) {
 	for pair := range strings.SplitSeq(u.RawQuery, "&") {
 		name, raw, _ := strings.Cut(pair, "=")
@@ -63,7 +63,8 @@ func (s *Secrets) AddQuery(u *url.URL) {
 	}
 }
 
-// Add adds a credential, whatever scheme precedes it. It does not affect copies of s.
+// Add adds a credential to redact, without its prefix "Bearer ", "Basic " or "Token ". Copies of s are not
+// affected.
 func (s *Secrets) Add(credential string) {
 	for _, scheme := range []string{"Bearer ", "Basic ", "Token "} {
 		credential = strings.TrimPrefix(credential, scheme)
@@ -77,7 +78,7 @@ func (s Secrets) redact(text string) string {
 	return ReplaceSecrets(text, Masks(s.Credentials, s.Suspects), MinMasked)
 }
 
-// Clean redacts a report and then shortens it, so that no part of a secret remains.
+// Clean redacts the secrets in a report, and then shortens it. Shortening first could leave part of a secret.
 func Clean(r handler.Report, redact func(string) string) handler.Report {
 	r.Description, r.Detail = message.Line(redact(r.Description)), message.Line(redact(r.Detail))
 	r.Warning, r.Excerpt = message.Line(redact(r.Warning)), message.Clip(redact(r.Excerpt), message.MaxExcerpt)
@@ -93,7 +94,7 @@ func LongestFirst(all []Replacement) []Replacement {
 	return all
 }
 
-// Masks returns a Replacement with [Mask] for each value.
+// Masks returns the replacements that hide each of the values behind [Mask].
 func Masks(values ...[]string) (all []Replacement) {
 	for _, value := range slices.Concat(values...) {
 		all = append(all, Replacement{value, Mask})
@@ -190,7 +191,7 @@ func (c *Call) Redact(text string) string {
 				hidden = "/***"
 			}
 			text = strings.ReplaceAll(text, part, hidden)
-			text = strings.ReplaceAll(text, strings.ReplaceAll(part, "/", `\/`), hidden) // as PHP writes JSON
+			text = strings.ReplaceAll(text, strings.ReplaceAll(part, "/", `\/`), hidden) // also match with escaped slashes, which PHP writes in JSON
 		}
 	}
 	return absoluteURL.ReplaceAllString(text, "$1$2")

@@ -68,12 +68,12 @@ const (
 
 var clientSpan = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindClient)}
 
-// span covers a request until its response headers arrive.
+// span is the trace span of one HTTP request. It lasts until the response headers arrive.
 type span struct {
 	trace.Span
 	ctx              context.Context
 	duration         metric.Float64Histogram
-	attrs            []attribute.KeyValue // shared with the metric
+	attrs            []attribute.KeyValue // the attributes of both the span and the duration metric
 	effectful        bool
 	started, stopped time.Time
 	status           int

@@ -10,10 +10,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Kind states which requests of a transport may have an effect.
+// Kind states which of a transport's HTTP requests may change something in the downstream.
 type Kind int
 
-// The kinds.
+// The values of Kind, which specify which requests may have an effect.
 const (
 	Mixed   Kind = iota // all requests may have an effect, except GET, HEAD and OAuth token requests
 	Effects             // all requests may have an effect, whatever their method
@@ -36,9 +36,8 @@ type Transport struct {
 	telemetry        atomic.Pointer[Telemetry]
 }
 
-// New returns a transport that sends through base. An at-most-once call gets a connection
-// of its own if base is an *http.Transport: a pooled one may be dead, and the call's first
-// failure is final.
+// New returns a transport that sends through base. If base is an *http.Transport, each at-most-once call gets a new
+// connection, because a pooled connection may be dead and such a call is not retried.
 func New(base http.RoundTripper, o Options) *Transport {
 	t := &Transport{pooled: base, unpooled: Unpooled(base), kind: o.Kind, describe: o.Describe}
 	if t.describe == nil {
@@ -51,7 +50,7 @@ func New(base http.RoundTripper, o Options) *Transport {
 	return t
 }
 
-// RoundTrip sends r once, as part of the call in its context, if there is one.
+// RoundTrip sends r once. If r's context belongs to a handler's Call, the request is recorded as part of that Call.
 func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if call := callOf(r.Context()); call != nil {
 		return t.send(r, owners{calls: []*Call{call}, certain: true})
@@ -59,13 +58,13 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.send(r, owners{})
 }
 
-// owners are the calls that may have made a request.
+// owners lists the running handler calls from which an HTTP request may have come.
 type owners struct {
 	calls   []*Call
-	certain bool // there is one call, and it made the request
+	certain bool // calls has one element, which is known to have made the request
 }
 
-// sameStep reports whether all owners call the same downstream.
+// sameStep reports whether all of o.calls have the same step name, and so call the same downstream.
 func (o owners) sameStep() bool {
 	return !slices.ContainsFunc(o.calls, func(c *Call) bool { return c.step.Name != o.calls[0].step.Name })
 }
@@ -120,7 +119,8 @@ func (t *Transport) send(original *http.Request, by owners) (*http.Response, err
 
 var errRepeat = errors.New("request not sent: it repeats one whose outcome is unknown, and the handler is at-most-once: turn off retries in the handler and its SDK")
 
-// admit records r in each call that may have made it. It fails if one of those calls must not repeat r (H3).
+// admit records the HTTP request r in each handler call that may have sent it. It fails if r would repeat an
+// at-most-once call's request whose outcome is unknown (httpcall/H3).
 func admit(r *request, by owners) ([]*record, error) {
 	records := make([]*record, 0, len(by.calls))
 	for _, call := range by.calls {

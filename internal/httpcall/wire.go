@@ -68,7 +68,8 @@ func (w *wire) hooks() *httptrace.ClientTrace {
 		GotConn: func(info httptrace.GotConnInfo) {
 			w.connected.Store(true)
 			w.shared.Store(isHTTP2(info.Conn))
-			// HTTP/2 checks the context before it writes. HTTP/1 does not.
+			// With HTTP/2, net/http checks the context before it writes. With HTTP/1 it does not, so the connection must be
+			// closed to stop a resend.
 			if w.stopResend() && !w.shared.Load() {
 				_ = info.Conn.Close() // the connection is unusable even if Close fails
 			}
@@ -102,12 +103,13 @@ func (w *wire) sent(ctx context.Context, err error) bool {
 	case w.written.Load():
 		return true
 	case w.connected.Load():
-		// Only net/http's HTTP/1 client is known to have stopped writing when it returns.
+		// The request may still be written after the round trip has returned. Only net/http's own HTTP/1 transport is
+		// known not to do that.
 		return !w.standard || w.shared.Load() || ctx.Err() != nil
 	case w.requested.Load():
 		return false
 	}
-	return !isDialError(err) // the transport calls no httptrace hooks, so only the error can tell
+	return !isDialError(err) // The transport called no httptrace hooks, so only the error shows whether the request may have been sent.
 }
 
 func isHTTP2(conn net.Conn) bool {

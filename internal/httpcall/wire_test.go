@@ -135,7 +135,7 @@ func TestTransport_DoesNotResendOnHTTP2(t *testing.T) {
 				server.EnableHTTP2 = true
 				server.Config.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){"h2": resetStreams(code, &streams)}
 				server.StartTLS()
-				via, want := server.Client().Transport, int32(2) // without the Transport, net/http resends
+				via, want := server.Client().Transport, int32(2) // unless this package's Transport prevents it, net/http resends the request
 				if guarded {
 					via, want = New(via, Options{}), 1
 				}
@@ -191,7 +191,7 @@ func TestTransport_StaleConnectionLosesNoRequest(t *testing.T) {
 					synctest.Wait()
 				}
 			}})
-			// net/http moves the request to a new connection only if it has a key.
+			// net/http resends the request on a new connection only if the request has an idempotency key.
 			_, err := do(closesIdle, via, "POST", "http://api", "{}", key)
 			if requests.Load() != wantRequests || key != "" && err != nil || key == "" && !unsent(err) {
 				t.Errorf("key %q: %d requests, error %v, unsent %t", key, requests.Load(), err, unsent(err))

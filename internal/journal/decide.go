@@ -15,9 +15,9 @@ type Observation struct {
 
 	Excused      bool // the downstream is down for every task, so the failure spends no try
 	StillRunning bool // the handler has ignored the cancellation of its context
-	Prevented    bool // the request ended in a middleware, so the handler did not run
+	Prevented    bool // a middleware returned without calling the handler
 
-	Lookup          string        // the report of a lookup that did not find the effect
+	Lookup          string        // describes the result of a lookup that did not find the effect
 	RetryLookup     bool          // a later lookup might still find the effect
 	LookupPostponed bool          // the lookup did not run, and nothing failed
 	LookupAfter     time.Duration // the shortest wait before the next lookup
@@ -28,7 +28,7 @@ type Observation struct {
 // Conditions are the limits, settings and current time that Decide needs. All times are by the Service Bus clock.
 type Conditions struct {
 	Now      time.Time
-	Deadline time.Time // retries that spend no try stop at this time
+	Deadline time.Time // retries that do not count towards the retry limit, as in an outage, stop at this time
 	NotAfter time.Time // no wait lasts beyond this time
 
 	LastStep     bool // the step's result is also the result of the task
@@ -41,7 +41,7 @@ type Conditions struct {
 	Random     float64 // in [0, 1), for jitter
 }
 
-// Action is one of the four decisions.
+// Action is what a worker does with a task after a step's request: continue, wait, fail or complete.
 type Action int
 
 // The actions. The zero value means that no step has run.
@@ -53,12 +53,12 @@ const (
 	Complete        // store the task's result
 )
 
-// Decision is what an attempt does after a request.
+// Decision is what the worker does next with a task, after a request to the downstream.
 type Decision struct {
 	Action  Action
 	Result  handler.Result // for Continue and Complete
-	Pause   Pause          // for Wait
-	Failure Failure        // for Fail
+	Pause   Pause          // set if Action is Wait
+	Failure Failure        // set if Action is Fail
 
 	// LookUp is set if the run would fail with an unknown effect, and the step has a lookup. The caller should run
 	// the lookup and call Decide again.
@@ -91,7 +91,7 @@ type Pause struct {
 }
 
 const (
-	// MaxSummary limits the descriptions that a claim stores for every attempt.
+	// MaxSummary is the maximum length of the description that a claim stores for each attempt.
 	MaxSummary = 256
 	// maxLookups limits how often a failing lookup is tried for one step.
 	maxLookups = 5
@@ -99,7 +99,8 @@ const (
 
 var lookupBackoff = backoff.Policy{Min: 2 * time.Second, Max: time.Minute, Early: 0.25, Late: 0.25}
 
-// Decide returns what follows from an observation of the pending step.
+// Decide returns what the worker does after a call or poll of the pending step, such as continue with the next
+// step, complete the task or wait for a retry.
 func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision {
 	rejected := o.Definite() && o.Class == "" // read before interpret, which makes other failures final too
 	o.ownWait = o.Cause == handler.NotSent
@@ -142,8 +143,8 @@ func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision
 		}
 		return d
 	}
-	// Limit the wait. It may end up to one backoff after the deadline, because retries that spend a try continue after
-	// the deadline and must stay spaced out.
+	// Limit the wait, but allow it to end up to one backoff after the deadline. Retries that count towards
+	// retry.attempts continue after the deadline, and must stay spaced out.
 	longest := min(max(c.Deadline.Sub(c.Now), c.Retry.BackoffMax, j.requestedWait(o, c)), c.NotAfter.Sub(c.Now))
 	d.Pause.Delay = max(min(d.Pause.Delay, longest), time.Second)
 	d.Pause.Until, d.Pause.Description = c.Now.Add(d.Pause.Delay), message.Clip(d.Pause.Description, MaxSummary)
@@ -174,11 +175,12 @@ func (j *Journal) interpret(step handler.Step, observed Observation) handler.Out
 	return o
 }
 
-// interpretPoll reads a poll as "not applied" only if the downstream reports that the
-// operation failed (worker/W4). Polls spend no tries.
+// interpretPoll corrects the outcome of polling a long-running operation. The outcome stays "not applied" only
+// if the downstream reports that the operation failed (worker/W4). Polls do not count against the task's limit
+// of tries.
 func interpretPoll(o handler.Outcome) handler.Outcome {
 	if o.Definite() {
-		o.Cause = handler.Stored // the same key would return the same failed operation
+		o.Cause = handler.Stored // a retry with the same idempotency key would return the same failed operation
 		return o
 	}
 	if o.Cause = 0; o.Kind == handler.NotApplied {
@@ -190,7 +192,7 @@ func interpretPoll(o handler.Outcome) handler.Outcome {
 	return o
 }
 
-// failureReason returns why a step that was not applied fails the run, or "" if it can
+// failureReason returns the dead-letter reason with which an unsuccessful step fails the run, or "" if the run can
 // continue later.
 func (j *Journal) failureReason(step handler.Step, o Observation, c Conditions) string {
 	polling := j.Pending.Accepted != nil
@@ -236,7 +238,7 @@ func (j *Journal) effectAfter(last handler.Kind) string {
 }
 
 // untilRetry returns the pause before another call. The backoff grows with every earlier attempt at the pending
-// step, including attempts that spent no try.
+// step, including attempts that do not count towards the retry limit.
 func (j *Journal) untilRetry(o Observation, c Conditions) Pause {
 	policy := backoff.Policy{Min: cmp.Or(c.Retry.BackoffMin, c.Retry.BackoffMax), Max: c.Retry.BackoffMax, Early: 0.25, Late: 0.25}
 	wait := max(policy.At(j.Pending.Retries+c.LostLeases, c.Random), o.After)
@@ -252,8 +254,8 @@ func (j *Journal) untilRetry(o Observation, c Conditions) Pause {
 	return Pause{Delay: wait, Counted: o.Retry == handler.Counted, NothingApplied: o.Kind == handler.NotApplied, Description: o.Description}
 }
 
-// untilPoll schedules a poll. Without Retry-After, polls slow down from one a second to
-// one a minute.
+// untilPoll returns the wait before the next poll of an accepted operation. Without Retry-After, the wait grows
+// from a second to a minute.
 func (j *Journal) untilPoll(step handler.Step, o Observation, c Conditions) Pause {
 	operation := *cmp.Or(j.Pending.Accepted, &Operation{Step: step.Name, At: c.Now})
 	p := Pause{Delay: cmp.Or(o.After, min(c.Now.Sub(operation.At)/4, time.Minute)), Description: o.Description}
@@ -282,13 +284,13 @@ func (o Observation) summary() string {
 // repeated call could be applied a second time.
 type KeyWindow struct {
 	Length time.Duration // 0 if no step is idempotent
-	Margin time.Duration // no call starts this close to the end
+	Margin time.Duration // no call starts when less than this remains of the window
 }
 
 // Usable returns how long after the first call another call may start.
 func (w KeyWindow) Usable() time.Duration { return w.Length - w.Margin }
 
-// Passed reports whether a key first used at firstCall may expire during a call that starts now.
+// Passed reports whether an idempotency key, first sent at firstCall, may expire during a call that starts now.
 func (w KeyWindow) Passed(firstCall, now time.Time) bool {
 	return !now.Before(firstCall.Add(w.Usable()))
 }

@@ -24,8 +24,8 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// Journal is the progress of one task. Its times are broker time. Its methods copy maps
-// and slices before changing them, so that a copy of a Journal is independent.
+// Journal is the progress of one task. Its times come from the Service Bus clock. Its methods copy maps and slices
+// before changing them, so that a copy of a Journal is independent.
 type Journal struct {
 	Steps   Steps    // the finished steps
 	Pending Pending  // the first step without a result
@@ -54,23 +54,24 @@ type Pending struct {
 	// Nothing is saved before such a call, so even an attempt that wrote nothing may have made it. 1 means only the
 	// running or last attempt. A higher value includes earlier attempts.
 	Unrecorded int
-	// Accepted is set while the step is being polled. Its call is then never repeated.
+	// Accepted is the asynchronous operation that the step's call started. While it is set, the worker polls the
+	// operation and never repeats the call.
 	Accepted *Operation
 
 	Lookups int // lookups that failed
 	Retries int // attempts that ended in a wait; sets the backoff
 
 	// In a fixed list of steps, all steps share FirstCallAt and Failures, so Finish does not reset them.
-	FirstCallAt time.Time // start of the key window
-	Failures    int       // calls of this run that spent a try
+	FirstCallAt time.Time // the time of the first call, which starts the key window
+	Failures    int       // this run's failed calls that count against the handler's limit of tries
 }
 
 // Operation is a long-running operation that the downstream has accepted.
 type Operation struct {
 	Step      string    `json:"step,omitzero"`   // the step whose call was accepted
 	Operation string    `json:"operation"`       // what to poll; may be a signed URL, so do not display it
-	At        time.Time `json:"at"`              // when the call was accepted; polls slow down from then
-	Digest    string    `json:"digest,omitzero"` // copied from handler.Operation.Digest
+	At        time.Time `json:"at"`              // when the call was accepted; the interval between polls grows from then on
+	Digest    string    `json:"digest,omitzero"` // Digest lets a handler that leaves secrets out of Operation check that it has restored them correctly.
 }
 
 // Failure explains why a run ended without a result.
@@ -79,15 +80,16 @@ type Failure struct {
 	Description string `json:"description"` // for operators
 	Outcome     string `json:"outcome"`     // the effect: none, partial, compensated or unknown
 
-	// StoredRejection reports that the downstream repeats the rejection under this key.
+	// StoredRejection is set if the downstream has stored its rejection, and returns it again for any request with the
+	// same idempotency key.
 	StoredRejection bool `json:"storedRejection,omitzero"`
 }
 
 // Resolution records that an operator supplied the result of a step.
 type Resolution = wire.StepResolution
 
-// Supersede records that the claim gets a new fence, so the previous holder can record nothing more. If that
-// holder may have applied the pending step, the step stays in doubt.
+// Supersede updates the journal when the claim gets a new fence, after which the previous holder can record nothing.
+// If that holder may have applied the pending step, the step's outcome remains unknown.
 func (j *Journal) Supersede() {
 	if j.InDoubt() {
 		j.Pending.Unrecorded++
@@ -137,7 +139,7 @@ func (j *Journal) Pause(p Pause) {
 func (j *Journal) Fail(f Failure) {
 	j.Failure = &f
 	if f.Outcome != EffectUnknown {
-		j.Pending.Accepted = nil // the operation itself failed
+		j.Pending.Accepted = nil // the outcome is known, so no accepted operation remains to be polled
 	}
 }
 
@@ -189,8 +191,8 @@ func (j *Journal) Effect() string {
 	return j.finishedEffect()
 }
 
-// EffectIfNotApplied returns the task's effect, given that the running attempt's call of
-// the pending step, or the accepted operation, was not applied.
+// EffectIfNotApplied returns what is known about the whole task's effect, assuming that the current call, or the
+// asynchronous operation that is being polled, was not applied.
 func (j *Journal) EffectIfNotApplied() string {
 	if j.earlierDoubt() {
 		return EffectUnknown
@@ -209,7 +211,7 @@ func (j *Journal) finishedEffect() string {
 }
 
 // InDoubt reports whether the pending step may have been applied although the journal records no outcome. It is
-// false while an accepted operation is stored.
+// false if the downstream has accepted the call as a long-running operation, whose result can be polled.
 func (j *Journal) InDoubt() bool {
 	switch {
 	case j.Pending.Accepted != nil, j.Plan.harmless():

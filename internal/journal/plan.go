@@ -32,7 +32,7 @@ type PlannedStep struct {
 	// Listed and Last are unset, the resolve follows the stricter rules for a workflow written in Go.
 
 	Kind       Kind `json:"kind,omitzero"`       // KindStep, KindRead or KindUndo
-	Undoes     int  `json:"of,omitzero"`         // see Entry.Undoes
+	Undoes     int  `json:"of,omitzero"`         // for KindUndo: the position of the undone step's journal entry, from 1
 	NeedsValue bool `json:"needsValue,omitzero"` // the workflow cannot continue without the result's value
 	Listed     bool `json:"listed,omitzero"`     // the step is from a declared list of steps that runs as a workflow
 	Last       bool `json:"last,omitzero"`       // the step's result is also the result of the task
@@ -40,14 +40,14 @@ type PlannedStep struct {
 	// Route and Expects are shown to operators. A worker of release 0.3.0 cannot leave them outdated, because it
 	// drops both fields when it writes the claim.
 
-	Route   handler.Route `json:"route,omitzero"`   // the downstream, and how the key is sent
+	Route   handler.Route `json:"route,omitzero"`   // the downstream that the step calls, and how it sends the idempotency key
 	Expects Example       `json:"expects,omitzero"` // an example of the value that later steps read
 }
 
 // Example describes the value that a handler reads.
 type Example = shape.Example
 
-// PlanOf returns the plan of a list of steps.
+// PlanOf returns the Plan, the description of a handler's steps that a claim stores.
 func PlanOf(steps []handler.Step) Plan {
 	plan := Plan{Steps: make([]PlannedStep, len(steps)), Idempotent: true}
 	several := handler.SeveralNonIdempotent(steps)
@@ -63,7 +63,8 @@ func PlanOf(steps []handler.Step) Plan {
 // NoStep returns the plan of a workflow without a pending step.
 func NoStep() Plan { return Plan{Steps: []PlannedStep{}, Idempotent: true, Workflow: true} }
 
-// NextStep returns the plan of a workflow whose pending step is s. For undoes, see Entry.Undoes.
+// NextStep returns the plan of a workflow whose pending step is s. If s is a compensation, undoes is the position
+// in the journal, from 1, of the step that s undoes. Otherwise it is 0.
 func NextStep(s handler.Step, undoes int) Plan {
 	plan := PlanOf([]handler.Step{s})
 	step := &plan.Steps[0]
@@ -120,11 +121,11 @@ func (j *Journal) CanLookUp() bool {
 	return step.Lookup
 }
 
-// Adopt replaces the stored list of steps with p, the list of the handler that now runs the task.
+// Adopt replaces the stored list of steps with p, the steps of the handler that now runs the task.
 func (j *Journal) Adopt(p Plan) {
 	if !j.InDoubt() {
-		// The old list of steps proves that no call is in doubt. Record that now, because the new list might not
-		// prove it.
+		// The old list of steps proves that no call has an unknown outcome. Record that now, because the new list might
+		// not prove it.
 		j.Pending.Unrecorded = 0
 	}
 	if j.Plan = p; !p.Workflow {

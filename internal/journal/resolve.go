@@ -9,9 +9,9 @@ import (
 
 // This file supports an operator's resolve, for a fixed list of steps and for a workflow.
 
-// FailedStep returns the step that a resolve applies to: the pending step, or else a finished step whose value is
-// unusable. The name is empty for a handler without steps, and for a workflow that failed between steps. The result
-// "known" is false if the task is no workflow and its claim does not list its steps.
+// FailedStep returns the step that an operator can resolve: the pending step, or else a finished step whose value
+// is unusable. The step's name is empty for a handler without steps, and for a workflow that failed between steps.
+// known is false if the task is not a workflow and its claim does not list its steps.
 func (j *Journal) FailedStep() (step PlannedStep, known bool) {
 	if step, pending := j.PendingStep(); pending || j.Workflow == nil || !j.Workflow.LacksValue() {
 		return step, j.Plan.Steps != nil || j.Workflow != nil
@@ -52,7 +52,7 @@ func (j *Journal) Supply(step string, r message.StepResult, now time.Time) {
 	w := j.Edit()
 	w.Entries = slices.Clone(w.Entries)
 	if w.Entries[i] = e; !e.KeepsPath {
-		j.Idle() // the pending step may have been chosen from the old value
+		j.Idle() // drop the pending step, which the workflow may have chosen because of the old value
 	}
 }
 
@@ -70,7 +70,7 @@ func (j *Journal) Correctable(step string) bool {
 	}
 }
 
-// Expects returns the example of a step's value, or the zero value.
+// Expects returns an example that shows the expected shape of a step's result, or the zero value if there is none.
 func (j *Journal) Expects(step string) Example {
 	if i := j.entryOf(step); i >= 0 {
 		return j.Workflow.Entries[i].Expects

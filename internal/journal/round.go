@@ -26,17 +26,17 @@ type Rounds struct {
 
 // RemovedSignal identifies a signal that was removed at the end of a round, so that a duplicate is still recognised.
 type RemovedSignal struct {
-	ID     string `json:"id"`           // see Signal.ID
+	ID     string `json:"id"`           // the signal's id, which is the same for a repeated request
 	Digest string `json:"digest"`       // the digest of the signal's value
 	At     int64  `json:"at"`           // when it was accepted, in Unix seconds
-	Run    int    `json:"run,omitzero"` // see Signal.Run
+	Run    int    `json:"run,omitzero"` // the task's run when the signal was accepted
 }
 
 // Round returns the number of the present round, from 1.
 func (j *Journal) Round() int { return j.Rounds.Ended + 1 }
 
-// NextRound empties the journal of a workflow that has nothing pending, so that its function starts
-// again with another payload (claim/C28). The signals that a wait may still consume stay.
+// NextRound empties the journal of a workflow that has no pending step or wait, so that its function starts again
+// with another payload (claim/C28). Signals that a later wait may still consume are retained.
 func (j *Journal) NextRound(payload string, now time.Time) {
 	r, kept := j.Rounds, j.Unconsumed()
 	r.Ended, r.Payload, r.HadEffect = r.Ended+1, payload, j.FinalEffect() != EffectNone
@@ -57,8 +57,8 @@ func (j *Journal) NextRound(payload string, now time.Time) {
 	w.StartedAt, w.Entries, w.Routes = now, nil, nil
 }
 
-// ResolvedEarlier reports whether an operator has resolved a step of an earlier round with this name and reference.
-// The empty name stands for any step.
+// ResolvedEarlier reports whether, in an earlier round, an operator resolved the named step with the result
+// reference ref. An empty name matches any step.
 func (j *Journal) ResolvedEarlier(step, ref string) bool {
 	return slices.Contains(j.Rounds.Resolves, resolveDigest(step, ref))
 }

@@ -10,8 +10,8 @@ import (
 // UsedRoute describes how finished steps of a workflow were called. Steps that were called in the same way share
 // one UsedRoute. That keeps the claim small, and every write is charged by the claim's size.
 type UsedRoute struct {
-	handler.Route     // the downstream, and how the key was sent
-	KeyRun        int `json:"keyRun,omitzero"` // Journal.KeyRun at the time of the call
+	handler.Route     // the downstream, and how the idempotency key was sent
+	KeyRun        int `json:"keyRun,omitzero"` // the run that chose the call's idempotency key; 0 for the original key
 }
 
 // NoteSent records in a workflow step's entry where its call went, and with which key. It does nothing for a
@@ -36,7 +36,8 @@ func (j *Journal) NoteSent(task, step string, sent wire.Sent) {
 	w.Entries[i].Route = slices.Index(w.Routes, used) + 1
 }
 
-// SentBy returns the call that NoteSent has added to an entry, or the zero value.
+// SentBy returns where the call of a workflow step's entry went and with which key, as NoteSent recorded
+// it. It returns the zero value if nothing was recorded.
 func (j *Journal) SentBy(task string, e Entry) wire.Sent {
 	w := j.Workflow
 	if e.Route < 1 || e.Route > len(w.Routes) {

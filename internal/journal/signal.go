@@ -18,24 +18,25 @@ import (
 // MaxSignals limits the signals that a claim holds.
 const MaxSignals = 200
 
-// Signal is a value that was sent to a workflow from outside. Within a round, signals are only
-// appended: the entries tell which of them have been consumed.
+// Signal is a value that was sent to a workflow from outside. Within a round, the list of signals only grows:
+// a consumed signal stays in the list, and a journal entry records that it was consumed.
 type Signal struct {
-	ID    string    `json:"id"`           // the same for a repeated request
+	ID    string    `json:"id"`           // the same if the sender repeats the signal with the same name and idempotency key
 	Name  string    `json:"name"`         // selects the waits that may consume it
 	Value string    `json:"value"`        // JSON as text
 	At    time.Time `json:"at"`           // when it was accepted, by the clock of Cosmos DB
-	By    string    `json:"by,omitzero"`  // who sent it
+	By    string    `json:"by,omitzero"`  // who sent the signal
 	Run   int       `json:"run,omitzero"` // the task's run when the signal was accepted
 
 	removedValue string // for a removed signal, the digest of its former Value; see SignalByID
 }
 
-// ErrSignalTooLarge is wrapped by the error for a signal value that exceeds MaxValue. Its text is the fix.
+// ErrSignalTooLarge is wrapped by the error for a signal value that exceeds MaxValue. Its text tells the sender
+// what to do instead.
 var ErrSignalTooLarge = errors.New("store the data elsewhere and send a reference")
 
-// NewSignal validates a request. An empty value is null. Requests with the same name and
-// key have the same ID, unless the key is empty.
+// NewSignal validates its arguments and returns a signal for a workflow. An empty value becomes JSON null. Signals
+// with the same name and the same non-empty idempotency key get the same ID.
 func NewSignal(name string, value jsontext.Value, key, by string) (Signal, error) {
 	if value = value.Clone(); len(value) == 0 {
 		value = jsontext.Value("null")
@@ -53,7 +54,7 @@ func NewSignal(name string, value jsontext.Value, key, by string) (Signal, error
 	return Signal{ID: base64.RawURLEncoding.EncodeToString(digest[:16]), Name: name, Value: string(value), By: by}, nil
 }
 
-// SameValue reports whether two signals have the same JSON, however it is spelled.
+// SameValue reports whether two signals have the same JSON value, ignoring differences in formatting.
 func (s Signal) SameValue(other Signal) bool { return s.digest() == other.digest() }
 
 func (s Signal) digest() string {
@@ -93,7 +94,8 @@ func (e Entry) Consumes() string {
 	return cmp.Or(e.Signal, e.Name)
 }
 
-// RoomForSignal reports whether another signal of the given size fits the limits.
+// RoomForSignal reports whether a signal of size bytes can be added without exceeding the limits on the number
+// and total size of a workflow's signals.
 func (j *Journal) RoomForSignal(size int) bool {
 	for _, s := range j.Signals {
 		size += len(s.Value)
@@ -122,7 +124,8 @@ func (j *Journal) SignalAt(index int, name string) (Signal, bool) {
 	return Signal{}, false
 }
 
-// Unconsumed returns the signals that a wait can still consume. It leaves out those for which Withholds is true.
+// Unconsumed returns the signals that a wait can still consume. It leaves out signals that were accepted before an
+// operator last replaced the payload.
 func (j *Journal) Unconsumed() (signals []Signal) {
 	consumed := map[string]int{}
 	for _, e := range j.entries() {
@@ -139,7 +142,8 @@ func (j *Journal) Unconsumed() (signals []Signal) {
 	return signals
 }
 
-// Ignored returns the names of the signals that the function could not read.
+// Ignored returns the names of the signals that the workflow function skipped because it could not read their
+// values.
 func (j *Journal) Ignored() (names []string) {
 	for _, e := range j.entries() {
 		if e.Kind == KindIgnored {

@@ -65,7 +65,7 @@ func (j *Journal) candidates(w *Timer) (signals []Signal) {
 	return signals
 }
 
-// Arrived returns the oldest unconsumed signal that the pending wait lists.
+// Arrived returns the oldest unconsumed signal for which the workflow is currently waiting.
 func (j *Journal) Arrived() (s Signal, arrived bool) {
 	if j.Workflow == nil {
 		return s, false
@@ -76,7 +76,7 @@ func (j *Journal) Arrived() (s Signal, arrived bool) {
 	return s, false
 }
 
-// Signalled reports whether the workflow waits for a signal that has arrived.
+// Signalled reports whether a signal for which the workflow is waiting has arrived.
 func (j *Journal) Signalled() bool {
 	_, arrived := j.Arrived()
 	return arrived
@@ -97,9 +97,9 @@ func (j *Journal) WaitsFor(w Timer) bool {
 	return pending != nil && pending.Name == w.Name && pending.Kind == w.Kind
 }
 
-// EndOfWait decides whether a wait is over, and returns the kind of its entry. If a worker resumes the workflow
-// late, a signal may have been accepted after the timeout. The wait still times out, and the signal stays for a
-// later wait.
+// EndOfWait decides whether a workflow's wait is over, and returns the kind of journal entry that records its end.
+// If a worker resumes the workflow late, a signal may have been accepted after the timeout. The wait still times
+// out, and the signal stays for a later wait.
 func (j *Journal) EndOfWait(w Timer, now time.Time) (kind Kind, s Signal, over bool) {
 	due, started := !now.Before(w.Until), j.WaitsFor(w)
 	if w.Kind == KindSleep {

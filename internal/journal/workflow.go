@@ -13,7 +13,7 @@ import (
 
 // Limits of one round of a workflow.
 const (
-	MaxSteps    = 200       // steps, waits and patches; compensations have a separate limit of the same size
+	MaxSteps    = 200       // MaxSteps limits the journal's entries, such as steps and waits. Compensations have a separate, equal limit.
 	MaxValue    = 16 << 10  // bytes of one result, one signal, or the payload of Continue
 	MaxValues   = 256 << 10 // bytes of all results; signals have a separate limit of the same size
 	MaxDuration = 366 * 24 * time.Hour
@@ -24,10 +24,12 @@ const (
 // and its Plan lists only the pending step. This struct is also the stored JSON format.
 type Workflow struct {
 	StartedAt time.Time `json:"startedAt"`        // when the round started; MaxDuration counts from here
-	Entries   []Entry   `json:"entries,omitzero"` // the finished steps, waits and patches, in order
+	Entries   []Entry   `json:"entries,omitzero"` // the finished steps, waits and calls of Workflow.Patched, in order
 	Wait      *Timer    `json:"wait,omitzero"`    // set while a wait is pending in place of a step
 
-	Routes []UsedRoute `json:"routes,omitzero"` // the distinct ways in which steps were called; see Entry.Route
+	// Routes lists where the steps' calls went and how they sent their keys, without repeats. Entry.Route refers to
+	// it.
+	Routes []UsedRoute `json:"routes,omitzero"`
 
 	// Later is for display. For a declared list of steps, it names the steps after the one that started last.
 	Later []string `json:"later,omitempty"`
@@ -39,7 +41,8 @@ type Workflow struct {
 	// several compensations.
 	UndoFinished bool `json:"undoFinished,omitzero"`
 
-	// Replayed is set from an operator's replay until the function has caught up with the journal.
+	// Replayed is set when an operator replays the task. It is cleared once the workflow function, which runs again from
+	// its start, has reached the end of the journal.
 	Replayed bool `json:"replayed,omitzero"`
 	// ChangedAt is when the workflow function was first found to differ from the journal. It is cleared when a
 	// worker's function matches the journal again.
@@ -58,8 +61,8 @@ type Workflow struct {
 	// It requires format version 4.
 	Message StoredMessage `json:"message,omitzero"`
 
-	// Changes counts the changes that claim.Lease.Stage has queued and that the journal already contains. A repeated
-	// write uses it to apply no change twice.
+	// Changes counts how many of the changes queued by claim.Lease.Stage the journal already contains. When a claim
+	// write is repeated, this count prevents a change from being applied twice.
 	Changes int `json:"changes,omitzero"`
 }
 
@@ -76,16 +79,18 @@ type Entry struct {
 	At     int64  `json:"at"`            // when it finished, in Unix seconds
 	Undoes int    `json:"of,omitzero"`   // for KindUndo: the position of the undone step's entry, from 1
 
-	Digest    string             `json:"digest,omitzero"`    // identifies the request, if a worker applied a step of a declared list
+	// Digest identifies the step's request. It is set if the handler has a fixed list of steps and a worker
+	// applied this step.
+	Digest    string             `json:"digest,omitzero"`
 	Ref       string             `json:"ref,omitzero"`       // the id or URL of a step's effect
 	Value     string             `json:"value,omitzero"`     // the result's JSON as text, because Cosmos DB would rewrite numbers
-	Rejection *handler.Rejection `json:"rejection,omitzero"` // set if the downstream finally rejected the step
-	Route     int                `json:"via,omitzero"`       // a position in Workflow.Routes, from 1
+	Rejection *handler.Rejection `json:"rejection,omitzero"` // set if the downstream rejected the step permanently
+	Route     int                `json:"via,omitzero"`       // how the step was called, as a position in Workflow.Routes, from 1
 
-	// Signal names the signal that a wait has consumed or ignored, if the wait has another name.
+	// Signal is the name of the signal that a wait has consumed or ignored. It is empty if the wait has the same name.
 	Signal string `json:"signal,omitzero"`
 
-	// KeepsPath is set on a resolved step whose value cannot change which steps follow.
+	// KeepsPath is set on a step that an operator resolved, if the step's value cannot change which steps follow.
 	KeepsPath bool `json:"keepsPath,omitzero"`
 
 	// Problem says why an applied step lacks its value, or why a signal was ignored.
@@ -97,7 +102,7 @@ type Entry struct {
 // Kind classifies an Entry or a pending step.
 type Kind string
 
-// The kinds. Only the first three are steps.
+// The kinds of entry in a workflow's journal. Only KindStep, KindRead and KindUndo are steps.
 const (
 	KindStep    Kind = ""
 	KindRead    Kind = "read" // a step without an effect
@@ -105,7 +110,7 @@ const (
 	KindSleep   Kind = "sleep"
 	KindSignal  Kind = "signal"  // a wait that consumed a signal
 	KindTimeout Kind = "timeout" // a wait for a signal that did not arrive
-	KindIgnored Kind = "ignored" // a signal that the function could not read; the wait continued
+	KindIgnored Kind = "ignored" // a signal that the workflow function could not decode; the wait continued
 	KindPatch   Kind = "patch"
 )
 
@@ -165,15 +170,15 @@ func (j *Journal) Edit() *Workflow {
 	return &w
 }
 
-// Begin makes a step the pending one. The running attempt may then call it, and its key
-// window starts.
+// Begin makes step the workflow's pending step, and starts the step's key window. The current attempt may then
+// make the step's call.
 func (j *Journal) Begin(step Plan, now time.Time) {
 	j.Idle()
 	j.Workflow.UndoFinished = false // a newer version of the function may have added a compensation
 	j.Plan, j.Pending = step, Pending{Unrecorded: 1, FirstCallAt: now}
 }
 
-// BeginWait makes a wait pending.
+// BeginWait records that the workflow has started the sleep or signal wait w. It clears the pending step.
 func (j *Journal) BeginWait(w Timer) {
 	j.Idle()
 	j.Workflow.Wait = &w
@@ -201,7 +206,8 @@ func (j *Journal) EndFailed() {
 	j.Workflow.UndoFinished = j.Workflow.Undoing != ""
 }
 
-// CaughtUp records that a function has matched the whole journal.
+// CaughtUp records that a rerun of the workflow function has repeated every entry of the journal without a
+// mismatch.
 func (j *Journal) CaughtUp() {
 	w := j.Edit()
 	w.Replayed, w.ChangedAt = false, time.Time{}
@@ -213,7 +219,8 @@ func (j *Journal) Retract() {
 	w.Entries = slices.Clip(w.Entries[:len(w.Entries)-1])
 }
 
-// MarkValue records why the function cannot use the value of the newest entry, and what it expects.
+// MarkValue records why the workflow function cannot use the value of the journal's newest entry, and an example
+// of the value that the function expects.
 func (j *Journal) MarkValue(problem string, expects Example) {
 	last := j.Workflow.Entries[len(j.Workflow.Entries)-1]
 	last.Problem, last.Expects = problem, expects
@@ -238,7 +245,7 @@ func (j *Journal) Binding() (name string, kind Kind, binding bool) {
 	return step.Name, step.Kind, pending && (j.Unsettled() || len(w.Entries) > 0 && !w.Replayed)
 }
 
-// Size returns the bytes of all recorded results.
+// Size returns the total size of all recorded results, in bytes.
 func (w *Workflow) Size() (bytes int) {
 	for _, e := range w.Entries {
 		bytes += len(e.Ref) + len(e.Value)
@@ -257,16 +264,16 @@ func (j *Journal) Compensated(index int) bool {
 	return slices.ContainsFunc(j.entries(), func(e Entry) bool { return e.Undoes == index+1 })
 }
 
-// CompensationUnverified reports whether an operator resolved the entry with the given index, and a worker then
-// ran its compensation. If the operator's result was wrong, the compensation may have succeeded without undoing
-// anything. A compensation that an operator resolved does not count, because the operator has vouched for it.
+// CompensationUnverified reports whether an operator resolved the step at the given journal index, and a worker then
+// ran that step's compensation. If the operator's result was wrong, the compensation may have succeeded without
+// undoing anything. It returns false if an operator resolved, and thus confirmed, the compensation too.
 func (j *Journal) CompensationUnverified(index int) bool {
 	return j.Resolved(j.Workflow.Entries[index].Name) &&
 		slices.ContainsFunc(j.Workflow.Entries, func(e Entry) bool { return e.Undoes == index+1 && !j.Resolved(e.Name) })
 }
 
-// Undone reports whether the entry with the given index was compensated. It is false if the compensation used a
-// value from an operator that has none of the expected fields, such as {}.
+// Undone reports whether the step with the given entry index was compensated. A compensation does not count if it
+// ran with an operator-supplied step result that has none of the expected fields, such as {}.
 func (j *Journal) Undone(index int) bool {
 	step := j.Workflow.Entries[index]
 	return j.Compensated(index) && (!j.CompensationUnverified(index) || !step.Expects.Unset([]byte(step.Value)))

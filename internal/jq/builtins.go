@@ -29,15 +29,16 @@ type signature struct {
 	arity int
 }
 
-// hasLimitedForm reports whether builtins.jq or the table of operations replaces a builtin.
+// hasLimitedForm reports whether this package replaces the jq builtin s with a version that enforces the resource
+// limits. The replacements are in builtins.jq and in the operations map.
 func (s signature) hasLimitedForm() bool {
 	return slices.Contains(operations[s.name].arities, s.arity) || slices.ContainsFunc(limitedBuiltins(), func(f *gojq.FuncDef) bool {
 		return f.Name == limitedPrefix+s.name && len(f.Args) == s.arity
 	})
 }
 
-// addLimits rewrites a query so that it reports to the meter. For each builtin that the query calls,
-// it adds a definition that calls the builtin's limited form instead, such as __map for map.
+// addLimits rewrites a query so that it reports its use of memory and steps to the meter, which limits them. For
+// each builtin that the query calls, it adds a definition that calls a metered version, such as __map for map.
 // The query's own definitions come last, so they still take precedence.
 func addLimits(query *gojq.Query) {
 	visit(reflect.ValueOf(query), separateSteps)

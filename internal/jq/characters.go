@@ -10,8 +10,8 @@ import (
 	"github.com/itchyny/gojq"
 )
 
-// CharacterError reports a character that only resembles jq syntax, as in text pasted
-// from a web page or a word processor. It quotes nothing else of the expression.
+// CharacterError reports a character that only resembles jq syntax, such as a curly quote pasted from a web page
+// or a word processor. Its message includes no other part of the expression.
 type CharacterError struct {
 	Char     rune
 	Position int // in characters, from 1
@@ -44,7 +44,8 @@ func lookalike(r rune) (name, fix string) {
 	return "", ""
 }
 
-// parse is gojq.Parse, but returns a CharacterError if a lookalike causes the error.
+// parse calls gojq.Parse. It returns a CharacterError if the cause of a failure is a character that only
+// resembles jq syntax, such as a curly quote.
 func parse(source string) (*gojq.Query, error) {
 	query, err := gojq.Parse(source)
 	cause, ok := errors.AsType[*gojq.ParseError](err)

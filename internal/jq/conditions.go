@@ -45,12 +45,13 @@ func alternatives(q *gojq.Query) (parts []*gojq.Query) {
 
 // Compared lists the integers that an expression compares a field with.
 type Compared struct {
-	Equal   []int // by == or IN
+	Equal   []int // the integers that are compared using == or IN
 	Unequal []int // by !=
-	AtLeast []int // the lowest value that passes >= or >
+	AtLeast []int // the lower limits: 500 for both ">= 500" and "> 499"
 }
 
-// Compares returns the comparisons of a field of the input with integer literals.
+// Compares returns the expression's comparisons of an input field with integer literals, such as
+// ".status == 409".
 func (e *Expr) Compares(field string) (c Compared) {
 	// A field with the same name may belong to another object, as status does in ".body | .status".
 	if !e.MayRead(field) {

@@ -16,14 +16,15 @@ func (c cost) plus(d cost) cost {
 	return cost{min(c.memory+d.memory, tooMuch), min(c.steps+d.steps, tooMuch)}
 }
 
-// estimator returns the cost of a function. An operator's operands are args.
+// estimator estimates the memory and work that a jq builtin or operator needs. v is its input, and args are its
+// arguments or operands.
 type estimator func(v Value, args []Value) cost
 
-// operation is an operator, a format, or a builtin that takes values and has one output.
+// operation is a jq operator, a format such as @csv, or a builtin that takes values and has one output.
 type operation struct {
 	arities  []int
 	estimate estimator
-	nested   bool // the elements or fields of its result may be new too
+	nested   bool // it may allocate the result's elements or fields too, not only the result
 }
 
 // operations lists, by name, every operation whose cost depends on its operands.
@@ -76,7 +77,7 @@ var operations = func() map[string]operation {
 	return all
 }()
 
-// copyCost is for functions that make at most a shallow copy of their operands.
+// copyCost estimates the cost of a jq builtin that makes at most a shallow copy of its operands.
 func copyCost(v Value, args []Value) cost {
 	c := copied(v)
 	for _, argument := range args {
@@ -109,7 +110,7 @@ func length(v Value) int {
 	return 0
 }
 
-// scan is the cost of reading a string or number.
+// scan estimates how many evaluation steps a jq expression needs to read a string or number.
 func scan(v Value) cost {
 	text, _ := v.(string)
 	return cost{steps: len(text)/stepBytes + numberSteps(v)}
@@ -117,7 +118,7 @@ func scan(v Value) cost {
 
 func read(v Value) cost { return cost{steps: expand(v).steps} }
 
-// magnitude is the absolute value of a number, at most tooMuch.
+// magnitude returns the absolute value of a number, capped at the constant tooMuch.
 func magnitude(v Value) int {
 	n, _ := gojq.ToInt(v)
 	n = min(max(n, -tooMuch), tooMuch)
@@ -149,7 +150,8 @@ func multiplyCost(_ Value, args []Value) cost {
 			return cost{}
 		}
 	}
-	// read returns tooMuch for a deeply nested value, which limits the recursion of mergeCost.
+	// Check the cost of reading the value first. For a deeply nested value that cost is tooMuch, so mergeCost never
+	// recurses too deeply.
 	if c := read(args[1]); c.steps < tooMuch {
 		return c.plus(mergeCost(args[0], args[1]))
 	}
@@ -177,7 +179,7 @@ func splitCost(v, separator Value) cost {
 	return scan(v).plus(cost{memory: times(strings.Count(text, by)+1, 3*slotBytes)})
 }
 
-// joinCost is the cost of add and join. It counts the result twice, because the result grows by reallocation.
+// joinCost is the cost of jq's add and join. It counts the result twice, because the result grows by reallocation.
 func joinCost(v Value, separator []Value) cost {
 	c := cost{steps: length(v)}
 	switch v := v.(type) {
@@ -217,7 +219,7 @@ func parseCost(v Value, _ []Value) cost {
 		plus(cost{memory: times(values, 3*slotBytes)})
 }
 
-// toNumberCost is quadratic, like the parsing of a long integer.
+// toNumberCost estimates the cost of jq's tonumber. Parsing a long integer takes time quadratic in its length.
 func toNumberCost(v Value, _ []Value) cost {
 	n := length(v) / 32
 	return copyCost(v, nil).plus(cost{steps: times(n, n)})
@@ -230,7 +232,7 @@ func toStringCost(v Value, _ []Value) cost {
 	return formatCost(2)(v, nil)
 }
 
-// formatCost is for a function that allocates up to factor times its input as JSON.
+// formatCost returns the cost estimator of a jq builtin that allocates up to factor times its input's size as JSON.
 func formatCost(factor int) estimator {
 	return func(v Value, args []Value) cost {
 		e := expand(v)
@@ -238,7 +240,8 @@ func formatCost(factor int) estimator {
 	}
 }
 
-// rangeCost rejects a very long start or increment, because the outputs of range are not charged by their size.
+// rangeCost estimates the cost of jq's range. It rejects a start or increment of more than 128 digits, because the
+// size of the numbers that range outputs is not counted against the memory limit.
 func rangeCost(_ Value, args []Value) cost {
 	if max(digits(args[0]), digits(args[2])) > 128 {
 		return cost{memory: tooMuch}
@@ -247,7 +250,7 @@ func rangeCost(_ Value, args []Value) cost {
 }
 
 func timeCost(_ Value, args []Value) cost {
-	const widest = 1024 // the most bytes that one % directive produces
+	const widest = 1024 // the most bytes that one strftime directive, such as %Y, produces
 	format, _ := args[0].(string)
 	return cost{memory: len(format) + times(strings.Count(format, "%"), widest)}
 }
@@ -286,8 +289,8 @@ func entriesCost(v Value, _ []Value) cost {
 	return iterationCost(v, nil).plus(cost{memory: times(length(v), objectBytes)})
 }
 
-// combinationsCost is the cost of combinations, which iterates over all rows at once and keeps
-// a partial result for each row.
+// combinationsCost estimates the cost of the jq builtin combinations, whose input is an array of arrays (rows).
+// The builtin iterates over all rows at once, and holds a partial result for each row.
 func combinationsCost(v Value, _ []Value) (c cost) {
 	rows, _ := v.([]Value)
 	for i, row := range rows {
@@ -296,8 +299,8 @@ func combinationsCost(v Value, _ []Value) (c cost) {
 	return c
 }
 
-// repeatedCombinationsCost is combinationsCost for combinations(n), where every row is v.
-// The argument lists the outputs of n.
+// repeatedCombinationsCost estimates the memory and evaluation steps of jq's combinations(n), which combines n copies
+// of the array v. args[0] lists the values of the expression n.
 func repeatedCombinationsCost(v Value, args []Value) cost {
 	rows := 0
 	for _, n := range args[0].([]Value) {
@@ -316,7 +319,8 @@ func containsCost(whole, part Value) cost {
 	return cost{steps: times(expand(whole).steps/2, expand(part).values)}
 }
 
-// searchCost is the cost of indices, index and rindex, for which gojq first turns a string into an array.
+// searchCost estimates the cost of the jq builtins indices, index and rindex. For these, gojq first turns a string
+// into an array.
 func searchCost(v, part Value) cost {
 	return cost{times(length(v)+length(part), 2*slotBytes), times(length(v), expand(part).steps)}
 }
@@ -331,7 +335,7 @@ func (m *meter) indexCost(v, key Value) cost {
 	return scan(v).plus(scan(key))
 }
 
-// child returns the value at one element of a path. For a slice, it returns all of v.
+// child returns v[key], where key is one element of a jq path. If key is a slice such as [1:3], it returns all of v.
 func child(v, key Value) Value {
 	if _, isSlice := key.(map[string]Value); isSlice {
 		return v
@@ -413,8 +417,8 @@ func deletePathsCost(v Value, args []Value) cost {
 	return c
 }
 
-// existing shortens a path for deletePathsCost. It ends the path before an index that is out of range,
-// because deleting such an element does not grow the array.
+// existing cuts a jq path before the first array index that is out of range in v. That keeps the estimated cost of
+// deleting the path low: unlike an assignment, a deletion does not grow the array.
 func existing(v Value, path []Value) []Value {
 	for i, key := range path {
 		if index, ok := gojq.ToInt(key); ok && index >= length(v) {

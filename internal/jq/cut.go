@@ -30,20 +30,21 @@ const cutTemplate = `
 		__trial | if __endTrial then (if __unfinished then __stored, __rest else __stored end) else __step end
 	else __step end`
 
-// cutDepth is how many rounds or recursive calls must be in memory before steps are cut.
-// Shorter loops run faster without trials.
+// cutDepth is how many loop iterations or recursive calls must be in memory before a loop starts to discard
+// gojq's backtracking points, as cutTemplate describes. Shorter loops run faster without that extra work.
 const cutDepth = 16
 
-// trial is the state of the step that is being cut. Trials do not nest, because each level
-// could double the work.
+// trial is the state of a tentative run of a loop's step, which tests whether the step has only one output (see
+// cutTemplate). Trials do not nest, because each level could double the work.
 type trial struct {
-	region     int // 0 if no trial is running
+	region     int // the index of the trial's memory region in meter.regions; 0 if no trial is running
 	output     Value
 	hasOutput  bool
 	unfinished bool // the step may have further outputs
 }
 
-// errResumed stops a step that continues after its first output. cutTemplate catches it.
+// errResumed interrupts the body of a jq loop that tries to produce a second output. The jq code in cutTemplate
+// catches it.
 var errResumed = errors.New("the step may have further outputs")
 
 func (m *meter) shouldCut() bool { return m.trial.region == 0 && m.regions[m.top()].depth == cutDepth }
@@ -53,17 +54,17 @@ func (m *meter) startTrial() {
 	m.open(0)
 }
 
-// store records the first output of the trial.
+// store saves v, the first output of the jq loop step that has been running since startTrial.
 func (m *meter) store(v Value) { m.trial.output, m.trial.hasOutput = m.keep(m.trial.region, v), true }
 
-// takeOutput returns the stored output, and removes the meter's reference to it.
+// takeOutput returns the jq output that the method store has saved, and removes the meter's reference to it.
 func (m *meter) takeOutput() (v Value) {
 	v, m.trial.output = m.trial.output, nil
 	return v
 }
 
-// endTrial reports whether the trial stored an output.
-// The trial's region stays open unless the stored output was the step's only output.
+// endTrial reports whether the trial run of a loop's step (see cutTemplate) stored an output. The region
+// that accounts for the trial's memory stays open unless that output was the step's only one.
 func (m *meter) endTrial() bool {
 	if !m.trial.hasOutput {
 		return false
@@ -78,7 +79,8 @@ func (m *meter) endTrial() bool {
 	return true
 }
 
-// resume releases what was computed from a stored output, before the step runs again for its other outputs.
+// resume is called when jq backtracks into a loop's step for its further outputs. It stops counting the memory
+// of the values that were computed from the step's earlier output.
 func (m *meter) resume() {
 	r := m.top()
 	for m.regions[r].kind != cutRegion {
@@ -88,7 +90,8 @@ func (m *meter) resume() {
 	m.add(m.top(), 0, frameBytes)
 }
 
-// mayFork is false if q certainly has no generator, and so leaves no fork.
+// mayFork reports whether q may leave a fork, a point to which gojq can backtrack. It is false only if q certainly
+// has no generator.
 func mayFork(q *gojq.Query) bool {
 	forks, root := false, reflect.ValueOf(q)
 	visit(root, func(q *gojq.Query) { forks = forks || q.Op == gojq.OpComma || q.Op == gojq.OpAlt })
@@ -102,22 +105,24 @@ func mayFork(q *gojq.Query) bool {
 	return forks
 }
 
-// markCut replaces q by __cut(q) if q may leave a fork. rewrite expands that call to cutTemplate.
+// markCut replaces the jq query q by __cut(q) if q may leave a point to backtrack to (a fork). The function
+// rewrite later expands __cut to cutTemplate, which replaces q's forks by one small fork.
 func markCut(q *gojq.Query) {
 	if mayFork(q) {
 		*q = *call("cut", new(*q))
 	}
 }
 
-// markCondition marks the condition of until and while to be cut. builtins.jq marks their step.
+// markCondition applies markCut to the condition of a jq until(cond; update) or while(cond; update), so that the
+// condition leaves no backtracking state behind. builtins.jq does the same for the update.
 func markCondition(f *gojq.Func) {
 	if (f.Name == "until" || f.Name == "while") && len(f.Args) == 2 {
 		markCut(f.Args[0])
 	}
 }
 
-// hasAlternativePatterns reports whether a query uses ?//. Its fork must not be cut, because it
-// also handles the errors that occur after the step.
+// hasAlternativePatterns reports whether a jq query uses the operator ?//. That operator's backtracking point must
+// not be removed after a loop's step, because it also handles the errors that occur after the step.
 func hasAlternativePatterns(query *gojq.Query) (has bool) {
 	root := reflect.ValueOf(query)
 	visit(root, func(q *gojq.Query) { has = has || len(q.Patterns) > 1 })

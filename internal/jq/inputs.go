@@ -16,8 +16,8 @@ type Inputs struct {
 	Data   string   // the field with the user's data; errors suggest a path below this field
 }
 
-// Check returns an error if the expression reads a field that the object never has.
-// It skips the parts whose input may be another value, such as the right side of a pipe.
+// Check returns an error if the jq expression reads a top-level input field that is not in in.Fields. It skips
+// subexpressions that may have another input, such as the right side of a pipe.
 func (in Inputs) Check(e *Expr) error {
 	query, err := gojq.Parse(e.source)
 	if err != nil {
@@ -65,7 +65,8 @@ type rootReads struct {
 	defined []string // the expression's own functions, which may shadow builtins
 }
 
-// passesInput lists the builtins that evaluate their first argument on their own input, with their arity.
+// passesInput lists the jq builtins that pass their input unchanged to their first argument, as in select(.a). The
+// map's values are their numbers of arguments.
 var passesInput = map[string]int{"select": 1, "first": 1, "last": 1, "any": 2, "all": 2}
 
 func (r *rootReads) query(queries ...*gojq.Query) {

@@ -39,7 +39,7 @@ import (
 type Expr struct {
 	source   string
 	query    *gojq.Query
-	limited  *gojq.Query // query after addLimits
+	limited  *gojq.Query // the query, rewritten to enforce the limits on memory and steps
 	reads    *need
 	programs sync.Pool // of *program
 }
@@ -47,16 +47,16 @@ type Expr struct {
 // Compile parses and compiles an expression.
 func Compile(source string) (*Expr, error) { return compile(source, nil) }
 
-// CompileStrict is like Compile, but a plain path such as .a["b-c"][0] must exist where
-// it is the whole expression, an object's value or part of a string. jq would silently
-// produce null. An explicit null in the input exists, and .a.b? is optional.
+// CompileStrict is like Compile, but makes a missing field an error, where jq would silently produce null. That
+// applies to a plain path such as .a["b-c"][0] that is the whole expression, an object's value or part of a
+// string. An explicit null in the input is not an error, and neither is a missing optional path such as .a.b?.
 func CompileStrict(source string) (*Expr, error) {
 	return compile(source, func(*gojq.Query) bool { return true })
 }
 
-// CompileKey is like CompileStrict, for an expression that identifies a message. A path must exist only
-// if gojq prints it as bare names and indexes, which excludes .a1.b and .a[-1]. Any other missing path
-// yields null. Never change these results: the keys of stored claims already contain that "null".
+// CompileKey compiles an expression that identifies a message. As in CompileStrict, a missing path is an error, but
+// only if gojq prints the path as bare names and indexes. Other missing paths, such as .a1.b and .a[-1], yield
+// null. Never change these results: the keys of stored claims already contain that "null".
 func CompileKey(source string) (*Expr, error) {
 	return compile(source, func(path *gojq.Query) bool { return !strings.ContainsAny(path.String(), ` "(-`) })
 }
@@ -138,7 +138,7 @@ func (p *program) run(m *meter) (output Value, err error) {
 	outputs := p.code.RunWithContext(m, m.input)
 	for n := 0; ; n++ {
 		next, ok := outputs.Next()
-		if m.err != nil { // checked first, because a try in the expression may have caught the meter's error
+		if m.err != nil { // check for an exceeded limit first: a jq "try" may have caught that error
 			return nil, m.err
 		}
 		if !ok {
@@ -156,7 +156,7 @@ func (p *program) run(m *meter) (output Value, err error) {
 	if remaining(output, MaxOutput, maxDepth) < 0 || encoded > maxEncoded {
 		return nil, fmt.Errorf("%w: the output is larger than %d bytes or nested too deeply", ErrLimit, MaxOutput)
 	}
-	if encoded > m.limit { // the caller will encode the output, which must also fit in this lane's memory
+	if encoded > m.limit { // the caller will encode the output, which must also fit in this evaluation's memory limit
 		return nil, errMemory
 	}
 	return output, nil
@@ -169,7 +169,8 @@ func recoverInternal(err *error) {
 	}
 }
 
-// detach returns an error of limited size that refers to no value of the evaluation.
+// detach returns a copy of err with a message of limited length. The copy holds no jq value, so it does not keep the
+// evaluation's memory alive.
 func detach(err error) error {
 	const maxQuoted = 64 << 10
 	if missing, ok := errors.AsType[MissingError](err); ok {

@@ -8,7 +8,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Lazy returns a lazyJSON for valid JSON, and a lazyText for any other data.
+// These types hold inputs of jq expressions that are not decoded yet: lazyJSON for valid JSON, and lazyText for
+// any other data.
 type (
 	lazyJSON []byte
 	lazyText []byte
@@ -36,11 +37,12 @@ func Use(ctx context.Context, lazy Value, f func(Value) error) error {
 	})
 }
 
-// decodedWhole is the length up to which JSON is decoded completely, so that an error
-// quotes the real value.
+// decodedWhole is the size in bytes up to which a JSON input is decoded completely, instead of only the parts that
+// the expression reads. An error message can then quote the real value.
 const decodedWhole = 4 << 10
 
-// resolve returns a copy of v in which the needed results of Lazy are decoded.
+// resolve returns a copy of v with its lazyText and lazyJSON values decoded. Of a large JSON value, it decodes
+// only the parts that n selects.
 func (m *meter) resolve(v Value, n *need) (_ Value, err error) {
 	switch v := v.(type) {
 	case lazyText:
@@ -79,7 +81,8 @@ type decoder struct {
 	text []byte
 }
 
-// decode reads the next value, and decodes the parts that n needs. If n is whole, the result equals Decode's.
+// decode reads the next JSON value, and decodes only the parts that n lists as needed by the jq expression. If n
+// covers the whole value, the result equals that of Decode.
 func (m *meter) decode(d decoder, n *need) (Value, error) {
 	m.values++
 	kind := d.PeekKind()
@@ -117,8 +120,8 @@ func unquote(raw jsontext.Value) string {
 // An array of very short elements takes the most memory for its text, but such elements tend to repeat.
 // So after the first sharedAfter elements, elements with the same short text share one decoded value.
 const (
-	sharedAfter = 1024 // also the number of texts remembered
-	sharedText  = 16   // bytes
+	sharedAfter = 1024 // elements; also the most distinct values that are kept for sharing
+	sharedText  = 16   // the longest element text that is shared, in bytes
 )
 
 func (m *meter) decodeArray(d decoder, n *need) (Value, error) {

@@ -22,7 +22,7 @@ func mustCompile(t *testing.T, source string) *Expr {
 	return e
 }
 
-// rows returns an object whose field items has n rows. format takes the row's number.
+// rows returns an object whose field "items" is an array of n rows. Each row is format with its index filled in.
 func rows(n int, format string) Value {
 	var text []byte
 	for i := range n {
@@ -85,7 +85,8 @@ func TestEval_ConcurrentEvaluationsAgree(t *testing.T) {
 	group.Wait()
 }
 
-// Neither partial decoding nor the meter may change a result: keys and requests depend on it.
+// Results must equal those of plain gojq, although this package decodes only parts of the input and tracks
+// resource use. Message keys and downstream requests are computed from these results.
 func TestEval_MatchesUnmodifiedGojq(t *testing.T) {
 	text := []byte(`{"a":{"b":[{"c":1,"d":[2,3]},{"c":null,"e":{"f":"g"}},[4],"s"],"k":"b","n":1.50},"k":"n","i":1,"dup":{"x":1},"dup":{"y":2},
 		"":[],"o":{},"t":"\ud800 \udc00\ud83d\ude00 é\u0000` + "\xff\xe2\x82" + `","` + "\xff" + `":-0e1,"pad":"` + strings.Repeat("x", decodedWhole) + `"}`)

@@ -105,8 +105,8 @@ func TestEval_KeepsTheLiveHeapWithinTheLimit(t *testing.T) {
 	}
 }
 
-// Garbage does not count as memory, and an assignment is not charged for copies that
-// gojq does not make.
+// Values that are no longer in use do not count towards the memory limit. An assignment counts only the
+// copies that gojq really makes.
 func TestEval_AcceptsOrdinaryWorkOnLargeInputs(t *testing.T) {
 	lines, list := rows(9000, `{"sku":"s%010d"}`), rows(315_000, `{"id":%d}`)
 	for _, c := range []struct {

@@ -14,10 +14,10 @@ const (
 	MaxSteps        = 500_000_000 // work inside builtins and operators: a step visits a value or copies 16 bytes
 	MaxMemory       = 48 << 20    // bytes in use, besides the decoded input
 	MaxWithInput    = 144 << 20   // bytes in use, including the decoded input
-	MaxOutput       = 4 << 20     // bytes
+	MaxOutput       = 4 << 20     // bytes of output
 
-	// Each decoded value adds to MaxInstructions and MaxMemory, so that a pass over a long
-	// list fits, while a runaway expression on a small input still ends early.
+	// Each JSON value that is decoded from the input raises MaxInstructions and MaxMemory by these amounts. So an
+	// expression can iterate over a long list, while a runaway expression on a small input still ends early.
 	instructionsPerValue = 50
 	memoryPerValue       = 64
 
@@ -28,8 +28,8 @@ const (
 var (
 	// ErrLimit is wrapped by the error of an evaluation that exceeded a limit.
 	ErrLimit = errors.New("expression limit exceeded")
-	// ErrInterrupted is wrapped by the error of an evaluation whose context was done. It
-	// implies nothing about the input.
+	// ErrInterrupted is wrapped by the error of an evaluation whose context was done. It does not mean that the input
+	// is invalid.
 	ErrInterrupted = errors.New("the evaluation was interrupted")
 	// ErrInternal is wrapped by the error for a fault in this package or in gojq. It implies
 	// nothing about the input or the expression.
@@ -53,7 +53,8 @@ var lanes = []struct {
 	{MaxWithInput, MaxSteps, make(chan struct{}, 1)},
 }
 
-// metered calls evaluate in each lane until one is large enough.
+// metered calls evaluate under the smallest limits on memory and steps in lanes. Whenever the evaluation exceeds
+// its limits, metered restarts it under the next larger ones.
 func metered(ctx context.Context, evaluate func(*meter) error) (err error) {
 	for _, lane := range lanes {
 		select {
@@ -84,18 +85,18 @@ func interrupted(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", ErrInterrupted, context.Cause(ctx))
 }
 
-// meter enforces the limits of one evaluation. It is the context that gojq receives.
+// meter enforces the resource limits of one jq evaluation. It is also the context that gojq receives.
 type meter struct {
 	context.Context
 	err          error
 	instructions int
 	stepsLeft    int
 
-	limit   int // bytes
-	fixed   int // bytes in use until the end: the input and regular expressions
-	used    int // bytes in all regions
+	limit   int // the memory limit, in bytes
+	fixed   int // bytes in use for the whole evaluation: the input and regular expressions
+	used    int // the bytes currently counted in all elements of regions
 	regions []region
-	holders []int // the indexes of the regions that are charged for values, in ascending order
+	holders []int // the indexes of the regions whose memory use includes jq values, in ascending order
 	trial   trial
 	roots   []root
 	older   olderValues
@@ -106,8 +107,8 @@ type meter struct {
 	text   strings.Builder
 }
 
-// rewriteFactor is how many instructions of the rewritten query count as one, so that
-// the calls of the meter do not use up the limit.
+// rewriteFactor is how many executed instructions count as one towards the instruction limit. A jq query is
+// rewritten to call the meter, and those added calls must not use up the limit.
 const rewriteFactor = 5
 
 // Done counts instructions: gojq calls it before each one.
@@ -130,7 +131,8 @@ func (m *meter) Done() <-chan struct{} {
 
 func (m *meter) Err() error { return m.err }
 
-// allow reports whether an operation may run, and counts its steps.
+// allow reports whether an operation of cost c stays within the evaluation's limits on memory and on steps
+// (units of work). It subtracts the operation's steps from m.stepsLeft.
 func (m *meter) allow(c cost) bool {
 	switch m.stepsLeft -= c.steps + c.memory/stepBytes; {
 	case m.err != nil:
@@ -142,7 +144,8 @@ func (m *meter) allow(c cost) bool {
 	return m.err == nil
 }
 
-// charge is like allow, and adds the memory to a region's values.
+// charge reports whether an operation with cost c stays within the expression's step and memory limits. If so, it
+// adds the operation's memory to the use of region r.
 func (m *meter) charge(r int, c cost) bool {
 	if m.allow(c) {
 		m.add(r, c.memory, 0)
@@ -150,8 +153,8 @@ func (m *meter) charge(r int, c cost) bool {
 	return m.err == nil
 }
 
-// concatenate returns left + right, or nil beyond a limit. It appends in place if left
-// is its previous result, so that folding a list into a text is not quadratic.
+// concatenate returns left + right, or nil if the evaluation exceeds a resource limit. If left is the result of the
+// previous call, it appends in place, so that building a string in a loop does not take quadratic time.
 func (m *meter) concatenate(left, right string) Value {
 	size := len(left) + len(right)
 	if len(left) <= 1<<10 {

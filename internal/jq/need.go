@@ -82,13 +82,14 @@ func (e *Expr) NamedFields(field string) (names []string) {
 	return slices.Compact(names)
 }
 
-// Index is one part of a path: a field's name, or any element.
+// Index is one segment of a path into a JSON value: a named field, or any element of a collection.
 type Index struct {
 	Name    string
 	Element bool
 }
 
-// Paths returns the paths that the expression names below a path of its input. It may miss some paths.
+// Paths returns the paths that the expression reads under the given part of its input. For the expression
+// .payload.a.b, Paths("payload") returns the path a.b. It may miss some paths.
 func (e *Expr) Paths(below ...string) (paths [][]Index) {
 	// Each field is analysed separately. A field that reads a whole value would otherwise hide
 	// the paths that other fields read within that value.
@@ -114,16 +115,17 @@ func (n *need) appendPaths(paths [][]Index, path []Index) [][]Index {
 	for _, name := range slices.Sorted(maps.Keys(n.fields)) {
 		paths = n.fields[name].appendPaths(paths, append(path, Index{Name: name}))
 	}
-	// length and keys also set items, even for an object. So report elements only if a path continues below them.
+	// The jq builtins length and keys set n.items even if their input is an object. So report array elements only if
+	// the query reads something inside them.
 	if n.items != nil && (n.items.fields != nil || n.items.items != nil) {
 		paths = n.items.appendPaths(paths, append(path, Index{Element: true}))
 	}
 	return paths
 }
 
-// needOf returns what a query needs of its input.
+// needOf returns the parts of its input that a jq query reads, so that only those have to be decoded.
 func needOf(query *gojq.Query) *need {
-	shadows := false // a definition may replace a builtin
+	shadows := false // the query defines a function, which may shadow a builtin
 	visit(reflect.ValueOf(query), func(*gojq.FuncDef) { shadows = true })
 	if shadows {
 		return whole
@@ -131,8 +133,8 @@ func needOf(query *gojq.Query) *need {
 	return whole.query(query)
 }
 
-// query returns what q needs of its input, if n is needed of its output. Like the
-// methods below, it returns whole for any syntax that it does not know.
+// query returns the parts of its input that the jq query q reads, given that the parts n of its output are used.
+// Like the methods below, it returns the whole input for any syntax that it does not know.
 func (n *need) query(q *gojq.Query) *need {
 	switch {
 	case q == nil:
@@ -162,7 +164,7 @@ func (n *need) query(q *gojq.Query) *need {
 }
 
 func (n *need) term(t *gojq.Term) *need {
-	var computed *need // what computed indexes, such as .k in .a[.k], need of the term's input
+	var computed *need // the parts of the term's input that computed indexes read, such as .k in .a[.k]
 	for i := len(t.SuffixList) - 1; i >= 0; i-- {
 		switch suffix := t.SuffixList[i]; {
 		case suffix.Iter:
@@ -214,7 +216,8 @@ func (n *need) primary(t *gojq.Term) *need {
 	return whole
 }
 
-// index returns what .[f] needs of the indexed value, and what f needs of its own input.
+// index returns the parts of the JSON that must be decoded for the jq expression .[f]. indexed covers the value
+// that is indexed, and key covers the input of f.
 func (n *need) index(i *gojq.Index) (indexed, key *need) {
 	switch name, constant := constantName(i); {
 	case constant:

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-const maxPattern = 32 << 10 // bytes of a regular expression
+const maxPattern = 32 << 10 // the maximum length of a regular expression, in bytes
 
 // patterns mirrors a program's cache of regular expressions, which gojq never empties.
 type patterns struct {
@@ -19,19 +19,20 @@ type pattern struct {
 	*regexp.Regexp
 	states    int
 	groups    int
-	chargedTo int // the number of the last run that was charged for this pattern
+	chargedTo int // chargedTo is the number of the last evaluation that counted this pattern against its memory limit.
 }
 
 // stateBytes is the memory for one state of a compiled pattern. It covers three copies of the
 // pattern: one in this package and two in gojq.
 const stateBytes = 512
 
-// reusable reports whether the cache is small enough to keep the program for another evaluation.
-// Patterns may come from payloads, so the cache could otherwise grow without limit.
+// reusable reports whether the cache of regular expressions is small enough to keep the jq program for another
+// evaluation. Patterns may come from payloads, so the cache could otherwise grow without limit.
 func (c *patterns) reusable() bool { return c.bytes < 1<<20 }
 
-// matchCost is the cost of a search by test, match, capture, scan, splits or sub. The arguments
-// are the pattern, the flags, and whether the builtin is test, which builds no matches.
+// matchCost estimates the cost of a regular expression search by the jq builtins test, match, capture, scan,
+// splits and sub. args holds the pattern, the flags, and whether the builtin is test, which builds no match
+// objects.
 func (p *program) matchCost(v Value, args []Value) cost {
 	if pair, ok := args[0].([]Value); ok { // as in test([pattern, flags])
 		args = []Value{child(pair, 0), child(pair, 1), args[2]}
@@ -57,12 +58,13 @@ func (p *program) matchCost(v Value, args []Value) cost {
 	if strings.Contains(flags, "g") {
 		matches += len(re.FindAllStringIndex(text, p.meter.limit/each))
 	}
-	// gojq counts the characters before each group, and may add an empty match after each match.
+	// The estimate allows for two things that gojq does: it counts the characters before every capture group, and it
+	// may add an empty match after each match.
 	return c.plus(scan(v)).plus(cost{times(matches, each), times(matches*groups, len(text)/stepBytes)})
 }
 
-// pattern returns a compiled pattern, or nil if it is invalid or too large. Each evaluation is
-// charged once for the pattern even if it is cached, so that the cache cannot change a result.
+// pattern returns a compiled regular expression, or nil if it is invalid or too large. The pattern counts once
+// against each evaluation's limits even if it is cached, so that the cache cannot change a result.
 func (p *program) pattern(source, flags string) *pattern {
 	key := flags + "/" + source
 	if strings.Contains(flags, "i") {
@@ -79,7 +81,7 @@ func (p *program) pattern(source, flags string) *pattern {
 		}
 		re = &pattern{states: states(tree) + 2, groups: tree.MaxCap()}
 	}
-	size := times(re.states, stateBytes+re.groups*16) // each state may hold the bounds of every group
+	size := times(re.states, stateBytes+re.groups*16) // each regexp state may hold the start and end of every capture group
 	if m := p.meter; re.chargedTo != p.runs {
 		if !m.allow(cost{memory: size}) {
 			return nil
@@ -100,7 +102,7 @@ func (p *program) pattern(source, flags string) *pattern {
 	return re
 }
 
-// states estimates the size of a compiled pattern.
+// states estimates the number of states that a regular expression compiles to.
 func states(re *syntax.Regexp) int {
 	n := 1 + len(re.Rune)/32
 	if re.Op == syntax.OpLiteral {

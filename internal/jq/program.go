@@ -7,8 +7,8 @@ import (
 	"github.com/itchyny/gojq"
 )
 
-// program is a rewritten query, compiled with the functions through which it reports to
-// a meter. It runs one evaluation at a time.
+// program is a compiled jq query that has been instrumented to report its resource use to a meter, which enforces
+// the limits. It runs one evaluation at a time.
 type program struct {
 	code     *gojq.Code
 	meter    *meter
@@ -48,8 +48,9 @@ func newProgram(limited *gojq.Query) (_ *program, err error) {
 	return p, nil
 }
 
-// hooks returns the jq functions through which a rewritten query reports to the meter. Most of them
-// return their input or a copy. open returns the index of a new region, which other hooks take as an argument.
+// hooks returns the jq functions that the instrumented query calls to report its resource use to the meter. Most
+// return their input or a copy. The hook "open" starts a region (a scope of memory accounting) and returns its
+// index, which other hooks take as an argument.
 func (p *program) hooks() map[string]native {
 	onRegion := func(f func(*meter, int)) native {
 		return func(v Value, args []Value) Value { f(p.meter, args[0].(int)); return v }
@@ -93,7 +94,7 @@ func (p *program) hooks() map[string]native {
 			return p.meter.round(args[0].(int), frame, v)
 		},
 
-		// These hooks are for cutTemplate.
+		// The jq code in cutTemplate calls these functions.
 		"shouldCut":  func(Value, []Value) Value { return p.meter.shouldCut() },
 		"startTrial": func(v Value, _ []Value) Value { p.meter.startTrial(); return v },
 		"store":      func(v Value, _ []Value) Value { p.meter.store(v); return v },
@@ -129,7 +130,7 @@ func (p *program) hooks() map[string]native {
 			}
 			return v
 		},
-		"inserting": func(v Value, args []Value) Value { // for each replacement, sub may copy the earlier ones
+		"inserting": func(v Value, args []Value) Value { // Charges for one replacement in jq's sub, which may also copy the earlier replacements.
 			const copies = 3
 			m, r := p.meter, args[0].(int)
 			m.charge(r, cost{times(ownSize(v), copies), m.regions[r].values / (4 * copies * stepBytes)})
@@ -138,8 +139,8 @@ func (p *program) hooks() map[string]native {
 	}
 }
 
-// operation returns the limited form of the named entry in operations. That function runs the
-// operation only if its estimated cost is within the limits, and then charges for the result.
+// operation returns a function that runs the named jq operation only if its estimated cost is within the limits
+// on work and memory. The function then counts the result towards those limits.
 func (p *program) operation(name string) native {
 	op, run := operations[name], p.original(name)
 	if holds, ok := comparisons[name]; ok {
@@ -178,8 +179,8 @@ func (p *program) operation(name string) native {
 	return limited
 }
 
-// integerArithmetic adds or subtracts integers that cannot overflow. Loop counters do that in
-// every round, and a call of gojq's implementation starts another interpreter.
+// integerArithmetic is a fast path for adding or subtracting integers that cannot overflow, as loop counters do in
+// every iteration. Calling gojq's implementation would start another interpreter each time.
 func integerArithmetic(operator string, args []Value) (_ Value, ok bool) {
 	if operator != "+" && operator != "-" {
 		return nil, false
@@ -195,7 +196,8 @@ func integerArithmetic(operator string, args []Value) (_ Value, ok bool) {
 	return a + b, true
 }
 
-// comparisons has each operator's results for less, equal and greater.
+// comparisons gives each operator's result when its left operand is less than, equal to and greater than
+// its right operand.
 var comparisons = map[string][3]bool{
 	"<": {true, false, false}, "==": {false, true, false}, ">": {false, false, true},
 	">=": {false, true, true}, "!=": {true, false, true}, "<=": {true, true, false},

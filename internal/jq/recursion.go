@@ -39,8 +39,9 @@ func tailCalls(q *gojq.Query, f *gojq.FuncDef) (n int) {
 	return tailCalls(q.Term.Query, f)
 }
 
-// separateSteps reduces the memory that each call of a recursive function keeps. A step is a largest
-// part of the body without a recursive call. Each step is cut, or else gets its own stack frame.
+// separateSteps reduces the memory that each call of a recursive jq function retains. A step is a maximal part of
+// the body that makes no recursive call. Each step is either cut (run so that it leaves no backtracking state),
+// or given its own stack frame.
 func separateSteps(f *gojq.FuncDef) {
 	if countCalls(f.Body, f) == 0 {
 		return
@@ -62,7 +63,8 @@ func separateSteps(f *gojq.FuncDef) {
 			steps[argument] = steps[argument] && c.Name == f.Name && len(c.Args) == len(f.Args) && f.Args[i][0] == '$'
 		}
 	})
-	// An inner function has steps of f only if it calls f. If it calls itself, its steps are already separated.
+	// Leave a nested function's expressions unchanged if that function never calls f. Do the same if it calls itself,
+	// because its expressions have then been rewritten already.
 	visit(body, func(inner *gojq.FuncDef) {
 		if countCalls(inner.Body, f) == 0 || countCalls(inner.Body, inner) > 0 {
 			visit(reflect.ValueOf(inner), func(q *gojq.Query) { steps[q] = false })
@@ -80,14 +82,19 @@ func separateSteps(f *gojq.FuncDef) {
 // inOwnFrame moves q into a function, so that gojq frees the variables of q when q returns.
 func inOwnFrame(q *gojq.Query) *gojq.Query { return fill(`def __part: A; __part`, q) }
 
-// limitRecursion charges a function that calls itself for its stack frames. If the function has
-// no parameters and makes only tail calls, gojq reuses the frame, so it is charged as a loop.
+// limitRecursion rewrites a recursive jq function so that its stack frames count towards the evaluation's memory
+// limit. If the function has no parameters and makes only tail calls, gojq reuses one frame. Each call is then
+// counted like one iteration of a loop.
 func limitRecursion(f *gojq.FuncDef) {
 	calls := countCalls(f.Body, f)
-	if calls == 0 || f.Name == "__step" || f.Name == "__part" { // these two nest, but never call themselves
+	// __step and __part are wrappers that this package generates. One may contain another of the same name, which is not
+	// recursion.
+	if calls == 0 || f.Name == "__step" || f.Name == "__part" {
 		return
 	}
-	visit(reflect.ValueOf(f.Body), func(t *gojq.Term) { // a recursive call already releases its intermediate values
+	// Remove the __scoped wrapper from expressions that call f, because a recursive call already releases its
+	// intermediate values.
+	visit(reflect.ValueOf(f.Body), func(t *gojq.Term) {
 		if t.Func != nil && t.Func.Name == limitedPrefix+"scoped" && countCalls(t.Func.Args[0], f) > 0 {
 			*t = gojq.Term{Type: gojq.TermTypeQuery, Query: t.Func.Args[0]}
 		}
@@ -110,7 +117,9 @@ func limitRecursion(f *gojq.FuncDef) {
 // frameSize estimates the bytes that stay on gojq's stack while f calls itself.
 func frameSize(f *gojq.FuncDef) int {
 	size := callBytes + 3*len(f.Args)*variableBytes
-	returned := map[any]bool{} // the nodes of inner functions and arguments that do not call f
+	// returned holds the syntax nodes of inner functions and arguments that do not call f. Their frames are
+	// not counted, because they have returned before f calls itself.
+	returned := map[any]bool{}
 	noteFrame := func(q *gojq.Query) {
 		if countCalls(q, f) > 0 {
 			size += callBytes
@@ -131,7 +140,7 @@ func frameSize(f *gojq.FuncDef) int {
 			size += (1 + len(p.Object)) * variableBytes
 		}
 	})
-	visit(body, func(t *gojq.Term) { // the finished names and values of an object wait on the stack
+	visit(body, func(t *gojq.Term) { // If an object literal contains a recursive call, its keys and other values stay on the stack during that call.
 		if !returned[t] && t.Object != nil && countCalls(&gojq.Query{Term: t}, f) > 0 {
 			size += (2*len(t.Object.KeyVals) - 1) * variableBytes
 		}

@@ -2,60 +2,58 @@ package jq
 
 import "slices"
 
-// region counts the memory that was allocated since an evaluation entered a loop or a generator.
-//
-// jq backtracks: when a generator such as .[] moves on, everything that was computed from its
-// previous output is garbage, unless an array, an assignment or a reduce has stored it. So
-// the meter has a stack of regions, and charges the top region. A generator that moves on drops the regions
-// above its own. An array, assignment or reduce first moves the charge for a stored value to its own region.
-//
-// A fork is a point to which gojq can backtrack. At every fork, the rewritten query opens a region or
-// calls meter.fork. If a round of a loop or a call leaves no fork, its intermediate values are garbage too.
+// region counts the memory that was allocated since a jq evaluation entered a loop or a generator.
+// The meter, which enforces the memory limit, has a stack of regions and adds each allocation to the top one.
+// jq backtracks: when a generator such as .[] moves on, everything computed from its previous output is garbage.
+// So the generator then drops the regions above its own. If an array, an assignment or a reduce stores a value, it
+// first moves that value's bytes to its own region.
+// A fork is a point to which gojq can backtrack. At every fork, the rewritten query opens a region or calls
+// meter.fork. If a loop iteration or a function call leaves no fork, its intermediate values are garbage too.
 type region struct {
 	values  int // bytes that an output may refer to
-	scratch int // other bytes, such as stack frames
+	scratch int // bytes that no output of the jq expression can refer to, such as stack frames
 	loop    *loop
 
-	roundOf int32 // identifies the loop that last ended a round in this region; meter.fork resets it to 0
-	depth   uint8 // how many rounds and recursive calls are on gojq's stack, counted up to cutDepth
+	roundOf int32 // the jq loop that last finished an iteration in this region; meter.fork resets it to 0
+	depth   uint8 // how many loop iterations and recursive calls are on gojq's stack, counted up to cutDepth
 	forked  bool  // gojq may backtrack to a point within this region
 	kind    regionKind
 	inPath  bool // the region belongs to a loop within a path expression
 }
 
-// regionKind lets the meter find a region without its index. A jq variable for
-// the index would enlarge every stack frame of a deep recursion.
+// regionKind labels a region, so that the meter can search for it by kind. Keeping the region's index in a jq
+// variable instead would enlarge every stack frame of a deep recursion.
 type regionKind uint8
 
 const (
 	callRegion regionKind = iota + 1 // a call of a recursive function
-	cutRegion                        // the small fork that cutTemplate leaves
+	cutRegion                        // the small backtracking point that the jq code in cutTemplate leaves in gojq
 )
 
-// loop has the fields of a region that only loops and assignments need.
+// loop holds the memory accounting that only jq loops and assignments need. It extends a region.
 type loop struct {
 	source  int     // the bytes of region.values that are not the loop's state
-	scratch int     // the bytes of region.scratch that stay in use between rounds
-	size    int     // the size of the state when carry last measured it
-	measure int     // the size of the state at which carry looks for garbage again
+	scratch int     // the bytes of region.scratch that stay in use between iterations of the loop
+	size    int     // the size of the loop's state when it was last measured
+	measure int     // when the loop's state reaches this size, its memory use is measured again
 	path    []Value // the path that an assignment updated last
 }
 
-// Approximate bytes of the meter's and gojq's own records.
+// Approximate sizes, in bytes, of the bookkeeping data that counts towards a jq evaluation's memory limit.
 const (
 	regionBytes   = 40
 	forkBytes     = 100
 	callBytes     = 52 // a stack frame without its variables
 	variableBytes = 26
-	frameBytes    = 256 // an allowance for the stack frames that one fork keeps
+	frameBytes    = 256 // an estimate of the stack frames that gojq retains for one backtracking point
 )
 
-// loopSlack is the number of bytes by which a loop's charge must grow before carry looks for garbage.
+// loopSlack is how many bytes the memory counted for a jq loop must grow before meter.carry looks for garbage.
 const loopSlack = 32 << 10
 
 func (m *meter) top() int { return len(m.regions) - 1 }
 
-// add charges a region. Negative amounts release memory.
+// add adds bytes to the two memory counts of region r. Negative amounts release memory.
 func (m *meter) add(r, values, scratch int) {
 	if values > 0 && m.regions[r].values == 0 {
 		if i, found := slices.BinarySearch(m.holders, r); !found {
@@ -67,7 +65,7 @@ func (m *meter) add(r, values, scratch int) {
 	m.used += values + scratch
 }
 
-// holdersFrom splits m.holders into the regions below r and the others.
+// holdersFrom splits m.holders, the sorted indexes of the regions that hold values, into those below r and the rest.
 func (m *meter) holdersFrom(r int) (below, others []int) {
 	i := len(m.holders)
 	for i > 0 && m.holders[i-1] >= r {
@@ -76,14 +74,16 @@ func (m *meter) holdersFrom(r int) (below, others []int) {
 	return m.holders[:i], m.holders[i:]
 }
 
-// open starts a region, charges it scratch bytes, and returns its index.
+// open starts a region of memory accounting and returns its index. scratch is the region's initial overhead in
+// bytes, such as stack frames.
 func (m *meter) open(scratch int) int {
 	m.regions = append(m.regions, region{depth: m.regions[m.top()].depth})
 	m.add(m.top(), 0, scratch)
 	return m.top()
 }
 
-// loop returns the loop fields of r. What r was charged before the first call is never released by a round.
+// loop returns the loop state of memory region r, and creates it on first use. Bytes that the region had counted
+// before then stay counted when a loop iteration ends.
 func (m *meter) loop(r int) *loop {
 	region := &m.regions[r]
 	if region.loop == nil {
@@ -92,7 +92,7 @@ func (m *meter) loop(r int) *loop {
 	return region.loop
 }
 
-// keepFrame charges for a round or a recursive call that stays on gojq's stack.
+// keepFrame counts the memory of a loop iteration or recursive call that stays on gojq's stack.
 func (m *meter) keepFrame(bytes int) {
 	top := &m.regions[m.top()]
 	top.depth = min(top.depth+1, cutDepth)
@@ -107,10 +107,12 @@ func (m *meter) fork() {
 	m.add(m.top(), 0, frameBytes)
 }
 
-// mayBacktrack reports whether gojq may return to a point after the start of r.
+// mayBacktrack reports whether gojq may still backtrack to a point after the start of the memory region with index
+// r.
 func (m *meter) mayBacktrack(r int) bool { return r != m.top() || m.regions[r].forked }
 
-// drop releases r and the regions above it.
+// drop removes the region at index r, and all later ones, from the meter's stack. Their bytes no longer count towards
+// the evaluation's memory limit.
 func (m *meter) drop(r int) {
 	for _, dropped := range m.regions[r:] {
 		m.used -= dropped.values + dropped.scratch
@@ -126,29 +128,33 @@ func (m *meter) drop(r int) {
 	}
 }
 
-// merge drops r, and charges the region below it for the bytes of values that stay in use.
+// merge ends the memory region with index r. values is how many of its bytes stay in use; they are added to the
+// memory count of region r-1.
 func (m *meter) merge(r, values int) {
 	m.drop(r)
 	m.add(r-1, values, 0)
 }
 
-// rewind releases what was computed from the previous output of r's generator.
+// rewind is called between two outputs of the jq generator that opened memory region r. It stops counting the
+// values that were computed from the previous output against the memory limit.
 func (m *meter) rewind(r int) {
 	m.drop(r + 1)
 	m.open(regionBytes + forkBytes)
 }
 
-// close ends a loop that has no further output. The values that it stored stay charged.
+// close ends region r, which tracks the memory of a jq loop that has no further output. The values that the loop
+// stored still count towards the memory limit.
 func (m *meter) close(r int) { m.merge(r, m.regions[r].values+arrayBytes) }
 
-// leave handles an output v of the expression that opened r. If gojq cannot backtrack into that
-// expression, leave ends r. It returns v or a copy.
+// leave handles an output v of the jq expression whose memory is counted in region r. If gojq cannot backtrack
+// into that expression, leave closes the region. It returns v or a copy.
 func (m *meter) leave(r int, v Value) Value {
 	if m.mayBacktrack(r) {
 		return v
 	}
 	size := m.regions[r].values
-	// compact may copy v, and a path expression cannot continue from a copy of an array or object.
+	// Arrays and objects are not compacted: compact may copy v, and a jq path expression cannot continue from a
+	// copy.
 	if kind := TypeOf(v); kind != "array" && kind != "object" {
 		v, size = m.compact(v, size, nil)
 	}
@@ -156,14 +162,14 @@ func (m *meter) leave(r int, v Value) Value {
 	return v
 }
 
-// enterCall opens the region of a recursive call whose stack frame has the given size.
+// enterCall opens a region that counts the memory of a recursive jq call. frame is the size of its stack frame.
 func (m *meter) enterCall(frame int) {
 	r := m.open(regionBytes)
 	m.regions[r].kind = callRegion
 	m.keepFrame(frame)
 }
 
-// leaveCall is leave for the region of the latest recursive call.
+// leaveCall handles an output v of the latest recursive call, by calling m.leave for that call's region.
 func (m *meter) leaveCall(v Value) Value {
 	if m.regions[m.top()].kind != callRegion {
 		return v
@@ -171,9 +177,9 @@ func (m *meter) leaveCall(v Value) Value {
 	return m.leave(m.top(), v)
 }
 
-// round ends a round of the recursive loop that opened region r, and returns the next state.
-// If the round left a fork, gojq keeps the round's values and its stack frame of the given size.
-// Otherwise everything since the latest fork is garbage, except for the state v.
+// round ends one iteration of the recursive jq loop that opened memory region r, and returns the loop's next state.
+// If the iteration left a fork (a point to backtrack to), gojq retains the iteration's values and a stack frame of
+// the given size. Otherwise everything allocated since the latest fork is garbage, except for the state v.
 func (m *meter) round(r, frame int, v Value) Value {
 	top := &m.regions[m.top()]
 	if m.mayBacktrack(r) && int(top.roundOf) != r {
@@ -185,14 +191,15 @@ func (m *meter) round(r, frame int, v Value) Value {
 		return v
 	}
 	m.add(m.top(), 0, m.loop(m.top()).scratch-top.scratch)
-	if m.regions[r].inPath { // carry may copy v, and a path cannot continue from a copy
+	if m.regions[r].inPath { // skip m.carry: it may copy v, and a jq path expression needs the original
 		return v
 	}
 	return m.carry(m.top(), v)
 }
 
-// tested ends the condition of a select, which opened r. No output refers to the values that the
-// condition computed. They are released, or charged as scratch if gojq may backtrack into the condition.
+// tested is called after the condition of jq's select was evaluated in memory region r. No output refers to the
+// condition's values, so their memory is no longer counted. If gojq may backtrack into the condition, that memory
+// is counted as scratch instead.
 func (m *meter) tested(r int) {
 	if !m.mayBacktrack(r) {
 		m.drop(r)
@@ -204,7 +211,7 @@ func (m *meter) tested(r int) {
 	m.holders = below
 }
 
-// adopt moves the charge for values from the regions above r to r.
+// adopt makes region r account for the memory of the values that is now counted in m.regions[r+1:].
 func (m *meter) adopt(r int) {
 	below, above := m.holdersFrom(r + 1)
 	moved := 0
@@ -219,18 +226,19 @@ func (m *meter) adopt(r int) {
 	m.add(r, moved, 0)
 }
 
-// collect charges r for adding v to an array, and returns the value to add.
+// collect counts the memory for adding v to an array against region r, and returns the value to add.
 func (m *meter) collect(r int, v Value) Value {
 	switch v.(type) {
-	case int, float64: // no region may have been charged for a number, as with range
+	case int, float64: // A number's memory may not have been counted yet, for example if jq's range produced it.
 		m.add(r, slotBytes+ownSize(v), 0)
 		return v
 	}
-	m.add(r, slotBytes*9/8, 0) // append reserves extra capacity
+	m.add(r, slotBytes*9/8, 0) // count an eighth more per element, for the spare capacity that append allocates
 	return m.keep(r, v)
 }
 
-// keep charges r for v, which was computed in the regions above r. It returns v or a copy.
+// keep counts v towards the memory use of region r. v was computed in the regions above r on the meter's stack.
+// keep returns v or a compact copy.
 func (m *meter) keep(r int, v Value) Value {
 	const mostHolders = 64 // adding up more regions for each output would take quadratic time
 	_, above := m.holdersFrom(r + 1)
@@ -248,8 +256,8 @@ func (m *meter) keep(r int, v Value) Value {
 	return v
 }
 
-// carry charges r for the next state of a loop, and returns the value to store. Measuring a state is
-// slow, so carry lets the charges for earlier states accumulate before it releases them.
+// carry counts v, the next state of a jq loop, towards the memory use of region r, and returns the value to store.
+// Measuring a state is slow, so carry only occasionally subtracts the memory of earlier states.
 func (m *meter) carry(r int, v Value) Value {
 	loop := m.loop(r)
 	_, above := m.holdersFrom(r + 1)
@@ -279,8 +287,8 @@ func (m *meter) slicing(v Value) {
 	m.sliced = m.sliced || isArray || len(text) > negligible
 }
 
-// worthwhile returns the size below which it pays to compact a value. If a large value
-// must be copied for that, the copy must save a quarter of the charge.
+// worthwhile returns the measured size below which meter.compact should compact a value that is now counted as
+// "charged" bytes. If compacting has to copy a large value, it must save at least a quarter of those bytes.
 func (m *meter) worthwhile(charged int) int {
 	if m.sliced && charged > 4<<10 {
 		return charged - charged/4
@@ -288,9 +296,9 @@ func (m *meter) worthwhile(charged int) int {
 	return charged
 }
 
-// compact measures v without the older values in it. It returns that size if it is sufficiently below
-// the bytes charged for computing v, and otherwise returns charged. With the smaller size it returns a copy
-// if v may contain a slice, because a slice keeps the whole original string or array in memory.
+// compact returns v and the bytes to count for it against the memory limit. That is normally charged, the bytes
+// counted while computing v. If v, without the values in older, is sufficiently smaller, compact returns that size
+// instead. It then also copies v if v may contain a slice, which would keep a whole string or array in memory.
 func (m *meter) compact(v Value, charged int, older valueSet) (_ Value, size int) {
 	worthwhile := m.worthwhile(charged)
 	size = treeSize(v, older, worthwhile, maxDepth)

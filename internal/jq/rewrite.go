@@ -9,8 +9,8 @@ import (
 	"github.com/itchyny/gojq"
 )
 
-// rewrite makes the syntax of a query report to the meter, without changing its results.
-// The functions whose names start with __ are in program.go and builtins.jq.
+// rewrite inserts calls into a jq query's syntax tree that report its resource use to the meter, which enforces
+// the limits. The results do not change. The inserted functions, named __*, are in program.go and builtins.jq.
 func rewrite(query *gojq.Query) {
 	root := reflect.ValueOf(query)
 	visit(root, func(q *gojq.Query) {
@@ -33,13 +33,13 @@ func rewrite(query *gojq.Query) {
 		if len(q.Patterns) > 0 {
 			q.Left = fill(`A | __bind`, scoped(q.Left))
 		}
-		if len(q.Patterns) > 1 { // the ?// operator leaves a fork for its next pattern
+		if len(q.Patterns) > 1 { // gojq may backtrack to the next pattern of a ?// operator
 			q.Left = fill(`A | __fork`, q.Left)
 		}
 	})
 	visit(root, rewriteTerm)
-	// The commas of a literal array such as [1, 2] need no limit. Only literal arrays match here,
-	// because rewriteTerm has wrapped the elements of every other array.
+	// The commas of a literal array such as [1, 2] need no check against the evaluation's limits. The following visit
+	// finds only literal arrays, because rewriteTerm has wrapped the elements of every other array.
 	inLiteral := map[*gojq.Query]bool{}
 	visit(root, func(a *gojq.Array) {
 		for q := a.Query; q != nil && q.Op == gojq.OpComma; q = q.Left {
@@ -58,7 +58,8 @@ func rewrite(query *gojq.Query) {
 	})
 }
 
-// scoped lets a pipeline such as (map(f) | length) release its intermediate values.
+// scoped rewrites a pipeline such as (map(f) | length), so that its intermediate values stop counting towards the
+// memory limit once it has its result.
 func scoped(q *gojq.Query) *gojq.Query {
 	for inner := q; inner != nil; inner = inner.Term.Query {
 		if inner.Op == gojq.OpPipe {
@@ -70,7 +71,8 @@ func scoped(q *gojq.Query) *gojq.Query {
 	return q
 }
 
-// fill parses a template, in parentheses, and replaces A, B and C by the given queries.
+// fill parses a jq expression, after wrapping it in parentheses. It replaces the placeholders A, B and C with
+// parts[0], parts[1] and parts[2].
 func fill(template string, parts ...*gojq.Query) *gojq.Query {
 	query, err := gojq.Parse("(" + template + ")")
 	if err != nil {
@@ -124,7 +126,8 @@ func rewriteTerm(t *gojq.Term) {
 	*t = *q.Term
 }
 
-// limitedTerm rewrites a term without suffixes.
+// limitedTerm rewrites a jq term so that its evaluation counts against the resource limits. The term has no
+// suffix, such as [0] or ?.
 func limitedTerm(t *gojq.Term) *gojq.Query {
 	q := &gojq.Query{Term: t}
 	switch {
@@ -164,7 +167,8 @@ func isLiteral(term *gojq.Term) bool {
 	return is
 }
 
-// limitedSuffix applies a suffix to q. It returns nil if the suffix needs no limit.
+// limitedSuffix returns q followed by a suffix such as [] or [k], rewritten so that its cost counts towards the
+// expression's resource limits. It returns nil if the suffix needs no rewriting.
 func limitedSuffix(q *gojq.Query, s *gojq.Suffix) *gojq.Query {
 	switch i := s.Index; {
 	case s.Iter:
@@ -184,10 +188,12 @@ var updates = map[gojq.Operator]gojq.Operator{
 	gojq.OpUpdateDiv: gojq.OpDiv, gojq.OpUpdateMod: gojq.OpMod,
 }
 
-// limitedOperator returns the form of "left op right" that reports to the meter, or nil if op needs no limit.
+// limitedOperator rewrites the jq expression "left op right" so that its cost counts towards the evaluation's limits.
+// It returns nil if op needs no limit.
 func limitedOperator(left *gojq.Query, op gojq.Operator, right *gojq.Query) *gojq.Query {
-	// This template charges for every path in A before it runs the assignment B. C is the assigned value.
-	// The try ignores an invalid path, so that B reports gojq's own error.
+	// In this template, B is the assignment, A its target paths, and C the assigned value. Before B runs, the cost of
+	// each path counts against the evaluation's limits. The try ignores an invalid path, so that B reports gojq's
+	// own error.
 	const assignment = `__open as $__r | ((try __path(A)) as $__p | __assigning($__r; $__p; C) | empty), B | __close($__r)`
 	switch {
 	case left == nil:
@@ -211,7 +217,7 @@ func limitedOperator(left *gojq.Query, op gojq.Operator, right *gojq.Query) *goj
 	return nil
 }
 
-// call returns a call of the limited form of a builtin, format or operator.
+// call builds the jq syntax that calls this package's resource-limited replacement for a builtin, format or operator.
 func call(name string, args ...*gojq.Query) *gojq.Query {
 	return &gojq.Query{Term: &gojq.Term{Type: gojq.TermTypeFunc, Func: &gojq.Func{Name: limitedPrefix + name, Args: args}}}
 }

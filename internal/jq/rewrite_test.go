@@ -59,7 +59,8 @@ func TestRewrite_SyntaxMatchesGojq(t *testing.T) {
 	}
 }
 
-// Each step runs in a recursion that is deep enough for the step to be cut.
+// Beyond cutDepth recursive calls, the rewritten query saves memory by dropping gojq's backtracking points (see
+// cutTemplate). Every expression must still give the same results at that depth as in plain gojq.
 func TestCut_MatchesGojq(t *testing.T) {
 	for step := range strings.SplitSeq(`.[] ¦ .[]? ¦ .. ¦ first(.[]) ¦ limit(2; .[]) ¦ .a // .k ¦ (.[]? // 1) ¦ empty ¦ null, false ¦ ., error ¦ `+
 		`try (., error) catch 7 ¦ ., break $out ¦ break $out ¦ label $in | ., break $in ¦ repeat(.) ¦ range(1) ¦ .[] | select(. != 1) ¦ `+
@@ -72,7 +73,8 @@ func TestCut_MatchesGojq(t *testing.T) {
 	assertMatchesGojq(t, `[0 | recurse(. + 1, . + 15; . < 25) | first(until(. > 40; . + 1, 0)) + .]`)
 }
 
-// The limit is a hundredth of MaxMemory, so that short loops show how much each round is charged.
+// Each iteration of a jq loop must add little to the counted memory. The test lowers the limit to a hundredth of
+// MaxMemory, so that short loops are enough to show that.
 func TestEval_LoopsKeepLittleOfEachRound(t *testing.T) {
 	rounds := map[string]int{
 		`0 | until(. == N; STEP)`:                                    3000,

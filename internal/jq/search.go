@@ -24,7 +24,8 @@ var textSearches = map[string]func(text, part string) Value{
 	},
 }
 
-// codePointAt converts a byte offset to jq's index, which is null if offset is negative.
+// codePointAt converts a byte offset in text to an index in code points, as jq counts them. It returns null for a
+// negative offset.
 func codePointAt(text string, offset int) Value {
 	if offset < 0 {
 		return nil
@@ -32,7 +33,8 @@ func codePointAt(text string, offset int) Value {
 	return utf8.RuneCountInString(text[:offset])
 }
 
-// searching returns a function that calls search if both operands are text, and otherwise calls general.
+// searching returns the implementation of a jq builtin such as "indices". It calls search if the input and the
+// argument are valid UTF-8 strings and the argument is not empty. Otherwise it calls general.
 func (p *program) searching(name string, search func(text, part string) Value, general native) native {
 	return func(v Value, args []Value) Value {
 		text, isText := v.(string)

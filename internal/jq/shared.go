@@ -5,25 +5,27 @@ import (
 	"slices"
 )
 
-// The result of a loop often refers to values that existed before the loop, such as the rows of its
-// input or a table in a variable. Those values are already charged. This file finds them, so that
-// the meter can leave them out when it measures the result.
+// The result of a jq loop often refers to values that existed before the loop, such as the rows of its input or a
+// table in a variable. Those values already count against the memory limit. This file finds them, so that they are
+// not counted again as part of the result.
 
-// root is an array, object or long string that was in use while a region was the top one.
+// root is a loop's input or a variable's value whose memory is already counted: an array, an object or a long
+// string. region is the index of the memory region that was on top of the meter's stack when it was recorded.
 type root struct {
 	region int
 	value  Value
 }
 
-// noteRoot records the input of a loop or the value of a variable.
+// noteRoot remembers v, a loop's input or a variable's value, so that its memory is not counted again if a loop's
+// result refers to it.
 func (m *meter) noteRoot(v Value) {
-	const most = 256 // a missing root only makes the estimate higher
+	const most = 256 // leaving out a root is safe: it only raises the memory estimate
 	if len(m.roots) < most && isTracked(v) {
 		m.roots = append(m.roots, root{m.top(), v})
 	}
 }
 
-// dropRoots removes the roots of r and the regions above it.
+// dropRoots forgets the values that noteRoot recorded for memory region r and the regions above it.
 func (m *meter) dropRoots(r int) {
 	for n := len(m.roots); n > 0 && m.roots[n-1].region >= r; n-- {
 		m.roots = slices.Delete(m.roots, n-1, n)
@@ -55,7 +57,7 @@ func isTracked(v Value) bool {
 	return address != 0
 }
 
-// valueSet is a set of values. It maps the address that place returns to the length.
+// valueSet is a set of values, identified by their address in memory. It maps each address to the value's length.
 type valueSet map[uintptr]int
 
 func (s valueSet) has(v Value) bool {
@@ -94,15 +96,15 @@ func (s valueSet) addTree(v Value) (visited int) {
 	return visited
 }
 
-// olderValues caches the result of olderThan for one region.
+// olderValues caches the result of meter.olderThan: the values that existed before the given region was opened.
 type olderValues struct {
 	region int
 	set    valueSet
 	roots  []Value // these references prevent Go from reusing the addresses in set
 }
 
-// olderThan returns the values that existed before r was opened. Listing them is slow, so it
-// returns an empty set until stored, the size of r's result so far, is large.
+// olderThan returns the jq values that existed before the memory region with index r was opened. Listing them is
+// slow, so it returns an empty set while stored, the size of that region's result so far, is small.
 func (m *meter) olderThan(r, stored int) valueSet {
 	if m.older.region == r {
 		return m.older.set

@@ -37,8 +37,8 @@ func ownSize(v Value) int {
 	return digits(v)
 }
 
-// treeSize returns at least the memory that clone(v, except) allocates. It returns most if
-// v is larger than that, or has more levels than depth.
+// treeSize returns an upper bound on the bytes that clone(v, except) allocates. If v exceeds "most" bytes or is
+// nested deeper than "depth" levels, it gives up and returns "most".
 func treeSize(v Value, except valueSet, most, depth int) int {
 	if except.has(v) {
 		return 0
@@ -87,7 +87,7 @@ func clone(v Value, except valueSet) Value {
 	return v
 }
 
-// tooMuch exceeds every limit. Estimates stop there, so that they cannot overflow.
+// tooMuch exceeds every limit on a jq expression's cost. Estimates are capped at it, so that they cannot overflow.
 const tooMuch = 1 << 29
 
 func times(a, b int) int {
@@ -97,11 +97,11 @@ func times(a, b int) int {
 	return a * max(b, 0)
 }
 
-// extent is the size of a value as a tree, in which a shared value counts every time.
+// extent is the size of a value when it is written out in full: a part that is referenced twice counts twice.
 type extent struct {
 	values int
-	bytes  int // an upper limit of the value's length as JSON
-	steps  int // the steps needed to read the whole value
+	bytes  int // the cost of reading the whole value, in evaluation steps
+	steps  int // the cost of reading the whole value, in evaluation steps
 }
 
 func expand(v Value) extent {
@@ -126,7 +126,7 @@ func (e *extent) add(v Value, depth int) bool {
 			}
 		}
 	case map[string]Value:
-		e.steps += 8 * len(v) // gojq sorts the names
+		e.steps += 8 * len(v) // extra cost, because gojq sorts an object's field names
 		for name, field := range v {
 			if e.bytes += escapedLen(name) + 3; depth == 0 || !e.add(field, depth-1) {
 				return false
@@ -173,7 +173,8 @@ func digits(v Value) int {
 	return 0
 }
 
-// numberSteps covers parsing, printing or multiplying a number of any length.
+// numberSteps returns the cost of parsing, printing or multiplying the number v, in the units of MaxSteps.
+// The cost is quadratic in the number of digits.
 func numberSteps(v Value) int {
 	n := digits(v) / 32
 	return times(n, n)

@@ -59,7 +59,7 @@ func plainPath(q *gojq.Query) (p []*gojq.Index) {
 		return nil
 	}
 	for _, suffix := range q.Term.SuffixList {
-		p = append(p, suffix.Index) // nil for ? and []
+		p = append(p, suffix.Index) // Index is nil for the jq suffixes "?" and "[]"
 	}
 	for n, i := range p {
 		if _, named := constantName(i); !named && (n == 0 || arrayIndex(i) == "") {
@@ -97,8 +97,8 @@ func pathLiteral(path []*gojq.Index) string {
 	return "[" + strings.Join(steps, ",") + "]"
 }
 
-// requirePaths replaces each plain path that selected accepts by a call of required, in
-// the places that CompileStrict describes.
+// requirePaths rewrites query so that a missing path such as .a.b is an error instead of null. It rewrites a path
+// if selected returns true for it, and it is the whole expression, an object's value or part of a string.
 func requirePaths(query *gojq.Query, selected func(*gojq.Query) bool) {
 	rewrite := func(q, otherwise *gojq.Query) *gojq.Query {
 		p := plainPath(q)
@@ -133,15 +133,15 @@ func requirePaths(query *gojq.Query, selected func(*gojq.Query) bool) {
 	*query = *rewrite(query, query)
 }
 
-// MissingError reports that the input of a strict expression lacks a plain path.
+// MissingError reports that an expression from [CompileStrict] reads a path, such as .a.b, that its input lacks.
 type MissingError struct{ Path string }
 
 func (e MissingError) Error() string {
 	return fmt.Sprintf("%s is missing (if it is optional, write (%[1]s // DEFAULT))", e.Path)
 }
 
-// required returns the value at a plain path, or an error if there is none. Its
-// arguments are the path's text, and its names and indexes.
+// required returns the value at a path of field names and indexes, such as .items[0].id, or an error if there is
+// none. args[0] is the path as text, and args[1] lists its field names and indexes.
 func required(v Value, args []Value) Value {
 	steps, _ := args[1].([]Value)
 	for _, step := range steps {
@@ -163,7 +163,8 @@ func required(v Value, args []Value) Value {
 	return v
 }
 
-// visitSource is visit for the expression as it was written, without the calls of required.
+// visitSource calls f for each syntax node of type T in the expression as the user wrote it, before requirePaths
+// inserted its checks.
 func visitSource[T any](e *Expr, f func(*T)) {
 	query, _ := gojq.Parse(e.source) // cannot fail: compile has parsed the same source
 	visit(reflect.ValueOf(query), f)
@@ -184,7 +185,7 @@ func (e *Expr) Reads(path ...string) bool {
 	return e.MayRead(path...) && slices.Contains(names, path[len(path)-1])
 }
 
-// HandlesNull reports whether the expression probably provides for a missing value.
+// HandlesNull reports whether the jq expression seems to allow for a missing value, as with "//", select or has.
 func (e *Expr) HandlesNull() (handles bool) {
 	visitSource(e, func(q *gojq.Query) { handles = handles || q.Op == gojq.OpAlt || q.Op == gojq.OpUpdateAlt })
 	visitSource(e, func(t *gojq.Term) {
@@ -194,8 +195,8 @@ func (e *Expr) HandlesNull() (handles bool) {
 	return handles
 }
 
-// Fields splits an expression that constructs an object into one strict expression per value.
-// It also splits nested objects. For any other expression, it returns only e.
+// Fields splits an expression that constructs an object into one expression per value, compiled with
+// CompileStrict. It also splits nested objects. For any other expression, it returns only e.
 func (e *Expr) Fields() (fields []*Expr) {
 	query, _ := gojq.Parse(e.source) // cannot fail: compile has parsed the same source
 	if len(query.FuncDefs) > 0 || query.Term == nil || query.Term.Object == nil || len(query.Term.SuffixList) > 0 {

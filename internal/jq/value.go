@@ -59,8 +59,8 @@ func Truthy(v Value) bool { return v != nil && v != false }
 // TypeOf returns jq's name for the type of v.
 func TypeOf(v Value) string { return gojq.TypeOf(v) }
 
-// remaining subtracts the approximate encoded size of v from room. It stops once
-// the result is negative: shared values can be far larger encoded than in memory.
+// remaining subtracts the approximate encoded size of v from room. It stops as soon as the result is negative,
+// because a value that refers to the same data many times can be far larger encoded than in memory.
 func remaining(v Value, room, depth int) int {
 	if depth < 0 {
 		return -1

@@ -7,7 +7,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Unless it has a large integer, a text's canonical form is that of RFC 8785, and an invalid text has none.
+// The canonical form of a JSON text follows RFC 8785, except for large integers. Invalid JSON has no canonical form.
 // Payload fingerprints depend on this form (claim/C7).
 func TestCanonical_MatchesRFC8785(t *testing.T) {
 	for _, text := range []string{

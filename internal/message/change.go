@@ -47,8 +47,8 @@ func ParseChange(body []byte) (Change, error) {
 	return c, nil
 }
 
-// explainChange names the usual causes of an invalid webhook body: field names in
-// another case, and a version that is not a number in range.
+// explainChange returns an error for the usual mistakes in a webhook body: wrongly capitalised field names, and a
+// version that is not an int64.
 func explainChange(body []byte) error {
 	var fields map[string]jsontext.Value
 	_ = json.Unmarshal(body, &fields) // the caller reports invalid JSON
@@ -66,9 +66,9 @@ func explainChange(body []byte) error {
 	return errors.Join(errs...)
 }
 
-// Limits of an event about an entity.
+// Limits on the fields of an event that changes an entity, such as a stock item.
 const (
-	MaxName    = 128       // bytes of an entity name or request id
+	MaxName    = 128       // the maximum length of an entity name or request id, in bytes
 	MaxVersion = 1<<53 - 1 // Cosmos DB stores numbers as float64
 )
 
@@ -80,8 +80,8 @@ func CheckVersion(version int64) error {
 	return nil
 }
 
-// CheckEntity validates the name of an entity. It may use any script and contain spaces and
-// slashes, but no colon, which is the separator in event keys.
+// CheckEntity validates the name of the thing that an event changes, such as an invoice. The name may contain any
+// letters, spaces and slashes, but no colon, which is the separator in event keys.
 func CheckEntity(what, name string) error {
 	if name == "" {
 		return fmt.Errorf("%s is missing", what)

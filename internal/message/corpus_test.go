@@ -51,7 +51,7 @@ func TestCanonical_MatchesCorpus(t *testing.T) {
 
 // Canonical rejects JSON that is nested too deeply, because parsers differ in the depth that they accept (message/M3).
 func TestCanonical_LimitsNesting(t *testing.T) {
-	const deep = 10_001 // one more than the reader allows
+	const deep = 10_001 // one level more than the JSON decoder allows
 	if _, err := message.Canonical([]byte(strings.Repeat("[", deep) + strings.Repeat("]", deep))); err == nil {
 		t.Errorf("%d nested arrays are accepted", deep)
 	}

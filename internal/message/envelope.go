@@ -9,7 +9,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// ContentType of every body (CloudEvents 1.0, JSON format §3).
+// ContentType is the content type of task and event messages (CloudEvents 1.0, JSON format §3).
 const ContentType = "application/cloudevents+json"
 
 // The event types, which are also the Subject of the Service Bus message.
@@ -28,7 +28,7 @@ type Message struct {
 	Body          []byte
 }
 
-// envelope is a CloudEvents 1.0 event. T is raw JSON or the type of its data.
+// envelope is a CloudEvents 1.0 event. T is the type of the event's data, which may be raw JSON.
 type envelope[T any] struct {
 	SpecVersion     string         `json:"specversion"`
 	ID              string         `json:"id"`
@@ -39,11 +39,11 @@ type envelope[T any] struct {
 	DataContentType string         `json:"datacontenttype,omitzero"`
 	Data            T              `json:"data"`
 	DataBase64      []byte         `json:"data_base64,omitzero"`
-	Unknown         jsontext.Value `json:",embed"` // extension attributes, kept (M2)
+	Unknown         jsontext.Value `json:",embed"` // CloudEvents extension attributes, which are preserved (message/M2)
 }
 
-// eventTime also accepts a time without an offset, as .NET writes a DateTime of
-// unspecified kind.
+// eventTime is a time in JSON that may lack a UTC offset, as when .NET writes a DateTime of unspecified
+// kind.
 type eventTime struct{ time.Time }
 
 func (t *eventTime) UnmarshalJSON(text []byte) error {
@@ -102,8 +102,8 @@ func (e *envelope[T]) check() error {
 	return nil
 }
 
-// openAs decodes an event of the expected type in one pass. If it fails, OpenEvent and
-// openData report why.
+// openAs is the fast path that decodes a CloudEvent of the expected type in one pass. If ok is false, call
+// OpenEvent and openData to get the error.
 func openAs[T any](body []byte, eventType string) (data T, ok bool) {
 	var e envelope[*T] // nil where data is missing or null
 	if Decode(UTF8(body), &e) != nil || e.check() != nil || e.Type != eventType || e.Data == nil {

@@ -55,7 +55,7 @@ func FuzzCanonical(f *testing.F) {
 	})
 }
 
-// checkSorted reads one value and checks that members are sorted by UTF-16 code units.
+// checkSorted reads one JSON value, and checks that object keys are sorted by UTF-16 code units.
 func checkSorted(t *testing.T, d *jsontext.Decoder) {
 	var last []uint16
 	token, err := d.ReadToken()
@@ -97,7 +97,7 @@ func lessUTF16(a, b []uint16) bool {
 	return len(a) < len(b)
 }
 
-// seeds adds valid bodies and every invalid one from the tables.
+// seeds adds valid message bodies to the fuzz corpus, and every invalid body of the table-driven tests.
 func seeds(f *testing.F) {
 	for eventType, data := range map[string]members{message.TypeTask: taskData, message.TypeCompleted: completedData, message.TypeFailed: failedData} {
 		f.Add([]byte(envelopeOf(eventType, data).object()))
@@ -108,8 +108,8 @@ func seeds(f *testing.F) {
 	}
 }
 
-// FuzzParseTask checks that a body is either poison, or a valid task that survives a round
-// trip (M1, M2).
+// FuzzParseTask checks that a message body is either rejected as permanently invalid, or is a task that stays the
+// same when it is encoded and parsed again (message/M1, M2).
 func FuzzParseTask(f *testing.F) {
 	seeds(f)
 	f.Fuzz(func(t *testing.T, body []byte) {
@@ -154,8 +154,8 @@ func canonical(t *testing.T, text jsontext.Value) string {
 	return string(form)
 }
 
-// FuzzParseEvent checks that a body is either poison, or exactly one event that survives a
-// round trip (M1, M2).
+// FuzzParseEvent checks that a body is either rejected with ErrPoison, or parsed as exactly one event that
+// survives a round trip (message/M1, M2).
 func FuzzParseEvent(f *testing.F) {
 	seeds(f)
 	f.Fuzz(func(t *testing.T, body []byte) {

@@ -13,14 +13,15 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Handler, with the types that follow, is the interface of handlers in cmd/worker/own.go, and
-// must not change. handler.Adapt converts it, and package handler documents the rules.
+// Handler is the interface of the handlers that users write in cmd/worker/own.go. It and the types below must not
+// change. handler.Adapt converts a Handler for the worker, and package handler documents the rules.
 type Handler interface {
 	Declaration() Declaration
 	Call(ctx context.Context, c Call) Outcome
 }
 
-// Poller is a Handler whose calls may return EffectAccepted. See handler.Step.Poll.
+// Poller is a Handler whose downstream may accept a call (EffectAccepted) and finish it later. Poll
+// checks whether that operation has finished.
 type Poller interface {
 	Poll(ctx context.Context, c Call) Outcome
 }
@@ -35,12 +36,13 @@ type Prober interface {
 	Probe(ctx context.Context, step string, after FailureClass) error
 }
 
-// ErrNoProbe is returned by a Prober that cannot check for a class of failure.
+// ErrNoProbe is returned by a Prober that has no way to check whether the downstream has recovered from the given
+// class of failure.
 var ErrNoProbe = errors.New("no health probe is declared")
 
 // Limits restrict one task type. Zero means no limit.
 type Limits struct {
-	Concurrency int     // tasks running at once in one worker process
+	Concurrency int     // the most tasks that run at once in one worker process
 	Rate        float64 // calls per second of one worker process
 	FleetRate   Rate    // the limit for all workers together
 }
@@ -72,8 +74,8 @@ type Declaration struct {
 	Attempts   int           // calls that may end with an unknown outcome before the task fails
 	BackoffMin time.Duration
 	BackoffMax time.Duration
-	Steps      []Step // empty if the task is one call
-	Prompt     bool   // see handler.Step.HonoursContext
+	Steps      []Step // empty if the task consists of a single call
+	Prompt     bool   // the handler returns as soon as its context is cancelled
 	Limits     Limits
 
 	// For a task without steps, these fields have the meaning of the same fields in Step.
@@ -89,11 +91,11 @@ type Step struct {
 	KeyWindow time.Duration
 	Timeout   time.Duration
 	Plan      string // the PlanDigest of the request, or empty
-	Polls     bool   // the handler is a Poller for this step
+	Polls     bool   // the handler polls this step's long-running operation, through the Poller interface
 	Lookup    bool   // the handler is a Lookuper for this step
 }
 
-// Calls returns the steps. A task that is one call has one step without a name.
+// Calls returns the handler's steps. For a handler that declares no steps, it returns a single step without a name.
 func (d Declaration) Calls() []Step {
 	if len(d.Steps) > 0 {
 		return d.Steps
@@ -111,8 +113,8 @@ func (d Declaration) KeylessStep() string {
 	return ""
 }
 
-// Stepwise returns the Declaration of a list of steps. Several non-idempotent steps
-// require Format3.
+// Stepwise returns the Declaration of a handler with a fixed list of steps. A handler with more than one
+// non-idempotent step requires database format 3.
 func Stepwise(taskType string, steps ...Step) (Declaration, error) {
 	d := Declaration{Type: taskType, Keyed: true, Steps: steps}
 	names := map[string]bool{}
@@ -135,8 +137,8 @@ func Stepwise(taskType string, steps ...Step) (Declaration, error) {
 	return d, nil
 }
 
-// Check validates a Declaration, which may have been built without Stepwise. If Keyed were set although a step is
-// not idempotent, the worker could repeat that step.
+// Check verifies that Keyed, KeyWindow and Timeout agree with d.Steps, which matters if d was not built with
+// Stepwise. If Keyed were set although a step is not idempotent, the worker could repeat that step.
 func (d Declaration) Check() error {
 	if len(d.Steps) == 0 {
 		return nil
@@ -151,10 +153,10 @@ func (d Declaration) Check() error {
 	return nil
 }
 
-// Call is the input of one request of a handler.
+// Call is the input with which a handler makes one downstream request.
 type Call struct {
 	Key     string // the idempotency key; empty for a non-idempotent step
-	Task    string // the execution id, for logs and traces; not a key
+	Task    string // the execution id, for logs and traces; do not use it as an idempotency key
 	Type    string
 	Step    string // empty for a task that is one call
 	Payload jsontext.Value
@@ -173,15 +175,17 @@ type Call struct {
 	Round   int    // from 1; a workflow's Continue starts the next
 	Source  Source // standalone mode: the task's message
 
-	// Barred, if set, returns why the call must no longer start, or "". A handler
-	// that has waited before its request, such as for a token, checks it before it sends.
+	// Barred, if set, returns why the call must no longer start, or "". A handler that has waited before its request,
+	// such as for an access token, calls Barred just before it sends the request.
 	Barred func() string
 }
 
-// Source builds a task's message on demand, because few handlers read it.
+// Source provides a task's original Service Bus message. It builds the message on demand, because few handlers
+// read it.
 type Source interface{ Original() Original }
 
-// Original is a message of an existing queue, without what a retry or a replay changes.
+// Original is a message of an existing queue as its producer sent it, without the changes made by a retry or
+// replay.
 type Original struct {
 	Body          []byte
 	Payload       []byte // JSON
@@ -198,7 +202,7 @@ type StepResult struct {
 	Value jsontext.Value `json:"value,omitzero"` // the JSON that later steps read
 }
 
-// Effect is the kind of an Outcome. Its values are those of handler.Kind.
+// Effect states whether the downstream applied a call. Its values are those of handler.Kind.
 type Effect int
 
 // The values of Effect. The zero value is unset, and is treated as EffectUnknown.
@@ -220,8 +224,8 @@ type Outcome struct {
 	Ref         string
 	Value       jsontext.Value
 	Omitted     string
-	Retry       bool // another call with the same key may succeed
-	Free        bool // with Retry: the failure spends no try
+	Retry       bool // if Retry is set: the failure does not count towards the handler's retry limit
+	Free        bool // with Retry: the failure does not count against the task's limit of tries
 	After       time.Duration
 	Description string // logged and traced, so it must not quote the payload
 	Detail      string // stored but not logged
@@ -233,15 +237,16 @@ type Outcome struct {
 	Class           FailureClass
 	OperationDigest string
 
-	StoredRejection bool // see handler.Stored
+	StoredRejection bool // the downstream repeats this rejection for every call with this idempotency key
 	Conflict        bool // see handler.Conflict
-	NoCall          bool // see handler.NotSent
+	NoCall          bool // no request was attempted, as for handler.NotSent
 }
 
-// FailureClass names a failure that counts towards opening a circuit breaker.
+// FailureClass is a kind of downstream failure that counts towards opening a circuit breaker.
 type FailureClass string
 
-// The failure classes. The zero value is a success, or an error about one task.
+// The failure classes. The empty class means a success, or an error that concerns only one task and so does not
+// indicate an outage.
 const (
 	FailureConnection   FailureClass = "connection"
 	FailureTimeout      FailureClass = "timeout"

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Limits of names. Service Bus allows 128 characters in a MessageID, and a scheduled retry
-// adds 32 to the execution id.
+// Maximum lengths of names. Service Bus allows 128 characters in a MessageID, and the MessageID of a scheduled
+// retry adds 32 to the execution id.
 const (
 	MaxExecutionID = 96
 	MaxType        = 64
@@ -31,8 +31,8 @@ func CheckType(taskType string) error {
 	return checkName("task type", taskType, MaxType, "._-")
 }
 
-// CheckHandlerName validates the name of a handler. It may be longer than a task type, because
-// the events of an existing queue have longer types.
+// CheckHandlerName validates the name of a handler. The name may be longer than the type of a submitted task,
+// because event types on an existing queue can be longer.
 func CheckHandlerName(name string) error {
 	return checkName("task type", name, MaxHandlerName, "._-")
 }
@@ -78,8 +78,8 @@ func checkName(what, name string, limit int, punctuation string) error {
 	return nil
 }
 
-// TaskMessageID returns the MessageID of a run's task. A relay that sends the run again uses
-// the same id, so duplicate detection may save a delivery. Correctness does not depend on it.
+// TaskMessageID returns the MessageID of the message that starts a run. If the outbox relay sends that message
+// again, the id is the same, so duplicate detection may drop the repeat. Correctness does not depend on that.
 func TaskMessageID(executionID string, run int) string {
 	if run <= 1 {
 		return executionID

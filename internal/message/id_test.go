@@ -122,8 +122,8 @@ func TestMessageID_NeverCollides(t *testing.T) {
 	}
 }
 
-// TaskMessageID returns the same id whenever it is called for the same run. message/M4 keeps other ids distinct
-// from it.
+// TaskMessageID returns the same id whenever it is called for the same run. No other message has that id
+// (message/M4).
 func TestMessageID_IsStableForRun(t *testing.T) {
 	if a, b := message.TaskMessageID("82f3", 3), message.TaskMessageID("82f3", 3); a != b {
 		t.Errorf("%s, then %s", a, b)

@@ -12,7 +12,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// CheckCanonical returns the error that Canonical would, without building the form.
+// CheckCanonical returns the error that Canonical would return, without building the canonical JSON.
 func CheckCanonical(text []byte) error {
 	if err := checkNumbers(text); err != nil {
 		return err
@@ -23,7 +23,8 @@ func CheckCanonical(text []byte) error {
 	return nil
 }
 
-// Decode decodes exactly one JSON text into v, and rejects ambiguous JSON (M3).
+// Decode decodes exactly one JSON text into v. It rejects JSON that parsers could read differently, such as
+// duplicate field names (message/M3).
 func Decode(text []byte, v any, options ...json.Options) error {
 	if err := checkNumbers(text); err != nil {
 		return err
@@ -34,8 +35,8 @@ func Decode(text []byte, v any, options ...json.Options) error {
 	return nil
 }
 
-// checkNumbers rejects numbers outside the range of a float64. It walks the tokens only if the
-// text may contain one. The caller's parser finds all other errors.
+// checkNumbers rejects JSON numbers outside the range of a float64. It tokenises text only if a quick scan cannot
+// rule out such a number. The caller's parser finds all other errors.
 func checkNumbers(text []byte) error {
 	if plainNumbers(text) {
 		return nil
@@ -43,7 +44,8 @@ func checkNumbers(text []byte) error {
 	return walk(text)
 }
 
-// walk checks every token. It also finds duplicate names, invalid UTF-8 and trailing bytes.
+// walk passes every number in a JSON text to checkNumber. It also rejects duplicate field names, invalid UTF-8 and
+// trailing bytes.
 func walk(text []byte) error {
 	tokens := jsontext.NewDecoder(bytes.NewReader(text))
 	for {

@@ -9,8 +9,8 @@ const (
 	AttemptsExhausted    = "AttemptsExhausted"    // too many interruptions or unknown outcomes
 	DeadlinePassed       = "DeadlinePassed"       // the deadline passed while waiting for the downstream
 	KeyWindowPassed      = "KeyWindowPassed"      // the idempotency key may have expired at the downstream
-	TooOld               = "TooOld"               // the task's notAfter has passed
-	IdempotencyKeyReused = "IdempotencyKeyReused" // one execution id, two payloads
+	TooOld               = "TooOld"               // the task's notAfter, the latest time at which an attempt may start, has passed
+	IdempotencyKeyReused = "IdempotencyKeyReused" // the same execution id was used with two different payloads
 	HandlerChanged       = "HandlerChanged"       // the handler changed after a step was or may have been applied
 	StepResolved         = "StepResolved"         // an operator resolved a step, and the next run has not started
 	WorkflowFailed       = "WorkflowFailed"       // a workflow function returned an error of its own
@@ -19,10 +19,10 @@ const (
 	InvalidMessage       = "InvalidMessage"       // the message cannot be decoded
 )
 
-// Dead-letter reasons that occur only on an existing queue or in a projection.
+// Dead-letter reasons that occur only in standalone mode (on an existing queue) or in a projection.
 const (
 	UnknownTaskType  = "UnknownTaskType"  // the message's type has no handler
-	MessageExpired   = "MessageExpired"   // its time to live ended before anything was applied
+	MessageExpired   = "MessageExpired"   // the message's TTL expired before the task had any effect
 	RepairRejected   = "RepairRejected"   // an edited message has another key or type than its claim
 	ProjectionFailed = "ProjectionFailed" // the projection's function returned an error or panicked
 	StateTooLarge    = "StateTooLarge"    // the projection's new state exceeds a limit
@@ -34,5 +34,5 @@ const (
 const (
 	Tasks        = "tasks"        // the queue of Task messages
 	TaskEvents   = "task-events"  // the topic of Completed and Failed events; it has no duplicate detection
-	Orchestrator = "orchestrator" // subscription of TaskEvents
+	Orchestrator = "orchestrator" // the orchestrator's subscription to the TaskEvents topic
 )

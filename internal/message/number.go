@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	maxExact = 1 << 53 // every integer up to here is a float64
+	maxExact = 1 << 53 // a float64 represents every integer up to this one exactly
 	maxPlain = 1e21    // from here on, RFC 8785 writes an exponent
 )
 
 // AllDigits is the result of Digits for a text whose canonical form rounds no number.
 const AllDigits = "all"
 
-// Digits distinguishes JSON texts that share a canonical form because it rounds their
-// long decimals. Store it next to a fingerprint and compare it with SameDigits. It is
-// not part of the fingerprint, so that every release computes the same fingerprint.
-// The result is empty for some invalid texts; Canonical reports why.
+// Digits returns a value that tells apart JSON texts which differ only in long decimals. Canonical rounds those,
+// so such texts have the same fingerprint. Store the value next to the fingerprint, and compare it with
+// SameDigits. It is not part of the fingerprint, so that every release computes the same fingerprint. The result
+// is empty for some invalid texts; Canonical reports why.
 func Digits(text []byte) string {
 	rounded := false
 	for from, to := range Numbers(text) {
@@ -47,8 +47,8 @@ func Digits(text []byte) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// CanonicalExact is Canonical without rounding: two texts have the same form exactly if
-// their values are equal.
+// CanonicalExact returns canonical JSON without rounding its numbers, which Canonical does. Two texts give the
+// same result if and only if their values are equal.
 func CanonicalExact(text []byte) ([]byte, error) {
 	if err := checkNumbers(text); err != nil {
 		return nil, err
@@ -71,8 +71,8 @@ func SameSpelling(a, b []byte) bool {
 	return errA == nil && errB == nil && string(formA) == string(formB)
 }
 
-// SameDigits reports whether two texts with equal fingerprints have equal numbers.
-// A record stored without digits matches by its fingerprint alone.
+// SameDigits compares two results of Digits, to tell apart JSON texts whose fingerprints are equal only because
+// long decimals were rounded. An empty argument, from a record that was stored without digits, matches anything.
 func SameDigits(a, b string) bool { return a == b || a == "" || b == "" }
 
 // HasLargeInteger reports whether a JSON text contains an integer beyond 2^53.
@@ -89,8 +89,8 @@ func HasLargeInteger(text []byte) bool {
 	return false
 }
 
-// largeInteger reports whether a number is beyond 2^53 and is written as an integer,
-// either by its sender or by RFC 8785.
+// largeInteger reports whether a JSON number is beyond 2^53 and is written as an integer, either as it is or in
+// canonical JSON (RFC 8785), which writes 1e18 with all its digits.
 func largeInteger(literal string) bool {
 	if !strings.ContainsAny(literal, ".eE") {
 		whole, err := strconv.ParseInt(literal, 10, 64)
@@ -116,7 +116,8 @@ func canonicalNumber(literal string) string {
 	return sign + digits + strings.Repeat("0", point-len(digits))
 }
 
-// exactNumber returns one spelling for all valid numbers of the same value.
+// exactNumber normalises a valid JSON number without rounding, so that equal values such as 1.0 and 1e0 give the
+// same text.
 func exactNumber(literal string) string {
 	sign, digits, exponent := splitNumber(literal)
 	if digits == "" {

@@ -12,8 +12,8 @@ import (
 var isoTime = regexp.MustCompile(`(?i)^(\d{4})[-/]?(\d\d)[-/]?(\d\d)[T ](\d\d):?(\d\d)(?::?(\d\d)([.,]\d+)?)? ?` +
 	`(?:Z|UTC|GMT|(?:UTC|GMT)?([+-])(\d\d?)(?::?(\d\d))?(?: [A-Z]{2,5}|\[[\w/+-]+\])?)$`)
 
-// namedMonthLayouts are the times of HTTP, of email, of JavaScript and of the date command.
-// Zone names other than UTC and GMT are missing because they are ambiguous.
+// namedMonthLayouts are the time formats of HTTP, email, JavaScript and the date command. Zone names other than
+// UTC and GMT are not accepted, because they are ambiguous.
 var namedMonthLayouts = []string{
 	"Mon, 2 Jan 2006 15:04:05 GMT", "Mon, 2 Jan 2006 15:04:05 UTC", "Mon, 2 Jan 2006 15:04:05 -0700",
 	"Mon Jan 2 2006 15:04:05 GMT-0700", "Mon Jan _2 15:04:05 UTC 2006",

@@ -2,8 +2,8 @@ package message
 
 import "strings"
 
-// BreaksPartitionKey reports whether the Cosmos DB SDK sends a partition key with r as invalid
-// JSON. The SDK quotes the key as Go does, and JSON lacks \a, \v, \x and \U.
+// BreaksPartitionKey reports whether the Cosmos DB SDK would send invalid JSON for a partition key that contains
+// r. The SDK quotes the key as a Go string, and JSON lacks the escapes \a, \v, \x and \U.
 func BreaksPartitionKey(r rune) bool {
 	return r > 0xFFFF || r == 0x7F || r < ' ' && !strings.ContainsRune("\b\f\n\r\t", r)
 }

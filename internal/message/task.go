@@ -18,7 +18,7 @@ type Task struct {
 	Run           int            `json:"run"`           // 1, plus one for each replay
 	Type          string         `json:"type"`          // chooses the handler
 	Payload       jsontext.Value `json:"payload"`       // opaque to the worker
-	ExecutionETag string         `json:"executionEtag"` // the worker returns it in the event, which usually saves the orchestrator a read
+	ExecutionETag string         `json:"executionEtag"` // the worker copies this ETag to its completion event, which usually saves the orchestrator a read
 	Deadline      time.Time      `json:"deadline"`      // until then, waiting for a downstream spends no tries
 	NotAfter      time.Time      `json:"notAfter"`      // no worker runs the task after this time
 	Asserted      bool           `json:"asserted,omitzero"`
@@ -26,7 +26,7 @@ type Task struct {
 	RepairedIn    int            `json:"repairedIn,omitzero"`      // the run in which an operator supplied the payload, which the claim may not show yet
 	Orchestration string         `json:"orchestrationId,omitzero"` // the parent execution, returned in the event
 	Resent        bool           `json:"resent,omitzero"`          // the reconciler sent this copy, and the original may still exist
-	Signals       int            `json:"signals,omitzero"`         // in a workflow's wake-up: how many signals the claim held when it was sent
+	Signals       int            `json:"signals,omitzero"`         // in a workflow's wake-up: how many signals the claim held when the wake-up was sent
 	Unknown       jsontext.Value `json:",embed"`
 }
 
@@ -84,7 +84,8 @@ type Completed struct {
 	Unknown       jsontext.Value `json:",embed"`
 }
 
-// Message encodes the event. A redelivery publishes it again under the same id.
+// Message encodes the completion event. Its id depends only on the execution, so a redelivered task publishes the
+// event again under the same id.
 func (c Completed) Message(at time.Time) (Message, error) {
 	return SealEvent(c.ExecutionID+"/completed", "/oneeffect/worker", TypeCompleted, c.ExecutionID, at, c)
 }
@@ -100,7 +101,7 @@ type Failed struct {
 	Outcome       string         `json:"outcome"`
 	ExecutionETag string         `json:"executionEtag"`
 	Orchestration string         `json:"orchestrationId,omitzero"`
-	Fenced        int64          `json:"fenced,omitzero"` // see Completed.Fenced
+	Fenced        int64          `json:"fenced,omitzero"` // informational: the publishing worker's fence, if a takeover rejected its write
 	Unknown       jsontext.Value `json:",embed"`
 }
 
@@ -147,8 +148,8 @@ func (e Event) Orchestration() string {
 	return e.Failed.Orchestration
 }
 
-// Fenced returns the publisher's own fence if another worker had taken over its claim, and
-// otherwise 0. It is informational.
+// Fenced returns the fencing token of the worker that published the event, if another worker had taken over the claim
+// by then. Otherwise it returns 0. The value is only informational.
 func (e Event) Fenced() int64 {
 	if e.Completed != nil {
 		return e.Completed.Fenced

@@ -16,10 +16,10 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// members are the members of a JSON object; "" as a value leaves one out.
+// members holds the fields of a JSON object. A field whose value is "" is omitted.
 type members map[string]string
 
-// object writes members in a fixed order, without those left out.
+// object encodes the non-empty fields as a JSON object, sorted by name.
 func (m members) object() string {
 	var texts []string
 	for _, name := range slices.Sorted(maps.Keys(m)) {
@@ -99,7 +99,7 @@ type rejection struct {
 	want string // a part of the error's text; the JSON library varies the rest
 }
 
-// envelopeRejections are common to every event type.
+// envelopeRejections returns test cases of invalid CloudEvents envelopes, which every event type must reject.
 func envelopeRejections(eventType string, data members) []rejection {
 	good := envelopeOf(eventType, data)
 	return []rejection{

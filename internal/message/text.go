@@ -67,7 +67,7 @@ func deeperThan(text []byte, limit int) bool {
 // MaxDescription bytes.
 func Line(text string) string { return Clip(text, MaxDescription) }
 
-// Clip is Line with another limit, in bytes.
+// Clip returns text as one line of valid UTF-8, of at most limit bytes.
 func Clip(text string, limit int) string {
 	text = strings.TrimSpace(strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {

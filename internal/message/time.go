@@ -15,7 +15,7 @@ func Within(ctx context.Context, limit time.Duration) (context.Context, context.
 	return WithinCause(ctx, limit, nil)
 }
 
-// WithinCause is Within with a cause for the timeout.
+// WithinCause is like context.WithTimeoutCause, but returns ctx itself if that expires within limit anyway.
 func WithinCause(ctx context.Context, limit time.Duration, cause error) (context.Context, context.CancelFunc) {
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= limit {
 		return ctx, func() {}

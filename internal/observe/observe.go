@@ -15,7 +15,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Traceparent returns the W3C header of the current span.
+// Traceparent returns the W3C traceparent header of the current span.
 func Traceparent(ctx context.Context) string {
 	header := propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(ctx, header)

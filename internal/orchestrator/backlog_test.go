@@ -62,7 +62,7 @@ func TestReconcile_FinishesABacklogWithinItsBudget(t *testing.T) {
 		c.Seed(env, "e", backlog)
 		time.Sleep(env.ReconcileAge)
 		c.Go(env.Reconcile)
-		for range 4 { // the limit allows for a burst of one second's budget and one query page
+		for range 4 { // Allow 100 RU/s for 20 seconds, plus 200 RU for a one-second burst and one query page.
 			if units, _ := c.Cost(func() { time.Sleep(20 * time.Second) }); units > 20*100+200 {
 				t.Errorf("%.0f RU in 20 seconds", units)
 			}
@@ -133,7 +133,8 @@ func TestReconcile_LeavesWaitingTasksAlone(t *testing.T) {
 	}
 }
 
-// A task that workers seem to be deferring may have been lost, so it is resent at its deadline (orchestrator/E5).
+// While workers report that they are postponing a task type, a lost task looks like a postponed one. So the
+// reconciler resends the task at its deadline (orchestrator/E5).
 func TestReconcile_ResendsADeferredTaskAtItsHandlersDeadline(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()
@@ -155,8 +156,8 @@ func TestReconcile_ResendsADeferredTaskAtItsHandlersDeadline(t *testing.T) {
 	})
 }
 
-// A task whose claim waits for a worker with its handler may also have been lost, so it is resent at its deadline
-// (orchestrator/E5).
+// A claim may show that its task waits for a worker with the right handler, although the task's message is lost.
+// So the reconciler resends the task at its deadline (orchestrator/E5).
 func TestReconcile_ResendsADeferredTaskThatWaitsForAHandlerAtItsDeadline(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()

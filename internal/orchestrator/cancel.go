@@ -63,7 +63,7 @@ func (o *Orchestrator) stopWork(ctx context.Context, e execution.Execution) erro
 
 // stopClaim records the cancel in a task's claim. From then on, no worker starts a call for the task.
 func (o *Orchestrator) stopClaim(ctx context.Context, e execution.Execution) error {
-	// A scheduled message cannot be recalled, so the claim must outlast it.
+	// The task's scheduled message will still be delivered, so retain the cancelled claim until after that.
 	manager := claim.Manager{Store: o.Claims.Store, Process: o.Claims.Process, Timeout: o.Claims.Timeout, Clock: o.Claims.Clock, Policy: o.Claims.Policy}
 	manager.Retention += max(e.RunAt.Sub(e.CreatedAt), 0)
 	_, err := manager.Cancel(ctx, claimFacts(e))
@@ -91,9 +91,9 @@ func (o *Orchestrator) cancelChildren(ctx context.Context, parent execution.Exec
 	}))
 }
 
-// stopChild records the cancel in a child's claim, and returns the child. It does so for a FAILED child too, so
-// that not even an already accepted replay runs it. It returns nil for a completed child, and for an ID that
-// belongs to another execution.
+// stopChild records the cancel in a child execution's claim, and returns the child. It does so for a FAILED child
+// too, so that an already accepted replay cannot run it. It returns nil if the child has completed, or if the
+// execution with that ID is not a child of parent.
 func (o *Orchestrator) stopChild(ctx context.Context, parent execution.Execution, recorded execution.Child, by execution.Operator) (*execution.Execution, error) {
 	if recorded.Status == execution.Completed {
 		return nil, nil
@@ -148,8 +148,8 @@ func (o *Orchestrator) recordCancel(ctx context.Context, child execution.Executi
 	return err
 }
 
-// joinCancelled records a cancelled child in its parent. It uses the write that needs no
-// ETag, so that children cancelled together do not conflict.
+// joinCancelled records a child execution's cancellation in its parent. The write has no ETag condition, so that
+// children cancelled together do not conflict.
 func (o *Orchestrator) joinCancelled(ctx context.Context, e execution.Execution) {
 	if child, ok := e.AsChild(); ok && e.ParentID != "" {
 		if err := o.joinWithoutRead(ctx, e.ParentID, child); err != nil {

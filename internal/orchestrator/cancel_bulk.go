@@ -14,7 +14,8 @@ import (
 // noticeCredits is what one notification costs in Service Bus throttling credits, if its topic has three filters.
 const noticeCredits = 4
 
-// CancelInBulk is like Cancel, but is rate-limited for use in a bulk command. s may come from UnstoppedIn.
+// CancelInBulk is like Cancel, but is rate-limited for use in a bulk command. s may describe a child of a fan-out
+// that has not started yet, as listed by UnstoppedIn.
 func (o *Orchestrator) CancelInBulk(ctx context.Context, s execution.Summary, by execution.Operator) error {
 	if o.publish != nil { // without notifications, a cancel sends no message
 		if err := o.pace(ctx, noticeCredits); err != nil {
@@ -39,8 +40,8 @@ func (o *Orchestrator) CancelInBulk(ctx context.Context, s execution.Summary, by
 const anyAge = -time.Hour
 
 // UnstoppedIn reads one page of the outbox, and lists the tasks of a type that may still run although they have
-// no RUNNING execution (E8). In LaneTasks, these are children that are not created yet. In LaneCancels, they are
-// tasks whose cancel has not reached the claim.
+// no RUNNING execution (orchestrator/E8). For LaneTasks, these are child tasks whose executions are not created
+// yet. For LaneCancels, they are cancelled tasks whose claims are not cancelled yet.
 func (o *Orchestrator) UnstoppedIn(ctx context.Context, lane execution.Lane, taskType string, after execution.Cursor) ([]execution.Summary, execution.Cursor, error) {
 	entries, next, err := o.Store.UnsentIn(ctx, lane, anyAge, after)
 	if err != nil {
@@ -57,7 +58,7 @@ func (o *Orchestrator) UnstoppedIn(ctx context.Context, lane execution.Lane, tas
 		case e.Type == taskType:
 			found[i], err = o.unmarked(ctx, stored)
 		}
-		return ignoreNotFound(err) // the execution has expired
+		return ignoreNotFound(err) // "not found" means that the execution has expired
 	})
 	return slices.DeleteFunc(found, func(s execution.Summary) bool { return s.ExecutionID == "" }), next, err
 }

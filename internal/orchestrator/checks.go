@@ -120,7 +120,7 @@ func (r *reconciler) checkFailed(ctx context.Context, id string) error {
 		r.Counters.reconcile(ctx, "failed", claim.FoundCompleted)
 		return r.finish(ctx, completedBy(*c), execution.Stored{})
 	}
-	// A parent has no claim, but its children may have recovered.
+	// A parent execution has no claim, but its failed children may have recovered since.
 	parent, err := r.Store.LoadState(ctx, id)
 	if err != nil || len(parent.Execution.Children) == 0 || parent.Execution.Status != execution.Failed {
 		return ignoreNotFound(err)
@@ -189,7 +189,7 @@ func (r *reconciler) checkClaim(ctx context.Context, current execution.Stored, d
 	return found, c, nil
 }
 
-// finish applies a claim's result as if its event had arrived.
+// finish updates an execution with the result in its claim, as if the worker's event for that result had arrived.
 func (r *reconciler) finish(ctx context.Context, event message.Event, current execution.Stored) error {
 	decision, err := r.transition(ctx, event, current)
 	if err != nil {
@@ -216,9 +216,9 @@ func failedBy(c claim.Claim) message.Event {
 	}}
 }
 
-// deferred reports whether workers may be deferring the task. Its message would then still be queued, and a
-// resend would duplicate it. After the task's deadline the result is false, so that a lost task is resent even
-// if its type is always being deferred.
+// deferred reports whether workers may be postponing the task, for example because of a rate limit or an outage.
+// Its message would then still be queued, and a resend would duplicate it. After the task's deadline the result
+// is false, so that a lost task is resent even if its type is always being postponed.
 func (r *reconciler) deferred(current execution.Stored, c *claim.Claim) (bool, error) {
 	states, err := r.typeStates()
 	if err != nil || !states.Defers(current.Execution.Type) {
@@ -262,7 +262,7 @@ func (r *reconciler) redispatch(ctx context.Context, current execution.Stored, c
 	e.Payload = withPayload.Execution.Payload
 	err = r.Store.Redispatch(ctx, next, counted.ETag)
 	if errors.Is(err, message.ErrExists) || errors.Is(err, message.ErrConflict) {
-		return nil // another replica stored the count first, and sends the task
+		return nil // another orchestrator recorded this resend first, and will send the task
 	}
 	if err != nil {
 		return err

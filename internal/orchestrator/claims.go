@@ -29,8 +29,8 @@ func (o *Orchestrator) ReadClaim(ctx context.Context, id string) (*claim.Claim, 
 	return &stored.Claim, nil
 }
 
-// EffectOf returns what is known about the effect of e. c is its claim, or nil. If e comes from a lagging
-// replica or a restored database, the claim can be of a later run, and then takes precedence over e's failure.
+// EffectOf returns what is known about the effect of e. c is e's claim, or nil. If e comes from a lagging replica
+// or a restored database, c may belong to a later run. The effect is then taken from c instead of e's failure.
 func EffectOf(e execution.Execution, c *claim.Claim) string {
 	switch {
 	case e.Status == execution.Completed, e.CompletedAfterCancel():

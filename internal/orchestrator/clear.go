@@ -14,19 +14,22 @@ import (
 )
 
 const (
-	maxPendingClears = 10_000      // executions whose dead letters await removal; the reconciler finds any others
-	maxInherited     = 1000        // unfinished removals that bulk requests have handed over
-	clearReach       = 1000        // findObsolete reads at least this far into the dead-letter queue
-	clearRest        = time.Second // the pause after reading several pages, so that further replays share one pass
-	clearRetry       = 30 * time.Second
-	clearAttempts    = 12 // enough retries to outlast the message locks of a process that died
+	maxPendingClears = 10_000 // executions whose dead letters await removal; the reconciler finds any others
+	maxInherited     = 1000   // the most dead-letter removals that bulk requests can leave to be finished in the background
+	clearReach       = 1000   // a search for obsolete dead letters reads at least this many messages
+	// The pause after reading several pages of dead letters. The dead letters of tasks that are replayed meanwhile are
+	// then removed in a single pass.
+	clearRest     = time.Second
+	clearRetry    = 30 * time.Second
+	clearAttempts = 12 // enough retries to outlast the message locks of a process that died
 )
 
-// clearing tracks the executions whose dead letters are obsolete. The zero value is ready.
+// clearing tracks the executions whose dead letters are obsolete, as after a replay, and have yet to be removed.
+// The zero value is ready to use.
 type clearing struct {
 	once      sync.Once
 	more      chan struct{}       // signals a new entry in pending
-	removing  chan struct{}       // held during a removal: two would lock each other's messages
+	removing  chan struct{}       // serialises removals of dead letters, which would otherwise lock each other's messages
 	inherited chan []delivery.Ref // dead letters that a bulk request had no time to remove
 
 	mu      sync.Mutex
@@ -60,7 +63,8 @@ func (c *clearing) add(e execution.Execution) {
 	}
 }
 
-// inherit hands a removal over to the Clear loop. It returns false if too many are already waiting.
+// inherit queues dead letters for removal by the background loop, Clear. It returns false if too many removals are
+// already waiting.
 func (c *clearing) inherit(refs []delivery.Ref) bool {
 	select {
 	case c.inherited <- refs:
@@ -134,7 +138,7 @@ func (o *Orchestrator) Clear(ctx context.Context) error {
 	}
 }
 
-// removeInherited removes refs, together with all other dead letters that bulk requests have handed over.
+// removeInherited removes the dead letters in refs, and all others that bulk requests had no time to remove.
 func (o *Orchestrator) removeInherited(ctx context.Context, refs []delivery.Ref) {
 	for range clearAttempts {
 		for len(o.clearing.inherited) > 0 {
@@ -164,8 +168,9 @@ func obsolete(d delivery.Dead, pending map[string]handled) (string, bool) {
 	return task.ExecutionID, err == nil && ok && task.Run <= h.run && deadletter.IsTaskOf(task, h.requests)
 }
 
-// findObsolete returns the obsolete dead letters of the pending executions. It stops reading once it has found
-// one for each execution and has read clearReach messages. The reconciler finds duplicates further back.
+// findObsolete returns the dead letters that are no longer needed, for the executions in pending. It stops once it
+// has found a dead letter for each execution and has read at least clearReach messages. The reconciler finds any
+// duplicates that lie deeper in the queue.
 func (o *Orchestrator) findObsolete(ctx context.Context, pending map[string]handled) (refs []delivery.Ref, read int, err error) {
 	seen := map[string]bool{}
 	for page, err := range deadletter.Pages(ctx, o.DeadLetters, 0) {
@@ -184,7 +189,8 @@ func (o *Orchestrator) findObsolete(ctx context.Context, pending map[string]hand
 	return refs, read, nil
 }
 
-// removeDeadLetters runs one removal at a time.
+// removeDeadLetters removes the given dead letters, and returns those that remain. Concurrent calls are
+// serialised.
 func (o *Orchestrator) removeDeadLetters(ctx context.Context, refs []delivery.Ref) (left []delivery.Ref, err error) {
 	o.clearing.init()
 	select {

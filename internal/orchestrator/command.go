@@ -96,7 +96,8 @@ func stampLocally(change *execution.Change) {
 	}
 }
 
-// change implements operation.apply for a command that needs no outbox entry.
+// change writes a change to the execution if its ETag still matches. It serves the operator commands that send no
+// message, such as discard.
 func (o *Orchestrator) change(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error) {
 	return o.Store.Change(ctx, current.Execution.ExecutionID, *change, current.ETag)
 }
@@ -119,7 +120,7 @@ func (o *Orchestrator) discarding(by execution.Operator, match Precondition) ope
 	}
 }
 
-// StoreTime returns the time at which s was read, by the Cosmos DB clock. Without that, it returns the local time.
+// StoreTime returns the time at which s was read, by the Cosmos DB clock, or the local time if s.At is not set.
 func StoreTime(s execution.Stored) time.Time {
 	if s.At.IsZero() {
 		return time.Now().UTC()
@@ -143,8 +144,8 @@ const (
 	InvalidArgument RejectionKind = iota + 1
 	InvalidTask                   // a submission that cannot be executed
 	TaskTooLarge                  // a task is too large for the queue, or a signal for the claim
-	IDReused                      // the ID belongs to an execution of another request
-	StaleVersion                  // the Precondition does not hold
+	IDReused                      // a different submission has already created an execution with this ID
+	StaleVersion                  // the execution's ETag does not match the caller's Precondition
 	WrongState                    // the execution's state does not allow the command
 	Incomplete                    // partly applied: the caller should repeat the command
 	UnexpectedValue               // a signal's value fails SignalRequest.Check

@@ -15,9 +15,9 @@ func taskFor(e execution.Execution, entry execution.Entry, etag execution.ETag) 
 	return e.Task(entry.Run, etag).Message(entry.MessageID, time.Now())
 }
 
-// dispatch sends a task and then deletes its outbox entry. In the other order, a crash
-// would lose the task (E6). A child's later run is sent only once its parent records it,
-// and never after the parent's cancel.
+// dispatch sends a task and then deletes its outbox entry. In the other order, a crash would lose the task
+// (orchestrator/E6). A replay of a child execution is sent only once the parent has recorded the new run, and never
+// after the parent was cancelled.
 func (o *Orchestrator) dispatch(ctx context.Context, e execution.Execution, entry execution.Entry, etag execution.ETag) error {
 	ctx, cancel := o.followUp(ctx)
 	defer cancel()
@@ -45,7 +45,7 @@ func (o *Orchestrator) dispatch(ctx context.Context, e execution.Execution, entr
 		return fmt.Errorf("send task %s: %w", m.ID, err)
 	}
 	if err := o.Store.DeleteEntry(ctx, entry); err != nil {
-		return fmt.Errorf("delete outbox entry %s: %w", entry.ID, err) // the relay will send it twice, which is harmless
+		return fmt.Errorf("delete outbox entry %s: %w", entry.ID, err) // the relay will send the task again, which is harmless
 	}
 	return nil
 }
@@ -62,14 +62,15 @@ const outageWait = 3 * time.Second
 
 type requestStartKey struct{}
 
-// WithRequestStart marks ctx as that of a request that starts now, to which outageWait applies.
+// WithRequestStart records in ctx that an HTTP request starts now. While Service Bus is failing, the request
+// waits for its sends only until outageWait after this time.
 func WithRequestStart(ctx context.Context) context.Context {
 	return context.WithValue(ctx, requestStartKey{}, time.Now())
 }
 
-// sendTask sends the task of an execution, as a scheduled message if it has a RunAt. The
-// broker's clock therefore decides when it starts, however often it is sent. If ctx belongs
-// to an HTTP request, outageWait applies.
+// sendTask sends the task of an execution. If RunAt is set, it sends a scheduled message, so Service Bus's clock
+// decides when the task starts, however often it is sent. While Service Bus is failing, a send within an HTTP
+// request gives up when the request has lasted outageWait.
 func (o *Orchestrator) sendTask(ctx context.Context, e execution.Execution, m message.Message) error {
 	start, inRequest := ctx.Value(requestStartKey{}).(time.Time)
 	if inRequest && (o.sendFailing.Load() || o.Attached != nil && o.Attached(ctx) != nil) {

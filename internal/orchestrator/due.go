@@ -21,8 +21,10 @@ import (
 //     its pass, so that only one of them spends request units on it.
 
 const (
-	maxPasses   = 32              // with this many passes open, no new ones start
-	passOverlap = 5 * time.Second // a pass looks this much further back, because Cosmos DB's clock has whole seconds
+	maxPasses = 32 // no new pass (paged query) starts while this many are unfinished
+	// passOverlap is how much further back each query for due executions looks, because Cosmos DB's timestamps
+	// have only whole seconds.
+	passOverlap = 5 * time.Second
 )
 
 // errCheckedElsewhere reports that another replica has just checked a listed execution, and set its IdleUntil.
@@ -37,20 +39,20 @@ type pass struct {
 
 func (p pass) full() bool { return p.only.By == 0 }
 
-// passes is the state of the sweep of due executions.
+// passes tracks the reconciler's paged queries (passes) for the executions that are due for a check.
 type passes struct {
 	open      []pass    // the unfinished passes; the first reads the next page
 	startedAt time.Time // when the newest pass started
 	yielded   bool      // a pass was left to another replica since startedAt
 
-	// backlog is the time spent on checks since startedAt, minus the time spent on queries. New passes start when it
-	// is large enough. Queries are subtracted because they are slow without the indexes, and more passes would then
-	// leave no time for checks.
+	// backlog is the time spent checking executions since startedAt, minus the time spent querying for them. New passes
+	// (paged queries for due executions) start when it is large enough. Query time is subtracted because queries are
+	// slow if indexes are missing, and more passes would then leave no time for checks.
 	backlog time.Duration
 }
 
-// start adds a full pass unless one is open. If an earlier pass is unfinished, here or in another
-// replica, it first adds passes for the executions that have become due since the last start.
+// start adds a pass over all due executions, unless one is in progress. If an earlier pass is unfinished, here or
+// in another replica, it first adds passes over only those executions that have become due since its last call.
 func (p *passes) start() {
 	if p.yielded || len(p.open) > 0 {
 		for _, by := range []execution.DueBy{execution.DueBySchedule, execution.DueByWait, execution.DueByAge} {
@@ -75,7 +77,8 @@ func (p *passes) next(period time.Duration) (next pass) {
 	return next
 }
 
-// sweepOld checks one page of the executions that have been running for long (E5).
+// sweepOld checks one page of the executions that have been running for longer than ReconcileAge
+// (orchestrator/E5).
 func (r *reconciler) sweepOld(ctx context.Context) (more bool, err error) {
 	p, start := r.due.next(r.ReconcilePeriod), time.Now()
 	ids, next, err := r.Store.Due(ctx, r.ReconcileAge, p.only, p.cursor)
@@ -110,7 +113,8 @@ func (r *reconciler) sweepOld(ctx context.Context) (more bool, err error) {
 // forgetWorkers drops the cached database format, task type states and list of workers. The next check that needs
 // one of them reads it again.
 func (r *reconciler) forgetWorkers(ctx context.Context) {
-	// IdleUntil requires format 4, because an orchestrator of 0.3.0 would not clear it on a signal or a replay.
+	// Setting an execution's IdleUntil requires database format 4, because an orchestrator of release 0.3.0 would not
+	// clear that field on a signal or a replay.
 	r.mayIdle = readOnce(func() (bool, error) {
 		err := r.CheckUpgrade(ctx, message.Format4, "an idle time")
 		return err == nil, err
@@ -129,8 +133,9 @@ func (r *reconciler) forgetWorkers(ctx context.Context) {
 	})
 }
 
-// justMadeIdle reports whether the execution's IdleUntil was set since this replica's previous sweep. The time
-// of the write matters, because a lagging query can also list an execution that has been idle for longer.
+// justMadeIdle reports whether the execution's IdleUntil was set since this orchestrator last reconciled. It
+// checks the time of the write, because a stale query result can also list an execution that has been idle for
+// longer.
 func (r *reconciler) justMadeIdle(s execution.Stored) bool {
 	return s.IdleUntil.After(s.At) && s.At.Sub(s.WrittenAt) <= r.ReconcilePeriod/2
 }

@@ -42,7 +42,7 @@ func seedScheduled(c *apitest.Cluster, env *apitest.Env, prefix string, n int, d
 	}
 }
 
-// emptyQuery is the emulator's charge for a page that examines nothing.
+// emptyQuery is how many request units the emulator charges for a query page that examines no item.
 const emptyQuery = 2.3
 
 // unitsDuring returns the request units spent during d, without the base cost of the sweeps' queries. It reads
@@ -114,8 +114,9 @@ func delayOf(id string, limit time.Duration, replicas ...*apitest.Env) time.Dura
 	return time.Since(start)
 }
 
-// At 10 RU/s, the first checks of 2,000 sleeping workflows take as long as those of 100,000 at the default budget.
-// They must not delay the resend of a task that becomes due later (orchestrator/E5, E11).
+// The reconciler's first checks of many sleeping workflows must not delay the resend of a task that becomes due
+// later (orchestrator/E5, E11). The test uses 2,000 workflows at 10 RU/s, which take as long as 100,000 at the
+// default rate.
 func TestReconcile_NewSleepersDelayNoLaterTask(t *testing.T) {
 	const budget, due = 10, 27 * time.Minute
 	for _, replicas := range []int{1, 3} {
@@ -176,8 +177,8 @@ func TestReconcile_ChecksAReplayOfAnIdleWorkflow(t *testing.T) {
 	})
 }
 
-// One replica leaves the rest of a sweep to another, which then exits. The remaining executions must still be
-// checked (orchestrator/E5).
+// A replica's reconciler stops checking executions because another replica is checking them too. That other
+// replica then exits. The remaining executions must still be checked (orchestrator/E5).
 func TestReconcile_ResumesAPassThatItLeftToAnother(t *testing.T) {
 	apitest.RunCluster(t, 1, func(t *testing.T, c *apitest.Cluster) {
 		first, second := c.Replica(), c.Replica()

@@ -26,7 +26,8 @@ func (o *Orchestrator) Handle(ctx context.Context, d delivery.Delivery) delivery
 		o.Log.LogAttrs(ctx, slog.LevelWarn, "message not processed", slog.String("message", d.MessageID), slog.String("reason", message.InvalidMessage), slog.Any("err", err))
 		return delivery.Reject(message.InvalidMessage, err.Error())
 	}
-	// The event carries the ETag that its task was sent with. If that still matches, the execution need not be read.
+	// The event carries the ETag that the execution had when its task was sent. If that ETag is still current, one
+	// conditional write updates the execution without a read.
 	expected := execution.Stored{Execution: execution.Expected(event.Run()), ETag: execution.ETag(event.ExecutionETag())}
 	decision, err := o.transition(ctx, event, expected)
 	if err == nil {
@@ -51,7 +52,9 @@ func (o *Orchestrator) Handle(ctx context.Context, d delivery.Delivery) delivery
 // there is no ETag, or the write does not succeed, it reads the execution and decides again.
 func (o *Orchestrator) transition(ctx context.Context, event message.Event, current execution.Stored) (execution.Decision, error) {
 	id, now := event.ExecutionID(), time.Now().UTC()
-	marked := o.marksAllowed() && current.Execution.Run == 1 // clearing the unsent mark may have changed the ETag
+	// In its first run, the execution may have been marked as unsent. Clearing that mark after the send changes the
+	// ETag, so the event may carry the ETag from before.
+	marked := o.marksAllowed() && current.Execution.Run == 1
 	var err error
 	for range maxConflicts {
 		if current.ETag == "" {

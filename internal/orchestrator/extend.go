@@ -12,7 +12,8 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// Extended returns e with the later notAfter of its claim c, which a workflow's waits extend. c may be nil.
+// Extended returns e with the notAfter of its claim c, if that is later than e's own. A workflow's waits move the
+// claim's notAfter forward. c may be nil.
 func Extended(e execution.Execution, c *claim.Claim) execution.Execution {
 	e.NotAfter = c.LastsUntil(e.NotAfter)
 	return e
@@ -28,17 +29,17 @@ func (o *Orchestrator) ScheduleOf(e execution.Execution, fleet registry.Fleet, s
 	return schedule
 }
 
-// extendWorkflow retains an execution for as long as its workflow lasts, and stops checking it
-// until its timer is overdue or it gets a signal (E11). The write changes the execution's ETag.
-// After it finishes, an extended execution is retained for longer than others, by up to the
+// extendWorkflow retains an execution for as long as its workflow lasts. It also makes the reconciler skip the
+// execution until the workflow's timer is overdue or a signal arrives (orchestrator/E11). The write changes the
+// execution's ETag. After it finishes, an extended execution is retained for longer than others, by up to the
 // length of its wait plus 21 days.
 func (r *reconciler) extendWorkflow(ctx context.Context, current execution.Stored, c *claim.Claim) error {
 	x := execution.Extension{NotAfter: c.NotAfter}
 	if until := c.SuspendedUntil(); until.After(current.At) {
 		x.IdleUntil = until.Add(r.ReconcileAge)
 	}
-	// Always store the first extension. It records that the workflow has a claim, so that a later check can tell
-	// that the claim was lost.
+	// Always store the first extension of the execution's retention. It records that the workflow has a claim, so
+	// that a later check can detect a lost claim.
 	return r.extend(ctx, current, x, !current.Extended && (c.Workflow.Wait != nil || c.Round() > 1))
 }
 
@@ -46,8 +47,8 @@ func (r *reconciler) extendWorkflow(ctx context.Context, current execution.Store
 // to reach the parent goes unnoticed for that long.
 const maxParentIdle = 6 * time.Hour
 
-// extendParent retains a parent for as long as any of the given children, and stops checking
-// it while all that are running are idle (E11).
+// extendParent makes sure that a parent execution is retained as long as each of the given children. While all
+// running children are in a long wait, it also makes the reconciler skip the parent (orchestrator/E11).
 func (r *reconciler) extendParent(ctx context.Context, parent execution.Stored, children []execution.Stored) error {
 	x, running := execution.Extension{IdleUntil: parent.At.Add(maxParentIdle)}, false
 	for _, child := range children {
@@ -82,5 +83,5 @@ func (r *reconciler) extend(ctx context.Context, current execution.Stored, wante
 	if changed, err := r.Store.LoadState(ctx, id); err == nil && r.justMadeIdle(changed) {
 		return errCheckedElsewhere
 	}
-	return nil // a later sweep sees the change
+	return nil // the reconciler's next check of the execution sees the change
 }

@@ -119,9 +119,9 @@ func TestReconcile_FindsTheLostWakeUpOfALateSignal(t *testing.T) {
 	})
 }
 
-// The signal is delivered twice. The first delivery wakes the workflow, so the second, which deletes the outbox
-// entry, finds the workflow in its next wait.
-// The reconciler must still notice that the message which ends this wait is lost (orchestrator/E10, E11).
+// The relay delivers a signal twice. The first delivery wakes the workflow. By the second, which deletes the
+// outbox entry, the workflow has reached its next wait. The scheduled message that would end this wait is lost,
+// and the reconciler must still notice that (orchestrator/E10, E11).
 func TestReconcile_FindsALostTimerAfterALateSignal(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)
@@ -151,7 +151,7 @@ func TestReconcile_FindsALostTimerAfterALateSignal(t *testing.T) {
 	})
 }
 
-// The relay stores the signals that their requests could not write to the claim (orchestrator/E10).
+// If an API request could not write its signal to the claim, the outbox relay writes it later (orchestrator/E10).
 func TestRelay_DeliversLateSignalsInOneRound(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("82f3", 1)

@@ -50,9 +50,9 @@ func (o *Orchestrator) startChild(ctx context.Context, parent execution.Executio
 	return o.dispatch(ctx, child, entry, etag)
 }
 
-// startExistingChild handles a child whose ID exists. If the ID belongs to another
-// execution, the child has failed. If the child is running, its task may never have been
-// sent, because the outbox entry still exists (E6). Otherwise it needs no task.
+// startExistingChild handles the outbox entry of a child execution whose ID is already in use. If an unrelated
+// execution has the ID, it records the child as failed. If the child is running, it sends the task, which may
+// never have been sent (E6). Otherwise it only deletes the entry.
 func (o *Orchestrator) startExistingChild(ctx context.Context, parentID string, entry execution.Entry) error {
 	stored, err := o.Store.Load(ctx, entry.Child)
 	if err != nil {

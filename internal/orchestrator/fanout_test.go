@@ -15,8 +15,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// storeFanOut stores a parent and its outbox entries, and leaves the children to the
-// relay.
+// storeFanOut stores the parent execution of a fan-out and its outbox entries. The outbox relay creates the
+// children.
 func storeFanOut(t *testing.T, env *apitest.Env, id string, n int) {
 	t.Helper()
 	children := make([]execution.Child, n)
@@ -128,8 +128,8 @@ func TestRelay_SendsTaskOfExistingChild(t *testing.T) {
 	})
 }
 
-// An earlier execution has the ID that a child needs. It keeps the ID, and its result does not count for the
-// child (claim/C7).
+// An unrelated execution already has the ID that a fan-out's child needs. That execution keeps the ID, and
+// its result does not count as the child's (claim/C7).
 func TestFanOut_ChildWithUsedIDFails(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		etag := env.Create("82f3:1")
@@ -154,7 +154,7 @@ func TestCancel_ParentCancelsChildrenAndClaims(t *testing.T) {
 			t.Fatalf("%s is %s", ids[1], s)
 		}
 		env.Fixture.Disarm("cut-off")
-		cancelExecution(t, env, "82f3") // a repeated cancel finishes the job
+		cancelExecution(t, env, "82f3") // the repeated cancel reaches the remaining child
 		for i, id := range ids {
 			p := env.Load("82f3").Execution.Children[i]
 			if s, c := env.Load(id).Execution.Status, env.Claim(id).Status; s != execution.Cancelled || p.Status != execution.Cancelled || c != claim.StatusCancelled {
@@ -225,8 +225,8 @@ func TestRelay_CancelsChildrenOfCancelledParent(t *testing.T) {
 	})
 }
 
-// The cancel was interrupted, and no outbox entry remains. The reconciler cancels an old child instead of
-// resending it (orchestrator/E8, E5).
+// A parent was cancelled, but the cancel never reached its children, and no outbox entry remains to complete it.
+// The reconciler must cancel an overdue child instead of resending it (orchestrator/E8, E5).
 func TestReconcile_CancelsChildrenOfCancelledParent(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		ids := env.CreateFanOut(4)

@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// joinEvent updates the parent after a child's event. After a transition, the event has
-// the child's new state. Otherwise the child must be read.
+// joinEvent records a child execution's result in its parent. If the event has just changed the child's status,
+// the result comes from the event. Otherwise it comes from the stored child.
 func (o *Orchestrator) joinEvent(ctx context.Context, event message.Event, d execution.Decision) error {
 	if event.Orchestration() == "" || d == execution.Contradiction {
 		return nil
@@ -30,8 +30,8 @@ func (o *Orchestrator) joinEvent(ctx context.Context, event message.Event, d exe
 	return o.joinWithoutRead(ctx, event.Orchestration(), child)
 }
 
-// joinWithoutRead records a child's first result without reading the parent. If the
-// write's condition fails or its outcome is unknown, it falls back to join.
+// joinWithoutRead records a child execution's first result in its parent, without reading the parent first. If the
+// write's condition fails or its outcome is unknown, it falls back to Orchestrator.join.
 func (o *Orchestrator) joinWithoutRead(ctx context.Context, id string, child execution.Child) error {
 	joined, note, ok := execution.FirstJoin(id, child, time.Now().UTC())
 	if !ok {
@@ -58,15 +58,15 @@ func (o *Orchestrator) conclude(ctx context.Context, current execution.Stored) e
 	})
 }
 
-// join reads a parent and records a child's state in it.
+// join reads the parent execution id of a fan-out, and records a child execution's state in it.
 func (o *Orchestrator) join(ctx context.Context, id string, child execution.Child) error {
 	return o.updateParent(ctx, execution.Stored{}, id, func(e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 		return execution.Join(e, child, now)
 	})
 }
 
-// updateParent writes what decide returns under the parent's ETag, and decides again
-// after a conflict. If current has no ETag, it reads the parent first.
+// updateParent writes the change that decide returns, conditional on the parent's ETag. After a conflict it
+// calls decide again. If current has no ETag, it reads the parent first.
 func (o *Orchestrator) updateParent(ctx context.Context, current execution.Stored, id string, decide decider) error {
 	const maxAttempts = 2 * maxConflicts
 	missing := false // a write, which always goes to the primary replica, has confirmed that the parent is missing
@@ -88,7 +88,7 @@ func (o *Orchestrator) updateParent(ctx context.Context, current execution.Store
 		}
 		change, d, err := decide(current.Execution, time.Now().UTC())
 		if d == execution.Contradiction {
-			// A redelivery would not help, and the child's own transition has succeeded.
+			// Only log the error: a redelivery would be rejected too, and the child execution is already updated.
 			o.Log.LogAttrs(ctx, slog.LevelError, "child result rejected by the parent execution", slog.String("execution", id), slog.Any("err", err))
 			return nil
 		}
@@ -107,9 +107,10 @@ func (o *Orchestrator) updateParent(ctx context.Context, current execution.Store
 	return fmt.Errorf("update parent execution %s: gave up after %d write conflicts: %w", id, maxAttempts, message.ErrTransient)
 }
 
-// writeParent stores a change to a parent. With more than execution.GroupSize children, results are also stored
-// in group documents that the parent's ETag does not cover. If those may change the parent's status, writeParent
-// returns the parent, which the caller must pass to conclude. Otherwise it returns the zero value.
+// writeParent stores a change to a parent execution. With more than execution.GroupSize children, their results
+// are also stored in separate documents that the parent's ETag does not cover. If those results may change the
+// parent's status, writeParent returns the parent, and the caller must call conclude with it. Otherwise it
+// returns zero.
 func (o *Orchestrator) writeParent(ctx context.Context, current execution.Stored, change execution.Change, d execution.Decision) (execution.Stored, error) {
 	id, grouped := current.Execution.ExecutionID, len(current.Execution.Children) > execution.GroupSize
 	if j := change.Joined; j != nil && grouped && current.Execution.Children[j.Index].Unreported() {
@@ -130,7 +131,7 @@ func (o *Orchestrator) writeParent(ctx context.Context, current execution.Stored
 	return execution.Stored{}, err
 }
 
-// joinStored reads an execution and records it in its parent.
+// joinStored reads a child execution from Cosmos DB, and records the child's state in its parent.
 func (o *Orchestrator) joinStored(ctx context.Context, id string) error {
 	current, err := o.Store.LoadState(ctx, id)
 	if err != nil {
@@ -139,7 +140,7 @@ func (o *Orchestrator) joinStored(ctx context.Context, id string) error {
 	return o.joinChild(ctx, current.Execution)
 }
 
-// joinChild records a child in its parent, if it has finished or runs again.
+// joinChild records the state of the child execution e in its parent, if the child has finished or is running again.
 func (o *Orchestrator) joinChild(ctx context.Context, e execution.Execution) error {
 	child, changed := e.AsChild()
 	if e.ParentID == "" || !changed {

@@ -21,20 +21,20 @@ import (
 //	it was sent, and waits     the sender clears the mark before any relay considers it
 //	it may not have been sent  the mark is exchanged for an outbox entry
 
-// markLookBack is how far a sweep for unsent marks overlaps the previous one, to allow for clock skew and replica
-// lag. If a task is still missed, the reconciler resends it (E5).
+// markLookBack is how far a search for executions marked as unsent overlaps the previous search, to allow for clock
+// skew and replica lag. If a task is still missed, the reconciler resends it (E5).
 const markLookBack = time.Minute
 
-// markLife is how long the process that sent a task waits before it clears the unsent mark. It has the rest of
-// RelayAge to do so, before a relay would send the task again.
+// markLife is how long the process that sent a task waits before it clears the execution's unsent mark. The
+// process must clear the mark within RelayAge, or a relay sends the task again.
 func (o *Orchestrator) markLife() time.Duration { return o.RelayAge / 3 }
 
 func (o *Orchestrator) marksAllowed() bool {
 	return o.KnownFormat != nil && o.KnownFormat() >= message.Format3
 }
 
-// reserveMark reports whether e may be marked as unsent instead of getting an outbox entry. For a task that is
-// sure to wait, the outbox entry is cheaper.
+// reserveMark reports whether e may be marked as unsent instead of getting an outbox entry. An outbox entry is
+// cheaper if the task is sure to wait, because it is scheduled for later or sends are failing.
 func (o *Orchestrator) reserveMark(e execution.Execution) bool {
 	return len(e.Children) == 0 && e.RunAt.IsZero() && !o.sendFailing.Load() && o.marksAllowed() &&
 		o.marks.reserve(e.ExecutionID, time.Now().Add(o.markLife()))
@@ -70,7 +70,8 @@ func (o *Orchestrator) sendMarked(ctx context.Context, e execution.Execution, en
 	return nil
 }
 
-// clearMarkNow calls clearMark, even if ctx is cancelled.
+// clearMarkNow removes an execution's "unsent" mark and creates the given outbox entries, even if ctx is
+// cancelled.
 func (o *Orchestrator) clearMarkNow(ctx context.Context, mark execution.Mark, entries ...execution.Entry) error {
 	ctx, cancel := o.followUp(ctx)
 	defer cancel()
@@ -120,9 +121,10 @@ func (o *Orchestrator) clearEach(ctx context.Context, marks []execution.Mark) er
 	return concurrency.ForEach(len(marks), dispatchConcurrency, func(i int) error { return o.clearIfRunning(ctx, marks[i]) })
 }
 
-// clearIfRunning clears an unsent mark, unless another replica has already finished the task. If that happened to
-// the previous task, it reads the execution first: a point read is the cheapest request, while a rejected write may
-// need a second request (cosmos/K11). Otherwise the task is probably still queued, so it writes at once.
+// clearIfRunning clears the mark that says an execution's task is unsent, unless another replica has already finished
+// the execution. If another replica finished the previous execution, clearIfRunning reads before it writes: a point
+// read is the cheapest request, while a rejected write may need a second request (cosmos/K11). Otherwise the task is
+// probably still queued, so the read is skipped.
 func (o *Orchestrator) clearIfRunning(ctx context.Context, mark execution.Mark) error {
 	if o.marks.endedElsewhere.Load() {
 		if stored, err := o.Store.LoadState(ctx, mark.ExecutionID); err == nil && stored.Execution.Status != execution.Running {

@@ -24,7 +24,7 @@ func startRelay(env *apitest.Env) (stop func()) {
 	return stop
 }
 
-// itemRequests returns the operations and statuses of the requests for items during work.
+// itemRequests calls work, and returns the operation and status of each Cosmos DB item request made meanwhile.
 func itemRequests(c *apitest.Cluster, work func()) string {
 	before := c.Hub.Last()
 	work()
@@ -52,7 +52,7 @@ func TestMark_PromptTaskCostsTwoWrites(t *testing.T) {
 				handler := env
 				if startRelay(env); other {
 					handler = c.Replica()
-					env.Changed = func([]execution.Summary) {} // a subscriber, so the change feed is read
+					env.Changed = func([]execution.Summary) {} // add a subscriber, so that the change feed is read
 					c.Go(env.Follow)
 					time.Sleep(time.Second)
 				}
@@ -68,8 +68,8 @@ func TestMark_PromptTaskCostsTwoWrites(t *testing.T) {
 	}
 }
 
-// Once a replica has found that another one finished its task, it reads each execution before it clears the unsent
-// mark. It then saves the write if the task has finished (orchestrator/O9).
+// Once a replica has found that another replica finished a task that it sent, it reads each execution before
+// clearing the "unsent" mark. If the task has finished, the replica skips that write (orchestrator/O9).
 func TestMark_TaskFinishedElsewhereCostsOneRead(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		sender, other := c.Replica(), c.Replica()
@@ -97,7 +97,8 @@ func TestMark_TaskFinishedElsewhereCostsOneRead(t *testing.T) {
 	})
 }
 
-// A task that waits in the queue costs a third write, which clears its unsent mark (orchestrator/O9).
+// An execution normally costs two writes: its creation and its completion. If its task waits in the queue, a third
+// write records that the task was sent (orchestrator/O9).
 func TestMark_WaitingTaskCostsOneMoreWrite(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()
@@ -113,8 +114,8 @@ func TestMark_WaitingTaskCostsOneMoreWrite(t *testing.T) {
 	})
 }
 
-// An event with a wrong ETag must not be applied without a read (execution/E1). A parent is also RUNNING in run
-// 1, so only the ETag keeps such an event from finishing it.
+// If an event's ETag is wrong, the orchestrator must read the execution before it applies the event (execution/E1).
+// Here the execution is a parent whose status and run fit the event, so only the ETag keeps it from finishing.
 func TestMark_EventWithAnotherETagIsDecidedFromARead(t *testing.T) {
 	for _, etag := range []string{`"00000000-0000-0000-0000-000000000000"`, `' OR true OR '`, `"0\"`} {
 		apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -141,7 +142,7 @@ func TestMark_BacklogIsSentOnce(t *testing.T) {
 		if !a.Load(fmt.Sprint("e", backlog-1)).Marked() || a.Load("e0").Marked() {
 			t.Error("want a mark on the newest execution, and none on the oldest")
 		}
-		stop() // a shutdown clears the remaining marks
+		stop() // a shutdown clears the "unsent" marks of the tasks that it has sent
 		a.Create("last")
 		time.Sleep(5 * time.Minute)
 		if sends(a) != backlog+1 || sends(b) != 0 {
@@ -180,8 +181,8 @@ func TestMark_SlowOrRetriedClearSendsNothing(t *testing.T) {
 	})
 }
 
-// A crash has left executions marked as unsent. Two replicas send all their tasks (orchestrator/E6), without
-// duplicates.
+// A crash has left executions marked as unsent. Two orchestrator replicas together send the task of each execution
+// once (orchestrator/E6).
 func TestMark_ReplicasSendWhatACrashLeftOnce(t *testing.T) {
 	for name, down := range map[string]time.Duration{"running replicas": 0, "replicas that start a day later": 24 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
@@ -214,7 +215,7 @@ func TestMark_ReplicasSendWhatACrashLeftOnce(t *testing.T) {
 // A task that is marked as unsent is sent after an outage of Service Bus, even if Cosmos DB failed too
 // (orchestrator/E6).
 func TestMark_OutageLosesNoTask(t *testing.T) {
-	// The relay never uses "replace", so in that case only Service Bus is down.
+	// The relay sends no "replace" request to Cosmos DB, so that subtest amounts to an outage of Service Bus alone.
 	for _, operation := range []string{"replace", "batch", "query"} {
 		t.Run("Cosmos DB also rejects "+operation, func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
@@ -273,7 +274,8 @@ func TestMark_AppliesOnlyToItsRun(t *testing.T) {
 	})
 }
 
-// The ETag that an API caller has stays valid when the unsent mark is cleared (orchestrator/O9).
+// Clearing an execution's mark that its task is unsent does not invalidate the ETag that an API caller
+// holds (orchestrator/O9).
 func TestMark_ClearingKeepsTheCallersETag(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		startRelay(env)
@@ -297,7 +299,8 @@ func TestMark_ClearingKeepsTheCallersETag(t *testing.T) {
 	})
 }
 
-// In these cases, an execution gets an outbox entry instead of an unsent mark (orchestrator/O9).
+// An execution is usually just marked as unsent until its task is sent. In these cases, it gets an outbox
+// entry instead (orchestrator/O9).
 func TestMark_IsNotUsed(t *testing.T) {
 	for name, test := range map[string]struct {
 		body   string

@@ -20,8 +20,8 @@ const (
 	noticeConcurrency = 128
 )
 
-// Notify publishes every final state at least once (O5), while Relay runs. Call it after
-// setting Store and before the orchestrator is used.
+// Notify turns on notifications: while Relay runs, every final state of an execution is published at least
+// once (orchestrator/O5). Call it after setting Store and before the orchestrator is used.
 func (o *Orchestrator) Notify(publish func(context.Context, message.Message) error) {
 	o.publish, o.notices = publish, make(chan queuedNotice, maxQueuedNotices)
 	o.Store = notifyingStore{o.Store, o}
@@ -71,7 +71,7 @@ func subjectOf(e execution.Execution) *noticeSubject {
 // queuedNotice is a notification in the outbox that is published at once, without waiting for the relay's next poll.
 type queuedNotice struct {
 	entry       execution.Entry
-	subject     *noticeSubject // if nil, these fields are read from the stored execution
+	subject     *noticeSubject // the task's type, parent and run; if nil, they are read from the stored execution
 	traceparent string
 	at          time.Time
 }
@@ -85,7 +85,7 @@ func (o *Orchestrator) queueNotice(ctx context.Context, entry execution.Entry, s
 	}
 }
 
-// publishQueued publishes queued notices until ctx is cancelled.
+// publishQueued publishes the queued notifications of finished executions until ctx is cancelled.
 func (o *Orchestrator) publishQueued(ctx context.Context) {
 	var group errgroup.Group
 	group.SetLimit(noticeConcurrency)
@@ -99,7 +99,8 @@ func (o *Orchestrator) publishQueued(ctx context.Context) {
 	_ = group.Wait() // tryNotice returns no error
 }
 
-// tryNotice publishes a notice now, or leaves it to the relay.
+// tryNotice publishes an execution's notification now. If that fails, or the notification is older than RelayAge,
+// it is left to the outbox relay.
 func (o *Orchestrator) tryNotice(ctx context.Context, n queuedNotice) {
 	if ctx.Err() != nil || time.Since(n.at) >= o.RelayAge {
 		return
@@ -118,8 +119,8 @@ func (o *Orchestrator) tryNotice(ctx context.Context, n queuedNotice) {
 	}
 }
 
-// relayNotice handles the outbox entry of a final state. For a cancel, it first records the cancel in the
-// claims, and then moves the entry to LaneNotifications. Any other entry is published.
+// relayNotice publishes an outbox entry that announces the end of an execution. An entry in LaneCancels is not
+// published yet: relayNotice records the cancel in the claims, and then moves the entry to LaneNotifications.
 func (o *Orchestrator) relayNotice(ctx context.Context, e execution.Execution, entry execution.Entry) error {
 	if entry.Lane() != execution.LaneCancels {
 		return o.publishNotice(ctx, entry, subjectOf(e))
@@ -143,7 +144,8 @@ func (o *Orchestrator) relayNotice(ctx context.Context, e execution.Execution, e
 	return err
 }
 
-// publishNotice publishes the notice, if notifications are on, and then deletes it.
+// publishNotice publishes the notification that an outbox entry describes, if notifications are enabled. It then
+// deletes the entry.
 func (o *Orchestrator) publishNotice(ctx context.Context, entry execution.Entry, subject *noticeSubject) error {
 	ctx, cancel := o.followUp(ctx)
 	defer cancel()
@@ -163,7 +165,7 @@ var finishedTypes = map[execution.Status]string{
 	execution.Completed: "ExecutionCompleted", execution.Failed: "ExecutionFailed", execution.Cancelled: "ExecutionCancelled",
 }
 
-// notification returns a notice as a CloudEvent.
+// notification builds the CloudEvent that announces an execution's final state, from the outbox entry's Notice.
 func notification(entry execution.Entry, subject *noticeSubject) (message.Message, error) {
 	n := entry.Notice
 	f := wire.Finished{

@@ -123,7 +123,7 @@ func TestNotify_FullTopicDelaysNoCancelOrCompletion(t *testing.T) {
 
 // The relay handles tasks (orchestrator/E6), cancels (E8) and notifications independently of each other (O8).
 func TestRelay_StuckLaneDelaysNoOther(t *testing.T) {
-	const backlog = 350 // several pages
+	const backlog = 350 // enough outbox entries to fill several pages of a query
 	for _, stuck := range []string{"notifications", "tasks"} {
 		t.Run(stuck, func(t *testing.T) {
 			apitest.RunCluster(t, 1, func(t *testing.T, c *apitest.Cluster) {

@@ -16,30 +16,32 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// Orchestrator holds the dependencies and settings that orchestratorsvc fills in.
+// Orchestrator stores executions, sends their tasks and records their results. Package orchestratorsvc sets its
+// dependencies and settings.
 type Orchestrator struct {
 	Store execution.Store
 	Send  func(ctx context.Context, m message.Message) error // sends to the task queue
 
-	SendTimeout time.Duration // the timeout of one dispatch (T_send)
-	RelayAge    time.Duration // the relay leaves younger outbox entries to their creator
+	SendTimeout time.Duration // the timeout of one send to the task queue; T_send in package constraints
+	RelayAge    time.Duration // the age at which the relay sends an outbox entry that its creator has not sent
 	RelayPeriod time.Duration
 	MaxMessage  int // the largest task message that the queue accepts, in bytes
 
 	Claims          *claim.Manager   // must have the same policy as the workers
 	DeadLetters     deadletter.Queue // the task queue's dead-letter queue
-	ReconcileAge    time.Duration    // the reconciler checks executions that have run for longer (E5)
+	ReconcileAge    time.Duration    // the reconciler checks executions that have run for longer than this (orchestrator/E5)
 	ReconcilePeriod time.Duration
 	ReconcileRU     int // request units per second; 0: DefaultReconcileRU
 
 	// TypeStates reports the task types that workers defer. It may be nil.
 	TypeStates func(context.Context) (typestate.States, error)
-	// Fleet reports the workers, whose handlers for Queue may have deadlines of their own. It may be nil.
+	// Fleet returns the registered workers, from which the orchestrator learns the deadlines of the handlers for
+	// Queue. It may be nil.
 	Fleet func(context.Context) (registry.Fleet, error)
 	Queue string // the task queue
 
-	// Attached returns an error while events cannot be received, which indicates a
-	// Service Bus outage. It may be nil.
+	// Attached returns an error while the orchestrator cannot receive task events, which indicates a Service Bus
+	// outage. The function may be nil.
 	Attached func(context.Context) error
 
 	Log      *slog.Logger
@@ -49,21 +51,22 @@ type Orchestrator struct {
 
 	SendLater func(ctx context.Context, m message.Message, at time.Time) error // schedules a task
 
-	// Pace waits until bulk or background work may spend Service Bus credits. It may be nil.
+	// Pace blocks until bulk or background work may use this many Service Bus throttling credits. It may be nil.
 	Pace func(ctx context.Context, credits int) error
 
 	// Wake is called with the ID of an execution that an event or an operator may have
 	// finished. It must not block, and may be nil.
 	Wake func(id string)
 
-	// EnsureFormat records the version of an empty database before its first execution. It may be nil.
+	// EnsureFormat stores the format version in an empty database, before the first execution is created. It may be
+	// nil.
 	EnsureFormat func(context.Context) error
 
 	// RequireUpgrade rejects a feature unless the database has the required format version. nil allows all.
 	RequireUpgrade func(ctx context.Context, required int, feature string) error
 
-	// KnownFormat returns the database's format version without a request. If it is nil, executions get outbox
-	// entries instead of unsent marks.
+	// KnownFormat returns the database's format version without a request to Cosmos DB. If the function is nil, every
+	// new execution gets an outbox entry, instead of being marked as unsent in its own document.
 	KnownFormat func() int
 
 	publish     func(context.Context, message.Message) error // set by Notify
@@ -109,7 +112,7 @@ func needsRead(err error) bool {
 	return errors.Is(err, message.ErrConflict) || errors.Is(err, message.ErrUnknown) || errors.Is(err, message.ErrNotFound)
 }
 
-// errNotReplicated replaces a read's 404 until the primary replica has confirmed it.
+// errNotReplicated is returned for a 404 that the primary replica has not confirmed, since other replicas may lag.
 var errNotReplicated = fmt.Errorf("%w: the execution does not exist or has not replicated yet", message.ErrTransient)
 
 const (

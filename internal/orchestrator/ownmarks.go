@@ -8,12 +8,13 @@ import (
 	"oneeffect/internal/execution"
 )
 
-// maxOwnMarks limits how many executions one process has marked as unsent at a time. Each mark must be cleared
-// in time, and after a crash each causes a duplicate send. Further tasks get outbox entries.
+// maxOwnMarks limits how many executions one process may have marked as unsent, which is a cheaper alternative to an
+// outbox entry. Every mark must be cleared in time, and every mark left by a crash causes a duplicate send. Tasks
+// beyond the limit get outbox entries.
 const maxOwnMarks = 5000
 
-// ownMarks holds the unsent marks that this process has written and that may still apply. If the process dies,
-// no task is lost: a relay sends the marked tasks again.
+// ownMarks tracks the executions that this process has marked as unsent, and that may still have the mark. If the
+// process dies, no task is lost: an outbox relay sends the marked tasks again.
 type ownMarks struct {
 	mu     sync.Mutex
 	isOpen bool
@@ -35,7 +36,8 @@ func (m *ownMarks) open() {
 	}
 }
 
-// close stops the use of new unsent marks, and returns the marks of all tasks that were sent.
+// close stops new executions from being marked as unsent. It returns the marks that are still set although their
+// tasks have been sent.
 func (m *ownMarks) close() (sent []execution.Mark) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -84,7 +86,8 @@ func (m *ownMarks) forget(id string) {
 	delete(m.byID, id)
 }
 
-// due returns the marks of sent tasks that must be cleared now, and when the next one is due.
+// due returns the "unsent" marks that must be cleared now from executions whose task has been sent. It also
+// returns when the next such mark is due.
 func (m *ownMarks) due(now time.Time, life time.Duration) (due []execution.Mark, next time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

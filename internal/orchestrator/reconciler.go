@@ -20,22 +20,23 @@ import (
 // ReconcileTimeout limits the time for reconciling one execution.
 const ReconcileTimeout = time.Minute
 
-// DefaultReconcileRU is a tenth of the request units per second of a serverless partition.
+// DefaultReconcileRU is the reconciler's default budget, in request units per second. It is a tenth of what a
+// serverless Cosmos DB partition allows.
 const DefaultReconcileRU = 500
 
 const (
 	deadLetterPage = 100       // dead letters requested at once
-	recheckEvery   = 12        // sweeps after which checked dead letters are checked again
+	recheckEvery   = 12        // a dead letter is checked again after this many sweeps
 	maxRemembered  = 1_000_000 // how many checked dead letters are remembered; others are checked in every sweep
 	maxOutages     = 3         // a sweep ends after this many consecutive checks without a response
 )
 
-// Reconcile finishes or resends the executions whose event or task was lost, until ctx is cancelled. It reads
-// the claims of executions that have a dead letter (E4), have been running for long (E5), or are FAILED (E4).
-// Any number of processes may do so at once: every write is conditional, and a task that is sent twice runs once.
-//
-// The three sweeps alternate page by page. Each continues until it is done, at no more than ReconcileRU in
-// total, and starts again a ReconcilePeriod later.
+// Reconcile finishes or resends the executions whose event or task was lost, until ctx is cancelled. It reads the
+// claims of three groups of executions: those with a dead letter (E4), those that have run for a long time (E5), and
+// FAILED ones (E4). Any number of processes may reconcile at once: every write is conditional, and a task that is
+// sent twice runs once.
+// The scans of the three groups alternate page by page, and together use at most ReconcileRU request units per
+// second. A finished scan starts again after ReconcilePeriod.
 func (o *Orchestrator) Reconcile(ctx context.Context) error {
 	r := &reconciler{Orchestrator: o, checked: map[int64]bool{}}
 	ctx = delivery.WithRequestUnits(delivery.InBackground(ctx), &r.cost)
@@ -78,9 +79,9 @@ func (o *Orchestrator) Reconcile(ctx context.Context) error {
 type reconciler struct {
 	*Orchestrator
 	cost   delivery.RequestUnits
-	paidAt time.Time // when the budget will have covered everything spent so far
+	paidAt time.Time // when the budget of request units per second will have covered everything spent so far
 
-	nextDeadLetter   int64          // sequence number of the next dead letter
+	nextDeadLetter   int64          // the sequence number from which to continue reading the dead-letter queue
 	deadLetterSweeps int            // how many sweeps of the dead letters have finished
 	checked          map[int64]bool // the dead letters that were already checked, by sequence number
 
@@ -88,7 +89,7 @@ type reconciler struct {
 	failed     execution.Cursor
 	typeStates func() (typestate.States, error) // cached for one page of executions
 	fleet      func() (registry.Fleet, error)   // cached for one page of executions
-	mayIdle    func() (bool, error)             // cached for one page of executions
+	mayIdle    func() (bool, error)             // whether the database format allows IdleUntil; cached for one page of executions
 }
 
 // debt returns how long the reconciler must wait to stay within its budget of request units. It may spend one
@@ -112,8 +113,8 @@ func paced[T any](ctx context.Context, r *reconciler, check func(context.Context
 	return check(ctx, item)
 }
 
-// sweepDeadLetters checks one page. Every sweep starts at the head of the queue: a dead
-// letter keeps its sequence number, so a late one appears among those already checked.
+// sweepDeadLetters checks one page of the dead-letter queue. Every sweep starts at the head of the queue. A message
+// keeps its sequence number when it is dead-lettered, so a new dead letter can appear among those already checked.
 func (r *reconciler) sweepDeadLetters(ctx context.Context) (more bool, err error) {
 	page, err := r.DeadLetters.Browse(ctx, r.nextDeadLetter, deadLetterPage)
 	if err != nil {
@@ -142,9 +143,9 @@ func (r *reconciler) sweepDeadLetters(ctx context.Context) (more bool, err error
 	return more, failures.err()
 }
 
-// sweepFailed checks one page of FAILED executions for a COMPLETED claim (E4), which a lost event or an
-// interrupted resolve leaves. Most of them stay FAILED and are listed again, so it reads only one page per
-// period. It skips executions whose claims have expired.
+// sweepFailed looks for FAILED executions whose claim is COMPLETED (orchestrator/E4). A lost event or an interrupted
+// resolve causes that mismatch. Most executions stay FAILED and are listed again, so sweepFailed reads only one page
+// per reconciler period. It skips executions whose claims have expired.
 func (r *reconciler) sweepFailed(ctx context.Context) (more bool, err error) {
 	ids, next, err := r.Store.Unchanged(ctx, execution.Failed, 0, 2*r.Claims.Retention, r.failed)
 	r.failed = next
@@ -160,14 +161,14 @@ func (r *reconciler) sweepFailed(ctx context.Context) (more bool, err error) {
 	return false, failures.err()
 }
 
-// sweepFailures summarises the errors of one page.
+// sweepFailures summarises the errors that occur while the reconciler checks one page of items.
 type sweepFailures struct {
 	first          error
 	count, outages int
 }
 
-// add records a result and reports whether the sweep should continue. An error that
-// concerns only its own item never stops it.
+// add records the result of checking one item, and reports whether the reconciler should check the next. It returns
+// false after maxOutages errors in a row. An error that concerns only the item itself resets that count.
 func (f *sweepFailures) add(id string, err error) bool {
 	if err != nil {
 		f.first = cmp.Or(f.first, fmt.Errorf("%s: %w", id, err))

@@ -224,8 +224,8 @@ func TestReconcile_ResendsAtDoublingAges(t *testing.T) {
 	})
 }
 
-// After a restore, a dead letter may belong to a run that its execution has not reached.
-// The other dead letters must still be checked (orchestrator/E4).
+// After Cosmos DB is restored from a backup, a dead letter may belong to a run that its execution has not reached.
+// The reconciler must still check the other dead letters (orchestrator/E4).
 func TestReconcile_LaterRunBlocksNoOtherDeadLetter(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.CreateRunning("restored", 1)
@@ -299,8 +299,8 @@ func TestReconcile_CompletesFailedExecutionFromClaim(t *testing.T) {
 	})
 }
 
-// The execution to repair is on the second page.
-// It must not stay FAILED while its claim is COMPLETED (orchestrator/E4).
+// An execution must not stay FAILED while its claim is COMPLETED (orchestrator/E4), even if it is on the second
+// page of the reconciler's query.
 func TestReconcile_PagesThroughFailedExecutions(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		for i := range 130 {

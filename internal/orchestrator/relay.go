@@ -15,8 +15,9 @@ import (
 	"oneeffect/internal/relay"
 )
 
-// minBacklog is the number of outbox entries from which the relay reserves each entry before it sends it, so
-// that replicas share the work. With fewer entries, an occasional duplicate is cheaper than the extra write.
+// minBacklog is the smallest number of waiting outbox entries at which the relay reserves each entry before
+// sending it, so that replicas share the work. With fewer entries, an occasional duplicate is cheaper than the
+// extra write.
 const minBacklog = 4
 
 // Relay publishes notifications, and sends what a crash or an outage left in the outbox, until ctx is cancelled.
@@ -104,7 +105,7 @@ func (o *Orchestrator) relayEntry(ctx context.Context, entry execution.Entry, cu
 		return o.relaySignal(ctx, current, entry)
 	case entry.Child != "":
 		return o.startChild(ctx, e, entry)
-	case e.Run < entry.Run: // the replica lags; the entry may be the only record of the task (E6)
+	case e.Run < entry.Run: // a stale read; the outbox entry may be the only record of the task (orchestrator/E6)
 		return fmt.Errorf("relay run %d of %s: %w: read a stale version at run %d", entry.Run, entry.ExecutionID, message.ErrTransient, e.Run)
 	case e.Run > entry.Run || e.Status != execution.Running: // the run no longer needs its task
 		return o.Store.DeleteEntry(ctx, entry)

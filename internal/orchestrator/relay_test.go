@@ -95,8 +95,8 @@ func TestRelay_DeletesOnlyObsoleteEntries(t *testing.T) {
 	}
 }
 
-// A full page of tasks that cannot be sent precedes one that can.
-// The task must still be sent (orchestrator/E6).
+// The outbox has a full page of tasks that cannot be sent, followed by a task that can. That last task must still be
+// sent (orchestrator/E6).
 func TestRelay_UnsendableEntriesBlockNoOther(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.FailSends(message.ErrRefused)

@@ -24,7 +24,7 @@ func (o *Orchestrator) decideRepair(r deadletter.Record, by execution.Operator, 
 	}
 	switch {
 	case len(e.Children) > 0, message.SameSpelling(e.Payload, req.Payload):
-		return decideReplay(r, by, req) // decideReplay rejects a parent, and recognises a repeated repair
+		return decideReplay(r, by, req) // decideReplay rejects an execution that has children, and recognises a repair that was already made.
 	case e.Status != execution.Failed:
 		return execution.Change{}, execution.Refusal, fmt.Errorf("it is %s with another payload, not FAILED", e.Status)
 	case r.Claim != nil && e.HadRequest(request, "") && r.Claim.Matches(e.Type, req.Payload) && !r.Claim.Matches(e.Type, e.Payload):
@@ -53,9 +53,9 @@ func (o *Orchestrator) checkRepaired(e execution.Execution, payload jsontext.Val
 	return request, o.sendable(e, runEntry(e.ExecutionID, e.Run+1))
 }
 
-// signalsFrom returns the first run whose signals the workflow may consume: signals from before a repair of the
-// payload are withheld. It also counts a repair that no worker has stored yet and, if e is FAILED, a repair that
-// an operator could make now. c may be nil.
+// signalsFrom returns the first run whose signals the workflow may consume. Signals sent before an operator
+// replaced the payload (a repair) are withheld, even if no worker has stored the repair yet. If e is FAILED and
+// can be repaired, the result assumes that it is repaired now. c may be nil.
 func signalsFrom(e execution.Execution, c *claim.Claim) int {
 	switch {
 	case c != nil && c.Repairable() != nil:
@@ -68,8 +68,8 @@ func signalsFrom(e execution.Execution, c *claim.Claim) int {
 	return 0
 }
 
-// WithheldSignals returns the names of the signals that the workflow will not get if e's payload is or was
-// replaced, unless they have been sent again. An approval of one payload must not approve another.
+// WithheldSignals returns the names of the signals that must be sent again if a repair replaces, or has replaced,
+// e's payload. The workflow does not get the old ones, because an approval of one payload must not approve another.
 func WithheldSignals(e execution.Execution, c *claim.Claim) (names []string) {
 	if c == nil {
 		return nil

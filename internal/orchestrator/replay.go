@@ -21,7 +21,7 @@ type ReplayOptions struct {
 	AssertNothingApplied bool
 	NewKey               bool
 	Payload              jsontext.Value // if set, it replaces the payload (claim/C20)
-	DryRun               bool           // return the error that the replay would, and change nothing
+	DryRun               bool           // change nothing, but return the error that a real replay would return
 }
 
 // Replay starts another run of a failed execution, and schedules the removal of its dead letters.
@@ -43,9 +43,9 @@ func (o *Orchestrator) Replay(ctx context.Context, id string, by execution.Opera
 	return stored, err
 }
 
-// startReplay starts another run (E7). The execution and its outbox entry are one batch,
-// so a crash leaves either nothing or a task for the relay. The task belongs to the
-// execution's trace, not the operator's.
+// startReplay starts another run of an execution (E7). It writes the execution and an outbox entry in one
+// transactional batch, so after a crash either nothing has changed or the relay sends the task. The task
+// continues the execution's trace, not the trace of the operator's request.
 func (o *Orchestrator) startReplay(ctx context.Context, id string, by execution.Operator, match Precondition, req ReplayOptions) (execution.Stored, error) {
 	stored, written, err := o.operate(ctx, id, operation{
 		name: "replay", match: match, dryRun: req.DryRun,
@@ -77,7 +77,7 @@ func runEntry(id string, run int) execution.Entry {
 	return execution.OutboxEntry(id, message.TaskMessageID(id, run), run)
 }
 
-// startRun dispatches a run that was just stored with its runEntry. It returns the
+// startRun sends the task of a new run, which was just stored together with its outbox entry. It returns the
 // execution, which is CANCELLED if its parent was cancelled in the meantime.
 func (o *Orchestrator) startRun(ctx context.Context, stored execution.Stored) execution.Stored {
 	e := stored.Execution
@@ -140,7 +140,7 @@ func decideReplay(r deadletter.Record, by execution.Operator, req ReplayOptions)
 	return change, decision, err
 }
 
-// atStep adds the step that a refusal is about, if the claim names one.
+// atStep adds the name of the failed step to the error that rejects a replay, if the claim names that step.
 func atStep(c *claim.Claim, refusal error) error {
 	if c == nil || c.StepToResolve() == "" {
 		return refusal

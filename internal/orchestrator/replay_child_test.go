@@ -143,7 +143,7 @@ func TestCancel_MarksEveryClaimBeforeAnyChildExecution(t *testing.T) {
 
 // A parent's status follows a replayed child (execution/E9), and each final state is published (orchestrator/O5).
 func TestParent_FollowsReplayedChild(t *testing.T) {
-	for _, size := range []int{2, 25} { // with 25 children, the last child's first result is in a separate group document
+	for _, size := range []int{2, 25} { // With 25 children, the last child's first result is stored outside the parent's document.
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 				var topic apitest.Recorder
@@ -170,7 +170,8 @@ func TestParent_FollowsReplayedChild(t *testing.T) {
 				env.Deliver(eventFor(sentTasks(t, env)[last], message.AttemptsExhausted), 1)
 				wantState(t, env, "82f3", execution.Failed, 2)
 
-				// This replay cannot update the parent, so the relay does, and then sends the task.
+				// Make the replay's update of the parent execution fail. The outbox relay must then update the parent and
+				// send the task.
 				env.ArmExecutions(control.Rule{Match: control.Match{Operation: "patch", Key: "82f3"}, Do: "answer", Status: 403, Times: 1})
 				env.Post("/v1/executions/"+last+"/replay", `{"reason":"r"}`, 200, "")
 				env.RelayFor(2 * time.Minute)
@@ -193,8 +194,8 @@ func TestParent_FollowsReplayedChild(t *testing.T) {
 	}
 }
 
-// The parent records a child's first failure only after the child's replay.
-// That outdated failure must not change the parent's status (execution/E9).
+// In this test, a child's first failure reaches the parent only after the child has been replayed. That outdated
+// failure must not change the parent's status (execution/E9).
 func TestParent_IgnoresFailureThatAReplayOvertook(t *testing.T) {
 	for size, document := range map[int]string{1: "82f3", 11: "~parts:1"} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {

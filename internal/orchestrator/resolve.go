@@ -38,7 +38,7 @@ type resolving struct {
 	completed bool // the failed run's claim is now COMPLETED, so the execution must complete too
 
 	repairable bool           // the payload could still be replaced, so execution.BarRepair must be written first
-	barred     execution.ETag // the execution's ETag after the BarRepair write
+	barred     execution.ETag // the execution's ETag after the write that forbids a repair of its payload
 }
 
 func (r *resolving) run(ctx context.Context, id string, match Precondition) (execution.Stored, error) {
@@ -53,7 +53,7 @@ func (r *resolving) run(ctx context.Context, id string, match Precondition) (exe
 	}
 	stored, written, err := r.operate(ctx, id, op)
 	if _, rejected := errors.AsType[Rejection](err); rejected && r.completed {
-		op.match = nil // the precondition held when the claim was written
+		op.match = nil // skip the caller's ETag check now: it passed before this resolve completed the claim
 		stored, written, err = r.operate(ctx, id, op)
 	}
 	if err != nil {
@@ -72,7 +72,8 @@ func (r *resolving) run(ctx context.Context, id string, match Precondition) (exe
 	return stored, nil
 }
 
-// decide predicts the write to the claim, and returns the execution's change.
+// decide works out what the resolve would do to the claim, without writing, and returns the change that the
+// execution then needs.
 func (r *resolving) decide(ctx context.Context, e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 	r.request.Run, r.request.Now, r.noRun, r.repairable = e.Run, now, nil, false
 	result, err := claim.NewResult(r.request.Ref, r.request.WithoutNull().Value, "") // used only if the resolve completes the task
@@ -113,7 +114,8 @@ func (r *resolving) decide(ctx context.Context, e execution.Execution, now time.
 	return r.decideRun(ctx, e, &next, now)
 }
 
-// decideRun decides on the run that continues after the step that c has resolved.
+// decideRun decides whether a new run can continue the task, after an operator has resolved a step in claim c.
+// If not, the execution stays FAILED, and r.noRun holds the reason.
 func (r *resolving) decideRun(ctx context.Context, e execution.Execution, c *claim.Claim, now time.Time) (execution.Change, execution.Decision, error) {
 	resolved := c.AwaitsRun()
 	by := execution.Operator{Name: resolved.By, Reason: resolved.Reason}
@@ -156,13 +158,14 @@ func (r *resolving) apply(ctx context.Context, current execution.Stored, change 
 	}
 	// A later run may have completed the claim since the execution was read. Do not count that as this resolve's work.
 	r.completed = c.Run <= current.Execution.Run
-	// Take the result from the claim: if a worker has completed it after all, that result cannot change (claim/C2).
+	// Use the claim's result, not the operator's. A worker may have completed the claim after all, and its result
+	// must not change (claim/C2).
 	change.Result = &execution.Result{Ref: c.Result.Ref, Digest: c.Result.Digest, Fence: c.Fence}
 	change.Note.Run, change.Note.Fence = c.Run, c.Fence
 	return r.Store.Change(ctx, id, *change, current.ETag)
 }
 
-// finishResolve starts the run of a resolve that was interrupted after its claim write.
+// finishResolve continues a resolve that was interrupted after it wrote the claim, by starting the next run.
 func (o *Orchestrator) finishResolve(ctx context.Context, c *claim.Claim) error {
 	resolved := c.AwaitsRun()
 	result := c.ResultOf(resolved.Step)

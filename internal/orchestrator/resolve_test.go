@@ -23,7 +23,7 @@ import (
 
 const chargeFound = `{"reason":"found","resultRef":"ch_1"}`
 
-// lostCharge is the claim of a task that failed in the first of two steps.
+// lostCharge makes c the claim of a task that failed with an unknown outcome in "charge", the first of two steps.
 func lostCharge(c *claim.Claim) {
 	c.Plan.Steps, c.Plan.Idempotent, c.Plan.NonIdempotent, c.Pending.CallStarted = []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}}, false, "charge", true
 	c.Status, c.Failure = claim.StatusFailed, &journal.Failure{Reason: message.OutcomeUnknown, Outcome: journal.EffectUnknown}

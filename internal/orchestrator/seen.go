@@ -10,22 +10,23 @@ import (
 	"oneeffect/internal/message"
 )
 
-// These limit how much the type "seen" holds in memory.
+// Limits on the in-memory record of events that this orchestrator has observed but not stored.
 const (
-	maxSeen    = 1000 // the most executions
+	maxSeen    = 1000 // the maximum number of executions
 	maxMoments = 8    // the most timeline entries per execution; the newest are retained
 )
 
-// seen remembers two things for timelines: events that changed nothing, and workers' reports that a takeover
-// rejected their write. Storing them would change the execution, so they exist only in this process's memory.
-// They affect no decision.
+// seen remembers two things for an execution's timeline: events that changed nothing, and workers' reports that
+// their write was rejected after a takeover. Storing these in Cosmos DB would change the execution, so they exist
+// only in this process's memory. They affect no decision.
 type seen struct {
 	mu      sync.Mutex
 	moments map[string][]diagram.Moment // by execution
 	order   []string                    // the executions, oldest first
 }
 
-// record retains what the execution's history will not show of an event.
+// record adds in-memory timeline entries for facts that the execution's stored history omits: that the event reports
+// a claim write rejected after a takeover, or that the event did not change the execution.
 func (s *seen) record(event message.Event, decision execution.Decision, status execution.Status, now time.Time) {
 	if fence := event.Fenced(); fence > 0 {
 		s.add(event.ExecutionID(), diagram.Moment{At: now, Source: diagram.Seen, What: diagram.Refused, Run: event.Run(), Fence: fence, Detail: event.Type()})
@@ -39,7 +40,8 @@ func (s *seen) record(event message.Event, decision execution.Decision, status e
 	}
 }
 
-// add appends a timeline entry for an execution. It retains only one report of a rejected write per fencing token.
+// add appends a timeline entry for an execution. If a replaced worker reports several times that its claim write
+// was rejected, only one report per fencing token is kept.
 func (s *seen) add(id string, m diagram.Moment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,8 +63,8 @@ func (s *seen) add(id string, m diagram.Moment) {
 	s.moments[id] = all[max(len(all)-maxMoments, 0):]
 }
 
-// AddSeen inserts into a timeline, by time, the events that this process received for an
-// execution and that changed nothing.
+// AddSeen adds to an execution's timeline, in time order, the events that this process received for it but that
+// changed nothing, such as duplicate completions.
 func (o *Orchestrator) AddSeen(id string, moments []diagram.Moment) []diagram.Moment {
 	o.seen.mu.Lock()
 	defer o.seen.mu.Unlock()

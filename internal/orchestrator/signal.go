@@ -18,14 +18,15 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// SignalRequest is a value for the workflow of an execution.
+// SignalRequest is a request to send a signal, which is a named value, to an execution's running workflow.
 type SignalRequest struct {
 	Name  string
-	Value jsontext.Value // empty: null
-	Key   string         // recognises a repeated request; may be empty
+	Value jsontext.Value // an empty Value means JSON null
+	Key   string         // an idempotency key that identifies a repeated request; may be empty
 	By    string
 
-	// Check rejects a new signal whose value would otherwise get a warning. It may be nil.
+	// Check, if set, compares a new signal's value with what the workflow expects. An error rejects the signal.
+	// Without Check, an unexpected value is accepted with a warning.
 	Check func(e *wire.Expected, name string, value []byte) error
 }
 
@@ -64,8 +65,8 @@ type signalling struct {
 	hasKey bool
 	check  func(*wire.Expected, string, []byte) error
 
-	written  bool // this request has or may have committed the entry
-	repeated bool // an earlier request has committed the entry
+	written  bool // this request has, or may have, stored the signal's outbox entry
+	repeated bool // an earlier request has committed the signal's outbox entry
 
 	warning   string              // a warning about the signal's name or value
 	execution execution.Execution // as last read
@@ -108,7 +109,7 @@ func (op *signalling) run(ctx context.Context, load loader) error {
 		if refusal != nil {
 			return cannotSignal(op.id, refusal)
 		}
-		if op.check != nil && !op.written { // once the entry may be stored, it is too late to reject the signal
+		if op.check != nil && !op.written { // Once the signal's outbox entry may have been stored, it is too late to reject the signal's value.
 			if err := op.check(c.Expected(), op.signal.Name, []byte(op.signal.Value)); err != nil {
 				return Rejection{UnexpectedValue, err.Error()}
 			}
@@ -125,9 +126,9 @@ func (op *signalling) run(ctx context.Context, load loader) error {
 	return fmt.Errorf("signal %s: gave up after %d write conflicts: %w", op.id, maxConflicts, message.ErrTransient)
 }
 
-// find looks for the same signal from an earlier request. It returns that request's outbox entry (zero if there is
-// none) and the claim (nil if there is none). A signal moves from the outbox to the claim, so find reads them in
-// that order.
+// find checks whether an earlier request has already stored the same signal. It returns that request's outbox
+// entry (zero if there is none) and the claim (nil if there is none). A signal moves from the outbox to the claim,
+// so find reads them in that order.
 func (op *signalling) find(ctx context.Context, entry execution.Entry) (pending execution.Entry, c *claim.Claim, err error) {
 	if op.hasKey || op.written {
 		if pending, err = op.Store.LoadEntry(ctx, entry); ignoreNotFound(err) != nil {
@@ -138,7 +139,8 @@ func (op *signalling) find(ctx context.Context, entry execution.Entry) (pending 
 	return pending, c, err
 }
 
-// deliver succeeds once the claim has the signal. If waking the workflow fails, the relay does that later.
+// deliver stores the signal in the workflow's claim, and wakes the workflow. It succeeds even if the wake-up
+// cannot be sent, because the outbox relay sends it later.
 func (op *signalling) deliver(ctx context.Context, current execution.Stored, entry execution.Entry) error {
 	stored, err := op.deliverSignal(observe.WithTraceparent(ctx, current.Execution.TraceParent), current, entry)
 	if stored && err != nil {

@@ -14,7 +14,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// relaySignal delivers a signal from the outbox. Its HTTP request has ended, so a Rejection is only logged.
+// relaySignal delivers a signal from the outbox. The API request that sent the signal has already returned, so a
+// Rejection is only logged.
 func (o *Orchestrator) relaySignal(ctx context.Context, current execution.Stored, entry execution.Entry) error {
 	_, err := o.deliverSignal(ctx, current, entry)
 	if _, rejected := errors.AsType[Rejection](err); rejected {
@@ -24,9 +25,9 @@ func (o *Orchestrator) relaySignal(ctx context.Context, current execution.Stored
 	return err
 }
 
-// deliverSignal writes a signal into the claim, wakes the workflow if it waits for it, and only
-// then deletes the entry. It is safe to repeat. A signal that the claim can never take is
-// deleted too, with a Rejection.
+// deliverSignal copies a signal from its outbox entry into the claim, wakes a workflow that waits for the signal, and
+// only then deletes the entry. It is safe to repeat. If the claim can never accept the signal, deliverSignal also
+// deletes the entry, and returns a Rejection.
 func (o *Orchestrator) deliverSignal(ctx context.Context, current execution.Stored, entry execution.Entry) (stored bool, err error) {
 	ctx, cancel := o.followUp(ctx)
 	defer cancel()
@@ -72,14 +73,14 @@ func (o *Orchestrator) storeSignal(ctx context.Context, e execution.Execution, s
 	case stored == nil:
 		return c, cannotSignal(e.ExecutionID, why)
 	default:
-		return c, checkRepeat(e, c, *stored, s) // a stale read may have hidden an earlier request
+		return c, checkRepeat(e, c, *stored, s) // The stored signal may come from an earlier request with the same key, which a stale read did not show.
 	}
 }
 
 // sendWakeUp sends a message that continues a workflow. It never starts a run or creates a claim.
 func (o *Orchestrator) sendWakeUp(ctx context.Context, current execution.Stored, c *claim.Claim) error {
 	e := Extended(current.Execution, c)
-	if e.Run < c.RepairedIn() { // a worker would drop a wake-up with the replaced payload (claim/C21)
+	if e.Run < c.RepairedIn() { // A repair has replaced e's payload, and a worker would drop a wake-up that has the old one (claim/C21).
 		return fmt.Errorf("wake workflow %s: %w: it was repaired after it was read", e.ExecutionID, message.ErrTransient)
 	}
 	e.RunAt, e.Asserted, e.NewKey = time.Time{}, false, false

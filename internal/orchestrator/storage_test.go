@@ -34,7 +34,7 @@ func submitIn(c *apitest.Cluster, env *apitest.Env, body string) {
 	}
 }
 
-// costOf is the orchestrator's request units from a submission to its completion.
+// costOf returns the request units that the orchestrator spends on one execution, from submission to completion.
 func costOf(c *apitest.Cluster, env *apitest.Env, body string) float64 {
 	env.ResetSent()
 	units, _ := c.Cost(func() {

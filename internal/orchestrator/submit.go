@@ -26,7 +26,7 @@ type Submission struct {
 	ExecutionID string
 	Task
 	Tasks []Task
-	RunAt time.Time // zero: now
+	RunAt time.Time // when the task is due; zero means now
 	By    string    // the caller, for the history
 	Key   string    // the idempotency key, for display and search
 }
@@ -37,8 +37,8 @@ type Task struct {
 	Payload jsontext.Value `json:"payload,omitzero"`
 }
 
-// Submit stores an execution and dispatches it. created is false if an earlier submission
-// stored it (O1). After an error, the result still names the execution if one may exist.
+// Submit stores an execution and sends its task. created is false if an earlier submission has stored the execution
+// (O1). Even after an error, stored has the execution's id if the execution may exist.
 func (o *Orchestrator) Submit(ctx context.Context, req Submission) (stored execution.Stored, created bool, err error) {
 	e, entries, err := o.validate(ctx, req)
 	if err == nil && o.EnsureFormat != nil {
@@ -81,8 +81,9 @@ func (o *Orchestrator) logUndispatched(ctx context.Context, e execution.Executio
 	o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
 }
 
-// existing handles a submission whose create has failed, by reading the execution with its ID (O1). That may be
-// this call's own write, whose response was lost. The relay then sends its task.
+// existing handles a submission whose create has failed, by reading the execution with its ID
+// (orchestrator/O1). This submission may itself have created that execution, and lost the response. The relay then
+// sends the task.
 func (o *Orchestrator) existing(ctx context.Context, e execution.Execution, cause error) (execution.Stored, bool, error) {
 	stored, err := o.Store.Load(ctx, e.ExecutionID)
 	switch {
@@ -167,7 +168,7 @@ func newExecution(req Submission, now time.Time) (execution.Execution, []executi
 	return e, []execution.Entry{entry}, nil
 }
 
-// CheckID validates an execution ID. Its error names the field as a submission does.
+// CheckID validates an execution ID. Its error calls the field "executionId", as in a submit request.
 func CheckID(id string) error {
 	if err := message.CheckExecutionID(id); err != nil {
 		return errors.New(strings.Replace(err.Error(), "taskExecutionId", "executionId", 1))

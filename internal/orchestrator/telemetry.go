@@ -19,7 +19,7 @@ type Counters struct {
 	events       metric.Int64Counter // by type and decision
 	reconciled   metric.Int64Counter // by what prompted the check, and what it found
 	redispatched metric.Int64Counter
-	conflicts    metric.Int64Counter // by cause
+	conflicts    metric.Int64Counter // execution updates that were retried after a concurrent write or a lost response, by cause
 	outboxAge    metric.Float64Gauge
 }
 
@@ -64,7 +64,7 @@ func (c Counters) event(ctx context.Context, e message.Event, d execution.Decisi
 	observe.Count(ctx, c.events, keyEvent.String(e.Type()), keyDecision.String(text))
 }
 
-// conflict counts a transition whose write must be retried after a read.
+// conflict counts a failed status change of an execution that must be retried after reading the execution again.
 func (c Counters) conflict(ctx context.Context, err error) {
 	cause := "unknown"
 	switch {
@@ -81,8 +81,8 @@ func (c Counters) reconcile(ctx context.Context, hint string, found claim.Findin
 	observe.Count(ctx, c.reconciled, attribute.String("oneeffect.hint", hint), attribute.String("oneeffect.found", found.String()))
 }
 
-// Annotate adds an execution to a request's span. A later request, such as a retry or a
-// replay, is linked to the one that created the execution.
+// Annotate adds an execution's id, run and status to the request's span. It also links the span of a later
+// request, such as a retry or replay, to the trace that created the execution.
 func Annotate(ctx context.Context, e execution.Execution) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() && e.ExecutionID != "" {
 		span.SetAttributes(keyTask.String(e.ExecutionID), keyRun.Int(e.Run), keyStatus.String(string(e.Status)))

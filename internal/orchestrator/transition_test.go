@@ -24,8 +24,9 @@ type effect struct {
 	note   string // added to the history, or empty
 }
 
-// effects lists what an event does if it is of an earlier, the current or a later run. A key has the execution's
-// status, the kind of event and, for a completion, whether its digest is the same as the stored result's.
+// effects lists what an event does to an execution if the event belongs to an earlier, the current or a
+// later run. A map key has the execution's status, the kind of event and, for a completion, whether the event's
+// digest equals the stored result's.
 var effects = map[string][3]effect{
 	"RUNNING Completed same":    always("", execution.Completed, "completed"),
 	"RUNNING Completed other":   always("", execution.Completed, "completed"),
@@ -46,9 +47,9 @@ func always(reason string, status execution.Status, note string) [3]effect {
 	return [3]effect{e, e, e}
 }
 
-// The test checks the rules for completions, failures and cancels (execution/E1, E2, E3, E8). Its cases are
-// generated from the statuses and kinds of event, so it fails if effects lacks a row. A matching, a stale and a
-// missing ETag all have the same effect.
+// The test checks the rules for completions, failures and cancels (execution/E1, E2, E3, E8). It tries every
+// status with every kind of event, and fails if the table "effects" lacks a combination. The result must be the
+// same whether the event's ETag is current, stale or missing.
 func TestHandle_EveryEventStatusAndETag(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		n, covered := 0, map[string]bool{}
@@ -106,7 +107,7 @@ func checkEvent(t *testing.T, env *apitest.Env, id string, state execution.Statu
 	}
 }
 
-// putInState stores an execution in run 2, and returns its current and an earlier ETag.
+// putInState stores an execution in run 2 with the given status. It returns the current ETag and an outdated one.
 func putInState(t *testing.T, env *apitest.Env, id string, state execution.Status) (fresh, stale string) {
 	t.Helper()
 	now := time.Now().UTC()
@@ -135,8 +136,8 @@ func putInState(t *testing.T, env *apitest.Env, id string, state execution.Statu
 	return string(second), string(first)
 }
 
-// eventOf returns a message.Event in which the field with index kind is set, and the event's name in effects. A
-// failure has no digest.
+// eventOf returns a completion or failure event, and its name in the test table "effects". kind is the index of
+// the message.Event field to set. digest is used only for a completion.
 func eventOf(t *testing.T, id string, kind int, digest string, run int) (message.Event, string) {
 	t.Helper()
 	switch name := reflect.TypeFor[message.Event]().Field(kind).Name; name {

@@ -25,8 +25,9 @@ type counts struct {
 	Sent int64 `json:"sent"`
 }
 
-// readCounter returns zero counts if the partition has no counter. It reads in a transactional
-// batch, which runs on the primary replica, so the counts and the session token cover every commit.
+// readCounter returns how many ordered commits a partition has, and how many of them are known to be sent. Both
+// are zero if it has no counter item. The read uses a transactional batch, which runs on the primary replica, so
+// the counts and the session token cover every commit.
 func (d *Dispatcher) readCounter(ctx context.Context, partitionKey string) (_ counts, token string, err error) {
 	var c counter
 	err = d.onItems(ctx, func(ctx context.Context, items *azcosmos.ContainerClient) error {

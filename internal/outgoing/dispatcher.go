@@ -24,10 +24,10 @@ import (
 )
 
 const (
-	maxDispatches = 4096             // commits whose messages are being sent
+	maxDispatches = 4096             // the most commits whose messages may be in flight at once
 	dispatchWait  = time.Second      // the longest that Dispatch delays its caller
 	cosmosTimeout = 10 * time.Second // the timeout of one Cosmos DB request
-	minRelayAge   = 2 * time.Second  // _ts has whole seconds
+	minRelayAge   = 2 * time.Second  // the minimum RelayAge, because Cosmos DB's _ts counts whole seconds
 )
 
 // MaxOperations is the most operations that a transactional batch may have.
@@ -52,7 +52,7 @@ type Config struct {
 	TracerProvider                     trace.TracerProvider
 }
 
-// Dispatcher sends the entries of one container. It is safe for concurrent use.
+// Dispatcher sends the outbox entries of one Cosmos DB container to Service Bus. It is safe for concurrent use.
 type Dispatcher struct {
 	Config
 	senders    *senders
@@ -191,7 +191,7 @@ func Status(err error) int {
 	return 0
 }
 
-// Close waits for the sends that Dispatch has started, and closes the links. A later send opens a new one.
+// Close waits for the sends that Dispatch has started, and closes the AMQP links. A later send opens a new link.
 func (d *Dispatcher) Close() {
 	_ = d.dispatches.Acquire(context.Background(), maxDispatches) // fails only if its context is cancelled
 	defer d.dispatches.Release(maxDispatches)

@@ -19,7 +19,7 @@ import (
 // Field is the top-level JSON field that distinguishes an outbox entry from the user's documents.
 const Field = "oneeffectOutbox"
 
-// IDPrefix starts the id of every entry.
+// IDPrefix starts the document id of every outbox entry.
 const IDPrefix = "oneeffect-outbox-"
 
 // Entry is the document that stores one message until it is sent.
@@ -31,19 +31,21 @@ type Entry struct {
 	Pending `json:"oneeffectOutbox"`
 }
 
-// Pending is the content of an entry's [Field].
+// Pending is an outbox entry's unsent message and its metadata, stored in the JSON field "oneeffectOutbox".
 type Pending struct {
 	Message
 	PartitionKey string `json:"partitionKey"`
 	CreatedAt    int64  `json:"createdAt"`     // Unix milliseconds, by the writer's clock
-	Wait         int64  `json:"wait,omitzero"` // seconds from the last write, by the clock of Cosmos DB, until a relay may send it
+	Wait         int64  `json:"wait,omitzero"` // Wait is the number of seconds after the entry's last write, by Cosmos DB's clock, until a relay may send it.
 	Rejections   int    `json:"rejections,omitzero"`
 	Error        string `json:"error,omitzero"` // the error of the first rejection
 	Keep         bool   `json:"keep,omitzero"`  // after the send, leave a tombstone instead of deleting the entry
 
-	Position    Position `json:"position,omitzero"`
-	OrderedWait int64    `json:"orderedWait,omitzero"` // replaces Wait in an ordered commit, so that a 0.3.0 relay never sends it (Q4)
-	Reserved    bool     `json:"reserved,omitzero"`    // a relay has started to send the stream from this entry
+	Position Position `json:"position,omitzero"`
+	// OrderedWait replaces Wait in an ordered commit, so that a relay of release 0.3.0 never sends the entry
+	// (outgoing/Q4).
+	OrderedWait int64 `json:"orderedWait,omitzero"`
+	Reserved    bool  `json:"reserved,omitzero"` // a relay has started to send the stream from this entry
 }
 
 func (e Entry) waitPath() string {
@@ -124,7 +126,8 @@ func document[T Entry | counter](item T, keyPath, partitionKey string) ([]byte, 
 	return slices.Concat(fields[:len(fields)-1], []byte(","), key[1:]), nil // joins the two objects
 }
 
-// Operations returns a function that adds the entries to a batch. For an ordered commit, it then adds [Turn.Count].
+// Operations returns a function that adds the outbox entries to a transactional batch. For an ordered commit, the
+// function also adds an operation that increments the partition's commit counter.
 func Operations(entries []Entry, turn *Turn, keyPath string) func(*azcosmos.TransactionalBatch) error {
 	return func(batch *azcosmos.TransactionalBatch) error {
 		for _, e := range entries {
@@ -156,7 +159,7 @@ func SplitKeyPath(path string) ([]string, error) {
 	return names, nil
 }
 
-// IsEntry reports whether a document is an entry.
+// IsEntry reports whether a Cosmos DB document is an outbox entry.
 func IsEntry(document []byte) bool {
 	var fields struct {
 		Pending jsontext.Value `json:"oneeffectOutbox"`

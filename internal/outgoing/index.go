@@ -9,14 +9,15 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-// WarnUnlessIndexed logs a warning if the container's policy lacks [IndexedPath].
+// WarnUnlessIndexed logs a warning if the container's indexing policy lacks [IndexedPath].
 func (d *Dispatcher) WarnUnlessIndexed(ctx context.Context, policy *azcosmos.IndexingPolicy) {
 	if !indexesEntries(policy) {
 		d.Log.LogAttrs(ctx, slog.LevelWarn, "every poll of the outbox scans the container; add the path to its index", slog.String("path", IndexedPath))
 	}
 }
 
-// indexesEntries reports whether a policy includes [IndexedPath]. The most precise path decides.
+// indexesEntries reports whether a container's indexing policy includes [IndexedPath]. If several included or
+// excluded paths match, the most specific one decides.
 func indexesEntries(policy *azcosmos.IndexingPolicy) bool {
 	if policy == nil {
 		return true

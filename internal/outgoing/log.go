@@ -12,7 +12,7 @@ var sharedLog atomic.Pointer[slog.Logger]
 // nil ends the redirection.
 func ShareLog(log *slog.Logger) { sharedLog.Store(log) }
 
-// DefaultLog returns a logger that writes to slog.Default until ShareLog is called.
+// DefaultLog returns a logger that writes to slog.Default, or, once ShareLog is called, to the shared logger.
 func DefaultLog() *slog.Logger {
 	own := slog.Default()
 	return slog.New(lateHandler(func() slog.Handler {
@@ -23,7 +23,7 @@ func DefaultLog() *slog.Logger {
 	}))
 }
 
-// lateHandler selects its handler for each record.
+// lateHandler is a slog.Handler that looks up the underlying handler again for each log record.
 type lateHandler func() slog.Handler
 
 func (h lateHandler) Enabled(ctx context.Context, level slog.Level) bool {

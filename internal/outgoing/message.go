@@ -25,7 +25,7 @@ const (
 	maxIDLength     = 128
 	maxPropertySize = 32 << 10
 	maxHeaderSize   = 64 << 10
-	maxTimeToLive   = math.MaxUint32 * time.Millisecond // AMQP has 32 bits for it
+	maxTimeToLive   = math.MaxUint32 * time.Millisecond // AMQP stores the TTL as 32-bit milliseconds
 )
 
 const (
@@ -33,14 +33,14 @@ const (
 	annotationScheduled    = "x-opt-scheduled-enqueue-time"
 )
 
-// Message is a message and its destination, as an entry stores them. The message is in its AMQP
-// encoding, because JSON would lose the types of its properties, and Cosmos DB rewrites numbers.
+// Message is a Service Bus message and its destination, as an outbox entry stores them. The message is AMQP-encoded,
+// because JSON would lose the types of its properties, and Cosmos DB rewrites numbers.
 type Message struct {
 	Entity string `json:"entity"`
 	ID     string `json:"messageId"`
 	AMQP   []byte `json:"amqp"`
 
-	Session string `json:"-"` // the SessionID, which only a new entry needs
+	Session string `json:"-"` // the SessionID; needed only to create the outbox entry
 }
 
 // Encode validates and copies a message. It generates a MessageID if m has none.

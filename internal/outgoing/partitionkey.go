@@ -22,8 +22,9 @@ func CheckPartitionKey(key string) error {
 	return nil
 }
 
-// inPartition replaces the SDK's partition key header if that would be invalid. Release 0.3.0
-// stored entries under such keys wherever the endpoint accepted them.
+// inPartition returns a context that sets an escaped partition key header, if the SDK would send key as invalid
+// JSON. Outbox entries can exist under such keys, because release 0.3.0 stored them if the server accepted the
+// key.
 func inPartition(ctx context.Context, key string) context.Context {
 	if CheckPartitionKey(key) == nil {
 		return ctx

@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	maxEntities       = 256 // how many queues and topics can have a link or a pause at a time
+	maxEntities       = 256 // maxEntities is how many queues and topics can at one time have a sender link, or be backing off after a failure.
 	maxSendsPerEntity = 1024
 	closeTimeout      = time.Second
-	// linkLife is how long a link is used. A namespace that has failed over may keep accepting
-	// messages on open links, and only a new attach shows that.
+	// linkLife is how long a sender link is used before it is replaced. A namespace that has failed over may keep
+	// accepting messages on open links, and only attaching a new link reveals the failover.
 	linkLife = 20 * time.Second
 )
 
-// pause is how long nothing is sent to an entity after it failed.
+// pause is how long nothing is sent to a queue or topic after a send to it has failed.
 var pause = backoff.Policy{Min: time.Second, Max: 30 * time.Second, Early: 0.2}
 
 var (
@@ -51,8 +51,8 @@ type senders struct {
 
 type entity struct {
 	name string
-	// attaching lets one goroutine attach. In the SDK, concurrent first sends can each create a
-	// link, and all but the last leak.
+	// attaching lets only one goroutine at a time attach the AMQP link. In the SDK, concurrent first sends can each
+	// create a link, and all but the last leak.
 	attaching   chan struct{}
 	link        *link // nil while no link is attached
 	users       int
@@ -85,7 +85,7 @@ func (s *senders) send(ctx context.Context, name string, m *azservicebus.Message
 	})
 }
 
-// reachable reports whether an entity has a link, or can get one.
+// reachable reports whether a queue or topic has a sender link, or whether one can be attached.
 func (s *senders) reachable(ctx context.Context, name string) bool {
 	return s.use(ctx, name, func(context.Context, *entity, *link) error { return nil }) == nil
 }
@@ -135,7 +135,7 @@ func (s *senders) enter(name string) (e *entity, evicted *link) {
 	return e, evicted
 }
 
-// evict removes any entity that is not in use, and returns its link.
+// evict removes one queue or topic that no send is using from the cache of senders, and returns its link.
 func (s *senders) evict() *link {
 	for name, e := range s.entities {
 		if e.users == 0 {
@@ -181,7 +181,7 @@ func (s *senders) attach(ctx context.Context, e *entity) (*link, error) {
 		s.fail(ctx, e, err)
 		return nil, err
 	}
-	if _, err := sender.NewMessageBatch(ctx, nil); err != nil { // attaches and sends nothing
+	if _, err := sender.NewMessageBatch(ctx, nil); err != nil { // NewMessageBatch attaches the link without sending a message
 		s.fail(ctx, e, err)
 		s.release(&link{Sender: sender, holders: 1})
 		return nil, err
@@ -192,7 +192,8 @@ func (s *senders) attach(ctx context.Context, e *entity) (*link, error) {
 	return e.link, nil
 }
 
-// fail pauses an entity, unless only one message was at fault or the process is stopping.
+// fail pauses sending to a queue or topic after an error, unless only one message was at fault or the process is
+// stopping.
 func (s *senders) fail(ctx context.Context, e *entity, err error) {
 	if errors.Is(err, errRejected) || errors.Is(ctx.Err(), context.Canceled) {
 		return
@@ -217,11 +218,11 @@ func (s *senders) retire(e *entity, l *link) {
 	defer s.mu.Unlock()
 	if e.link == l {
 		e.link = nil
-		l.holders-- // drop the entity's reference; the caller still has its own
+		l.holders-- // e no longer holds the link, but the caller still does
 	}
 }
 
-// release gives up one hold on a link, which may be nil.
+// release drops one reference to a link, and closes the link if that was the last. l may be nil.
 func (s *senders) release(l *link) {
 	if l == nil {
 		return
@@ -276,7 +277,8 @@ func (s *senders) pausedEntities() []string {
 	return names
 }
 
-// rejectsMessage reports whether a send failed because of its message, so that others can succeed.
+// rejectsMessage reports whether a send failed because of the message itself, in which case other messages can
+// still be sent.
 func rejectsMessage(err error) bool {
 	switch condition(err) {
 	case amqp.ErrCondNotAllowed, amqp.ErrCondDecodeError, amqp.ErrCondInvalidField, amqp.ErrCondNotImplemented:
@@ -285,7 +287,7 @@ func rejectsMessage(err error) bool {
 	return errors.Is(err, azservicebus.ErrMessageTooLarge)
 }
 
-// remedy returns what an operator can do about an entity's failure.
+// remedy returns the log level and the advice to the operator for a failed send to a queue or topic.
 func remedy(err error) (slog.Level, string) {
 	var code azservicebus.Code
 	if sdk, ok := errors.AsType[*azservicebus.Error](err); ok {

@@ -19,10 +19,11 @@ import (
 	"oneeffect/internal/relay"
 )
 
-// IndexedPath is the one path that the queries need in the container's index.
+// IndexedPath is the only path that the container's indexing policy must include for the outbox's queries.
 const IndexedPath = "/" + Field + "/createdAt/?"
 
-// Across partitions, the gateway supports no ORDER BY, MIN or DISTINCT.
+// The relay's queries of the outbox. They avoid ORDER BY, MIN and DISTINCT, which the Cosmos DB gateway does not
+// support across partitions.
 const (
 	stored = "c." + Field
 	due    = stored + ".createdAt > 0 AND (c._ts + " + stored + ".wait <= @now OR c._ts + " + stored + ".orderedWait <= @now)"
@@ -39,7 +40,7 @@ const (
 	laneConcurrency = 64
 	maxLanes        = 16
 	maxAgeQueries   = 16
-	lateAfter       = time.Minute // warn if the oldest entry is this old, and at most this often
+	lateAfter       = time.Minute // the age of the oldest entry that causes a warning, and the least time between warnings
 )
 
 // retryRejected is how long a message waits after Service Bus has rejected it. It has no jitter:
@@ -63,8 +64,8 @@ func (d *Dispatcher) Run(ctx context.Context) {
 	})
 }
 
-// OldestAge returns the age of the oldest entry, or 0 if there is none. It repeatedly queries for entries that
-// are older than the oldest so far. That reads a few pages instead of the whole backlog.
+// OldestAge returns the age of the oldest unsent outbox entry, or 0 if there is none. It repeatedly queries for
+// entries that are older than the oldest so far. That reads a few pages instead of the whole backlog.
 func (d *Dispatcher) OldestAge(ctx context.Context) (time.Duration, error) {
 	var age time.Duration
 	oldest := float64(math.MaxInt64)
@@ -106,8 +107,8 @@ func (s source) Survey(ctx context.Context) (survey relay.Survey[string], err er
 	return survey, nil
 }
 
-// Page returns a page of an entity's due entries. It returns none if the entity cannot be reached, so that no
-// writes are spent on reserving entries during an outage.
+// Page returns a page of the outbox entries that are due to be sent to a queue or topic. It returns none if that
+// entity cannot be reached, so that no Cosmos DB writes are spent on reserving entries during an outage.
 func (s source) Page(ctx context.Context, entity, cursor string) (entries []Entry, next string, err error) {
 	if !s.senders.reachable(ctx, entity) {
 		return nil, "", nil
@@ -124,8 +125,9 @@ func (s source) Page(ctx context.Context, entity, cursor string) (entries []Entr
 	return entries, next, err
 }
 
-// Reserve reports whether this relay should send e. For entries that must be sent in order (a stream), it writes
-// nothing, and returns true only for the first that it sees. Send then finds and reserves the start of that stream.
+// Reserve reports whether this relay should send e, and normally postpones e so that other relays skip it. For
+// entries that must be sent in order (a stream), Reserve writes nothing, and returns true only for the first entry
+// that it sees. Send then finds and reserves the start of that stream.
 func (s source) Reserve(ctx context.Context, e Entry) bool {
 	switch {
 	case s.senders.paused(e.Entity):
@@ -136,9 +138,9 @@ func (s source) Reserve(ctx context.Context, e Entry) bool {
 	return s.reserve(ctx, e)
 }
 
-// reserve postpones an entry, so that other relays skip it. It returns false if another replica has the entry.
-// It also does so if Cosmos DB throttles, because the delete after the send would fail too. After any other
-// error it returns true, which risks only a duplicate.
+// reserve postpones an outbox entry so that other relays skip it, and reports whether the caller should send it.
+// The result is false if another relay has reserved the entry. It is also false if Cosmos DB throttles, because
+// the delete after the send would fail too. After any other error it is true, which risks only a duplicate.
 func (s source) reserve(ctx context.Context, e Entry) bool {
 	var p azcosmos.PatchOperations
 	if e.Rejections > 0 { // another rejection is likely, so store its backoff now and save a write
@@ -177,9 +179,10 @@ func (s source) sendAndDelete(ctx context.Context, stream []Entry) error {
 	return nil
 }
 
-// postpone reports a rejected message, and stores the cause and a longer wait in its entry.
+// postpone logs that Service Bus has rejected a message. It stores the cause in the message's outbox entry, with a
+// longer wait before the next send.
 func (d *Dispatcher) postpone(ctx context.Context, e Entry, cause error) {
-	if e.Rejections == 0 { // otherwise Reserve has postponed it
+	if e.Rejections == 0 { // after an earlier rejection, Reserve has already stored the longer wait
 		p := d.postponement(e)
 		p.AppendSet("/"+Field+"/error", message.Line(cause.Error()))
 		_ = d.patch(ctx, e, p, nil) // if this fails, the next attempt only comes sooner
@@ -217,7 +220,7 @@ func (d *Dispatcher) query(ctx context.Context, query string, value any, cursor 
 	return documents, next, err
 }
 
-// firstRows returns the first page that is not empty, if there is one.
+// firstRows runs a Cosmos DB query, and returns the rows of its first non-empty page, if there is one.
 func firstRows[Row any](ctx context.Context, d *Dispatcher, query string, value any) ([]Row, error) {
 	for cursor := ""; ; {
 		documents, next, err := d.query(ctx, query, value, cursor)

@@ -34,12 +34,14 @@ func (m Message) CheckOrdered() error {
 	return nil
 }
 
-// stream names the message's entity and session. Entity names ignore case, and have no spaces.
+// stream returns the name of the group within which the message is sent in order: its queue or topic, a space, and
+// its session ID. That is unambiguous, because Service Bus entity names ignore case and have no spaces.
 func (m Message) stream() string { return strings.ToLower(m.Entity) + " " + m.Session }
 
 func batchID(entries []Entry) string { return strings.TrimPrefix(entries[0].ID, IDPrefix) }
 
-// OrderWithinBatch gives a position to the entries of one batch that share an entity and a session.
+// OrderWithinBatch sets Position on those outbox entries of one batch that go to the same queue or topic and the
+// same session, so that they are sent in order.
 func OrderWithinBatch(entries []Entry) {
 	sizes := map[string]int{}
 	for _, e := range entries {
@@ -52,7 +54,7 @@ func OrderWithinBatch(entries []Entry) {
 	}
 }
 
-// splitStreams groups entries by stream, in their given order.
+// splitStreams groups outbox entries by stream (one entity and session), and keeps their order.
 func splitStreams(entries []Entry) (streams [][]Entry) {
 	index := map[string]int{}
 	for _, e := range entries {
@@ -66,7 +68,8 @@ func splitStreams(entries []Entry) (streams [][]Entry) {
 	return streams
 }
 
-// sendInOrder sends the entries of one stream until one fails (Q1).
+// sendInOrder sends the outbox entries for one queue or topic and session, in order. It stops at the first failure
+// (outgoing/Q1).
 func (d *Dispatcher) sendInOrder(ctx context.Context, stream []Entry) (sent []Entry, err error) {
 	for i, e := range stream {
 		if err := d.send(ctx, e); err != nil {
@@ -79,10 +82,10 @@ func (d *Dispatcher) sendInOrder(ctx context.Context, stream []Entry) (sent []En
 // selection describes a query for the ordered entries of one partition.
 type selection struct {
 	partitionKey string
-	token        string   // the session token from readCounter
+	token        string   // the Cosmos DB session token from reading the partition's commit counter
 	first, last  int64    // the range of commit numbers to select
 	streams      []string // nil selects all
-	limit        int      // the most rows to return; 0 is no limit
+	limit        int      // selecting more rows than this fails with errBacklog; 0 is no limit
 }
 
 var errBacklog = errors.New("too many unsent entries")
@@ -95,7 +98,8 @@ func (d *Dispatcher) selectEntries(ctx context.Context, s selection) ([]Entry, e
 	return entries, err
 }
 
-// selectRows returns all selected rows, or errBacklog if they exceed the limit.
+// selectRows queries the given columns of the outbox entries that s selects. It returns errBacklog if there are more
+// than s.limit.
 func selectRows[Row any](ctx context.Context, d *Dispatcher, columns string, s selection) (rows []Row, err error) {
 	query := "SELECT " + columns + " FROM c WHERE " + stored + ".createdAt > 0 AND " + storedCommit + " >= @first AND " + storedCommit + " <= @last"
 	o := azcosmos.QueryOptions{PageSizeHint: pageSize, EnableScanInQuery: true, QueryParameters: []azcosmos.QueryParameter{{Name: "@first", Value: s.first}, {Name: "@last", Value: s.last}}}

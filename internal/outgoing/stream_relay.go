@@ -8,11 +8,13 @@ import (
 	"oneeffect/internal/relay"
 )
 
-// maxVisited limits how many streams a relay remembers.
+// maxVisited limits how many streams (ordered sequences of outbox entries) a relay remembers having tried in one
+// poll.
 const maxVisited = 10_000
 
-// visited has the streams that a relay has tried in its current poll of the outbox. A blocked stream can fill
-// many pages, and would otherwise be read again for each of its entries.
+// visited has the streams (sequences of entries that must be sent in order) that a relay has tried in its current
+// poll of the outbox. A blocked stream can fill many pages, and would otherwise be read again for each of its
+// entries.
 type visited struct {
 	mu      sync.Mutex
 	streams map[[2]string]bool // by partition key and stream
@@ -24,7 +26,8 @@ func (v *visited) reset() {
 	v.streams = nil
 }
 
-// add reports whether the entry's stream is new.
+// add marks the stream of e (the ordered entries for its entity and session) as visited. It reports whether this
+// is the first visit.
 func (v *visited) add(e Entry) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -37,8 +40,9 @@ func (v *visited) add(e Entry) bool {
 	return !known
 }
 
-// relayStream sends all entries for the entity and session of the given entry, in order and about a page at a time.
-// It reserves only the first entry of each page, which keeps other relays away from all of them.
+// relayStream sends all outbox entries that have the same partition, queue or topic, and session as due. It sends
+// them in order, about a page at a time. It reserves only the first entry of each page, which is enough to stop
+// other relays from sending the rest.
 func (s source) relayStream(ctx context.Context, due Entry) error {
 	now, token, err := s.readCounter(ctx, due.PartitionKey)
 	if err != nil {
@@ -46,7 +50,8 @@ func (s source) relayStream(ctx context.Context, due Entry) error {
 	}
 	page := selection{
 		partitionKey: due.PartitionKey, token: token, streams: []string{due.Position.Stream},
-		// Stop at the commits that the counter showed, because the session token does not cover later ones.
+		// Read only up to the last commit that readCounter saw. Its session token does not cover later commits, so a
+		// lagging replica could lack them.
 		first: min(due.Position.Commit, 1), last: max(due.Position.Commit, now.Committed),
 	}
 	commits, err := selectRows[int64](ctx, s.Dispatcher, "VALUE "+storedCommit, page)

@@ -15,18 +15,20 @@ import (
 	"oneeffect/internal/concurrency"
 )
 
-// TombstoneAge is how long a tombstone is stored, at least.
+// TombstoneAge is the minimum time for which a tombstone is stored. A tombstone replaces a sent outbox entry, so
+// that a late request of the same batch fails with a conflict.
 const TombstoneAge = time.Hour
 
-// queryExpired finds expired tombstones. It narrows the search by createdAt, which is indexed but comes from the
-// sender's clock, and confirms the age by _ts.
+// queryExpired finds expired tombstones: the remains of sent outbox entries, which block a repeat of their
+// batch. It narrows the search by createdAt, which is indexed but comes from the sender's clock, and confirms the
+// age by _ts.
 var queryExpired = fmt.Sprintf("SELECT * FROM c WHERE %[1]s.createdAt < 0 AND %[1]s.createdAt > @value AND c._ts + %[2]d < @now",
 	stored, seconds(TombstoneAge))
 
 var sweepPeriod = backoff.Policy{Min: time.Minute, Max: 10 * time.Minute, Early: 0.2}
 
-// tombstone replaces the [Pending] of a sent entry that has Keep set. The entry's id stays in use, so a late
-// request of the same batch fails with a conflict.
+// tombstone is stored in place of the message ([Pending]) of a sent outbox entry that has Keep set. The entry's id
+// stays in use, so a delayed repeat of the transactional batch that created the entry fails with a conflict.
 type tombstone struct {
 	PartitionKey string `json:"partitionKey"`
 	CreatedAt    int64  `json:"createdAt"` // negated, so that one indexed path separates tombstones from unsent entries
@@ -39,8 +41,9 @@ func IsTombstone(document []byte) bool {
 	return json.Unmarshal(document, &e) == nil && (e.CreatedAt < 0 || e.ID == counterID)
 }
 
-// finish deletes sent entries of one partition, or leaves a tombstone for those that need one.
-// If commits is not 0, the same write stores it in the counter as the number of sent commits.
+// finish deletes the sent outbox entries of one partition. An entry that must block a repeat of its batch
+// is reduced to a tombstone instead. If commits is not 0, the same write stores it in the partition's counter item,
+// as the number of ordered commits that have been sent.
 func (d *Dispatcher) finish(ctx context.Context, sent []Entry, commits int64) error {
 	size := MaxOperations
 	if commits > 0 {
@@ -65,8 +68,8 @@ func (d *Dispatcher) finish(ctx context.Context, sent []Entry, commits int64) er
 	return nil
 }
 
-// finishTogether does the work of finish in one transactional batch. applied is false if an entry is already
-// gone, because another process has sent it too.
+// finishTogether deletes sent outbox entries, or turns them into tombstones, in one transactional batch. applied is
+// false if an entry is already gone, because another process has sent it too.
 func (d *Dispatcher) finishTogether(ctx context.Context, entries []Entry, commits int64) (applied bool, err error) {
 	err = d.onItems(ctx, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		batch := items.NewTransactionalBatch(azcosmos.NewPartitionKeyString(entries[0].PartitionKey))
@@ -113,7 +116,8 @@ func unlessGone(err error) error {
 	return err
 }
 
-// Sweep deletes the tombstones that are older than [TombstoneAge], until ctx is cancelled.
+// Sweep periodically deletes tombstones older than [TombstoneAge], until ctx is cancelled. A tombstone is a sent
+// outbox entry that is retained so that a late duplicate of its batch fails with a conflict.
 func (d *Dispatcher) Sweep(ctx context.Context) {
 	for n := 0; ; n++ {
 		select {

@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/observe"
 )
 
-// traceSend records a finished attempt to send. Its span is in the trace that the message carries,
-// which is that of the commit, even if the relay of another process sends it.
+// traceSend records a span for a finished attempt to send m. The span joins the trace in m's properties, which is
+// the trace of the outbox commit, even if another process sends m.
 func (d *Dispatcher) traceSend(ctx context.Context, entity string, m *azservicebus.Message, start time.Time, err error) {
 	parent, _ := m.ApplicationProperties["traceparent"].(string)
 	older, _ := m.ApplicationProperties[diagnosticID].(string)

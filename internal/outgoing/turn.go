@@ -13,8 +13,8 @@ import (
 // maxTurn is the longest that a slow commit delays this process's next commit to the same partition.
 const maxTurn = time.Second
 
-// partition serialises one process's ordered commits to one partition key, and their sends. That only saves
-// queries and duplicates: the messages would be in order without it.
+// partition makes one process commit and send the ordered batches of one partition key one at a time. This only
+// avoids extra queries and duplicate sends: the messages would be in order anyway.
 type partition struct {
 	users      int // guarded by Dispatcher.mu
 	committing chan struct{}
@@ -44,10 +44,11 @@ func (d *Dispatcher) usePartition(key string) (p *partition, release func()) {
 	}
 }
 
-// Turn is one attempt at an ordered commit. A commit without Ordered uses a nil Turn.
+// Turn is one attempt to commit a batch to an ordered outbox. It holds the lock that serialises this process's
+// commits to the partition. An unordered outbox uses a nil Turn.
 type Turn struct {
-	// Repeated is set by the caller if an earlier request, whose response was lost, has stored the entries. The
-	// counter that this Turn read may then already include the commit.
+	// Repeated is set by the caller if an earlier request, whose response was lost, has stored the outbox entries.
+	// The partition's commit counter, as this Turn read it, may then already include this commit.
 	Repeated bool
 
 	unlock       func()
@@ -61,8 +62,9 @@ type Turn struct {
 	token    string
 }
 
-// TakeTurn reads the partition's counter, and gives a position to each of a batch's entries. The
-// caller then commits them with [Turn.Count], and calls [Dispatcher.Dispatch] if that succeeds.
+// TakeTurn waits for this process's earlier commits to the partition. It then reads the partition's counter, and
+// gives each outbox entry its position in the send order. The caller adds the counter's update to its batch with
+// [Turn.Count], commits the batch, and calls [Dispatcher.Dispatch] if that succeeds.
 func (d *Dispatcher) TakeTurn(ctx context.Context, entries []Entry) (_ *Turn, err error) {
 	t := &Turn{d: d, partitionKey: entries[0].PartitionKey}
 	p, release := d.usePartition(t.partitionKey)
@@ -87,7 +89,7 @@ func (d *Dispatcher) TakeTurn(ctx context.Context, entries []Entry) (_ *Turn, er
 	return t, nil
 }
 
-// End lets the next commit start. It must be called, and may be called again.
+// End lets the next ordered commit of the same partition start. It must be called; further calls do nothing.
 func (t *Turn) End() {
 	if t != nil && t.timeout.Stop() {
 		t.unlock()
@@ -132,8 +134,8 @@ func (t *Turn) send(ctx context.Context, own []Entry) (commits int64) {
 	return commits
 }
 
-// earlier returns the unsent entries of earlier commits (Q3). If the partition has many, it returns only those for
-// the same entities and sessions as this commit's entries. The result "all" is then false.
+// earlier returns the unsent outbox entries of earlier commits (outgoing/Q3). If the partition has many, it returns
+// only those with the same queue or topic, and the same session, as an entry in own. The result "all" is then false.
 func (t *Turn) earlier(ctx context.Context, own []Entry) (entries []Entry, all bool, err error) {
 	sent := t.before.Sent
 	if t.previous != nil {
@@ -148,7 +150,7 @@ func (t *Turn) earlier(ctx context.Context, own []Entry) (entries []Entry, all b
 		return nil, true, nil
 	}
 	if !slices.ContainsFunc(own, func(e Entry) bool { return t.d.senders.reachable(ctx, e.Entity) }) {
-		return nil, false, errSkipped // nothing can be sent during an outage, so save the query
+		return nil, false, errSkipped // nothing can be sent during an outage, so skip the query
 	}
 	s := selection{partitionKey: t.partitionKey, token: t.token, first: 1, last: t.before.Committed, limit: pageSize}
 	if entries, err = t.d.selectEntries(ctx, s); err == nil {

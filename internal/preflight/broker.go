@@ -151,7 +151,8 @@ func (b *broker) receive(ctx context.Context, from *azservicebus.Receiver, id st
 
 const maxCloses = 3
 
-// receiveNow is like receive, but does not peek first. It removes any messages that other probes have left behind.
+// receiveNow receives the message with the given id, without peeking first. It removes any messages that other probes
+// have left behind.
 func (b *broker) receiveNow(ctx context.Context, from *azservicebus.Receiver, id string, within time.Duration) (*azservicebus.ReceivedMessage, error) {
 	bounded, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -172,7 +173,7 @@ func (b *broker) receiveNow(ctx context.Context, from *azservicebus.Receiver, id
 			return nil, nil
 		case err != nil:
 			return nil, err
-		default: // this is how the SDK reports a closed link
+		default: // the SDK reports a closed link by returning no messages and no error
 			closes++
 		}
 	}
@@ -191,7 +192,7 @@ func (b *broker) must(ctx context.Context, from *azservicebus.Receiver, id strin
 	return nil, errors.New("no message within 15s")
 }
 
-// sent sends a message of a probe and receives it.
+// sent sends a test message for the named probe, and then receives and returns that message.
 func (b *broker) sent(ctx context.Context, probe string) (id string, m *azservicebus.ReceivedMessage, err error) {
 	id = "preflight-" + probe + "-" + b.nonce
 	start := time.Now()

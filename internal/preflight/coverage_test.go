@@ -45,7 +45,7 @@ func probedKinds(t *testing.T) map[string]string {
 		bus.NewConn, bus.Management = probed.dial(bus.NewConn), probed.management(bus.Management)
 		direct, recorded := store.Transport, probed.cosmos(store.Transport)
 		store.Transport = transportFunc(func(r *http.Request) (*http.Response, error) {
-			// A timeout of ten seconds identifies a cleanup request, since a probe has a minute.
+			// Do not record cleanup requests. They have a timeout of ten seconds, whereas a probe has a minute.
 			if deadline, ok := r.Context().Deadline(); ok && time.Until(deadline) <= 10*time.Second {
 				return direct.Do(r)
 			}
@@ -89,7 +89,7 @@ func TestProbes_CoverTheRequestsOfAWorkload(t *testing.T) {
 	t.Logf("%d kinds of request", len(made.seen))
 }
 
-// TestProbes_CoverTheRequestsInTheSource finds a new query or SDK call that the workload does not reach.
+// This test scans the source code, so it also finds a new query or SDK call that no test run executes.
 // Invariant preflight/F5: every kind of request that the services and the operator's tools make is probed.
 func TestProbes_CoverTheRequestsInTheSource(t *testing.T) {
 	probed := map[string]bool{}
@@ -111,8 +111,8 @@ func TestProbes_CoverTheRequestsInTheSource(t *testing.T) {
 	others := []string{
 		"CreateDatabase", "NewDatabase", "CreateContainer", "GetQueueRuntimeProperties", // only for setup and load tests
 		"CreateQueue", "CreateTopic", "CreateSubscription", "GetQueue", "GetTopic", "GetSubscription", // probed through servicebus.Manager
-		"AcceptNextSessionForQueue", "AcceptSessionForQueue", "SendAMQPAnnotatedMessage", "GetSubscriptionRuntimeProperties", // the same request as a call that is probed
-		"Delete", "Replace", "ID", "LockedUntil", // no request, or a method of another type
+		"AcceptNextSessionForQueue", "AcceptSessionForQueue", "SendAMQPAnnotatedMessage", "GetSubscriptionRuntimeProperties", // each sends the same request as another SDK method that a probe calls
+		"Delete", "Replace", "ID", "LockedUntil", // these send no request, or only share a name with an SDK method
 	}
 	for _, sdk := range []reflect.Type{
 		reflect.TypeFor[*azcosmos.Client](), reflect.TypeFor[*azcosmos.DatabaseClient](), reflect.TypeFor[*azcosmos.ContainerClient](),

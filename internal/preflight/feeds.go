@@ -17,7 +17,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// replication is how long a probe waits before a query across partitions, which has no session token.
+// replication is how long a probe waits for replicas to catch up before a cross-partition query, because such a
+// query has no session token.
 const replication = 2 * time.Second
 
 // rows returns the first few rows of a query, one per page.
@@ -66,8 +67,8 @@ func query(ctx context.Context, s *store) (string, bool, error) {
 		within == 2 && across == 2 && old == 0, errors.Join(acrossErr, oldErr)
 }
 
-// feedHeaders is an SDK pipeline policy that adds headers from the context to a request. It is also their context key.
-// The headers set the position in the change feed, as the orchestrator's requests do.
+// feedHeaders is an SDK pipeline policy that copies headers from the context to a request. Its zero value is also
+// the context key of those headers. They set the position in the change feed, as the orchestrator's requests do.
 type feedHeaders struct{}
 
 func (feedHeaders) Do(r *policy.Request) (*http.Response, error) {

@@ -43,7 +43,7 @@ func (p *partition) upsertSample(ctx context.Context, id string) (azcore.ETag, e
 	return response.ETag, err
 }
 
-// hasFields reports whether a document contains every fragment of canonical JSON.
+// hasFields reports whether the canonical JSON form of a document contains each of the fragments as a substring.
 func hasFields(document jsontext.Value, fragments ...string) bool {
 	valid := document.Canonicalize() == nil
 	for _, fragment := range fragments {
@@ -52,7 +52,7 @@ func hasFields(document jsontext.Value, fragments ...string) bool {
 	return valid
 }
 
-// patchSender patches the item "item", and returns the result.
+// patchSender applies a patch to the document whose id is "item", and returns the patched document.
 type patchSender func(p *partition, ctx context.Context, patch azcosmos.PatchOperations, unchanged *azcore.ETag) (patched []byte, err error)
 
 func (p *partition) patchAlone(ctx context.Context, patch azcosmos.PatchOperations, unchanged *azcore.ETag) ([]byte, error) {
@@ -93,7 +93,7 @@ func patchForm(name string, send patchSender, condition string) func(context.Con
 		}
 		var late azcosmos.PatchOperations
 		unchanged := &etag
-		if condition != "" { // the SDK puts a condition into JSON unescaped
+		if condition != "" { // escape the ETag's quotes, because the SDK copies the condition into JSON as it is
 			late.SetCondition(strings.ReplaceAll(condition, "$etag", strings.ReplaceAll(string(etag), `"`, `\"`)))
 			unchanged = nil
 		}
@@ -191,7 +191,8 @@ func primaryToken(ctx context.Context, s *store) (string, bool, error) {
 	return p.latestToken(ctx)
 }
 
-// latestToken patches a missing item, which is how a bulk cancel gets the latest session token of each partition.
+// latestToken checks that the 404 for a patch of a missing item carries a session token. A bulk cancel relies on
+// that to get the latest session token of each partition.
 func (p *partition) latestToken(ctx context.Context) (string, bool, error) {
 	var nothing azcosmos.PatchOperations
 	nothing.AppendIncrement("/value", 0)

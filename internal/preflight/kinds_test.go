@@ -44,7 +44,8 @@ var (
 	sqlToken  = regexp.MustCompile(`c(\.\w+|\[\d+\])+|@?\w+|[!<>=]+|[^\s(),\]]`)
 )
 
-// constructs returns the keywords, functions, operators and forms of path in a query or condition.
+// constructs returns the SQL features that a query or condition uses: keywords, functions, operators and kinds of
+// property path, such as "nested field".
 func constructs(sql string) (found []string) {
 	for _, token := range sqlToken.FindAllString(sqlString.ReplaceAllString(sql, "'"), -1) {
 		switch {
@@ -94,7 +95,8 @@ type transportFunc func(*http.Request) (*http.Response, error)
 
 func (f transportFunc) Do(r *http.Request) (*http.Response, error) { return f(r) }
 
-// routineHeaders do not change what Cosmos DB does with a request. Every other header is a feature.
+// routineHeaders matches the headers that do not change what Cosmos DB does with a request. Every other header
+// counts as the use of a Cosmos DB feature.
 var routineHeaders = regexp.MustCompile(`^(Accept.*|Authorization|Content-.*|User-Agent|X-Ms-(Date|Version|Cosmos-Sdk-Supportedcapabilities|Cosmos-Correlated-Activityid))$`)
 
 func (k *kinds) cosmos(next policy.Transporter) policy.Transporter {

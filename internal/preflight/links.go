@@ -30,7 +30,9 @@ func peekBeyondEnd(ctx context.Context, b *broker) (string, bool, error) {
 		found, err := r.PeekMessages(ctx, 1, &azservicebus.PeekMessagesOptions{FromSequenceNumber: &from})
 		return len(found), err
 	}
-	if _, err := peek(0); err != nil { // connects first; oneeffect falls back to this peek from 0
+	// Peek from sequence number 0 first. That opens the connection, and it must work, because oneeffect falls back to
+	// it if Service Bus rejects a peek beyond the last message.
+	if _, err := peek(0); err != nil {
 		return "", false, err
 	}
 	_, m, err := b.sent(ctx, "peek")
@@ -115,7 +117,8 @@ func batchSend(ctx context.Context, b *broker) (string, bool, error) {
 	return "both arrived", true, nil
 }
 
-// settleByToken settles on the management link, as the SDK also does after it loses a link.
+// settleByToken probes settling a message by its lock token over the management link, as the SDK does after it loses
+// a receiving link.
 func settleByToken(ctx context.Context, b *broker) (string, bool, error) {
 	token := func(m *azservicebus.ReceivedMessage) *azservicebus.ReceivedMessage {
 		return &azservicebus.ReceivedMessage{LockToken: m.LockToken}

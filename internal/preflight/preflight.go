@@ -22,16 +22,16 @@ type Options struct {
 	Store  cosmos.Options
 	Broker servicebus.Options
 
-	// Queue names an empty queue that only the probes use. It must have the lock duration LockFor, the
-	// MaxDeliveryCount MaxDelivery, and duplicate detection. If Queue is "", Run creates a temporary queue,
-	// which needs the right to manage the namespace.
+	// Queue names an empty queue that only the probes use. It needs duplicate detection, and its lock duration
+	// and MaxDeliveryCount must equal LockFor and MaxDelivery. If Queue is "", Run creates a temporary queue, which
+	// needs the right to manage the namespace.
 	Queue string
 
-	// TaskQueue is the deployment's own queue, which is rejected as Queue.
+	// TaskQueue is the name of the deployment's task queue. Setting Queue to the same name is an error.
 	TaskQueue string
 
-	// Standalone is set for a worker on an existing queue, whose operator has few rights. A
-	// probe that lacks a right or the container "preflight" is then NotChecked.
+	// Standalone is set for a worker on an existing queue, whose operator has few permissions. A probe then reports
+	// NotChecked if it lacks a permission, or if the container "preflight" is missing.
 	Standalone bool
 }
 

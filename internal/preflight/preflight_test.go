@@ -44,7 +44,7 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	})
 }
 
-// run returns the verdicts by their probes' names.
+// run runs the preflight probes, and returns their results by probe name.
 func (w *world) run() map[string]preflight.Verdict {
 	w.t.Helper()
 	all, err := preflight.Run(w.t.Context(), w.options)
@@ -183,7 +183,7 @@ func (w *world) nonces() (all []string) {
 	return slices.Compact(all)
 }
 
-// left returns the items and temporary queues of the runs that still exist.
+// left returns the Cosmos DB items and temporary queues that preflight runs have left behind.
 func (w *world) left() (found []string) {
 	w.t.Helper()
 	key, err := azcosmos.NewKeyCredential(w.options.Store.Key)
@@ -338,7 +338,7 @@ func TestRun_FailsProbesWhoseRequestsFail(t *testing.T) {
 	}
 }
 
-// send sends a message as an application would, rather than a probe.
+// send sends a message that looks like an application's, not like one of a preflight probe.
 func (w *world) send(queue, id string) {
 	w.t.Helper()
 	bus, err := servicebus.Dial(w.options.Broker)

@@ -38,8 +38,9 @@ func (s *store) Do(r *policy.Request) (*http.Response, error) {
 	return response, err
 }
 
-// ownContainer is created by the Azure templates, so that an operator can run the probes
-// without write access to product data. Without it, they use the inventory container.
+// ownContainer is the Cosmos DB container for the probes' items. The Azure templates create it, so that an
+// operator can run the probes without write access to product data. If it is missing, the probes use the inventory
+// container.
 const ownContainer = "preflight"
 
 // keep is the TTL of a probe's items in seconds, in case the probe fails to delete them (preflight/F3).
@@ -63,12 +64,12 @@ func openStore(ctx context.Context, o cosmos.Options, nonce string, standalone b
 	if err == nil {
 		s.items, err = s.client.NewContainer(o.Database, ownContainer)
 	}
-	if err != nil || standalone { // no fallback in standalone mode, where a container "inventory" would be the user's own
+	if err != nil || standalone { // In standalone mode, do not fall back to the container "inventory": it would hold the user's own data.
 		return s, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	if _, err = s.items.Read(ctx, nil); err != nil { // the probes report an unreachable account
+	if _, err = s.items.Read(ctx, nil); err != nil { // After any error, fall back to the inventory container. If the account is unreachable, the probes report that.
 		s.items, err = s.client.NewContainer(o.Database, cmp.Or(o.Containers.Inventory, "inventory"))
 	}
 	return s, err

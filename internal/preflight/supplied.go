@@ -23,7 +23,8 @@ const (
 	peekInterval = 250 * time.Millisecond
 )
 
-// probeMessage returns a message with a short time to live, because a run that stops may have to leave it in the queue.
+// probeMessage returns a test message with a short time to live, because an interrupted preflight may leave the
+// message in the queue.
 func probeMessage(id string) *azservicebus.Message {
 	return &azservicebus.Message{MessageID: &id, Body: []byte(probeBody), TimeToLive: new(limit)}
 }
@@ -41,8 +42,8 @@ func (b *broker) taken(id string) error {
 	return b.unusable("another receiver seems to have taken message %s, and may have processed it", id)
 }
 
-// checkSettings rejects a queue without the probes' settings, which may be an application's
-// queue that is empty at the moment. It accepts one whose settings it cannot read.
+// checkSettings rejects a queue that lacks the settings that the probes need, because it may be an
+// application's queue that happens to be empty. It accepts a queue whose settings it cannot read.
 func (b *broker) checkSettings(ctx context.Context, o Options) error {
 	if strings.EqualFold(b.queue, message.Tasks) || strings.EqualFold(b.queue, o.TaskQueue) {
 		return b.unusable("it is used by oneeffect itself")
@@ -85,8 +86,8 @@ func (b *broker) checkFirstDelivery(m *azservicebus.ReceivedMessage, elapsed tim
 	return nil
 }
 
-// peekProbes peeks at the messages of the receiver from. It fails if the queue or its dead-letter queue has a message
-// that no probe sent.
+// peekProbes returns the preflight probes' messages in one queue: from is either b.receiver or b.dead. It fails
+// if the queue or its dead-letter queue has a message that no probe sent.
 func (b *broker) peekProbes(ctx context.Context, from *azservicebus.Receiver) (found []*azservicebus.ReceivedMessage, _ error) {
 	for _, r := range []*azservicebus.Receiver{b.receiver, b.dead} {
 		kind := "message"
@@ -113,8 +114,9 @@ func (b *broker) peekProbes(ctx context.Context, from *azservicebus.Receiver) (f
 	return found, nil
 }
 
-// receiveAfterPeek receives only after a peek has found the wanted message, and no message of an application.
-// A receive call that waited would lock whatever arrives, and raise that message's delivery count.
+// receiveAfterPeek receives the probe message with the given id. It first peeks until that message is there, and
+// fails if it sees an application's message. A receive call that waited instead would lock whatever arrives, and
+// raise that message's delivery count.
 func (b *broker) receiveAfterPeek(ctx context.Context, from *azservicebus.Receiver, id string, within time.Duration) (*azservicebus.ReceivedMessage, error) {
 	for start := time.Now(); time.Since(start) < within; {
 		found, err := b.peekProbes(ctx, from)

@@ -54,7 +54,7 @@ func (w *world) deadLetter(m *azservicebus.Message) {
 	w.Must(r.Close(w.t.Context()))
 }
 
-// wantUntouched fails if the probes have received the message.
+// wantUntouched fails the test if preflight's probes have received the message with this id.
 func (w *world) wantUntouched(id string) {
 	w.t.Helper()
 	seen := false
@@ -69,7 +69,8 @@ func (w *world) wantUntouched(id string) {
 	}
 }
 
-// Invariant preflight/F2: the probes stop at the first sign that an application uses the supplied queue.
+// Invariant preflight/F2: preflight stops probing a queue that the user supplied at the first sign that an
+// application uses it.
 func TestSuppliedQueue_RejectedBeforeTheFirstProbe(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.wantUnusable("tasks", "used by oneeffect itself", 0)

@@ -55,7 +55,8 @@ func TestRun_TellsAnUnavailableEndpointFromABrokenOne(t *testing.T) {
 	}
 }
 
-// wantUnavailable checks that rule fails some probes, and that each names the cause. If cause is "", none may name one.
+// wantUnavailable checks that the fault rule makes some preflight probes fail, and that the Unavailable field of
+// every failed probe contains cause. If cause is "", that field must be empty.
 func wantUnavailable(t *testing.T, rule control.Rule, cause string) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.Arm(rule)

@@ -13,7 +13,7 @@ import (
 // Suffixes of the temporary topics, and the name of their subscriptions.
 const plainTopic, sessionTopic, subscriber = "-topic", "-sessions", "probes"
 
-// errNoTopic skips a probe without failing it. With a supplied queue, the probes create no entities.
+// errNoTopic skips a probe that needs a topic, without failing it. If --queue is set, the probes create no entities.
 var errNoTopic = errors.New("it needs a temporary topic: omit --queue, with the right to manage the namespace")
 
 // onTopic creates a topic and returns a broker that sends to it. b.close deletes the topic.

@@ -168,5 +168,5 @@ func (s *Settings) OrEmulators() {
 // CheckBroker reports what is missing to connect to Service Bus.
 func (s *Settings) CheckBroker() error { return errors.Join(s.checkID(), s.checkBroker()) }
 
-// CheckStore reports what is missing to connect to Cosmos DB.
+// CheckStore returns an error if a setting that is needed to connect to Cosmos DB is missing or invalid.
 func (s *Settings) CheckStore() error { return errors.Join(s.checkID(), s.checkStore()) }

@@ -41,7 +41,7 @@ func (d Deps) WithDefaults() Deps {
 	return d
 }
 
-// Identity returns the injected credential, or else the process's identity.
+// Identity returns d.Credential if it is set, or else the process's Entra ID credential.
 func (d Deps) Identity() (azcore.TokenCredential, error) {
 	if d.Credential != nil {
 		return d.Credential, nil

@@ -25,10 +25,10 @@ func Variable(process, name string) string {
 	return strings.ToUpper("oneeffect_" + strings.ReplaceAll(process+"_"+name, "-", "_"))
 }
 
-// processes lists the commands. Each ignores the variables of the others.
+// processes lists the names of the binaries. Each binary ignores the environment variables meant for the others.
 var processes = []string{"worker", "orchestrator", "projector", "taskctl"}
 
-// fromEnvironment sets flags from their variables.
+// fromEnvironment sets each flag from its environment variable.
 func fromEnvironment(flags *flag.FlagSet, env Environment) []error {
 	var errs []error
 	known := map[string]bool{}

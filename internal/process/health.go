@@ -16,13 +16,14 @@ const (
 	// A process is stalled once at least minFailures deliveries in a row have failed, over at least failingFor.
 	minFailures = 3
 	failingFor  = 5 * time.Minute
-	// failuresExpire is how long a failure counts. It exceeds the longest retry backoff, so after it this process is
-	// no longer retrying the message.
+	// failuresExpire is how long a failed delivery counts towards reporting the process as stalled. It exceeds the
+	// longest retry backoff, so by then this process is no longer retrying the message.
 	failuresExpire = 11 * time.Minute
 
-	// confirmAfter is the time between two health checks. A stall is registered only if both find it.
+	// confirmAfter is the time between two health checks. The process is registered as stalled only if both fail.
 	confirmAfter = 5 * time.Second
-	// maxCause limits the length of a stall's cause in a registration, because all registrations share one item.
+	// maxCause limits the length of the text in a worker's registration that explains why the worker is stalled. All
+	// registrations share one Cosmos DB item.
 	maxCause = 400
 )
 
@@ -36,7 +37,7 @@ type Health struct {
 	CheckSend func(context.Context) *registry.SendCheck
 
 	mu         sync.Mutex
-	deliveries streak // the failures since any delivery succeeded
+	deliveries streak // the failed deliveries since the last successful one
 	retries    streak // failures of messages that had failed before, since work last finished
 }
 
@@ -59,7 +60,7 @@ func (s *streak) stalled() bool {
 }
 
 // Handled records the result of a delivery, as a servicebus.Receiver reports it.
-// A success that finished no work, such as a duplicate, may not have needed the operation that fails.
+// A delivery that succeeds without finishing any work, such as a duplicate, does not prove that the fault is gone.
 // So it resets the count of failed deliveries, but not the count of messages that fail repeatedly.
 func (h *Health) Handled(repeated, finished bool, err error) {
 	h.mu.Lock()
@@ -77,15 +78,16 @@ func (h *Health) Handled(repeated, finished bool, err error) {
 	}
 }
 
-// recovered clears a stall that failed deliveries have caused. Call it when something else suggests that their cause
-// is gone. That may be wrong, so the earlier failures still count if the next delivery fails too.
+// recovered stops reporting the process as stalled because of failed deliveries or retries. Call it when the cause
+// seems to be gone. The failure counts are not reset, so the earlier failures still count if the next delivery
+// fails.
 func (h *Health) recovered() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.deliveries.cause, h.retries.cause = nil, nil
 }
 
-// Check returns the cause of a stall, or nil.
+// Check returns an error if the process is stalled: it is not ready, or its deliveries or retries keep failing.
 func (h *Health) Check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -103,7 +105,8 @@ func (h *Health) Check(ctx context.Context) error {
 	return nil
 }
 
-// confirmedCause returns the cause of a stall that two checks have found, or "".
+// confirmedCause returns the text of Check's error if Check fails twice, confirmAfter apart. Otherwise it
+// returns "".
 func (h *Health) confirmedCause(ctx context.Context) string {
 	if h.Check(ctx) != nil && message.Pause(ctx, confirmAfter) == nil {
 		if err := h.Check(ctx); err != nil {
@@ -113,7 +116,8 @@ func (h *Health) confirmedCause(ctx context.Context) string {
 	return ""
 }
 
-// Observe reports the gauge oneeffect.process.stalled until stop is called. Each export runs one check.
+// Observe reports the gauge oneeffect.process.stalled until stop is called. Each metric export calls
+// [Health.Check].
 func (h *Health) Observe(provider metric.MeterProvider) (stop func(), err error) {
 	meter := provider.Meter("oneeffect/process")
 	gauge, err := meter.Int64ObservableGauge("oneeffect.process.stalled", metric.WithUnit("{process}"),

@@ -55,8 +55,7 @@ func Instrument(t telemetry.Providers, name string, next http.Handler, o ...otel
 // probeTimeout limits the checks of one readiness probe.
 const probeTimeout = 2 * time.Second
 
-// Probes adds /livez and /readyz. The process is ready while running is not cancelled and all
-// checks pass.
+// Probes adds /livez and /readyz to mux. /readyz succeeds if all checks pass and the context is not cancelled.
 func Probes(running context.Context, mux *http.ServeMux, log *slog.Logger, checks ...func(context.Context) error) {
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "alive") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {

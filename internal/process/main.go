@@ -28,8 +28,7 @@ func Main(name string, run func(ctx context.Context, args []string, env Environm
 // at Go's default the orchestrator spends a quarter of its CPU time on collection.
 const gcPercent = 400
 
-// TuneGC makes collections rarer, unless GOGC is set. The runtime reads GOGC and GOMEMLIMIT
-// itself.
+// TuneGC makes garbage collection less frequent, unless GOGC is set. The Go runtime reads GOGC and GOMEMLIMIT itself.
 func TuneGC(env Environment) {
 	if env.Get("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
@@ -51,8 +50,8 @@ func adjustLimit(configured int64) {
 	runtime.AddCleanup(new([16]byte), adjustLimit, configured)
 }
 
-// softLimit returns the memory limit for the memory in use. It is at most 208 MiB while up to 200 MiB are in use,
-// which covers the largest jq evaluation, so that the process fits in 256 MiB.
+// softLimit returns the Go runtime's soft memory limit, given the bytes in use. While up to 200 MiB are in use,
+// which covers the largest jq evaluation, the limit is at most 208 MiB, so that the process fits in 256 MiB.
 func softLimit(inUse, configured int64) int64 {
 	grown := inUse * 7 / 4
 	return min(max(160<<20, min(grown, 208<<20), grown-144<<20), configured)

@@ -52,7 +52,7 @@ func (n *Names) register(flags *flag.FlagSet) {
 	}
 }
 
-// args returns the flags that give another process the same names.
+// args returns the command-line flags that configure another process with the names in n.
 func (n *Names) args() (args []string) {
 	for _, f := range n.flags() {
 		if *f.value != "" {

@@ -60,8 +60,8 @@ func Defaults(service string) Settings {
 	return Settings{ID: host[max(0, len(host)-maxID):], Database: cosmos.DefaultDatabase, StoreLimit: cosmos.DefaultTimeout, Credits: servicebus.StandardCredits, format: formatJSON}
 }
 
-// Register defines the common flags, with the current values as their defaults. Zero
-// Settings start from Defaults.
+// Register defines the flags that all services share, with the values in s as their defaults. If s is the zero
+// value, it is first set to Defaults.
 func (s *Settings) Register(flags *flag.FlagSet) {
 	if *s == (Settings{}) {
 		*s = Defaults(flags.Name())
@@ -80,12 +80,12 @@ func (s *Settings) Register(flags *flag.FlagSet) {
 	s.register(flags)
 }
 
-// Parse reads the variables and flags, then validates the settings and calls check. It
-// reports all errors at once.
+// Parse reads the environment variables and flags, then validates the settings and calls check. It reports all
+// errors at once.
 func (s *Settings) Parse(flags *flag.FlagSet, args []string, env Environment, check func() error) error {
 	errs := []error{s.FromEnvironment(flags, env)}
 	if err := flags.Parse(args); err != nil {
-		return err // flags has printed it, with the usage
+		return err // flags.Parse has already printed the error and the usage
 	}
 	if flags.NArg() > 0 {
 		errs = append(errs, fmt.Errorf("%q is not a flag: %s accepts only flags, and -h lists them", flags.Arg(0), flags.Name()))
@@ -93,8 +93,8 @@ func (s *Settings) Parse(flags *flag.FlagSet, args []string, env Environment, ch
 	return errors.Join(append(errs, s.Validate(), check())...)
 }
 
-// FromEnvironment reads the secrets and sets flags from their variables. Call it before
-// parsing arguments, so that they override the variables.
+// FromEnvironment reads secrets and flag values from environment variables. Call it before parsing the command
+// line, so that arguments override the environment.
 func (s *Settings) FromEnvironment(flags *flag.FlagSet, env Environment) error {
 	s.ConnectionString, s.CosmosKey = env.Get("SERVICEBUS_CONNECTION_STRING"), env.Get("COSMOS_KEY")
 	return errors.Join(fromEnvironment(flags, env)...)

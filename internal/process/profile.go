@@ -39,8 +39,8 @@ func (s *Settings) Profile(ctx context.Context, log *slog.Logger) error {
 	return Serve(ctx, listener, profiles(), time.Second)
 }
 
-// profiles serves what go tool pprof and go tool trace read. Importing net/http/pprof instead
-// would add its routes to http.DefaultServeMux in every program that uses the library.
+// profiles serves the /debug/pprof endpoints for go tool pprof and go tool trace. Importing net/http/pprof
+// instead would add its routes to http.DefaultServeMux in every program that uses the library.
 func profiles() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/{$}", func(w http.ResponseWriter, _ *http.Request) {

@@ -18,15 +18,15 @@ const (
 	registerRetry = 5 * time.Second
 )
 
-// KeepRegistered registers the process in Cosmos DB, and renews that in the background until ctx
-// is cancelled. From then on the process is registered as draining, and no longer as live. Call stop
-// after the drain: it records the exit. Each renewal includes the cause of a stall. A failure is only
-// a warning. If Cosmos DB is not reachable, the first attempt is left to the background too.
+// KeepRegistered registers the process in Cosmos DB, and renews the registration in the background. Once ctx
+// is cancelled, the process is registered as draining instead of live. Call stop after the drain, to record the
+// exit. If the process is stalled, each renewal includes the cause. A failed registration is only logged as a
+// warning. If reachable is false, the first registration also runs in the background.
 func (s *Settings) KeepRegistered(ctx context.Context, db *cosmos.Database, setup registry.Setup, health *Health, reachable bool, log *slog.Logger) (stop func()) {
 	registrar, warned := db.Registrar(setup, s.ID, Version()), false
 	registrar.SetBuild(CurrentBuild().Registered())
 	retry, renewed := registerRetry, time.Now()
-	namespaces := 1 // the most namespaces seen so far that use this consumer name
+	namespaces := 1 // the highest number of Service Bus namespaces seen to share this consumer name
 	renew := func(limit time.Duration) (next time.Duration) {
 		limited, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
@@ -56,7 +56,7 @@ func (s *Settings) KeepRegistered(ctx context.Context, db *cosmos.Database, setu
 		wait = renew(registerTimeout)
 	}
 	if health.CheckSend != nil {
-		wait = 0 // the first check runs at once, but does not delay the start
+		wait = 0 // run CheckSend at once, but in the background, so that it does not delay startup
 	}
 	draining, drained := context.WithCancel(context.WithoutCancel(ctx))
 	var background sync.WaitGroup

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// The request's context is cancelled, its client gets no response, and Serve returns an error.
+// If a request outlasts the shutdown's grace period, its context is cancelled, its client gets no response, and
+// Serve returns an error.
 func TestServe_InterruptsRequestsAfterGrace(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -36,16 +36,17 @@ func CurrentBuild() Build {
 	if !ok {
 		info = &debug.BuildInfo{}
 	}
-	library := strings.TrimSuffix(reflect.TypeFor[Build]().PkgPath(), "/internal/process") // "make rename" changes it
+	library := strings.TrimSuffix(reflect.TypeFor[Build]().PkgPath(), "/internal/process") // Derive the module path instead of hard-coding it, because "make rename" changes it.
 	return buildOf(info, library, version)
 }
 
-// Registered returns what a process of this build registers.
+// Registered returns the build information that a process stores in the registry of workers.
 func (b Build) Registered() registry.Build {
 	return registry.Build{Revision: b.Revision, Library: b.Library, MaxFormat: message.LatestFormat}
 }
 
-// buildOf reads a Build, given the module path of oneeffect and the version that the linker has set.
+// buildOf extracts a Build from info. library is the module path of oneeffect. linked is the version that the
+// linker has set, or "".
 func buildOf(info *debug.BuildInfo, library, linked string) Build {
 	b := Build{Version: info.Main.Version}
 	if linked != "" {

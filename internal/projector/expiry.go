@@ -10,8 +10,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// untilExpiry rejects an effect once its message has expired. The recorder checks for a
-// receipt before it reports a rejection, so an expired duplicate is still completed.
+// untilExpiry wraps a projection's state update, so that it rejects the event once the message has expired. An
+// expired duplicate is still completed, because the recorder checks for a receipt before it reports a rejection.
 func untilExpiry(d delivery.Delivery, effect receipt.Effect) receipt.Effect {
 	if d.ExpiresAt.IsZero() {
 		return effect

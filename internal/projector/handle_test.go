@@ -98,7 +98,7 @@ func TestHandle_RetriesMissingItemAndOutage(t *testing.T) {
 			time.Sleep(8 * time.Second)
 			w.deliver(creation, 1, delivery.Complete)
 		})
-		w.deliver(reservation(t, "R-1001", 10), 1, delivery.Complete) // the item is created while it waits
+		w.deliver(reservation(t, "R-1001", 10), 1, delivery.Complete) // the stock item is created while this delivery waits for it
 		late.Wait()
 		w.wantStock(97, 10)
 
@@ -132,7 +132,7 @@ func TestHandle_WaitForMissingItemIsLimited(t *testing.T) {
 			if took := time.Since(start); took < least || took > least*5/4 {
 				t.Errorf("delivery %d waited for %v, want %v or a little more", nth, took, least)
 			}
-			if n := w.requests(); n > 3*(nth+1) { // each try reads the receipt and the item, and sometimes the account
+			if n := w.requests(); n > 3*(nth+1) { // each try reads the receipt, the stock item, and sometimes the Cosmos DB account's properties
 				t.Errorf("delivery %d made %d Cosmos DB requests", nth, n)
 			}
 		}

@@ -23,7 +23,7 @@ type Projector struct {
 	Log       *slog.Logger
 }
 
-// Handle decodes and applies one delivery. The caller settles it afterwards (P1).
+// Handle decodes and applies one delivery. The caller settles the message afterwards (projector/P1).
 func (p *Projector) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 	event, err := p.Decode(d)
 	if err != nil {
@@ -37,13 +37,13 @@ func (p *Projector) Handle(ctx context.Context, d delivery.Delivery) delivery.Se
 	return s
 }
 
-// Apply records an event that was decoded from d.
+// Apply applies the event e, which was decoded from d, and stores its receipt. It returns how to settle d.
 func (p *Projector) Apply(ctx context.Context, d delivery.Delivery, e receipt.Event) delivery.Settlement {
 	e.Effect = untilExpiry(d, e.Effect)
 	decision, err := p.record(ctx, d, e)
 	if errors.Is(err, receipt.ErrNoItem) && d.Retries < d.Count {
-		// The item is missing, and the event that creates it may still be queued. After an outage, that event may
-		// have failed as often as this one, so wait as long as the backoffs of that many deliveries take.
+		// The item is missing, and the event that creates it may still be queued. After an outage, that event may have
+		// failed as often as this one. So wait for one backoff for each delivery that this event has had.
 		wait := delivery.Hold(d.Retries + 1).Delay
 		p.Log.LogAttrs(ctx, slog.LevelInfo, "waiting for the item to be created", slog.String("event", e.Key), slog.Duration("delay", wait))
 		return d.ByExpiry(delivery.InPlace(wait))

@@ -19,8 +19,8 @@ const (
 	keyVersion = attribute.Key("oneeffect.version")
 )
 
-// annotateSpan adds the event's result to the delivery's span. The span of a suppressed
-// event links to the delivery that wrote the receipt.
+// annotateSpan adds the event's result to the delivery's span. If the event was skipped, as a duplicate is, the
+// span links to the delivery that wrote the receipt.
 func annotateSpan(ctx context.Context, e receipt.Event, class string, d receipt.Decision, err error) {
 	span := trace.SpanFromContext(ctx)
 	if !span.IsRecording() {

@@ -19,7 +19,7 @@ import (
 // Webhooks applies the changes that other systems send over HTTP.
 type Webhooks struct {
 	Recorder *receipt.Recorder
-	Secrets  map[string][][]byte // by source; several during a rotation
+	Secrets  map[string][][]byte // the signing secrets of each sender; several while a secret is being rotated
 	MaxBody  int64               // bytes
 	Timeout  time.Duration       // limits the recording of one webhook
 	Slots    chan struct{}       // its capacity limits concurrent webhooks
@@ -27,7 +27,7 @@ type Webhooks struct {
 	Log      *slog.Logger
 }
 
-// response is the body of a 200, after which the sender need not retry.
+// response is the body of a 200 response to a webhook. The webhook's sender need not retry after it.
 type response struct {
 	Result    string        `json:"result"` // applied, duplicate or stale
 	Class     receipt.Class `json:"class"`

@@ -29,7 +29,7 @@ type attempt struct {
 	ctx                 context.Context // the request's context; nil means the test's
 }
 
-// attemptOf returns a valid attempt, signed now.
+// attemptOf returns a valid webhook request, signed with the current time.
 func attemptOf(body, delivery string) attempt {
 	now := time.Now()
 	return attempt{
@@ -40,7 +40,7 @@ func attemptOf(body, delivery string) attempt {
 
 const paid = `{"requestId":"req-4401","resource":"invoice-7","version":3,"state":{"paid":true}}`
 
-// response is what a sender receives.
+// response is the HTTP response that a webhook's sender receives.
 type response struct {
 	Status  int
 	Type    string
@@ -333,7 +333,7 @@ func TestWebhook_LimitsConcurrency(t *testing.T) {
 	})
 }
 
-// From a shell:
+// The expected signature comes from this command:
 // printf '1700000000.{"a":1}' | openssl dgst -sha256 -hmac 0123456789abcdef0123456789abcdef
 func TestSign_MatchesOpenSSL(t *testing.T) {
 	const want = "v1=f05f2539e3ae1c49aec5f8cfdad75ef6b06480b133973ffbb7ec9e18827af177"

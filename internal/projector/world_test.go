@@ -57,7 +57,7 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 
 var secret = []byte("0123456789abcdef0123456789abcdef")
 
-// reservation returns a message that reserves 3 of sku-42.
+// reservation returns the body of a message that reserves 3 units of the product sku-42.
 func reservation(t *testing.T, id string, version int64, change ...func(*inventory.Reservation)) []byte {
 	t.Helper()
 	r := inventory.Reservation{EventKey: "inventory:sku-42:reservation:" + id, SKU: "sku-42", ReservationID: id, Version: version, Quantity: 3}
@@ -106,7 +106,7 @@ func (w *world) wantStock(stock, version int64) {
 	}
 }
 
-// writes counts the successful batches since the last count.
+// writes returns the number of successful Cosmos DB batches since the last call of w.counts.
 func (w *world) writes() int {
 	return w.counts(func(e control.Event) bool { return e.Operation == "batch" && e.Status == 200 })
 }
@@ -114,7 +114,7 @@ func (w *world) writes() int {
 // requests counts all Cosmos DB requests since the last count.
 func (w *world) requests() int { return w.counts(func(control.Event) bool { return true }) }
 
-// counts counts the matching requests and restarts the count.
+// counts returns the number of matching Cosmos DB requests since it was last called.
 func (w *world) counts(which func(control.Event) bool) (n int) {
 	for _, e := range w.Hub.Events(w.mark) {
 		if e.Service == "cosmos" && e.Kind == "request" && which(e) {

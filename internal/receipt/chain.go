@@ -20,7 +20,7 @@ type Ref struct {
 	Digest string `json:"digest"`
 }
 
-// Ref returns the event's reference.
+// Ref returns the entity, key and content digest that identify the event.
 func (e Event) Ref() Ref { return Ref{Entity: e.Entity, Key: e.Key, Digest: e.Digest} }
 
 func (r Ref) samePlace(other Ref) bool { return r.Entity == other.Entity && r.Key == other.Key }
@@ -28,23 +28,25 @@ func (r Ref) samePlace(other Ref) bool { return r.Entity == other.Entity && r.Ke
 // SpareKey returns the key under which an event's receipt is stored if the repair of another event has taken its key.
 func SpareKey(key string) string { return key + " (repaired)" }
 
-// Lookup returns the receipt that is stored under an entity and key, or nil. The receipt may be a repair's mark.
+// Lookup returns the receipt that is stored under an entity and key, or nil. The receipt may be a mark,
+// which only points from a rejected event to its repair.
 type Lookup func(entity, key string) *Receipt
 
 // Chain is the result of following an event's marks: the receipts that point from a rejected event to its repair.
 type Chain struct {
 	End       Ref      // where the event is or will be recorded
 	Receipt   *Receipt // the receipt that is stored at End, or nil
-	Contested bool     // Receipt belongs to another body that the producer sent under the original's key
+	Contested bool     // Receipt belongs to a different event, which the producer sent with the rejected event's key
 
 	origin  Ref   // the value for RepairOf in the chain's next receipt or mark
 	origins []Ref // the RepairOf of each mark
 	form    Ref   // the newest edit of the event: the repair that the last mark points to, or the original
-	marks   []Ref // where the marks are stored
+	marks   []Ref // the locations of the marks, which are receipts that point from a rejected event to its repair
 }
 
-// Follow finds where a rejected event is or will be recorded, by following the marks that point from the event to its
-// repairs. Receipts never change, so all callers find the same chain.
+// Follow finds where a rejected event is or will be recorded. It follows the event's marks: receipts whose
+// ReplacedBy points to an operator's repair of the event. Receipts never change, so all callers find the same
+// chain.
 func Follow(original Ref, lookup Lookup) Chain {
 	c := Chain{End: original, origin: original, form: original}
 	spare := SpareKey(original.Key)
@@ -62,7 +64,7 @@ func Follow(original Ref, lookup Lookup) Chain {
 			}
 			c.marks, c.origins = append(c.marks, c.End), append(c.origins, c.origin)
 			c.End, c.form = *r.ReplacedBy, *r.ReplacedBy
-			spare = SpareKey(c.End.Key) + r.W // the mark's nonce makes this key unique to the chain
+			spare = SpareKey(c.End.Key) + r.W // r.W is the receipt's random nonce, so no other chain has this key
 		case c.End.Key == spare, c.marks == nil && (r.RepairOf == nil || r.RepairOf.samePlace(original)):
 			c.Receipt, c.Contested = r, true
 			return c
@@ -72,7 +74,8 @@ func Follow(original Ref, lookup Lookup) Chain {
 	}
 }
 
-// owns reports whether r, which is stored at the chain's end, belongs to the chain's event rather than to another.
+// owns reports whether the receipt r, found at c.End, is for the event that c follows or for a repair of that event,
+// rather than for another event with the same key.
 func (c Chain) owns(r *Receipt) bool {
 	return r.Digest == c.form.Digest || r.RepairOf != nil && *r.RepairOf == c.origin
 }
@@ -85,15 +88,15 @@ type Status int
 // The values of Status.
 const (
 	Unrecorded Status = iota // the event has no receipt, so it can be replayed or repaired
-	KeyTaken                 // another event has its key, so it can only be repaired
+	KeyTaken                 // another event has a receipt under its key, so it can be repaired but not replayed
 	Recorded                 // a duplicate of the event has a receipt
 	Replaced                 // the event is superseded: its original or another repair has a receipt
 	Contested                // the producer sent another body under the original's key, perhaps a correction
 )
 
-// StatusOf returns the status of a rejected event. edit is nil unless the event is a repair of original.
-// A mark, which only points to a repair, does not count as a receipt: the rejected repair may have written it, and
-// its dead letter may be the only copy of the event.
+// StatusOf returns the status of a rejected event. edit is nil unless the event is an operator's repair of original.
+// A document with ReplacedBy set only points to a repair, and does not count as a receipt. The rejected repair may
+// have written that document, and the repair's dead letter may be the only copy of the event.
 func StatusOf(original Ref, edit *Ref, lookup Lookup) Status {
 	form := original
 	if edit != nil {
@@ -108,7 +111,9 @@ func StatusOf(original Ref, edit *Ref, lookup Lookup) Status {
 	case c.Receipt != nil:
 		return Replaced
 	case r == nil, r.ReplacedBy != nil && (edit != nil || r.Digest == form.Digest):
-		return Unrecorded // another event's mark under this key blocks a replay, but not a repair
+		// The key has no receipt, or only one that points to a repair. If that receipt belongs to another event, it blocks a
+		// replay of this event, but not a repair.
+		return Unrecorded
 	}
 	return KeyTaken
 }

@@ -64,7 +64,7 @@ type repairHistory struct {
 	effects  [3]int
 }
 
-// newForm returns a form with a new body. Its digest starts with the event's number.
+// newForm returns a version of an event's message with a new body. Its digest starts with the event's number.
 func (h *repairHistory) newForm(event int, place [2]string) form {
 	h.forms++
 	f := form{Ref: receipt.Ref{Entity: place[0], Key: place[1], Digest: fmt.Sprint(event, "/", h.forms)}, event: event}
@@ -129,7 +129,8 @@ func (h *repairHistory) deliver(f form, accept bool) {
 	h.t.Fatalf("seed %d: %v is never decided", h.seed, f)
 }
 
-// status returns a dead letter's status, and checks that it shows the event as recorded exactly if it was applied.
+// status returns a dead letter's status. It checks that the status is Recorded or Replaced if, and only if,
+// the event was applied.
 func (h *repairHistory) status(f form) receipt.Status {
 	var edit *receipt.Ref
 	if f.edited {
@@ -142,7 +143,7 @@ func (h *repairHistory) status(f form) receipt.Status {
 	return s
 }
 
-// finish replays or repairs one dead letter of each event that is not done.
+// finish replays or repairs one dead letter of each event that has not been applied yet.
 func (h *repairHistory) finish() {
 	for _, f := range slices.Backward(slices.Clone(h.dead)) {
 		switch s := h.status(f); {
@@ -163,7 +164,8 @@ func (h *repairHistory) finish() {
 	}
 }
 
-// request lets other deliveries run before and after an operation, and loses the request or its response.
+// request runs a storage operation. At random, it lets other deliveries run before or after the operation, and
+// loses the request or its response.
 func (h *repairHistory) request(operation func() error) error {
 	interrupt := func() (lost bool) {
 		if h.steps > 0 && h.random.IntN(12) == 0 {

@@ -87,7 +87,8 @@ func TestDecide_AppliesOnlyGreaterVersion(t *testing.T) {
 	}
 }
 
-// Invariant receipt/R8: an event's effect decides whether it may create the item.
+// Invariant receipt/R8: the function that applies an event decides whether the event may create the state
+// document.
 func TestDecide_ReservationCreatesItemOnlyAtVersion1(t *testing.T) {
 	for _, version := range []int64{2, 10, message.MaxVersion} {
 		if _, _, err := receipt.Decide(nil, reservation(t, version)); !errors.Is(err, receipt.ErrNoItem) {

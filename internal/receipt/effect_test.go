@@ -15,7 +15,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// add returns an unversioned event that rejects a negative total.
+// add returns an unversioned event that adds amount to the stock. The event is rejected if the total would be
+// negative.
 func add(key string, amount int64) receipt.Event {
 	return receipt.Event{Key: key, Entity: "sku-42", Effect: func(state jsontext.Value) (jsontext.Value, error) {
 		total := inventory.Stock(receipt.Item{State: state}) + amount
@@ -38,7 +39,8 @@ func TestRecord_UnversionedReceiptNeverExpires(t *testing.T) {
 	})
 }
 
-// Invariant receipt/R11: a rejection is final only if it is based on the latest item, and the event has no receipt.
+// Invariant receipt/R11: a projection's rejection of an event is final only if it is based on the latest state
+// document, and the event has no receipt.
 func TestRecord_RejectsOnlyFromCurrentData(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		if err := w.Hub.SetLag("inventory", control.Lag{Duration: control.Duration(time.Hour)}); err != nil {
@@ -46,7 +48,7 @@ func TestRecord_RejectsOnlyFromCurrentData(t *testing.T) {
 		}
 		w.record(w.recorder("projector-1"), add("deposit", 5), "A", receipt.Applied)
 		w.record(w.recorder("projector-2"), add("withdrawal", -4), "B", receipt.Applied)   // this process's replica still lacks the deposit
-		w.record(w.recorder("projector-3"), add("withdrawal", -4), "C", receipt.Duplicate) // a duplicate, though the effect would now reject it
+		w.record(w.recorder("projector-3"), add("withdrawal", -4), "C", receipt.Duplicate) // a duplicate, not a rejection, although the balance is now too low
 		_, err := w.recorder("projector-4").Record(t.Context(), add("overdraft", -4), receipt.Delivery{})
 		if r, ok := errors.AsType[*receipt.Rejection](err); !ok || r.Reason != "Negative" {
 			t.Errorf("got %v, want a rejection", err)
@@ -132,10 +134,10 @@ func TestRecord_FindsFormerReceiptThatLandsLate(t *testing.T) {
 	}
 }
 
-// If a projection computes its own keys, an entry of Event.Formers can equal the event itself.
+// If a projection computes its own keys, an event's key under an earlier release can equal its current key.
 // Invariant receipt/R6: after a lost response, the receipt is read back, and its nonce shows who wrote it.
-// Invariant receipt/R12: an event is not applied again if it has a receipt under the key that an earlier release or
-// setting gave it.
+// Invariant receipt/R12: an event is not applied again if it has a receipt under the key that an earlier release
+// or setting gave it.
 func TestRecord_DoesNotTakeItsOwnReceiptForAFormerOne(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		e := add("same", 5)

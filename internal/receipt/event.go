@@ -12,16 +12,16 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Effect returns an entity's next state. state is nil if the entity has no item.
-// It may run several times for one event and must not modify its argument.
+// Effect applies an event to an entity's state, and returns the next state. state is nil if the entity has no item.
+// The function may run several times for one event and must not modify its argument.
 type Effect func(state jsontext.Value) (jsontext.Value, error)
 
-// Replace returns the effect that sets the state regardless of the previous one.
+// Replace returns an Effect that overwrites the item's state with the given one.
 func Replace(state jsontext.Value) Effect {
 	return func(jsontext.Value) (jsontext.Value, error) { return state, nil }
 }
 
-// ErrNoItem is wrapped by an Effect that requires an existing item.
+// ErrNoItem is wrapped by the error of an Effect that requires an item which does not exist.
 var ErrNoItem = errors.New("the item does not exist")
 
 // Rejection is the error of an Effect that cannot be applied to the current state.
@@ -69,8 +69,8 @@ func WithContent[T any](e Event, content T) (Event, error) {
 	return e, nil
 }
 
-// FromWebhook converts a webhook's change to an event. Neither a source nor a resource
-// contains a colon, so keys are unique across requests and entities across sources.
+// FromWebhook converts a webhook's change to an event. The event's key and entity join their parts with colons.
+// That is unambiguous, because neither source nor c.Resource contains a colon.
 func FromWebhook(source string, c message.Change) (Event, error) {
 	entity := source + ":" + c.Resource
 	return WithContent(Event{

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// Former is an event as an earlier release or configuration derived it from the same message. No receipt is written
-// for it, but if one exists, the event is not applied again (receipt/R12).
+// Former is the event that an earlier release or configuration would have derived from the same message. No receipt
+// is written for a Former, but if its receipt already exists, the message is not applied again (receipt/R12).
 type Former struct {
 	Event
 	// SameKey is true if no unrelated event can have this former Key. A receipt with other content is then a
@@ -30,7 +30,7 @@ func (r *recording) findFormer(ctx context.Context) (d Decision, err error) {
 		switch {
 		case err != nil:
 			return Decision{}, fmt.Errorf("read the former receipt %q: %w", f.Key, err)
-		case !exists, stored.W == r.w: // ignore this recording's own receipt: a former key may equal the current one
+		case !exists, stored.W == r.w: // ignore a receipt that this call wrote: the event's former key may equal its current one
 		case Classify(stored, f.Event, r.w) == Duplicate:
 			return Decision{Class: Duplicate, Receipt: stored}, stored.check()
 		case f.SameKey: // a conflict, unless a later entry of Formers matches as a duplicate
@@ -40,8 +40,9 @@ func (r *recording) findFormer(ctx context.Context) (d Decision, err error) {
 	return d, nil
 }
 
-// primaryReceipt reads a receipt, and asks the primary replica whether it exists. Usually the next write reveals a
-// read from a lagging replica (receipt/R7), but the caller does not write this receipt.
+// primaryReceipt asks the primary replica whether e has a receipt and, if so, reads it. An ordinary read could
+// miss the receipt on a lagging replica. Creating the receipt would reveal that (receipt/R7), but the caller
+// only reads.
 func (rec *Recorder) primaryReceipt(ctx context.Context, e Event) (r Receipt, exists bool, err error) {
 	limited, cancel := context.WithTimeout(ctx, rec.Timeout)
 	defer cancel()
@@ -61,7 +62,7 @@ func (e Event) presentRef(original Ref) Ref {
 
 // moveChain handles the repair of an event whose key has changed since the event was rejected, as after setting
 // -type-from. Duplicates and later dead letters have only the new key, yet the event may be applied only once
-// (receipt/R13). So unless the event or a repair is already recorded, moveChain writes a mark (see chain.go) that
+// (receipt/R13). So unless the event or a repair is already recorded, moveChain writes a placeholder receipt that
 // points to the new key.
 func (r *chainReader) moveChain(ctx context.Context, original, present Ref, d Delivery) (Chain, error) {
 	for range maxAttempts {
@@ -77,12 +78,14 @@ func (r *chainReader) moveChain(ctx context.Context, original, present Ref, d De
 	return Chain{}, errors.New("gave up marking it")
 }
 
-// unmarked removes each entry of formers whose stored receipt is only a mark of this chain: a pointer to a repair.
+// unmarked filters an event's former identities. It omits those whose receipt only points to a repair in this
+// chain, instead of recording that the event was processed.
 func (c Chain) unmarked(formers []Former) []Former {
 	return slices.DeleteFunc(slices.Clone(formers), func(f Former) bool { return c.marked(f.Ref()) })
 }
 
-// DecidedAs returns the entry of e.Formers whose receipt produced the decision d. If there is none, it returns e.
+// DecidedAs returns the version of e whose receipt produced the decision d. That is e itself, unless the receipt
+// has a key that an earlier release or configuration derived for the event (e.Formers).
 func (e Event) DecidedAs(d Decision) Event {
 	for _, f := range e.Formers {
 		if f.SameKey && f.Key == d.Receipt.Key {

@@ -21,8 +21,8 @@ type waiter struct {
 	granted chan *Stored // buffered, so that unlock never blocks
 }
 
-// lock waits for an entity's lock. It returns the item as the previous holder left it,
-// or nil. That saves a read, and the ETag check catches an outdated item.
+// lock waits for an entity's lock. It returns the entity's state document as the previous holder left it, or nil.
+// That saves a read. If the document is outdated, the next write's ETag check fails.
 func (l *entityLocks) lock(ctx context.Context, entity string, version int64) (*Stored, error) {
 	w := l.enqueue(entity, version)
 	if w == nil {
@@ -42,7 +42,7 @@ func (l *entityLocks) lock(ctx context.Context, entity string, version int64) (*
 	return nil, context.Cause(ctx)
 }
 
-// enqueue adds a waiter, or acquires the lock and returns nil if it is free.
+// enqueue acquires the entity's lock and returns nil if the lock is free. Otherwise it queues and returns a waiter.
 func (l *entityLocks) enqueue(entity string, version int64) *waiter {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -59,8 +59,8 @@ func (l *entityLocks) enqueue(entity string, version int64) *waiter {
 	return w
 }
 
-// unlock passes the lock and the item to the next waiter. An entity without waiters is
-// deleted, so memory does not grow with the number of entities.
+// unlock passes the entity's lock and its stored item to the waiter with the lowest event version. If there is no
+// waiter, it deletes the entity's map entry, so that memory does not grow with the number of entities.
 func (l *entityLocks) unlock(entity string, item *Stored) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -74,7 +74,7 @@ func (l *entityLocks) unlock(entity string, item *Stored) {
 	next.granted <- item
 }
 
-// remove reports whether w was still waiting. The caller holds mu.
+// remove takes w off the list of waiters for the entity's lock, and reports whether w was on it. The caller holds mu.
 func (l *entityLocks) remove(entity string, w *waiter) bool {
 	i := slices.Index(l.waiters[entity], w)
 	if i >= 0 {

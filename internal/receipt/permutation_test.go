@@ -52,8 +52,8 @@ func (m *model) deliver(d arrival) string {
 	return "STALE_EVENT_REJECTED"
 }
 
-// sets are delivered in every order. They contain duplicates, new IDs for old versions,
-// skipped versions, and other content under a known key.
+// sets are groups of events, each of which the test delivers in every possible order. They contain duplicates, new
+// IDs for old versions, skipped versions, and different content under the same key.
 var sets = [][]arrival{
 	{{"R-1", 10, 3}, {"R-1", 10, 3}, {"R-2", 11, 5}, {"R-3", 12, 2}, {"R-4", 9, 7}, {"R-5", 11, 1}, {"R-5", 11, 1}},
 	{{"R-1", 10, 3}, {"R-1", 10, 3}, {"R-1", 10, 4}, {"R-2", 10, 3}, {"R-3", 10, 4}, {"R-4", 11, 1}, {"R-4", 12, 1}},
@@ -61,7 +61,7 @@ var sets = [][]arrival{
 	{{"R-1", 8, 1}, {"R-2", 9, 1}, {"R-3", 10, 1}, {"R-4", 10, 2}, {"R-5", 15, 1}, {"R-5", 15, 1}, {"R-5", 16, 1}},
 }
 
-// small are shorter sets for the emulator, which is slower.
+// small holds short sets of events, for the tests that use the slower Cosmos DB emulator.
 var small = [][]arrival{
 	{{"R-1", 10, 3}, {"R-1", 10, 3}, {"R-2", 11, 5}, {"R-3", 12, 2}, {"R-4", 9, 7}},
 	{{"R-1", 10, 3}, {"R-1", 10, 4}, {"R-2", 10, 3}, {"R-2", 10, 3}, {"R-3", 11, 1}},
@@ -127,8 +127,8 @@ func TestRecord_EveryOrderMatchesModelInCosmos(t *testing.T) {
 
 type documentsFunc func(sku string) (item *document, receipts map[string]document)
 
-// playAll delivers each set in every order, and checks that the number of orders equals all. In each order, at
-// most one write loses its response.
+// playAll delivers every permutation of each set of events. In each permutation, at most one write loses its
+// response. The argument all is the expected total number of permutations.
 func playAll(t *testing.T, sets [][]arrival, all int, store receipt.Store, documents documentsFunc) {
 	t.Helper()
 	cases, deliveries, seen := 0, 0, map[string]int{}
@@ -148,8 +148,8 @@ func playAll(t *testing.T, sets [][]arrival, all int, store receipt.Store, docum
 	}
 }
 
-// play delivers one order for a new SKU and checks it against the model. Each delivery
-// uses a new Recorder, like a separate process.
+// play delivers stock events for a new SKU in the given sequence, and checks the results against the model. Each
+// delivery uses a new Recorder, like a separate process.
 func play(t *testing.T, store receipt.Store, documents documentsFunc, sku string, order []arrival) (classes []string) {
 	t.Helper()
 	m := &model{stock: 100, version: 8, seen: map[string]arrival{}, effects: map[string]int64{}}
@@ -190,7 +190,7 @@ func play(t *testing.T, store receipt.Store, documents documentsFunc, sku string
 	return classes
 }
 
-// memory implements the contract of receipt.Store and nothing more.
+// memory is a minimal in-memory receipt.Store.
 type memory struct {
 	items    map[string]receipt.Stored // by entity
 	receipts map[string]receipt.Receipt

@@ -39,17 +39,18 @@ type Event struct {
 	Version int64  // the entity's version after the event, or Unversioned
 	Digest  string // sha256:… over its canonical content
 	Digits  string // distinguishes numbers that Digest rounds to the same value; see message.Digits
-	Delta   int64  // optional: the amount it adds, recorded so that a stale event can be corrected
+	Delta   int64  // optional: the amount that the event adds; stored so that skipping a stale event can be corrected later
 	Effect  Effect
 	Formers []Former // older identities under which the event may already have a receipt
 
-	// PresentKey, if set, converts a key from an earlier configuration to the current one. It leaves other keys unchanged.
+	// PresentKey, if set, converts an event key that was derived under an earlier configuration to the key that the
+	// current configuration derives. It leaves other keys unchanged.
 	PresentKey func(key string) string
 
-	// Outgoing, if set, returns the messages that belong to the state which Effect returned last.
+	// Outgoing, if set, returns the messages that the latest call of Effect produced.
 	Outgoing func() []Outgoing
 
-	repairOf *Ref // set by Recorder.Repair
+	repairOf *Ref // the rejected event that this event replaces; set by Recorder.Repair
 }
 
 // Outgoing is a message that is sent if its event is applied.
@@ -58,14 +59,14 @@ type Outgoing struct {
 	ID     string // the MessageId; empty: derived from the receipt
 	AMQP   []byte
 
-	Session string // the SessionId, if any
+	Session string // Ordered sends the message after the messages of earlier events. All messages of one event have the same value.
 	Ordered bool   // send it after the messages of earlier events; equal for all messages of one event
 }
 
-// Unversioned is the version of an event without a version rule. It is never stale.
+// Unversioned is the version of an event whose projection does not use versions. Such an event is never stale.
 const Unversioned = 0
 
-// Item is the current state of an entity.
+// Item is a projection's current state for one entity, such as an account.
 type Item struct {
 	State   jsontext.Value
 	Version int64
@@ -82,7 +83,7 @@ type Receipt struct {
 	Version  int64          `json:"version"`
 	Found    int64          `json:"found"`          // the item's previous version, or 0 if there was no item
 	Gap      int64          `json:"gap,omitzero"`   // versions skipped between Found and Version
-	Delta    int64          `json:"delta,omitzero"` // Event.Delta
+	Delta    int64          `json:"delta,omitzero"` // the amount that the event adds, so that a stale event can be corrected
 	W        string         `json:"w"`              // random nonce that identifies the writer
 	Delivery string         `json:"delivery,omitzero"`
 	Trace    string         `json:"trace,omitzero"` // W3C traceparent, if sampled
@@ -94,7 +95,7 @@ type Receipt struct {
 	RepairOf   *Ref `json:"repair-of,omitzero"`   // if this event is an operator's repair, the event that it replaces
 	ReplacedBy *Ref `json:"replaced-by,omitzero"` // if set, the event was not applied, and this repair replaces it
 
-	Outgoing []Outgoing `json:"-"` // written in the receipt's batch, as documents of their own
+	Outgoing []Outgoing `json:"-"` // Outgoing has the messages to send. They are written as separate documents in the receipt's transactional batch.
 }
 
 // ID returns the document ID of an event's receipt. The key is hashed because it may
@@ -104,9 +105,9 @@ func ID(key string) string {
 	return "r:" + base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// Decide computes an event's receipt and the next item. current is nil if there is no
-// item. A stale receipt is written alone, an applied one with the item. The decision is
-// final only once the receipt is stored (R1).
+// Decide computes an event's receipt and the item's next state. current is nil if there is no item. The
+// receipt of a stale event is written alone, and that of an applied event together with the item. The decision is
+// final only once the receipt is stored (receipt/R1).
 func Decide(current *Item, e Event) (next Item, r Receipt, err error) {
 	r = Receipt{Key: e.Key, Digest: e.Digest, Outcome: OutcomeStale, Version: e.Version, Schema: 1}
 	r.Delta, r.Digits = e.Delta, e.Digits

@@ -21,7 +21,7 @@ type Recorder struct {
 
 // Delivery describes how an event arrived.
 type Delivery struct {
-	ID          string // the transport's ID, stored for diagnosis
+	ID          string // the Service Bus MessageId or the webhook's delivery ID, stored for diagnosis
 	Trace       string // W3C traceparent, or empty if the trace is not sampled
 	Redelivered bool   // the receipt may exist, so read it first
 }
@@ -33,8 +33,8 @@ type Decision struct {
 	Races   int     // writes that lost to a concurrent update of the item
 }
 
-// maxAttempts limits one Record call, counting write conflicts, lost responses and
-// errors.
+// maxAttempts is how often one call of Record tries to store a receipt. Write conflicts, lost responses and
+// errors all count.
 const maxAttempts = 12
 
 // Record applies an event once. An error means that no decision was reached: a write may
@@ -65,7 +65,7 @@ type recording struct {
 	races         int
 
 	itemExists bool // creating the item reported a conflict
-	phantoms   int  // how many writes conflicted with a document that then did not exist
+	phantoms   int  // how many writes conflicted with a document that a later read did not find
 }
 
 func (r *recording) run(ctx context.Context) (Decision, error) {
@@ -148,7 +148,8 @@ func (rec *Recorder) receipt(ctx context.Context, e Event) (Receipt, error) {
 	return rec.Store.Receipt(ctx, e.Entity, e.Key)
 }
 
-// item reads the item. A missing item is not an error: the event may create it.
+// item reads the projection's document for the event's entity. A missing document is not an error, because the
+// event may create it.
 func (r *recording) item(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
@@ -160,7 +161,7 @@ func (r *recording) item(ctx context.Context) error {
 	return nil
 }
 
-// write decides, and stores the receipt together with the new item, if any.
+// write calls Decide for the event, and stores the resulting receipt together with the updated item, if any.
 func (r *recording) write(ctx context.Context) (Decision, error) {
 	var current *Item
 	if r.current.ETag != "" {
@@ -198,9 +199,9 @@ func (r *recording) write(ctx context.Context) (Decision, error) {
 	return Decision{}, r.writeFailed(err)
 }
 
-// confirm runs the effect again on the latest data, after it has rejected the event. The first run may have seen an
-// outdated item, or an item to which this event was already applied. A rejection writes nothing, so no conflict
-// would reveal either case. The receipt is read after the item, so that it is at least as new.
+// confirm runs the projection's function again on the latest data, after the function has rejected the event. The
+// first run may have seen an outdated item, or an item to which this event was already applied. A rejection writes
+// nothing, so no conflict would reveal either case. The receipt is read after the item, so it is at least as new.
 func (r *recording) confirm(ctx context.Context) (Decision, error) {
 	bounded, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
@@ -215,7 +216,8 @@ func (r *recording) confirm(ctx context.Context) (Decision, error) {
 	return r.attempt(ctx)
 }
 
-// writeFailed records what a failed write reveals, for the next attempt.
+// writeFailed prepares the retry of a failed write, and returns err wrapped. For example, if the write may have
+// been applied, the retry must read the receipt.
 func (r *recording) writeFailed(err error) error {
 	r.current = nil // the cached item may be outdated
 	switch {

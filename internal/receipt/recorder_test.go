@@ -122,7 +122,7 @@ func TestRecord_ConflictChangesNothing(t *testing.T) {
 	})
 }
 
-// Invariant receipt/R8: a receipt records skipped versions as a gap.
+// Invariant receipt/R8: if an event skips versions of its item, its receipt records how many in Gap.
 func TestRecord_StoresGapInNextReceipt(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.record(b, reservation(t, 13), "A", receipt.Applied)
@@ -134,7 +134,8 @@ func TestRecord_StoresGapInNextReceipt(t *testing.T) {
 	})
 }
 
-// Invariant receipt/R8: an event's effect decides whether it may create the item.
+// Invariant receipt/R8: the function that applies an event decides whether the event may create the state
+// document.
 func TestRecord_LaterVersionDoesNotCreateItem(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		b := w.recorder("projector-1")
@@ -181,7 +182,7 @@ func TestRecord_ReadsReceiptAfterLostResponse(t *testing.T) {
 func TestRecord_LateWriteIsNotSecondEffect(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, Do: "hold", Late: true, Nth: 1})
-		w.record(b, reservation(t, 10), "A", receipt.Applied) // by a second batch, after the first times out
+		w.record(b, reservation(t, 10), "A", receipt.Applied) // the first write times out, and a second one applies the event
 		w.wantStock(97, 10, 2)
 		if err := w.Hub.Release(rule, control.Release{Action: "go"}); err != nil {
 			t.Fatal(err)
@@ -198,7 +199,7 @@ func TestRecord_IdentifiesOwnReceiptByNonce(t *testing.T) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, Do: "hold", Nth: 1})
 		other, e := w.recorder("projector-2"), reservation(t, 10)
 		wait := w.whenReached(rule, func() { w.record(other, e, "A", receipt.Applied) }, control.Release{Action: "drop"})
-		w.record(b, e, "A", receipt.Duplicate) // although both deliveries have the same id
+		w.record(b, e, "A", receipt.Duplicate) // the other projector wrote the receipt, though with the same delivery id
 		wait()
 		w.wantStock(97, 10, 2)
 	})
@@ -340,7 +341,7 @@ func TestRecord_OversizedBatchChangesNothing(t *testing.T) {
 		}
 		w.wantRequests("projector-1", "read 200", "batch 413")
 		w.wantStock(100, 9, 1)
-		w.record(b, reservation(t, 9), "A", receipt.Stale) // a stale receipt is written alone, and fits
+		w.record(b, reservation(t, 9), "A", receipt.Stale) // a stale event writes only its receipt, which is small enough
 	})
 }
 
@@ -439,7 +440,7 @@ type panickingStore struct{ receipt.Store }
 
 func (panickingStore) Item(context.Context, string) (receipt.Stored, error) { panic("out of order") }
 
-// An HTTP server recovers from a handler's panic, so the process continues to record.
+// A panic must release the entity's lock: an HTTP server recovers from it, and goes on to record further events.
 // Invariant receipt/R9: within a process, an entity's events are recorded one at a time, lowest version first.
 func TestRecord_ReleasesLockAfterPanic(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
@@ -469,16 +470,16 @@ func TestRecord_SerialisesEntityByVersion(t *testing.T) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "read", Client: "projector-1"}, Do: "hold", Nth: 1})
 		w.resetRequests()
 		var all sync.WaitGroup
-		for _, i := range []int{0, 4, 2, 3, 1} { // waiters go in version order, so none is stale
+		for _, i := range []int{0, 4, 2, 3, 1} { // queued events are applied in version order, so none of them is stale
 			e := reservation(t, int64(10+i), named(fmt.Sprint("R-", i)))
 			all.Go(func() {
 				if d, err := b.Record(t.Context(), e, receipt.Delivery{}); err != nil || d.Races != 0 {
 					t.Errorf("%s: %d races, %v", e.Key, d.Races, err)
 				}
 			})
-			synctest.Wait() // each is queued before the next starts
+			synctest.Wait() // let this event queue up before the next one starts
 		}
-		w.record(b, event(t, inventory.StockEvent{Count: &inventory.StockCount{EventKey: "inventory:other:1", SKU: "other", Version: 1}}), "other", receipt.Applied) // another sku does not wait
+		w.record(b, event(t, inventory.StockEvent{Count: &inventory.StockCount{EventKey: "inventory:other:1", SKU: "other", Version: 1}}), "other", receipt.Applied) // An event for another SKU does not wait behind the queued events.
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(errors.New("no time"))
 		if _, err := b.Record(ctx, reservation(t, 50, named("R-50")), receipt.Delivery{}); err == nil || !strings.Contains(err.Error(), "no time") {

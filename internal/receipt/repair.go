@@ -10,7 +10,7 @@ import (
 )
 
 // MaxMarks limits how often an event can be moved to another entity or key by repairs that are then rejected.
-// A repair that the effect accepts is exempt, because redeliveries alone can use up the limit.
+// A repair that the projection accepts is exempt, because redeliveries alone can use up the limit.
 const MaxMarks = 20
 
 var (
@@ -62,7 +62,8 @@ func (rec *Recorder) Repair(ctx context.Context, original Ref, e Event, d Delive
 	return Decision{}, fmt.Errorf("repair %q: gave up marking it as replaced", original.Key)
 }
 
-// dryRun returns an error unless the effect accepts e on the current item. It writes nothing.
+// dryRun tries the event e on its entity's current state document, and returns an error if the projection
+// rejects it. It writes nothing.
 func (rec *Recorder) dryRun(ctx context.Context, e Event) error {
 	ctx, cancel := context.WithTimeout(ctx, rec.Timeout)
 	defer cancel()
@@ -79,7 +80,8 @@ func (rec *Recorder) dryRun(ctx context.Context, e Event) error {
 	return err
 }
 
-// decision returns the result for the repair e if its original, or one of the repairs, already has a receipt.
+// decision classifies the repaired event e, for example as a duplicate or a conflict. Call it only if the original
+// event or one of its repairs already has a receipt.
 func (c Chain) decision(e Event) Decision {
 	if i := slices.IndexFunc(e.Formers, func(f Former) bool { return c.form.samePlace(f.Ref()) }); i >= 0 && !c.form.samePlace(e.Ref()) {
 		e = e.Formers[i].Event
@@ -116,7 +118,8 @@ func (rec *Recorder) mark(ctx context.Context, c Chain, to Ref, d Delivery) erro
 	return err
 }
 
-// chainReader reads and caches the receipts of a chain. After an error, which it stores in err, it finds no more.
+// chainReader reads and caches the receipts of a rejected event and its repairs. It stores the first error in err,
+// and makes no further reads after that.
 type chainReader struct {
 	*Recorder
 	found map[Ref]*Receipt // by entity and key

@@ -20,8 +20,8 @@ func addTo(entity, key string, amount int64) receipt.Event {
 
 var original = addTo("a", "t1", 1)
 
-// batchesOfARepair is how many batches one repair sends: two checks for a receipt, the mark that points to the
-// repair, two more checks, and the effect.
+// batchesOfARepair is how many transactional batches one repair of an event sends: two receipt reads, the write
+// that links the rejected event to its repair, two more reads, and the write that applies the repair.
 const batchesOfARepair = 6
 
 // repair applies e as a repair of the event original, with a new Recorder. It returns the resulting class, or the
@@ -78,9 +78,9 @@ func TestRepair_ExcludesTheOriginalAndOtherRepairsForever(t *testing.T) {
 	}
 }
 
-// The original, or a rival repair, runs while the test delays one of the repair's batches. Reads of the primary
-// replica are batches too.
-// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+// The test delays each transactional batch of a repair in turn, including those that only read the primary
+// replica. Meanwhile, the original event or a second repair is processed. Invariant receipt/R13: of a rejected
+// event and its repairs (edited replays), at most one is applied.
 func TestRepair_RaceHasOneWinner(t *testing.T) {
 	for rival, amount := range map[string]int64{"original": 1, "repair": 100} {
 		winners := map[string]bool{}
@@ -214,7 +214,8 @@ func TestRepair_RefusedAfterTheProducersCorrection(t *testing.T) {
 	}
 }
 
-// The producer sends the body of a rejected repair. It is rejected too, and then repaired.
+// An operator's repair is rejected, and the producer then sends an event with that same body. This event is
+// rejected too, and then repaired.
 // Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
 func TestRepair_SharesTheChainOfAnIdenticalEvent(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {

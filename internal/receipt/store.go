@@ -25,7 +25,7 @@ type Layout struct {
 // operation, and its error wraps one of message.Err…, which is message.ErrUnknown if no
 // response arrived.
 type Store interface {
-	// Item reads an item, or message.ErrNotFound.
+	// Item reads an entity's state document, or returns message.ErrNotFound.
 	Item(ctx context.Context, entity string) (Stored, error)
 	// Receipt reads the receipt of a key, or message.ErrNotFound.
 	Receipt(ctx context.Context, entity, key string) (Receipt, error)
@@ -37,11 +37,11 @@ type Store interface {
 	HasItem(ctx context.Context, entity string) (bool, error)
 	HasReceipt(ctx context.Context, entity, key string) (bool, error)
 
-	// Each write fails with message.ErrExists, and writes nothing, if the receipt exists.
-	// It fails with a Rejection if the store refuses its content.
+	// Each write method below fails with message.ErrExists, and writes nothing, if the receipt exists.
+	// It fails with a Rejection if the store rejects the content to be written.
 
-	// Insert writes a receipt and the first version of its item, or returns
-	// message.ErrConflict if the item exists.
+	// Insert writes a receipt and creates the item that holds the entity's state. It returns message.ErrConflict if
+	// that item exists.
 	Insert(ctx context.Context, entity string, r Receipt, first Item) (ETag, error)
 	// Apply writes a receipt and replaces the item, or returns message.ErrConflict if the
 	// item's ETag has changed.

@@ -46,7 +46,7 @@ func (w *world) recorder(name string) *receipt.Recorder {
 	return &receipt.Recorder{Store: w.OpenCosmos(name).Receipts(inventory.Layout), Timeout: timeout, Retention: retention}
 }
 
-// document is an item or a receipt.
+// document is a Cosmos DB document of the inventory: either a SKU's stock or a receipt.
 type document struct {
 	ID      string `json:"id"`
 	SKU     string `json:"sku"`
@@ -98,7 +98,7 @@ func (w *world) wantStock(stock, version int64, receipts int) {
 	}
 }
 
-// record records an event and checks its class.
+// record records an event, and checks that the decision has the class want.
 func (w *world) record(b *receipt.Recorder, e receipt.Event, delivery string, want receipt.Class) receipt.Decision {
 	w.t.Helper()
 	d, err := b.Record(w.t.Context(), e, receipt.Delivery{ID: delivery})

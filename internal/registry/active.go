@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// releasedStoreTimeout is the longest default -store-timeout. It applies to a worker that registers none.
+	// releasedStoreTimeout is the -store-timeout that is assumed for a worker whose registration does not state one.
+	// It is the longest default of that flag.
 	releasedStoreTimeout = 10 * time.Second
 	// clockMargin covers the error of a worker's estimate of the clock of Cosmos DB.
 	clockMargin = 3 * time.Second
@@ -29,11 +30,12 @@ type Activity struct {
 	Worker string    `json:"worker"`
 	Source string    `json:"source,omitzero"`
 	Claim  string    `json:"claim,omitzero"`
-	Until  time.Time `json:"until"` // when it ends at the latest, unless the worker writes again
+	Until  time.Time `json:"until"` // when the activity ends at the latest, unless the worker renews its registration or lease
 }
 
 // quietAt returns the time after which the worker can have no call or write in flight, unless it renews its
-// registration. A worker of 0.3.0 records no exit. LiveFor covers its drain, which the platform ends after two minutes.
+// registration. A worker of release 0.3.0 does not record its exit. Waiting for LiveFor is then enough, because
+// the platform kills a draining worker after two minutes.
 func (w Worker) quietAt() time.Time {
 	end := w.LastSeen
 	if !w.Exited {
@@ -68,8 +70,8 @@ func (r Record) Active(source string, now time.Time) (active []Activity) {
 	return active
 }
 
-// LiveSince reports whether a worker with this id is live, and had started by since. A restarted
-// process may have the id of its predecessor.
+// LiveSince reports whether a worker with this id is live, and was already running at the given time. The time
+// matters because a restarted process may have the id of its predecessor.
 func (r Record) LiveSince(id string, since, now time.Time) bool {
 	for _, w := range r.Workers {
 		if w.ID == id && w.Live(now) && !w.StartedAt.After(since.Add(clockMargin)) {
@@ -79,8 +81,8 @@ func (r Record) LiveSince(id string, since, now time.Time) bool {
 	return false
 }
 
-// MayClaim reports whether a worker of the source may hold a claim of the consumer, which is
-// empty for the orchestrator's tasks. A consumer that no worker has registered may belong to any source.
+// MayClaim reports whether a worker that receives from source may hold claims under the given consumer name, which is
+// empty for the orchestrator's tasks. A consumer name that no worker has registered may belong to any source.
 func (f Fleet) MayClaim(source, consumer string) bool {
 	uses := func(r Registration) bool { return r.Consumer == consumer }
 	return source == "" || slices.ContainsFunc(f.Of(source), uses) || consumer != "" && !slices.ContainsFunc(f.Everywhere().Registrations, uses)

@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// SharedClaimsRemedy is the advice for a consumer that is registered from two namespaces.
+// SharedClaimsRemedy is the advice for an operator when workers on two Service Bus namespaces use the same
+// database and consumer name, and so share their claims.
 const SharedClaimsRemedy = "give the newer deployment its own -cosmos-database or -consumer, unless one namespace replaces the other"
 
-// NamespaceOf returns the Setup.Namespace of a host name, or of a connection string's endpoint.
-// It retains a port other than the standard ones, because that distinguishes two emulators.
+// NamespaceOf normalises a Service Bus host name or endpoint to the form that workers register in Setup.Namespace.
+// It retains a non-standard port, because the port distinguishes two emulators.
 func NamespaceOf(address string) string {
 	host := strings.ToLower(strings.TrimSpace(address))
 	if _, rest, ok := strings.Cut(host, "://"); ok {
@@ -27,10 +28,10 @@ func NamespaceOf(address string) string {
 	return host
 }
 
-// In returns the fleet with the registrations of other Service Bus namespaces moved to Elsewhere.
-//
-// One namespace can have several host names, so a different host name alone proves nothing. A host counts as another
-// namespace only if its workers read a source that has the same name as one here, but use another consumer name.
+// In returns f with the registrations of other Service Bus namespaces moved to f.Elsewhere. One namespace can have
+// several host names, so a different host name alone proves nothing. A host counts as another namespace only if
+// its workers and those of the given namespace read sources with the same name, but under different consumer
+// names.
 func (f Fleet) In(namespace string) Fleet {
 	if namespace == "" {
 		return f
@@ -59,13 +60,15 @@ func (f Fleet) In(namespace string) Fleet {
 	return seen
 }
 
-// Everywhere returns the registrations of all namespaces, including those that In has moved to Elsewhere, which come last.
+// Everywhere returns a Fleet with the workers of all Service Bus namespaces. It moves the registrations in
+// f.Elsewhere to the end of f.Registrations.
 func (f Fleet) Everywhere() Fleet {
 	f.Registrations, f.Elsewhere = slices.Concat(f.Registrations, f.Elsewhere), nil
 	return f
 }
 
-// In returns the record without the setups and workers that Fleet.In assigns to other namespaces.
+// In returns r without the workers of other Service Bus namespaces and their settings. Fleet.In decides which
+// workers those are.
 func (r Record) In(namespace string, now time.Time) Record {
 	others := namespacesOf(r.Fleet(now).In(namespace).Elsewhere)
 	own := Record{Setups: maps.Clone(r.Setups), Workers: maps.Clone(r.Workers)}
@@ -94,7 +97,7 @@ func (f Fleet) withCurrentConsumer() []Registration {
 // replaces reports whether r's workers have replaced old's workers, as in a deployment.
 func (r Registration) replaces(old Registration, now time.Time) bool {
 	started := r.Workers[0].StartedAt
-	if old.Live(now) { // a killed worker still counts as live, but writes no more
+	if old.Live(now) { // a killed worker still counts as live for a while, but its LastSeen no longer advances
 		return r.Live(now) && started.After(old.Workers[0].LastSeen)
 	}
 	return r.Live(now) || started.After(old.Workers[0].StartedAt)

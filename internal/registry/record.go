@@ -23,10 +23,10 @@ const workerBytes = 300
 // Setup, so the item does not grow as replicas come and go.
 type Record struct {
 	Setups  map[string]StoredSetup  `json:"setups"`  // by Entry.SetupID
-	Workers map[string]StoredWorker `json:"workers"` // by Entry.Process
+	Workers map[string]StoredWorker `json:"workers"` // by the random id of the worker's process (Entry.Process)
 }
 
-// StoredSetup is a Setup and the worker that wrote it last.
+// StoredSetup is a worker configuration as stored in Cosmos DB, with the worker that last wrote it.
 type StoredSetup struct {
 	Setup
 	Last  Worker    `json:"last"`
@@ -43,9 +43,9 @@ type StoredWorker struct {
 	Setup string `json:"setup"`
 }
 
-// Entry is what one worker writes.
+// Entry is the registration that one worker process writes to Cosmos DB.
 type Entry struct {
-	Process string // random, because the workers of one host have the same default id
+	Process string // a random id of the process, because workers on one host have the same default worker id
 	Setup   Setup
 	Worker  Worker
 	Since   time.Time // when the first known worker with this Setup started
@@ -57,7 +57,7 @@ func (e Entry) SetupID() string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// StoredSetup returns the value for Record.Setups.
+// StoredSetup returns the worker's settings in the form that is stored in Record.Setups.
 func (e Entry) StoredSetup() StoredSetup {
 	return StoredSetup{Setup: e.Setup, Last: e.Worker, Since: cmp.Or(e.Since, e.Worker.StartedAt)}
 }
@@ -71,7 +71,7 @@ func (s Setup) encoded() []byte {
 }
 
 // With returns the record with e added. It drops workers that can no longer have a call or write in flight, and
-// setups that have expired or exceed maxUnusedBytes.
+// worker configurations (setups) that have expired or exceed maxUnusedBytes.
 func (r Record) With(e Entry) Record {
 	now := e.Worker.LastSeen
 	next := Record{Setups: map[string]StoredSetup{}, Workers: map[string]StoredWorker{}}
@@ -103,7 +103,7 @@ func (r Record) With(e Entry) Record {
 	return next
 }
 
-// Fleet returns the registrations that have not expired. It leaves Fleet.Format unset.
+// Fleet returns the workers' registrations that have not expired. It does not set the result's Format field.
 func (r Record) Fleet(now time.Time) Fleet {
 	f, live := Fleet{Now: now}, r.liveWorkers(now)
 	for _, id := range r.newestFirst() {
@@ -139,7 +139,7 @@ func (r Record) liveWorkers(now time.Time) map[string][]Worker {
 	return live
 }
 
-// newestFirst returns the ids of the setups, the most recently written first.
+// newestFirst returns the ids of the stored worker configurations, the most recently seen first.
 func (r Record) newestFirst() []string {
 	return slices.SortedFunc(maps.Keys(r.Setups), func(a, b string) int {
 		x, y := r.Setups[a].Last, r.Setups[b].Last

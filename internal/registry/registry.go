@@ -18,7 +18,7 @@ import (
 const (
 	// Interval is the time between two writes of a worker's registration.
 	Interval = time.Minute
-	// LiveFor is how long a worker counts as live after a write. It allows for one failed write.
+	// LiveFor is how long a worker counts as live after writing its registration. It allows for one failed write.
 	LiveFor = 2*Interval + Interval/2
 	// Retention is how long a registration lasts after its last write.
 	Retention = 30 * 24 * time.Hour
@@ -33,15 +33,15 @@ const (
 // FormatTask is the Setup.Format of a worker that receives the orchestrator's tasks.
 const FormatTask = "task"
 
-// Setup is what a worker reads and how. Replicas have the same Setup. The fields have the
-// values of the worker's flags, with defaults applied.
+// Setup is a worker's configuration: where it receives messages, and how it decodes them. Replicas have the same
+// Setup. The fields have the values of the worker's flags, with defaults applied.
 type Setup struct {
 	Service      string `json:"service"`
 	Queue        string `json:"queue,omitzero"`
 	Topic        string `json:"topic,omitzero"`
 	Subscription string `json:"subscription,omitzero"`
 	RetryQueue   string `json:"retryQueue,omitzero"`
-	EventsTopic  string `json:"eventsTopic,omitzero"` // empty: it publishes no events
+	EventsTopic  string `json:"eventsTopic,omitzero"` // empty if the worker publishes no completion events
 
 	Format    string `json:"format"`
 	Consumer  string `json:"consumer,omitzero"`  // empty for FormatTask
@@ -53,8 +53,8 @@ type Setup struct {
 
 	Types       []string           `json:"types,omitempty"`           // the task types of the worker's handlers, sorted
 	SendTo      []string           `json:"sendTo,omitempty"`          // the queues and topics of -send-to, sorted
-	Projections []Projection       `json:"projections,omitempty"`     // their messages have receipts instead of claims
-	Requires    map[string]int     `json:"requires,omitempty"`        // by type: the database format version, if above 1
+	Projections []Projection       `json:"projections,omitempty"`     // the worker's projections, whose messages have receipts instead of claims
+	Requires    map[string]int     `json:"requires,omitempty"`        // the database format version that each task type requires, if above 1
 	Deadlines   map[string]float64 `json:"deadlineSeconds,omitempty"` // by type: the handler's own deadline, if it sets one
 }
 
@@ -85,15 +85,15 @@ type Worker struct {
 	StartedAt time.Time `json:"startedAt"`
 	LastSeen  time.Time `json:"lastSeen"`
 	Stopped   bool      `json:"stopped,omitzero"` // the worker has stopped receiving, and may be draining; not set by a crash
-	Stalled   string    `json:"stalled,omitzero"` // why it finishes no work
+	Stalled   string    `json:"stalled,omitzero"` // if the worker is finishing no work, the reason
 
 	// A worker of release 0.3.0 does not write the fields below. When it starts, it also erases them from the
 	// other workers' entries, until those workers write again.
 	Build
-	StoreSeconds float64 `json:"storeTimeoutSeconds,omitzero"` // its -store-timeout
-	Exited       bool    `json:"exited,omitzero"`              // it has finished draining
+	StoreSeconds float64 `json:"storeTimeoutSeconds,omitzero"` // the worker's -store-timeout
+	Exited       bool    `json:"exited,omitzero"`              // the worker has finished its graceful shutdown
 
-	SendCheck *SendCheck `json:"sendCheck,omitzero"` // nil before the first check
+	SendCheck *SendCheck `json:"sendCheck,omitzero"` // whether the worker may send to its -send-to destinations; nil before the first check
 }
 
 // SendCheck is the result of a worker's last check that it may send to Setup.SendTo. It lists only the destinations
@@ -101,17 +101,17 @@ type Worker struct {
 type SendCheck struct {
 	Rejected []string `json:"rejected,omitempty"`
 	Cause    string   `json:"cause,omitzero"`    // the cause of only the first rejection, to keep the record small
-	Unknown  []string `json:"unknown,omitempty"` // Service Bus was unreachable or throttled
+	Unknown  []string `json:"unknown,omitempty"` // entities that could not be checked: Service Bus was unreachable or throttled
 }
 
-// SendRemedy is the advice for a rejected destination.
+// SendRemedy is the advice to show when Service Bus does not let a worker send to a queue or topic.
 const SendRemedy = "check that the queue or topic exists and is enabled, and that the worker has the role Azure Service Bus Data Sender on it (the templates' sendTo assigns it)"
 
 // Build is what a process reports about its code, in addition to the version of its program.
 type Build struct {
 	Revision  string `json:"revision,omitzero"`         // the program's VCS revision
 	Library   string `json:"libraryVersion,omitzero"`   // the version of oneeffect
-	MaxFormat int    `json:"maxFormatVersion,omitzero"` // the highest database format version that it handles
+	MaxFormat int    `json:"maxFormatVersion,omitzero"` // the highest database format version that this build supports
 }
 
 // HighestFormat returns the highest database format version that the process is known to handle.
@@ -120,7 +120,7 @@ func HighestFormat(w WorkerRow) int { return cmp.Or(w.MaxFormatVersion, message.
 // Live reports whether the worker was running at its last write, and that write is recent.
 func (w Worker) Live(now time.Time) bool { return !w.Stopped && now.Sub(w.LastSeen) <= LiveFor }
 
-// Registration is a Setup and the workers that have it.
+// Registration is one worker configuration (Setup), together with the workers that use it.
 type Registration struct {
 	Setup
 	Workers []Worker  // the live workers, most recently seen first; if none is live, the last worker
@@ -131,15 +131,16 @@ type Registration struct {
 // Live reports whether a worker with this Setup is running.
 func (r Registration) Live(now time.Time) bool { return r.Workers[0].Live(now) }
 
-// Fleet is every registration of the last 30 days.
+// Fleet holds the registrations of all workers seen in the last 30 days.
 type Fleet struct {
 	Now           time.Time      // when it was read, by the clock of Cosmos DB
 	Format        int            // the database format version; 0 if none is recorded
-	Registrations []Registration // by source; within a source, the most recently seen first
+	Registrations []Registration // sorted by source; within a source, the most recently seen first
 	Elsewhere     []Registration // the registrations of other namespaces that use the database; see In
 }
 
-// Sources returns the paths of the existing queues and subscriptions, without task queues.
+// Sources returns the paths of the queues and subscriptions that workers in standalone mode have registered. It
+// omits the orchestrator's task queues.
 func (f Fleet) Sources() (paths []string) {
 	for _, r := range f.Registrations {
 		if r.Standalone() {
@@ -177,7 +178,8 @@ func (f Fleet) Behind(format int) []WorkerRow {
 	})
 }
 
-// Deadline returns the longest deadline of the current handlers of a type, or 0 if it has none.
+// Deadline returns the longest deadline that the source's current workers have for a task type, or 0 if none of them
+// handles the type.
 func (f Fleet) Deadline(source, taskType string) (longest time.Duration) {
 	for _, r := range f.Current(source) {
 		if slices.Contains(r.Types, taskType) {

@@ -23,7 +23,7 @@ const lostCause = "it crashed, or cannot write to the claims container: if it is
 // Report is what taskctl workers, GET /v1/workers and the dashboard show.
 type Report = wire.Workers
 
-// WorkerRow is a live worker, or the last worker of a Setup.
+// WorkerRow describes a live worker, or a stopped one that was the last to run with its configuration (Setup).
 type WorkerRow = wire.Worker
 
 // Monitor compares the registered workers with the work that waits.
@@ -33,12 +33,13 @@ type Monitor struct {
 	// Tasks returns the orchestrator's due tasks by type. It is nil without an orchestrator.
 	Tasks func(context.Context, Fleet) ([]Work, error)
 
-	// Oldest returns since when a message has waited in a source or its retry queue, or zero if
-	// none does. It is called only for sources without a live worker. It may be nil.
+	// Oldest returns the time since which a message has been waiting in a source or its retry queue, or zero if no
+	// message waits. It is called only for sources without a live worker. It may be nil.
 	Oldest func(ctx context.Context, entities ...string) (time.Time, error)
 }
 
-// Report lists the workers, and the work that has none. It fails only if the registrations cannot be read.
+// Report lists the workers, and the waiting work that no worker can run. It fails only if the workers'
+// registrations cannot be read.
 func (m Monitor) Report(ctx context.Context) (Report, error) {
 	f, err := m.Fleet(ctx)
 	if err != nil {

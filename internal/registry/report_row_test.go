@@ -7,7 +7,7 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// A field that is added to Setup or Build must reach the report.
+// Every field of Setup and Build, including any added later, must appear in the worker's row of the report.
 func TestRow_HasEveryFieldOfSetupAndBuild(t *testing.T) {
 	var registered struct {
 		Setup

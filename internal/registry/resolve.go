@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Resolve fills in the consumer, retry queue and events topic that an operator has left out of given. It takes them
-// from the source's current registrations.
+// Resolve returns the given Setup with an empty consumer, retry queue or events topic filled in from the current
+// registrations of the source's workers.
 func (f Fleet) Resolve(source string, given Setup) (Setup, error) {
 	var consumerErr, retryErr error
 	if given.Consumer == "" {
@@ -28,7 +28,8 @@ func (f Fleet) Consumer(source string) (string, error) {
 	return f.agreed(source, "consumer", func(s Setup) string { return s.Consumer })
 }
 
-// RetryQueue returns the retry queue of those current workers of a source that have one.
+// RetryQueue returns the retry queue that the source's current workers use, or "" if none has one. It returns an
+// error if they use different retry queues.
 func (f Fleet) RetryQueue(source string) (string, error) {
 	return f.agreed(source, "retry-queue", func(s Setup) string { return strings.ToLower(s.RetryQueue) })
 }
@@ -43,7 +44,8 @@ func (f Fleet) EventsTopic(source string) string {
 	return ""
 }
 
-// agreed returns the value of a flag, or an error if the workers that set it disagree.
+// agreed returns the value that the source's current workers have registered for a command-line flag, or an error
+// if they have different values.
 func (f Fleet) agreed(source, flag string, of func(Setup) string) (string, error) {
 	var values, users []string
 	for _, r := range f.Current(source) {
@@ -57,8 +59,8 @@ func (f Fleet) agreed(source, flag string, of func(Setup) string) (string, error
 	return cmp.Or(values...), nil
 }
 
-// CheckTarget returns an error if the source has registrations and no current one reads the
-// queue to which a replay would be sent. The caller rejects an empty queue.
+// CheckTarget checks the queue to which a replay would be sent. It returns an error if workers are registered for
+// the source, but none of the current workers receives from that queue. The caller must reject an empty queue name.
 func (f Fleet) CheckTarget(source, queue string) error {
 	current := f.Current(source)
 	if queue == "" || len(current) == 0 || slices.ContainsFunc(current, func(r Registration) bool { return r.Reads(queue) }) {

@@ -4,14 +4,14 @@ package registry
 // the scopes that they see, so that tools can compute those ids from a key instead of scanning.
 type Scope struct {
 	Consumer  string `json:"consumer"`
-	Type      string `json:"type,omitzero"`      // the message's type, not its handler's name
-	KeyPrefix string `json:"keyPrefix,omitzero"` // a CloudEvent's source or an Event Grid topic, and a space
+	Type      string `json:"type,omitzero"`      // a CloudEvent's source or an Event Grid topic, followed by a space
+	KeyPrefix string `json:"keyPrefix,omitzero"` // the CloudEvent's source or the Event Grid topic, followed by a space
 }
 
-// MaxScopes limits how many Scope values are recorded for one consumer.
+// MaxScopes limits how many combinations of message type and key prefix are recorded for one consumer.
 const MaxScopes = 64
 
-// Setups returns the setups of all registrations.
+// Setups returns the worker configuration of each registration.
 func (f Fleet) Setups() []Setup {
 	setups := make([]Setup, len(f.Registrations))
 	for i, r := range f.Registrations {

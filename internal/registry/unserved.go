@@ -18,7 +18,7 @@ const Grace = 90 * time.Second
 // Work describes the tasks that wait in a queue or subscription: all of them, or those of one type.
 type Work struct {
 	Source   string
-	Type     string    // empty: any
+	Type     string    // the task type; empty for all types
 	Since    time.Time // when the oldest task became due
 	Progress time.Time // when a worker last worked on a task; zero if that is unknown
 }
@@ -39,9 +39,10 @@ func (f Fleet) CountLive(source, taskType string) (n int) {
 	return n
 }
 
-// Expects reports whether a stopped worker with a handler for taskType may be restarting. Two conditions must hold:
-//   - It ran at the same time as a worker with the caller's Setup or a live Setup, so it was not simply replaced.
-//   - At most Grace has passed since it was last seen, or since the source got a worker again after all had stopped.
+// Expects reports whether a stopped worker with a handler for taskType may be restarting. Two conditions must
+// hold. First, the stopped worker was not simply replaced: it ran at the same time as a worker whose
+// configuration is the caller's (own) or is still live. Second, at most Grace has passed since the stopped
+// worker was last seen, or since the queue or subscription got a worker again after all had stopped.
 func (f Fleet) Expects(own Setup, taskType string) bool {
 	source := own.Source()
 	others := slices.DeleteFunc(f.Of(source), func(r Registration) bool { return !r.Live(f.Now) && !bytes.Equal(r.encoded(), own.encoded()) })
@@ -54,9 +55,10 @@ func (f Fleet) Expects(own Setup, taskType string) bool {
 	})
 }
 
-// Resume returns the fleet with Registration.Resumed set as if the calling worker had registered, for a worker that
-// has not yet done so. previous is the caller's last result. Its times are kept, so that Grace does not restart at
-// every call if the worker can never register.
+// Resume is for a worker that has started but has not registered yet. If no registered worker serves the source,
+// it returns f with Resumed set to now in that source's registrations, as registering would. previous is the
+// result of the caller's last call. Its Resumed times are kept, so that the wait for other workers (Grace) does
+// not restart at every call if this worker can never register.
 func (f Fleet) Resume(source string, previous Fleet) Fleet {
 	if f.Serves(source, "") {
 		return f
@@ -84,9 +86,9 @@ func (s Setup) has(name string) bool {
 	return slices.Contains(s.Types, name) || slices.ContainsFunc(s.Projections, func(p Projection) bool { return p.Type == name })
 }
 
-// Unserved reports whether the work has no worker, and none may be starting. Below database format version 3, workers
-// of earlier releases may be running without a registration. Unserved then reports only work whose workers have
-// registered before.
+// Unserved reports whether the waiting tasks w have had no worker for longer than one may need to start. Below
+// database format version 3, workers of earlier releases may be running without a registration. Unserved then
+// reports only tasks for which a worker has registered before.
 func (f Fleet) Unserved(w Work) (_ Alarm, unserved bool) {
 	a := Alarm{Source: w.Source, Type: w.Type, Since: w.Since}
 	if registered := f.having(w.Source, w.Type); len(registered) > 0 {

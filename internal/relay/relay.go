@@ -20,11 +20,12 @@ import (
 	"oneeffect/internal/backoff"
 )
 
-// ErrPostponed is returned by Source.Send for an entry whose failure the Source has already reported, and that it will
-// list again later. The relay continues with the other entries, and does not poll faster.
+// ErrPostponed is returned by Source.Send if the Source has already reported an entry's failure, and will list the
+// entry again later. The relay continues with the other entries, and does not shorten its polling interval.
 var ErrPostponed = errors.New("the entry is postponed")
 
-// Source is an outbox whose entries, of type E, are divided into lanes.
+// Source is an outbox with entries of type E. They are divided into lanes: groups that are sent independently,
+// each identified by an L.
 type Source[L comparable, E any] interface {
 	Survey(ctx context.Context) (Survey[L], error)
 
@@ -35,27 +36,28 @@ type Source[L comparable, E any] interface {
 	// this relay should send the entry.
 	Reserve(ctx context.Context, entry E) bool
 
-	// Send sends and deletes an entry. waited is the entry's age, unless Survey reports that.
+	// Send sends an outbox entry and deletes it. waited is the entry's age. A Source that reports ages in
+	// Survey.Oldest need not set it.
 	Send(ctx context.Context, entry E) (waited time.Duration, err error)
 }
 
-// Survey is the result of one poll.
+// Survey is the result of one poll of the outbox for unsent entries.
 type Survey[L comparable] struct {
-	Lanes  []L           // the lanes that have entries to send now
-	Oldest time.Duration // age of the oldest entry, unless Send reports that
+	Lanes  []L           // the lanes (independent groups of outbox entries) that have entries to send now
+	Oldest time.Duration // the age of the oldest entry, unless Source.Send returns the ages instead
 }
 
 // Config holds the settings of a relay. Every field is required.
 type Config struct {
-	Poll        backoff.Policy // the time between surveys, which grows while no entry is sent
-	Reservation time.Duration  // how long Reserve hides an entry
-	ReserveFrom int            // a round starts to reserve entries once it has read this many
-	Concurrency int            // the most concurrent sends in one lane
-	MaxLanes    int            // the most lanes that are processed at once
+	Poll        backoff.Policy // the time between polls of the outbox; grows while no entry is sent
+	Reservation time.Duration  // how long a reserved outbox entry is hidden from the relays
+	ReserveFrom int            // a pass over the outbox starts to reserve entries once it has read this many
+	Concurrency int            // the most concurrent sends in one lane (an independent group of entries)
+	MaxLanes    int            // the most lanes (independent groups of entries) that are processed at once
 	Log         *slog.Logger
 
-	// ReportAge receives the age of the oldest entry, or 0, after each survey and round. While
-	// the outbox cannot be read, an entry may be waiting, so the age grows from its last value.
+	// ReportAge receives the age of the oldest outbox entry, or 0, after each poll and each pass over the entries.
+	// While the outbox cannot be read, an entry may be waiting, so the age grows from its last value.
 	ReportAge func(context.Context, time.Duration)
 }
 
@@ -63,16 +65,17 @@ type relay[L comparable, E any] struct {
 	Config
 	source Source[L, E]
 	rounds sync.WaitGroup
-	slots  chan struct{} // one value per round in progress
-	sent   atomic.Bool   // an entry was sent since the last survey
+	slots  chan struct{} // semaphore that limits how many lanes (groups of outbox entries) are relayed at once
+	sent   atomic.Bool   // an outbox entry was sent since the last poll (Source.Survey)
 
-	mu     sync.Mutex // guards the fields below, and the lanes
+	mu     sync.Mutex // guards the fields below, and the fields of every lane
 	lanes  map[L]*lane
-	oldest time.Duration // the age of the oldest entry at the last successful survey
-	unread time.Time     // since when all surveys have failed, or zero
+	oldest time.Duration // the age of the oldest entry at the last successful poll of the outbox
+	unread time.Time     // since when every poll for outbox entries has failed, or zero
 }
 
-// lane is the state of one group of entries, which is kept from one pass over them (a round) to the next.
+// lane is the relay's state for one group of outbox entries. It lasts from one round (a pass over the group's
+// entries) to the next.
 type lane struct {
 	running, again bool // again means that a poll found entries while a round was running
 	cursor         string
@@ -81,7 +84,7 @@ type lane struct {
 	failedAt       time.Time
 }
 
-// Run relays until ctx is cancelled, and then waits for its rounds.
+// Run sends the outbox entries of source until ctx is cancelled, and then waits for the sends in progress.
 func Run[L comparable, E any](ctx context.Context, source Source[L, E], c Config) {
 	r := &relay[L, E]{Config: c, source: source, slots: make(chan struct{}, c.MaxLanes), lanes: map[L]*lane{}}
 	defer r.rounds.Wait()
@@ -138,8 +141,8 @@ func (r *relay[L, E]) startRounds(ctx context.Context, survey Survey[L]) {
 	r.reportAge(ctx)
 }
 
-// mayHide reports whether a lane that looks empty may still have entries, which a recent failed round has reserved
-// and so hidden.
+// mayHide reports whether a group of outbox entries that looks empty may still have some. Entries that a recent
+// failed pass has reserved stay hidden until their reservation expires.
 func (r *relay[L, E]) mayHide(l *lane) bool { return time.Since(l.failedAt) < r.Reservation }
 
 func (r *relay[L, E]) runLane(ctx context.Context, name L, l *lane) {
@@ -161,7 +164,7 @@ func (r *relay[L, E]) finishRound(ctx context.Context, l *lane, result *round) (
 	if result.failed > 0 {
 		l.failedAt = time.Now()
 	}
-	if result.err != nil && result.sent == 0 && result.oldest == 0 { // the round could not read an age
+	if result.err != nil && result.sent == 0 && result.oldest == 0 { // If the round failed before it found the age of the oldest entry, extrapolate from the last known age.
 		result.oldest = l.oldest + time.Since(l.oldestAt)
 	}
 	if result.oldest > 0 || !r.mayHide(l) {

@@ -16,7 +16,8 @@ import (
 
 const pageSize, latency = 100, 10 * time.Millisecond
 
-// backlog is one lane of numbered entries. An entry whose number is in stuck is listed, but can never be reserved.
+// backlog is a fake outbox of numbered entries. An entry whose number is in stuck is listed, but the relay can
+// never reserve it for sending.
 type backlog struct {
 	mu                  sync.Mutex
 	due, stuck          []int

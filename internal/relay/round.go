@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/concurrency"
 )
 
-// round collects the results of one pass over a lane.
+// round collects the results of one pass over a lane, which is an independent group of outbox entries.
 type round struct {
 	read int // the number of entries read
 
@@ -35,15 +35,15 @@ func (r *round) add(waited time.Duration, err error) {
 	}
 }
 
-// drain sends page after page. It stops at a page on which every send fails and returns the
-// cursor after it: an outage costs one page per round, and entries that can never be sent
-// block no others.
+// drain sends outbox entries, one page at a time. It stops at a page on which every send fails, and returns the
+// cursor after that page. During an outage, each poll therefore tries only one page, and entries that can never be
+// sent do not block the others.
 func (r *relay[L, E]) drain(ctx context.Context, lane L, from string, result *round) string {
 	// After the last page, start again from the first one once, if this pass began in the middle or left a page to
 	// another replica.
 	for wrap, wrapped := from != "", false; ctx.Err() == nil; {
 		entries, next, err := r.source.Page(ctx, lane, from)
-		if err != nil { // the cursor may have expired
+		if err != nil { // drop the cursor, because it may have expired
 			result.err = cmp.Or(result.err, readError(err))
 			return ""
 		}
@@ -76,7 +76,7 @@ func (r *relay[L, E]) sendPage(ctx context.Context, entries []E, mayLeave bool, 
 		reserved = 1
 	}
 	rest := entries[reserved:]
-	rand.Shuffle(len(rest), func(i, j int) { rest[i], rest[j] = rest[j], rest[i] }) // replicas start on different entries
+	rand.Shuffle(len(rest), func(i, j int) { rest[i], rest[j] = rest[j], rest[i] }) // Shuffle, so that the relays of different processes start on different entries.
 	_ = concurrency.ForEach(len(entries), r.Concurrency, func(i int) error {        // result collects the errors
 		if !reserve || i < reserved || r.source.Reserve(ctx, entries[i]) {
 			result.add(r.source.Send(ctx, entries[i]))

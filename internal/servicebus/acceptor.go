@@ -13,7 +13,7 @@ import (
 // Accepting a session takes about 16 round trips, most of which the SDK serialises per
 // connection. While sessions are queued, a receiver therefore opens more connections.
 const (
-	maxAcceptors = 15 // in addition to the client's own connection
+	maxAcceptors = 15 // the most extra connections for accepting sessions
 	// backlogAge is the age of a received message that indicates a backlog.
 	backlogAge = 100 * time.Millisecond
 )
@@ -37,7 +37,7 @@ func (r *receiveLoop) addAcceptors(ctx, work context.Context) {
 	}
 }
 
-// acceptAll accepts sessions on a connection of its own until none is queued.
+// acceptAll opens a separate connection, and accepts and runs sessions on it until no session is available.
 func (r *receiveLoop) acceptAll(ctx, work context.Context) error {
 	sdk, err := r.Client.sdk.another()
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// notRetriedBySDK has the conditions after which the SDK does not attach again.
+// notRetriedBySDK lists the AMQP error conditions after which the SDK does not attach a link again.
 var notRetriedBySDK = []string{
 	"amqp:not-found", "amqp:not-allowed", "amqp:resource-limit-exceeded", "com.microsoft:entity-disabled",
 	"amqp:link:message-size-exceeded", "amqp:unauthorized-access",

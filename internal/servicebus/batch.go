@@ -29,7 +29,8 @@ const (
 // errNotBatched means that the caller must send its message itself.
 var errNotBatched = errors.New("not batched")
 
-// batch collects messages while the goroutine that opened it waits.
+// batch collects messages to be sent in one request. The goroutine that added the first message waits for
+// more, and then sends them.
 type batch struct {
 	messages []*azservicebus.AMQPAnnotatedMessage
 	bytes    int

@@ -19,8 +19,8 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// blockingConn blocks writes regardless of their deadline, which blocks the SDK at the same
-// place as a link that dies during a send.
+// blockingConn blocks writes and ignores their deadline. The SDK then hangs just as it does when a link dies during
+// a send.
 type blockingConn struct {
 	net.Conn
 	blocks   func(frame []byte) bool
@@ -43,7 +43,8 @@ func inRealTime(t *testing.T) (w *world, block, release func()) {
 	return w, func() { blocked.Store(true) }, release
 }
 
-// blockedAt is like inRealTime, but with a connection that blocks at the frames that blocks selects.
+// blockedAt returns a test environment that runs in real time. Its first connection hangs on each AMQP frame for
+// which blocks returns true, until release is called.
 func blockedAt(t *testing.T, blocks func(frame []byte) bool) (w *world, release func()) {
 	t.Parallel()
 	w = &world{t: t, Fixture: fixture.New(t, fixture.Options{NoDatabase: true, ServiceBus: emulator.Config{Namespace: broker.Config{

@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/content"
 )
 
-// anyBodyOf is like bodyOf, but for other producers' messages. It also accepts an empty body, and an AMQP
-// value that is a string or bytes. It converts any other value, and a sequence, to JSON.
+// anyBodyOf returns the body of a message that another system has sent. Besides binary data, it accepts an empty
+// body, and an AMQP value that is a string or bytes. It converts any other AMQP value, or a sequence, to JSON.
 func anyBodyOf(m *azservicebus.ReceivedMessage) ([]byte, error) {
 	if body, err := bodyOf(m); err == nil {
 		return body, nil
@@ -42,7 +42,8 @@ func anyBodyOf(m *azservicebus.ReceivedMessage) ([]byte, error) {
 	return text, nil
 }
 
-// bodyIsText reports whether anyBodyOf returns UTF-8, whatever charset the message names.
+// bodyIsText reports whether the body is an AMQP sequence or a non-binary AMQP value. anyBodyOf returns such a body
+// as UTF-8, whatever charset the message declares.
 func bodyIsText(m *azservicebus.ReceivedMessage) bool {
 	if m.RawAMQPMessage == nil {
 		return false

@@ -24,18 +24,19 @@ const (
 	burstTime                     = time.Second / 4
 
 	throttledWait = 2 * time.Second // the wait that Service Bus's throttling error, 50009, recommends
-	maxThrottled  = 10              // consecutive attempts of one operation
+	maxThrottled  = 10              // how many times in a row a throttled operation is tried
 )
 
-// budget paces work that could otherwise spend all credits of a namespace.
+// budget rate-limits work that could otherwise use up a Service Bus namespace's throttling credits.
 type budget struct {
-	interval time.Duration // the time in which the budget earns one credit
+	interval time.Duration // the time in which the budget allows one more Service Bus throttling credit
 
 	mu     sync.Mutex
 	paidAt time.Time // when the budget will have earned all the credits spent so far
 }
 
-// budgets holds a process's two budgets: one for operators' commands, and one for background work.
+// budgets limits how fast a process spends Service Bus credits, separately for operators' commands and for
+// background work.
 type budgets struct{ commands, background budget }
 
 func newBudgets(credits int) *budgets {
@@ -50,10 +51,12 @@ func (b *budgets) of(ctx context.Context) *budget {
 	return &b.commands
 }
 
-// page limits a request's number of messages to the credits that the budget earns in burstTime.
+// page returns how many messages to request at once: at most size, and no more than the Service Bus throttling
+// credits that this budget allows in burstTime.
 func (b *budget) page(size int) int { return min(size, max(1, int(burstTime/max(b.interval, 1)))) }
 
-// charge records spent credits, and returns when the budget will have earned them. A negative number is a refund.
+// charge records spent Service Bus throttling credits. The budget refills at a fixed rate, and charge
+// returns when it will have covered them. A negative number is a refund.
 func (b *budget) charge(credits int) time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -61,7 +64,7 @@ func (b *budget) charge(credits int) time.Time {
 	return b.paidAt
 }
 
-// spend waits until the budget allows the credits.
+// spend charges Service Bus throttling credits to the budget, and waits until the budget has earned them.
 func (b *budget) spend(ctx context.Context, credits int) error {
 	err := message.Pause(ctx, time.Until(b.charge(credits)))
 	if err != nil {
@@ -90,8 +93,8 @@ func untilAdmitted(ctx context.Context, try func() (throttled bool, err error)) 
 	}
 }
 
-// peek returns up to limit messages, once the credit budget allows it. The budget may reduce the page size, so a
-// short page does not mean that the queue has ended.
+// peek returns up to limit messages. It first waits until the client's budget of Service Bus throttling credits
+// allows the request. The budget may reduce the page size, so a short page does not mean that the queue has ended.
 func (c *Client) peek(ctx context.Context, sdk *sdkReceiver, from int64, limit int) (page []*azservicebus.ReceivedMessage, err error) {
 	b := c.budgets.of(ctx)
 	size := b.page(limit)

@@ -9,7 +9,8 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// withBudget runs a test on a Standard namespace that has dead letters. The client's Options.Credits is credits.
+// withBudget runs a test on a Standard namespace that has dead letters. credits is how many of the tier's
+// throttling credits the client assumes the namespace has per second.
 func withBudget(t *testing.T, credits, deadLetters int, lock time.Duration, test func(*testing.T, *fixture.Fixture, *Client)) {
 	t.Helper()
 	o := fixture.Options{ServiceBus: fixture.Deployed(t), Standard: true, NoDatabase: true}

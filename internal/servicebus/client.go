@@ -47,7 +47,7 @@ type Options struct {
 	// NewConn, if set, opens the connections, whatever WebSockets says.
 	NewConn func(ctx context.Context) (net.Conn, error)
 
-	// Management, if set, carries the requests of a Manager.
+	// Management, if set, is the HTTP transport for requests to the Service Bus management API.
 	Management policy.Transporter
 
 	// Throttled, if set, is called when the raw bytes from Service Bus mention throttling. A message's content can
@@ -67,7 +67,7 @@ type Options struct {
 // first use and reconnects after a failure.
 type Client struct {
 	sdk         *sdkClient
-	throttled   *atomic.Int64 // counts the calls of Options.Throttled
+	throttled   *atomic.Int64 // counts how often Service Bus throttling was detected (see Options.Throttled)
 	stranded    *strandedMessages
 	identity    *credential
 	sendTimeout time.Duration
@@ -77,7 +77,7 @@ type Client struct {
 	propagator  propagation.TextMapPropagator
 	meter       metric.Meter
 	instruments instruments
-	peer        []attribute.KeyValue // span attributes of the namespace
+	peer        []attribute.KeyValue // span attributes that identify the Service Bus namespace
 
 	mu           sync.Mutex // guards the maps; never held over I/O
 	senders      map[string]*Sender
@@ -150,14 +150,14 @@ func (o Options) check() error {
 	return errors.Join(errs...)
 }
 
-// connect creates the SDK's client. Its retries only repair links. Sender and Receiver have
+// connect creates the SDK's client. The SDK's retries serve only to repair links. Sender and Receiver have
 // their own retry loops, which observe the caller's deadline.
 //
-//   - MaxRetries must not be off. The SDK repairs a dead link only on the way from
-//     one attempt to the next: with a single attempt it would use the dead link for ever.
-//   - The defaults wait 4, 12 and 28 seconds between attempts, which is longer than
-//     every budget we have. These wait about 0.25, 0.75 and 1.75.
-//   - Settling ignores all of this and uses the defaults; see settle.go.
+//   - MaxRetries must not be off. The SDK repairs a dead link only between two attempts, so with a single
+//     attempt it would use the dead link for ever.
+//   - The default delays between attempts, 4, 12 and 28 seconds, exceed our timeouts. The delays set here are
+//     about 0.25, 0.75 and 1.75 seconds.
+//   - When it settles a message, the SDK ignores these options and uses the defaults; see settle.go.
 func (o Options) connect(dial func(context.Context, azservicebus.NewWebSocketConnArgs) (net.Conn, error)) (*azservicebus.Client, error) {
 	options := &azservicebus.ClientOptions{
 		ApplicationID: o.ApplicationID,
@@ -205,8 +205,8 @@ func (c *Client) newSender(entity string) (*Sender, error) {
 	return &Sender{client: c, entity: entity, telemetry: c.newEntityTelemetry(entity), sdk: sdk}, nil
 }
 
-// credential records whether its last token request failed, because the SDK reports that as a
-// lost connection.
+// credential records whether its last request for an Entra ID token failed, because the SDK reports such a failure
+// as a lost connection.
 type credential struct {
 	azcore.TokenCredential // nil with a connection string
 	failed                 atomic.Bool

@@ -31,7 +31,7 @@ const (
 	opDeadLetter = "dead_letter"
 )
 
-// Attributes in addition to those of the conventions.
+// Telemetry attributes that OpenTelemetry's semantic conventions do not define.
 const (
 	keyReason = attribute.Key("oneeffect.reason") // why a message was dead-lettered
 	keyState  = attribute.Key("oneeffect.state")  // which concurrency slots are counted: used, allowed or configured
@@ -50,12 +50,12 @@ var settlementNames = map[delivery.Action]struct {
 	delivery.DeadLetter: {opDeadLetter, semconv.MessagingServiceBusDispositionStatusDeadLetter},
 }
 
-// operation returns the attributes of an operation's name and type.
+// operation returns the OpenTelemetry attributes for a messaging operation's name and type.
 func operation(name string, kind attribute.KeyValue) []attribute.KeyValue {
 	return []attribute.KeyValue{semconv.MessagingOperationName(name), kind}
 }
 
-// destination returns the attributes of a queue, or of a topic and its subscription.
+// destination returns the OpenTelemetry attributes that name a queue, or a topic and its subscription.
 func destination(entity string) []attribute.KeyValue {
 	topic, subscription, ok := strings.Cut(entity, "/subscriptions/")
 	at := []attribute.KeyValue{semconv.MessagingSystemServiceBus, semconv.MessagingDestinationName(topic)}
@@ -65,15 +65,15 @@ func destination(entity string) []attribute.KeyValue {
 	return at
 }
 
-// nameOf returns the queue or topic name that ends a span's name.
+// nameOf returns the queue or topic name to use in a span's name. For a subscription, it returns the topic.
 func nameOf(entity string) string {
 	topic, _, _ := strings.Cut(entity, "/subscriptions/")
 	return topic
 }
 
-// peer returns the attributes of the namespace. network.peer.address should be an IP address,
-// but Application Insights takes a dependency's target only from it, so it holds the host
-// name.
+// peer returns the OpenTelemetry attributes of the Service Bus namespace. network.peer.address should be an IP
+// address, but holds the host name, because Application Insights takes a dependency's target only from that
+// attribute.
 func (o Options) peer() []attribute.KeyValue {
 	host := o.Namespace
 	for part := range strings.SplitSeq(o.ConnectionString, ";") {

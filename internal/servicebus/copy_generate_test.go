@@ -97,7 +97,8 @@ func keyed[K string | amqp.Symbol](g generator) (m amqp.Map) {
 // id returns an id of the nth type that AMQP allows.
 func (g generator) id(n int) any { return []any{g.name(), g.Uint64(), g.uuid(), g.bytes(9)}[n%4] }
 
-// message returns a message with every type in every section. n selects the kind of its body and its ids.
+// message returns an encoded message whose sections hold values of every AMQP type. n selects the kind of body and
+// the types of the message ID and correlation ID.
 func (g generator) message(w *world, n int) []byte {
 	must := func(b []byte, err error) []byte {
 		w.Must(err)

@@ -106,7 +106,7 @@ func (w *world) replayOne() delivery.Dead {
 // Invariant servicebus/S12: a retry or replay copies the producer's whole message, except for its id and time to live.
 func TestCopy_KeepsEveryTypeInEverySection(t *testing.T) {
 	types := len(generator{rand.New(rand.NewPCG(0, 0))}.values(1))
-	for seed := range types + 8 { // each type as the body, then sequences and data sections
+	for seed := range types + 8 { // The first seeds use each AMQP type as the body. The last eight use sequences and data sections.
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, w *world) {
 				wire, settle := w.wire(), w.serve()

@@ -6,8 +6,8 @@ import (
 	"oneeffect/emulator/amqp"
 )
 
-// wire sends and peeks messages as bytes, on a connection without the SDK or this package. go-amqp
-// only carries them as binary values, so it cannot change a type.
+// wire sends and peeks encoded messages, bypassing the SDK and this package. go-amqp carries the messages only as
+// binary values, so it cannot change the AMQP types inside them.
 type wire struct {
 	w       *world
 	session *goamqp.Session

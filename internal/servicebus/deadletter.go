@@ -137,8 +137,9 @@ func (s *Sender) Resubmit(ctx context.Context, d delivery.Dead) error {
 	return err
 }
 
-// Resubmit is like Sender.Resubmit, but for a queue. It keeps to the credit budget, and retries while it is throttled. Cancelling
-// ctx stops only the retries: a started attempt always finishes, so that it is known whether the message was sent.
+// Resubmit sends a dead letter to the named queue with Sender.Resubmit. It stays within the client's share of the
+// namespace's throttling credits, and retries while it is throttled. Cancelling ctx stops only the retries: a
+// started send always finishes, so that it is known whether the message was sent.
 func (c *Client) Resubmit(ctx context.Context, queue string, d delivery.Dead) error {
 	s, err := c.Sender(queue)
 	if err != nil {
@@ -156,7 +157,8 @@ func (c *Client) Resubmit(ctx context.Context, queue string, d delivery.Dead) er
 	})
 }
 
-// WhenThrottled calls report in another goroutine when a send first gets server-busy. It is not called after stop has returned.
+// WhenThrottled calls report, in another goroutine, the first time that a send gets a server-busy error. report is
+// not called after stop has returned.
 func (c *Client) WhenThrottled(report func(cause error)) (stop func()) {
 	t, stopped, wg := NewThrottle(), make(chan struct{}), new(sync.WaitGroup)
 	unwatch := c.watchBusy(t)

@@ -100,7 +100,8 @@ func TestBrowse_TimesOutAndClassifiesErrors(t *testing.T) {
 	})
 }
 
-// refs returns a Ref for each sequence number. If no dead letter has a number, its Ref matches no message.
+// refs returns a Ref for each sequence number. A number that belongs to no dead letter gets a Ref that matches no
+// message.
 func (w *world) refs(sequences ...int64) []delivery.Ref {
 	all, err := w.client.DeadLetters("tasks").Browse(w.t.Context(), 0, 1000)
 	w.Must(err)
@@ -175,8 +176,8 @@ func TestRemove_GivesBackWhatItCouldNotComplete(t *testing.T) {
 	})
 }
 
-// If several goroutines attached the link at once, all but one would wait on the SDK's
-// mutex. Virtual time would stop, and this test would hang.
+// Only one goroutine may attach the AMQP link. If several did at once, all but one would wait on the SDK's mutex.
+// That stops synctest's virtual clock, so this test would hang.
 func TestRemove_ReturnsTheOthersOverOneLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.deadLetter("OutcomeUnknown", "a", "b", "c", "d", "e")

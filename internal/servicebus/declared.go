@@ -69,7 +69,7 @@ func shorter(a, b time.Duration) time.Duration {
 	return min(a, b)
 }
 
-// declaration is one entity of the file.
+// declaration is a queue, topic or subscription in a configuration file for Microsoft's Service Bus emulator.
 type declaration struct {
 	Name       string
 	Properties struct {

@@ -11,14 +11,14 @@ import (
 // entities than that have a send in progress.
 const maxDestinations = 256
 
-// pooledSender is a sender of SendTo. Client.mu guards users.
+// pooledSender is a Sender that calls of SendTo share. Client.mu guards the field users.
 type pooledSender struct {
 	*Sender
 	users int
 }
 
-// SendTo is like [Sender.SendMessage], but for an entity that a user's code names, of which there may be any
-// number. It closes the least recently used senders, but none that [Client.Sender] has returned.
+// SendTo is like [Sender.SendMessage], but for a queue or topic that the user's code names. There may be any number
+// of those, so SendTo closes its least recently used senders. It never closes a sender from [Client.Sender].
 func (c *Client) SendTo(ctx context.Context, entity string, m *azservicebus.Message) error {
 	d, err := c.useDestination(entity)
 	if err != nil {

@@ -114,7 +114,7 @@ func TestFilter_RetryAndReplayKeepTheValues(t *testing.T) {
 			if err != nil || len(dead) != 1 || dead[0].MessageID == "1" || dead[0].Properties["total"] != amqpvalue.Decimal("129.50") {
 				t.Fatalf("the dead letters are %.300v, %v; want the retry", dead, err)
 			}
-			other, err := w.dial("taskctl").Sender("orders") // a new connection, whose filter has never received the decimal
+			other, err := w.dial("taskctl").Sender("orders") // a new connection, which cannot rely on state from having received the decimal
 			w.Must(err)
 			w.Must(other.Resubmit(t.Context(), dead[0]))
 			_, err = w.client.DeadLetters("tasks").Remove(t.Context(), []delivery.Ref{dead[0].Ref()})
@@ -157,8 +157,8 @@ func TestFilter_CoversBatchesSchedulingAndDeferral(t *testing.T) {
 			w.Must(receiver.DeferMessage(ctx, received[0], nil))
 			deferred, err := receiver.ReceiveDeferredMessages(ctx, []int64{*received[0].SequenceNumber}, nil)
 			w.Must(err)
-			// If the filter had sent the stand-in string instead of the real decimal, that string would come back
-			// wrapped in a second stand-in.
+			// The connection's filter must turn the string that stands in for an AMQP decimal back into a decimal
+			// before sending. Had it sent the string, the string would come back wrapped in a second stand-in.
 			if got := deferred[0].ApplicationProperties["total"]; got != decimalStandIn {
 				t.Errorf("message %s has %q, want %q", deferred[0].MessageID, got, decimalStandIn)
 			}
@@ -180,7 +180,7 @@ func (c replacingConn) Read(p []byte) (int, error) {
 
 func TestFilter_DeadLettersOnlyTheUndecodableMessage(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
-		w.wrap = func(c net.Conn) net.Conn { return replacingConn{c, "\xa0\x03xxx", "\xa1\x03xxx"} } // a string in a data section
+		w.wrap = func(c net.Conn) net.Conn { return replacingConn{c, "\xa0\x03xxx", "\xa1\x03xxx"} } // Make the message undecodable, by turning the binary value of its data section into a string.
 		for size := 1; size <= 5; size++ {
 			w.sendRaw("tasks", unusual(strconv.Itoa(size), size))
 		}

@@ -17,9 +17,9 @@ const (
 	defaultMaxDelivery = 10 // the default MaxDeliveryCount of Service Bus
 )
 
-// FindDeadLetters returns the queue that holds the dead letters of an entity: errorQueue if it is
-// set, and otherwise the entity's own or the one that it forwards them to. Finding the latter
-// requires management rights.
+// FindDeadLetters returns the queue that holds the dead letters of an entity. That is errorQueue if it is set.
+// Otherwise it is the entity's dead-letter queue, or the queue to which the entity forwards its dead letters.
+// Finding the forwarding destination requires management rights.
 func (c *Client) FindDeadLetters(ctx context.Context, entity, errorQueue string) (delivery.DeadLetterQueue, error) {
 	if errorQueue == "" {
 		own := c.DeadLetters(entity)
@@ -45,14 +45,14 @@ func (c *Client) FindDeadLetters(ctx context.Context, entity, errorQueue string)
 	return q, nil
 }
 
-// checkNotForwarding returns ErrForwarded if the entity forwards its messages. They then fail at
-// the destination, so its own empty dead-letter queue would mislead.
+// checkNotForwarding returns ErrForwarded if the entity auto-forwards its messages. Failed messages are then
+// dead-lettered at the destination, so the entity's own empty dead-letter queue would mislead an operator.
 func (c *Client) checkNotForwarding(ctx context.Context, entity string) error {
 	itself := &DeadLetterQueue{client: c, queue: entity, source: entity}
 	if err := itself.withReceiver(ctx, func(sdk *sdkReceiver) error { return attachForCommand(ctx, sdk) }); errors.Is(err, delivery.ErrDeadLettersForwarded) {
 		return fmt.Errorf("%w: %w", message.ErrRefused, delivery.ErrForwarded)
 	}
-	return nil // any other error, such as that of a session queue, does not concern its dead letters
+	return nil // Other errors, such as the one for a queue that requires sessions, do not affect reading the dead letters.
 }
 
 func (c *Client) settings(ctx context.Context, entity string) (Entity, error) {
@@ -68,7 +68,7 @@ func (c *Client) settings(ctx context.Context, entity string) (Entity, error) {
 	return manager.Queue(ctx, entity)
 }
 
-// entityName returns the entity of a forwarding setting, which is a name or a URL.
+// entityName extracts the queue or topic name from an auto-forwarding setting, which is either a name or a URL.
 func entityName(setting *string) string {
 	if u, err := url.Parse(value(setting)); err == nil && u.Host != "" {
 		return strings.Trim(u.Path, "/")

@@ -19,14 +19,14 @@ import (
 	"oneeffect/internal/message"
 )
 
-// ErrStopping is the cause of a handler's cancellation at the end of the grace period.
+// ErrStopping is the cause with which a handler's context is cancelled when the shutdown's grace period ends.
 var ErrStopping = errors.New("shutting down: the grace period has expired")
 
 // errLockLost means that another receiver has the message, or soon will.
 var errLockLost = errors.New("the lock is lost")
 
-// translate wraps an SDK error in one of the errors of package message. An operation that is
-// not known to have been rejected may have been applied: ErrUnknown.
+// translate wraps an SDK error in one of the errors of package message. Unless Service Bus is known to have
+// rejected the operation, it uses message.ErrUnknown, because the operation may have been applied.
 func translate(op string, err error) error {
 	if err == nil {
 		return nil
@@ -72,7 +72,7 @@ func conditionOf(err error) amqp.ErrCond {
 	return ""
 }
 
-// AMQP conditions that the SDK passes through.
+// AMQP error conditions that the Service Bus SDK returns without translating them.
 const (
 	condEntityDisabled = amqp.ErrCond("com.microsoft:entity-disabled")
 	condServerBusy     = amqp.ErrCond("com.microsoft:server-busy")
@@ -103,7 +103,7 @@ var conditions = map[amqp.ErrCond]error{
 // ErrUnavailable means that Service Bus responds, but accepts no message for an entity at present.
 var ErrUnavailable = errors.New("unavailable")
 
-// ErrThrottled marks throttling that no AMQP error reports.
+// ErrThrottled is added to an error that throttling caused, if that error lacks the AMQP condition for throttling.
 var ErrThrottled = errors.New("throttled by Service Bus")
 
 // unavailable has the cause and the fix for each transient rejection of a send.
@@ -115,7 +115,7 @@ var unavailable = map[amqp.ErrCond]string{
 }
 
 // WhyUnavailable returns the cause and the fix if err is a transient rejection by Service Bus, or "".
-// It reads the text, because the SDK's codes hide the condition.
+// It matches the error's text, because the SDK's error codes hide the AMQP error condition.
 func WhyUnavailable(err error) string {
 	if err == nil {
 		return ""
@@ -123,7 +123,7 @@ func WhyUnavailable(err error) string {
 	if busy(err) || errors.Is(err, ErrThrottled) {
 		return unavailable[condServerBusy]
 	}
-	text := strings.ToLower(err.Error()) // amqpfilter changes the case of some conditions
+	text := strings.ToLower(err.Error()) // package amqpfilter changes the letter case of some AMQP error conditions
 	for _, condition := range slices.Sorted(maps.Keys(unavailable)) {
 		if strings.Contains(text, string(condition)) {
 			return unavailable[condition]
@@ -176,7 +176,7 @@ func forwards(err error) bool {
 	return invalid && strings.Contains(err.Error(), "auto-forwarding enabled")
 }
 
-// full reports whether a send was rejected because the entity has reached its size.
+// full reports whether a send was rejected because the entity has reached its maximum size.
 func full(err error) bool { return conditionOf(err) == amqp.ErrCondResourceLimitExceeded }
 
 const noRemedy = "none needed: receiving resumes when Service Bus responds"

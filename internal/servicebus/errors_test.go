@@ -10,7 +10,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// rewordedResponse is an error response on the management link, as a later SDK may report it.
+// rewordedResponse is an error response on the management link whose text has changed, as it may in a later SDK.
 type rewordedResponse int
 
 func (rewordedResponse) Error() string  { return "another text" }

@@ -42,8 +42,8 @@ func TestFailover_ReceiverResumesWithinAMinute(t *testing.T) {
 						defer load.run(w, client, moved)()
 						time.Sleep(time.Until(moved))
 						failOver(rules...)
-						// The extra session acceptors may find the first message. They have stopped by the second one, which
-						// the receive loop must find itself.
+						// Send two messages. Additional goroutines that accept sessions may find the first. They have stopped before the
+						// second is sent, so the receive loop must find that one itself.
 						for _, at := range []time.Duration{0, 55 * time.Second} {
 							time.Sleep(time.Until(moved.Add(at)))
 							load.send(w, w.client, "new", at.String())
@@ -73,7 +73,8 @@ func (l failoverLoad) send(w *world, c *Client, session, id string) {
 	w.Must(s.Send(w.Context(), m))
 }
 
-// run starts a receiver on its backlog. A message takes three seconds, if it starts before busyUntil.
+// run sends a backlog of messages, and then starts a receiver. Until busyUntil, the receiver's handler takes three
+// seconds per message.
 func (l failoverLoad) run(w *world, c *Client, busyUntil time.Time) (stop func()) {
 	r := w.receiver()
 	if l.entity != r.Queue {

@@ -250,7 +250,8 @@ func TestSettle_SurvivesLostResponse(t *testing.T) {
 func TestSettle_IsRepeatedWhenItsLinkCloses(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		defer w.run(w.receiver(), complete)()
-		// The SDK ignores a detach until its deadline, and reports a lost connection when it has no retry left.
+		// Test two faults. After a detach, the SDK keeps waiting until the call's deadline. After a dropped
+		// connection, it reports the loss only once it has used up its retries.
 		for i, rule := range []control.Rule{{Do: "detach", Condition: "amqp:link:detach-forced", Times: 1}, {Do: "drop", Times: 5}} {
 			w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "complete"}, Times: 1})
 			rule.Match.Operation = "renew-lock"

@@ -11,8 +11,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// handleAll processes d and then further deliveries. Up to Slots goroutines stay idle
-// between messages, because a new one must grow a stack as deep as the SDKs need.
+// handleAll processes d, and then further deliveries from r.handoff. Up to Slots idle goroutines are kept for reuse,
+// because a new goroutine would first have to grow its stack for the SDKs' deep calls.
 func (r *receiveLoop) handleAll(work context.Context, d *lockedMessage) {
 	for d != nil {
 		r.handleAndSettle(work, d)
@@ -67,8 +67,8 @@ func (r *receiveLoop) handleAndSettle(work context.Context, d *lockedMessage) (s
 	return err == nil && action != delivery.Leave
 }
 
-// report calls Handled, if it is set. A lost lock is not reported as a repeated failure of the message, because any
-// delivery can lose its lock.
+// report passes the result of a delivery to the Handled callback, if that is set. A lost lock is not reported as a
+// repeated failure of the message, because any delivery can lose its lock.
 func (r *receiveLoop) report(d delivery.Delivery, finished bool, err error) {
 	if r.Handled != nil {
 		lockLost := errors.Is(err, errLockLost) || errors.Is(err, errLockExpired)

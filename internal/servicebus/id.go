@@ -22,8 +22,8 @@ func correlationIDOf(m *azservicebus.ReceivedMessage) string {
 	return idText(m.RawAMQPMessage.Properties.CorrelationID)
 }
 
-// idText converts an AMQP id, which may also be a number, a UUID or bytes. The SDK reports
-// those as empty. Stored claims depend on this function: never change its result.
+// idText converts an AMQP message id to text. The id may be a number, a UUID or bytes, which the SDK
+// reports as an empty string. Stored claims depend on this function: never change its result.
 func idText(id any) string {
 	switch id := id.(type) {
 	case nil:

@@ -14,8 +14,8 @@ const (
 	// pingAfter is the longest wait of one receive call. A receiver must recover within a minute (servicebus/S8),
 	// and this leaves half of that for reconnecting.
 	pingAfter = 25 * time.Second
-	// checkPoll is how long a receive call waits while checkIdle's check runs. Receiving must continue meanwhile,
-	// because the SDK releases the messages that arrive between calls.
+	// checkPoll is how long a receive call waits while an idle link's connection is being checked. Receiving must
+	// continue during the check, because the SDK releases the messages that arrive between calls.
 	checkPoll = 500 * time.Millisecond
 )
 
@@ -47,8 +47,9 @@ func (r *receiveLoop) idleWait() time.Duration {
 	return wait
 }
 
-// checkIdle checks in the background whether a new link can attach, or collects the result of that check. It returns
-// errIdle only after a check has passed, because the current link may be the only one that works.
+// checkIdle starts a background check of whether a new link can attach, or collects that check's result. It
+// returns errIdle, which replaces the current link, only after a check has passed. Until then, the current link may
+// be the only one that works.
 func (r *receiveLoop) checkIdle(ctx context.Context, waited time.Duration) error {
 	s := &r.link.idle
 	s.waited += waited

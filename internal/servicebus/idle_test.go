@@ -20,8 +20,8 @@ func (c formerConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(bytes.ReplaceAll(p, []byte("worker-2"), []byte("former-2")))
 }
 
-// beforeFailover returns a client whose connections reach a working namespace until failOver is called.
-// That namespace then closes nothing, but applies the rules.
+// beforeFailover returns a client that connects to a separate namespace until failOver is called, and to w's after
+// that. The old namespace leaves its connections open, and applies the fault rules that were passed to failOver.
 func (w *world) beforeFailover() (c *Client, failOver func(...control.Rule)) {
 	former, moved := w.OtherServiceBus(w.config), make(chan struct{})
 	c, err := Dial(Options{ConnectionString: connectionString, ApplicationID: "worker-2", Log: w.client.log, NewConn: func(ctx context.Context) (net.Conn, error) {

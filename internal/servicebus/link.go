@@ -14,7 +14,7 @@ import (
 // If it is idle for too long, the receive loop replaces the whole link.
 type link struct {
 	sdk        *sdkReceiver
-	attachedAt time.Time      // when it was last confirmed as attached; zero if it is not
+	attachedAt time.Time      // when the link was last confirmed as attached; zero if it is not attached
 	failures   atomic.Int64   // failures that the receive loop has seen
 	unsettled  sync.WaitGroup // counts the messages that were received on this link and are not settled
 
@@ -113,7 +113,8 @@ func (r *receiveLoop) attach(ctx context.Context) error {
 	return err
 }
 
-// markDetached records a link failure. The backoff restarts if the link had been attached for long.
+// markDetached records a link failure. If the link had been attached for longer than reconnect.Max, the reconnect
+// backoff starts again from its minimum.
 func (r *receiveLoop) markDetached() {
 	if since := r.link.attachedAt; !since.IsZero() && time.Since(since) > reconnect.Max {
 		r.outage.failures, r.outage.closed = 0, 0
@@ -127,7 +128,7 @@ type outage struct {
 	failures int       // consecutive failures
 	closed   int       // consecutive links that attached and then failed to receive
 	since    time.Time // when the outage began; zero while receiving
-	remedy   string    // the last remedy logged
+	remedy   string    // the last advice logged on how to fix the failure
 	mode     string    // the last receive mode logged
 }
 
@@ -135,13 +136,14 @@ type outage struct {
 // receiver as ready.
 func (o *outage) keepsClosing() bool { return o.closed >= 3 }
 
-// provenAfter is how long a link that delivers no message must stay open to end an outage (S8). The
-// response to a ping proves nothing, because it arrives on the management link.
+// provenAfter is how long a link that delivers no message must stay open before an outage counts as over
+// (servicebus/S8). A response to a ping does not show that the link works, because it arrives on the management
+// link.
 const provenAfter = 5 * time.Second
 
-// reportOutage records a failure and returns the backoff. It warns once per outage, and again
-// if the remedy changes (S8). A closed link is a warning only if that repeats: reattaching
-// reveals the cause, if any.
+// reportOutage records a failure to receive, and returns the backoff. It logs a warning once per outage, and again
+// if the suggested fix changes (servicebus/S8). A closed link causes a warning only if it keeps closing, because
+// reattaching reveals the cause, if any.
 func (r *receiveLoop) reportOutage(ctx context.Context, err error) time.Duration {
 	r.estimate.reset()
 	t := &r.outage

@@ -64,7 +64,7 @@ func (l *renewer) stopAndWait() {
 	}
 }
 
-// renewMessage renews a message's lock. Losing it does not interrupt the handler (S2).
+// renewMessage renews a message's lock. Losing the lock does not interrupt the handler (servicebus/S2).
 func (r *receiveLoop) renewMessage(ctx context.Context, d *lockedMessage) {
 	attrs := d.logAttrs()
 	r.renewLoop(ctx, d.Received, d.Lock, func(ctx context.Context) error {

@@ -23,8 +23,8 @@ const (
 // above the configured one.
 type lockEstimate struct {
 	mu         sync.Mutex
-	upperBound time.Duration // the smallest upper bound; zero if there is none
-	local      time.Duration // the largest local estimate, since delays only reduce it
+	upperBound time.Duration // the smallest LockedUntil minus EnqueuedTime seen; zero if there is none
+	local      time.Duration // the largest estimate by the local clock; delivery delays can only make such an estimate too small
 	reported   time.Duration
 }
 
@@ -36,7 +36,8 @@ func (e *lockEstimate) reset() {
 	e.upperBound, e.local = 0, 0
 }
 
-// observe returns the lock duration, and whether it differs from the previous result.
+// observe updates the estimate from one message: bound is its LockedUntil minus EnqueuedTime, and local is its
+// LockedUntil minus the local time. It returns the estimated lock duration, and whether that has changed.
 func (e *lockEstimate) observe(configured, bound, local time.Duration) (lock time.Duration, changed bool) {
 	bound, local = bound.Round(time.Second), local.Round(time.Second)
 	e.mu.Lock()
@@ -58,7 +59,8 @@ func (e *lockEstimate) observe(configured, bound, local time.Duration) (lock tim
 	return lock, changed
 }
 
-// observeLock returns the entity's lock duration, given one more observation.
+// observeLock updates and returns the estimate of the entity's lock duration. For a received message, bound is
+// LockedUntil minus EnqueuedTime, and local is LockedUntil minus the local time.
 func (r *receiveLoop) observeLock(ctx context.Context, bound, local time.Duration) time.Duration {
 	lock, changed := r.estimate.observe(r.LockDuration, bound, local)
 	if changed && lock != r.LockDuration {

@@ -65,7 +65,7 @@ func Manage(o Options) (*Manager, error) {
 	return &m, nil
 }
 
-// Queue reads a queue.
+// Queue reads a queue's properties from the management API.
 func (m *Manager) Queue(ctx context.Context, name string) (Entity, error) {
 	response, err := m.sdk.GetQueue(ctx, name, nil)
 	if err := translateRead("read queue "+name, response, err); err != nil {
@@ -109,8 +109,8 @@ func (m *Manager) Subscription(ctx context.Context, topic, name string) (Entity,
 	return m.subscription(ctx, topic, name, parent.TopicProperties)
 }
 
-// SubscriptionAlone reads a subscription without its topic, which needs no right on the topic.
-// The topic's settings, and therefore the TTL, are zero.
+// SubscriptionAlone reads a subscription's settings but not its topic's, so it needs no permission on the topic.
+// In the result, the topic's settings and therefore the TTL are zero.
 func (m *Manager) SubscriptionAlone(ctx context.Context, topic, name string) (Entity, error) {
 	return m.subscription(ctx, topic, name, admin.TopicProperties{})
 }
@@ -165,7 +165,7 @@ func (m *Manager) MakeTopic(ctx context.Context, topic string, e Entity) error {
 
 func (e Entity) autoDelete() *string { return isoDuration(max(e.DeleteAfterIdle, 5*time.Minute)) }
 
-// isoDuration returns nil for zero, which selects the default of Service Bus.
+// isoDuration formats d as an ISO 8601 duration. For zero it returns nil, so that Service Bus uses its default.
 func isoDuration(d time.Duration) *string {
 	if d == 0 {
 		return nil
@@ -246,7 +246,7 @@ const (
 	emulatorManagementPort = "5300"
 )
 
-// emulatorTransport sends management requests without TLS, which the SDK cannot.
+// emulatorTransport sends management requests to an emulator over plain HTTP. The SDK itself supports only HTTPS.
 type emulatorTransport struct {
 	dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -258,7 +258,7 @@ func (t emulatorTransport) Do(r *http.Request) (*http.Response, error) {
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: t.dial}
 	if port == "" || port == emulatorAMQPPort {
 		transport.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
-			brief, cancel := context.WithTimeout(ctx, 2*time.Second) // a firewall may drop the attempt
+			brief, cancel := context.WithTimeout(ctx, 2*time.Second) // a firewall may silently drop packets to this port
 			defer cancel()
 			if conn, err := t.dial(brief, network, net.JoinHostPort(host, emulatorManagementPort)); err == nil {
 				return conn, nil

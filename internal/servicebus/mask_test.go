@@ -28,7 +28,8 @@ func TestMask_DetachBetweenReceivesDoesNotSpin(t *testing.T) {
 	})
 }
 
-// A detach must not make the SDK spin on a link that has never delivered a message, as while Receiver.Gate is closed.
+// The SDK must not enter a busy loop if a link is detached before its first message. A link gets no messages while
+// Receiver.Gate blocks, for example.
 // Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
 func TestMask_DetachBeforeTheFirstMessageDoesNotSpin(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {

@@ -23,15 +23,16 @@ type lockedMessage struct {
 	renewer      renewer // unused in a session
 	bodyErr      error   // set if the body cannot be read
 	tooLarge     bool    // a scheduled retry exceeds the size limit
-	released     bool    // the message's session must close, so that another receiver gets it
+	released     bool    // the message's session must close, so that another receiver can accept the session
 	returned     bool    // the message is given back to Service Bus without being handled
 	sentOnLink   bool    // a settlement was sent on the link; go-amqp would report a second as done without sending it
 
 	session *session // nil outside a session
 }
 
-// lockedOnLink wraps a message that arrived on the current link at the time received. Service Bus locked it slightly
-// earlier, so a broker time that is derived from the lock lags by the transit time, and is never ahead.
+// lockedOnLink wraps a message that arrived on the current link; received is its time of arrival. Service
+// Bus locked the message slightly earlier. So an estimate of the broker's clock that is based on the lock lags by
+// the transit time, and is never ahead.
 func (r *receiveLoop) lockedOnLink(ctx context.Context, m *azservicebus.ReceivedMessage, received time.Time) *lockedMessage {
 	r.link.unsettled.Add(1)
 	d := r.newLockedMessage(m, received)
@@ -50,7 +51,7 @@ func (r *receiveLoop) lockedOnLink(ctx context.Context, m *azservicebus.Received
 	return d
 }
 
-// newLockedMessage sets the fields that do not depend on a link or session.
+// newLockedMessage wraps a received message. The caller sets the fields that depend on the link or session.
 func (r *receiveLoop) newLockedMessage(m *azservicebus.ReceivedMessage, receivedAt time.Time) *lockedMessage {
 	d := &lockedMessage{sdk: m, Delivery: delivery.Delivery{
 		Metadata:      metadataOf(m),

@@ -24,7 +24,8 @@ func metadataOf(m *azservicebus.ReceivedMessage) delivery.Metadata {
 	if id, ok := m.ApplicationProperties[delivery.PropertyOriginalID].(string); ok {
 		meta.OriginalID = amqpvalue.Text(id)
 		meta.OriginalIDType, _ = m.ApplicationProperties[delivery.PropertyOriginalIDType].(string)
-		// This is a retry or replay, whose own time to live is only the queue's default. The property has the expiry.
+		// This is a retry or replay, whose own time to live is only the queue's default. An application property has the
+		// expiry time of the original message.
 		meta.ExpiresAt = timeProperty(m, delivery.PropertyExpiresAt)
 	} else {
 		meta.OriginalIDType, meta.ExpiresAt = idTypeOf(m), expiryOf(m)
@@ -46,8 +47,8 @@ func textOf(field *string) string { return amqpvalue.Text(value(field)) }
 // unlimitedTTL is the largest time to live that fits in an AMQP header, 49 days. Any longer TTL has this value too.
 const unlimitedTTL = math.MaxUint32 * time.Millisecond
 
-// expiryOf returns when a producer's message expires, or zero. Service Bus has already
-// applied the entity's default time to live, which cannot be told from the producer's.
+// expiryOf returns when a message's time to live expires, or zero if it never does. That may be the entity's
+// default time to live, which a receiver cannot distinguish from one that the producer has set.
 func expiryOf(m *azservicebus.ReceivedMessage) time.Time {
 	if ttl := value(m.TimeToLive); ttl == 0 || ttl >= unlimitedTTL {
 		return time.Time{}

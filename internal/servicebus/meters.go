@@ -47,7 +47,7 @@ func newInstruments(meter metric.Meter) (instruments, error) {
 	return i, errors.Join(append(errs[:], b.Err)...)
 }
 
-// seconds are the histogram buckets that the conventions recommend.
+// seconds are the duration histogram buckets that OpenTelemetry's semantic conventions recommend.
 var seconds = metric.WithExplicitBucketBoundaries(0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10)
 
 // entityTelemetry holds an entity's attribute sets. They are built once, because building one costs
@@ -96,7 +96,7 @@ func (c *Client) newEntityTelemetry(entity string) *entityTelemetry {
 	return s
 }
 
-// options returns the measurement options of an operation.
+// options returns the attributes of a Service Bus operation, as options for counters and for histograms.
 func (s *entityTelemetry) options(operation string, extra ...attribute.KeyValue) ([]metric.AddOption, []metric.RecordOption) {
 	attrs := slices.Concat(s.attrs, []attribute.KeyValue{semconv.MessagingOperationName(operation)}, extra)
 	set := metric.WithAttributeSet(attribute.NewSet(slices.DeleteFunc(attrs, func(kv attribute.KeyValue) bool {
@@ -164,7 +164,7 @@ func (r *receiveLoop) countSettled(ctx context.Context, action delivery.Action, 
 	}
 }
 
-// watchSlots reports the receiver's slots until stop is called.
+// watchSlots exports the numbers of used, allowed and configured slots as a metric, until stop is called.
 func (r *receiveLoop) watchSlots() (stop func(), err error) {
 	options := map[string]metric.ObserveOption{}
 	for _, state := range []string{"used", "allowed", "configured"} {

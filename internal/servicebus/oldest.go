@@ -24,9 +24,9 @@ const (
 // ErrBacklogUnknown reports that Oldest found no waiting message, but cannot rule one out.
 var ErrBacklogUnknown = errors.New("a peek cannot measure the backlog")
 
-// Oldest returns the time since which the oldest message in the entities has waited, or zero if none waits. An
-// entity is a queue or "topic/subscriptions/name"; an empty one is skipped. An older message may
-// exist behind many scheduled ones, or in an entity that the error names. It locks nothing.
+// Oldest returns the time since which the oldest message in the entities has waited, or zero if none waits. It
+// locks no message. An entity is a queue or "topic/subscriptions/name"; an empty name is skipped. Oldest may miss
+// an older message that is behind many scheduled ones, or in an entity for which it returns an error.
 func (c *Client) Oldest(ctx context.Context, entities ...string) (oldest time.Time, failed error) {
 	for _, entity := range entities {
 		if entity == "" {
@@ -59,7 +59,7 @@ func (c *Client) oldest(ctx context.Context, entity string) (time.Time, error) {
 		return page, translate("peek "+entity, err)
 	}}
 	err = s.run()
-	sessions := conditionOf(err) == amqp.ErrCondNotAllowed && !forwards(err) // the SDK peeks only in a session that it has locked
+	sessions := conditionOf(err) == amqp.ErrCondNotAllowed && !forwards(err) // An entity that requires sessions rejects the peek: the SDK can peek only within a session that it has locked.
 	unknown := fmt.Errorf("%w: %s has too many scheduled messages", ErrBacklogUnknown, entity)
 	if sessions {
 		unknown = fmt.Errorf("%w: %s requires sessions", ErrBacklogUnknown, entity)

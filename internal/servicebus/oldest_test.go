@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// fill sends n messages to orders, which are due after the delay.
+// fill sends n messages to the queue "orders". The messages become available after the delay.
 func (w *world) fill(n int, delay time.Duration) {
 	sender, err := w.ServiceBusSDK("producer").NewSender("orders", nil)
 	w.Must(err)

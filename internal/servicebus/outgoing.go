@@ -16,7 +16,7 @@ import (
 // SendMessage is like Send, but for a user's message, which it does not modify. The error wraps
 // delivery.ErrTooLarge if the message exceeds a limit, and ErrUnauthorized if a role is missing.
 func (s *Sender) SendMessage(ctx context.Context, m *azservicebus.Message) error {
-	ctx = s.client.extract(ctx, m.ApplicationProperties) // a message may continue a trace of its own
+	ctx = s.client.extract(ctx, m.ApplicationProperties) // continue the trace in the message's properties, if any
 	err := s.sendTraced(ctx, annotated(m), value(m.CorrelationID), false)
 	switch {
 	case conditionOf(err) == amqp.ErrCondMessageSizeExceeded:
@@ -69,7 +69,8 @@ func annotated(m *azservicebus.Message) *azservicebus.AMQPAnnotatedMessage {
 	return out
 }
 
-// literal escapes user text, so that amqpfilter cannot mistake it for the stand-in string of an AMQP value.
+// literal escapes a user's string. Package amqpfilter passes some AMQP values through the SDK as specially marked
+// strings, and must not mistake user text for one of those.
 func literal(s *string) *string {
 	if s == nil {
 		return nil
@@ -77,7 +78,7 @@ func literal(s *string) *string {
 	return new(amqpvalue.Literal(*s))
 }
 
-// Link is a sender without retries or telemetry, for a caller that has its own.
+// Link is a Service Bus sender without retries or telemetry, for a caller that provides both itself.
 type Link struct{ *sdkSender }
 
 // Link opens a link to a queue or topic without any I/O.

@@ -10,13 +10,14 @@ import (
 	"oneeffect/internal/amqpvalue"
 )
 
-// packed returns a copy of a received value that go-amqp encodes no larger than it arrived. A plain copy could exceed
-// the size limit: go-amqp writes every list and map in the long form, and checks the size before amqpfilter turns
-// stand-in strings back into the values that they replace.
+// packed copies a received AMQP value, in a form that go-amqp encodes no larger than it arrived. A plain copy could
+// exceed the message size limit, for two reasons. go-amqp writes every list and map in the long form. It also
+// checks the size while some values are still placeholder strings, which amqpfilter restores only later.
 var packed = packer(asVerbatim((*amqp.Message).Marshal))
 
-// packer builds the function packed. wrap makes go-amqp send an already encoded value unchanged. That relies on
-// undocumented behaviour, so packer tests it first. If the test fails, copies are correct but may be larger.
+// packer returns a function that copies a received AMQP value without making its encoding larger. The argument wrap
+// makes go-amqp send an already encoded value unchanged. That relies on undocumented behaviour, so packer tests
+// wrap first. If the test fails, copies are correct but may be larger.
 func packer(wrap func(amqpvalue.Value) any) func(any) any {
 	sample := amqpvalue.Compound(amqpvalue.List8, 1, []byte{amqpvalue.True})
 	if sent, err := encodeValue(wrap(sample)); err != nil || !bytes.Equal(sent, sample) {
@@ -44,8 +45,8 @@ func encodeValue(v any) (amqpvalue.Value, error) {
 	return encoded, nil
 }
 
-// verbatim is an encoded value, which go-amqp sends by calling Marshal. B is go-amqp's buffer. It has
-// no constraint, so that a change to that internal type cannot break the build.
+// verbatim is an AMQP value that is already encoded. go-amqp sends it unchanged by calling Marshal. B is go-amqp's
+// internal buffer type. B is unconstrained, so that a change to that type cannot break the build.
 type verbatim[B any] amqpvalue.Value
 
 func (v verbatim[B]) Marshal(buffer B) error {
@@ -57,7 +58,8 @@ func (v verbatim[B]) Marshal(buffer B) error {
 	return nil
 }
 
-// asVerbatim infers B from a method that uses it, because go-amqp does not export that type.
+// asVerbatim returns a function that converts an encoded value to verbatim[B]. B is go-amqp's buffer type, which
+// cannot be named here, so the argument serves only to let the compiler infer it.
 func asVerbatim[B any](func(*amqp.Message, B) error) func(amqpvalue.Value) any {
 	return func(v amqpvalue.Value) any { return verbatim[B](v) }
 }

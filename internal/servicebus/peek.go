@@ -12,9 +12,11 @@ const (
 	// firstResponse is the timeout of the first attempt of a repeatable management request. It is needed because
 	// the SDK keeps waiting for the response if only the request link closes. It is longer than the SDK's retries
 	// after throttling, and doubles with each attempt, because the network may just be slow.
-	firstResponse   = 5 * time.Second
-	requestAttempts = 4 // limits the attempts of a request, and a removal's consecutive sweeps without progress
-	maxStrikes      = 2 // failed peeks at LastSequence after which ping peeks at the first message instead
+	firstResponse = 5 * time.Second
+	// requestAttempts limits the attempts of a management request. It also limits how many consecutive passes
+	// over the queue may make no progress while dead letters are being removed.
+	requestAttempts = 4
+	maxStrikes      = 2 // after this many failed peeks at LastSequence, ping peeks at the first message instead
 )
 
 // PeekMessages peeks at messages. If the link fails or does not respond, it repeats the peek on a new link, so that
@@ -50,8 +52,8 @@ func (r *sdkReceiver) needsNewLink(err error) bool {
 	return useAttach.failed(err)
 }
 
-// LastSequence is the highest sequence number of an entity without partitions. The 16 bits above
-// it name a partition.
+// LastSequence is the highest sequence number of an unpartitioned entity. In a partitioned entity, the top 16 bits
+// of a sequence number identify the partition.
 const LastSequence int64 = 1<<48 - 1
 
 // ping attaches the link if necessary, by peeking at LastSequence, beyond the last message. A partitioned entity
@@ -77,7 +79,7 @@ func (r *sdkReceiver) ping(ctx context.Context) error {
 			return nil
 		case busy(err), codeOf(err) == azservicebus.CodeUnauthorizedAccess:
 			return err
-		case !responded(err): // ctx or the link may have ended, so leave the peek at the first message to the next ping
+		case !responded(err): // ctx or the link may have ended, so return now. The next ping peeks at the first message instead.
 			client.endPeekFailure.Store(&err)
 			return err
 		}
@@ -92,7 +94,8 @@ func (r *sdkReceiver) ping(ctx context.Context) error {
 	return nil
 }
 
-// attachForCommand is like ping, but with a timeout, repeated while it is throttled.
+// attachForCommand opens the receiver's link by peeking. Each attempt has a timeout, and is repeated if Service
+// Bus throttles it.
 func attachForCommand(ctx context.Context, sdk *sdkReceiver) error {
 	return untilAdmitted(ctx, func() (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, browseTimeout)

@@ -59,7 +59,8 @@ func TestPing_FallsBackWithoutAResponse(t *testing.T) {
 	}
 }
 
-// ping must not switch needlessly to peeking at the first message, which transfers a message that may be large.
+// ping normally peeks past the end of the queue. These errors must not make it fall back to peeking at the first
+// message, which may be large.
 func TestPing_DoesNotFallBackAfterOtherErrors(t *testing.T) {
 	for name, rule := range map[string]control.Rule{
 		"throttled":           {Do: "answer", Condition: condBusy, Match: peekAtEnd},

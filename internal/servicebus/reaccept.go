@@ -14,8 +14,9 @@ import (
 // lock. So a session whose renewals fail is released and accepted again (servicebus/S14). Another process may get the
 // session in between, so the receiver does this only in the last third of the lock, when most handlers have finished.
 
-// offerWait limits one wait to pass a session's new link between two goroutines (see handOver). It can be short,
-// because Service Bus grants a session to one accept call before it rejects a competing call.
+// offerWait is how long one goroutine waits to pass a session's new link to another, or to receive that link (see
+// handOver). It can be short, because Service Bus grants a session to one accept call before it rejects a
+// competing call.
 const offerWait = 500 * time.Millisecond
 
 // renewOrReaccept extends the lock of a session, which was last extended at renewed.
@@ -40,7 +41,7 @@ func (r *receiveLoop) renewOrReaccept(ctx context.Context, s *session, renewed t
 	return nil
 }
 
-// reaccept releases a session and returns a new link that has its lock.
+// reaccept releases a Service Bus session and accepts it again. It returns the new link that holds its lock.
 func (r *receiveLoop) reaccept(ctx context.Context, s *session) (*sdkSession, error) {
 	old := s.link.Load()
 	closeWithin(ctx, r.SettleTimeout, old)
@@ -78,8 +79,8 @@ func (s *session) handOver(holder *session) bool {
 	return false
 }
 
-// currentDelivery returns the delivery by which a session's message can be settled. A session that
-// has been accepted again delivers its first message again.
+// currentDelivery returns the SDK message with which d, a message of a session, can be settled. If the session has
+// since been accepted on a new link, it receives d again, as that link's first message.
 func (r *receiveLoop) currentDelivery(ctx context.Context, d *lockedMessage) (*azservicebus.ReceivedMessage, error) {
 	s := d.session
 	if s.delivering == s.link.Load() {
@@ -93,8 +94,8 @@ func (r *receiveLoop) currentDelivery(ctx context.Context, d *lockedMessage) (*a
 	return m, err
 }
 
-// sameMessage reports whether two deliveries are of one message. The sequence number does not show
-// that, because it restarts when an entity is created again or fails over.
+// sameMessage reports whether two deliveries are of the same message. The sequence number alone cannot show that,
+// because numbering restarts when an entity is recreated or fails over.
 func sameMessage(a, b *azservicebus.ReceivedMessage) bool {
 	return value(a.SequenceNumber) == value(b.SequenceNumber) && idOf(a) == idOf(b) && value(a.EnqueuedTime).Equal(value(b.EnqueuedTime))
 }

@@ -30,7 +30,8 @@ func (w *world) runSlowSession(slots int, takes time.Duration) *callLog {
 	return &j
 }
 
-// With several slots, another accept of the same receiver is already waiting when the session is released.
+// A session's messages are still handled in order after the link that renews its lock is detached. With several
+// slots, another slot is already waiting to accept a session when this session is released.
 // Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
 // Invariant servicebus/S14: a session whose lock cannot be renewed is accepted again.
 func TestSession_OutlivesItsManagementLink(t *testing.T) {
@@ -53,8 +54,8 @@ func TestSession_OutlivesItsManagementLink(t *testing.T) {
 	}
 }
 
-// The SDK releases the session to repair its links during the first renewal. Another waiting accept of the same
-// receiver gets the session, and must hand it back.
+// During the first lock renewal, the SDK repairs its links, which releases the session. Another goroutine of the
+// same receiver is waiting for a session and gets this one. It must return the session to the first goroutine.
 // Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
 // Invariant servicebus/S14: a session whose lock cannot be renewed is accepted again.
 func TestSession_IsHandedBackByAFreeSlot(t *testing.T) {
@@ -77,7 +78,8 @@ func TestSession_IsNotReleasedWhileItsLockSuffices(t *testing.T) {
 	})
 }
 
-// After a failover, the session's first message is a new one with the old one's sequence number.
+// After a failover, a new message may have the same sequence number as the one still being handled. The receiver
+// must not settle the new message in its place.
 // Invariant servicebus/S14: a session whose lock cannot be renewed is accepted again.
 func TestSession_SettlesNoOtherMessageAfterAFailover(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {

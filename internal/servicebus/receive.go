@@ -44,17 +44,17 @@ type receiveLoop struct {
 
 	standby  *link                           // a spare link that receives nothing, on which messages are settled during shutdown
 	late     []*azservicebus.ReceivedMessage // received after Run's context was cancelled
-	shutdown <-chan struct{}                 // closed with Run's context
+	shutdown <-chan struct{}                 // closed when the context of Run is cancelled
 	stopping chan struct{}                   // closed when no more messages can arrive
 
-	acceptors       chan struct{} // semaphore of additional session acceptors
+	acceptors       chan struct{} // a semaphore that limits the extra goroutines that accept sessions
 	sessions        heldSessions
 	bySession       bool         // the receive mode: true for sessions, false for single messages
 	triedOtherMode  bool         // one mode was rejected, and the other is being tried
 	sessionFailures atomic.Int32 // consecutive sessions that ended with an error
 
 	deliveries sync.WaitGroup
-	retired    sync.WaitGroup // replaced links, which close after their last message
+	retired    sync.WaitGroup // counts the replaced links that stay open until their last message is settled
 	pings      sync.WaitGroup // the running pings of the standby link
 }
 
@@ -86,7 +86,7 @@ func (r *receiveLoop) run(ctx context.Context) error {
 	r.deliveries.Wait()
 	close(drained)
 	watchers.Wait()
-	r.pings.Wait() // go-amqp never returns from a cancelled send if its link closes first
+	r.pings.Wait() // Wait for pings before closing the links: go-amqp never returns from a cancelled send if its link closes first.
 	r.retired.Go(func() { closeWithin(work, r.SettleTimeout, r.standby.sdk) })
 	closeWithin(work, r.SettleTimeout, r.link.sdk)
 	r.retired.Wait()
@@ -165,21 +165,21 @@ func (r *receiveLoop) reserve(ctx context.Context, limit int) int {
 	return wanted
 }
 
-// passesGate reports whether Gate allows a receive call. A receiver that is not attached always passes, so that it
-// can attach and become ready.
+// passesGate waits until the optional Gate callback allows a receive call, and reports whether it does. A receiver
+// whose AMQP link is not attached skips the callback, so that it can attach and become ready.
 func (r *receiveLoop) passesGate(ctx context.Context) bool {
 	return r.Gate == nil || !r.attached.Load() || r.Gate(ctx)
 }
 
-// noWait is a cancelled context.
+// noWait is an already cancelled context, which makes a blocking call return instead of waiting.
 var noWait = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }()
 
-// receiveOnce waits for messages or a session, starts their goroutines and returns how many slots
-// they use.
+// receiveOnce waits for messages or a session, and starts goroutines to handle them. It returns the number of
+// concurrency slots that those goroutines occupy.
 func (r *receiveLoop) receiveOnce(ctx, work context.Context, free int) (started int, err error) {
 	if r.bySession {
 		return r.startSession(ctx, work)
@@ -201,8 +201,8 @@ func (r *receiveLoop) receiveOnce(ctx, work context.Context, free int) (started 
 // errDeadLink means that the SDK found its link closed. The next call uses a new one.
 var errDeadLink = errors.New("the AMQP link was closed")
 
-// A receive call cannot add credit for slots that become free while it waits. During a
-// backlog, the next few calls are therefore cut short and repeated with more credit.
+// A waiting receive call cannot request more messages (AMQP credit) when more concurrency slots become free. During a
+// backlog, the next few calls are therefore cut short, and repeated with a larger number of messages.
 const (
 	topUps     = 5
 	topUpAfter = 3 * time.Millisecond
@@ -273,7 +273,7 @@ func (r *receiveLoop) recoverFrom(ctx, work context.Context, err error) bool {
 	return message.Pause(ctx, r.reportOutage(ctx, err)) == nil
 }
 
-// dispatch passes each message to an idle or new goroutine. Each already has a slot.
+// dispatch passes each message to an idle or new goroutine. A concurrency slot is already reserved for each message.
 func (r *receiveLoop) dispatch(work context.Context, messages []*azservicebus.ReceivedMessage) {
 	received := time.Now()
 	r.countReceived(work, len(messages))

@@ -52,7 +52,7 @@ type Receiver struct {
 	Yield func() bool
 
 	Slots         int           // maximum number of concurrent deliveries, and of sessions
-	LockDuration  time.Duration // the entity's lock duration, or an upper limit: a shorter lock is detected
+	LockDuration  time.Duration // the entity's lock duration; an overestimate is safe, because the receiver detects a shorter lock
 	LockRenewal   time.Duration // zero means a third of the lock duration
 	SettleTimeout time.Duration // limits one settlement; zero means DefaultSettleTimeout
 	Grace         time.Duration // how long handlers may continue after Run's context is cancelled; may be zero
@@ -61,11 +61,11 @@ type Receiver struct {
 	// fail without an error. Each replacement costs a handshake. Zero means DefaultIdleTimeout.
 	IdleTimeout time.Duration
 
-	// Running, if set, limits the running handlers of several receivers together.
+	// Running, if set, is shared between receivers to limit the total number of handlers that run at once.
 	Running concurrency.Semaphore
 
 	Throttle *Throttle    // lets other components slow this receiver down; may be nil
-	Log      *slog.Logger // nil means the client's
+	Log      *slog.Logger // nil means the Client's logger
 
 	Attachment *Attachment // reports whether this receiver is attached; may be nil
 
@@ -167,8 +167,8 @@ func (r *receiveLoop) setAttachment(err error) {
 	}
 }
 
-// detachedError describes a receive failure without the SDK's text, since probes are not
-// authenticated.
+// detachedError describes a receive failure for the health endpoint. It omits the SDK's error text, because that
+// endpoint requires no authentication.
 func (r *receiveLoop) detachedError(err error, remedy string) error {
 	switch {
 	case errors.Is(err, message.ErrNotFound):

@@ -25,7 +25,7 @@ const (
 	useAccept             // a wait for a session
 	useRenew              // a lock renewal on a separate management link
 	useSettle             // a settlement on a separate management link
-	useShared             // a renewal or settlement on the receiver that gets messages; a failure does not replace it
+	useShared             // a renewal or settlement on the link that receives messages; a failure does not replace that link
 )
 
 // patience returns how long a call may outlast its context before it is abandoned. A receive or accept is abandoned
@@ -52,8 +52,8 @@ func (u use) succeeded(err error) bool {
 		codeOf(err) == azservicebus.CodeLockLost && responded(err)
 }
 
-// failed reports whether another link or connection might help. That is assumed of every error
-// except throttling and the rejection of one message (S14).
+// failed reports whether err is a failure that a new link or connection might fix. That is assumed of every
+// error except throttling and the rejection of a single message (servicebus/S14).
 func (u use) failed(err error) bool {
 	switch {
 	case u.succeeded(err), errors.Is(err, context.Canceled):
@@ -87,8 +87,8 @@ var rejectsMessage = map[amqp.ErrCond]bool{
 // errClosed wraps an SDK error with CodeClosed. The verb %.0w omits that error's text.
 var errClosed = fmt.Errorf("the link or its client is closed%.0w", &azservicebus.Error{Code: azservicebus.CodeClosed})
 
-// sdkLink is a sender or receiver of the SDK that is replaced after a failure (S14). The calls in
-// progress finish on the old one.
+// sdkLink holds an SDK sender or receiver, and replaces it after a failure (servicebus/S14). Calls in progress
+// finish on the sender or receiver on which they started.
 type sdkLink[T closer] struct {
 	client  *sdkClient
 	purpose string                                // the client counts failures under this name
@@ -105,7 +105,7 @@ type instance[T closer] struct {
 	sdk       T
 	conn      *connection
 	opened    time.Time
-	attached  atomic.Bool   // a call has succeeded
+	attached  atomic.Bool   // an SDK call has succeeded, which proves that the link is attached
 	attaching chan struct{} // lets only one call run at a time until the link is attached
 	closed    chan struct{} // closed when closeErr is set
 	closeErr  error
@@ -116,15 +116,15 @@ type instance[T closer] struct {
 	throttled time.Time
 }
 
-// Close must be called once.
+// Close closes the SDK's link and records the result. It must be called exactly once.
 func (in *instance[T]) Close(ctx context.Context) error {
 	defer close(in.closed)
 	in.closeErr = in.sdk.Close(ctx)
 	return in.closeErr
 }
 
-// wasOpen waits until a retired instance is closed, and reports whether its link was open until
-// then. Closing a link that Service Bus has closed is an error.
+// wasOpen waits until a replaced SDK sender or receiver is closed, and reports whether its link was open until
+// then. It can tell because Close fails on a link that Service Bus has already closed.
 func (in *instance[T]) wasOpen(ctx context.Context) bool {
 	select {
 	case <-in.closed:
@@ -144,7 +144,7 @@ func (l *sdkLink[T]) call(ctx context.Context, u use, f func(T) error) error {
 	return l.callOn(ctx, in, u, f)
 }
 
-// callOn is like call, but uses an instance that the caller has already acquired.
+// callOn runs f on the SDK sender or receiver of the given link instance, which the caller has already acquired.
 func (l *sdkLink[T]) callOn(ctx context.Context, in *instance[T], u use, f func(T) error) error {
 	started := time.Now()
 	first := u != useReceive && !in.attached.Load() // a receive may wait long for messages, so it must not block other calls
@@ -175,7 +175,7 @@ func resultOf[T closer, R any](ctx context.Context, l *sdkLink[T], u use, f func
 		return err
 	})
 	if err != nil {
-		return none, err // an abandoned call may still write result
+		return none, err // do not read the variable result: an SDK call that was abandoned may still write to it
 	}
 	return result, nil
 }
@@ -206,7 +206,7 @@ func (l *sdkLink[T]) acquire(ctx context.Context) (*instance[T], error) {
 	return l.current, nil
 }
 
-// isDue reports whether an instance that may still be open must be replaced.
+// isDue reports whether an SDK sender or receiver must be replaced, although its link may still be open.
 func (l *sdkLink[T]) isDue(in *instance[T]) bool {
 	return in.conn.isStuck() || l.client.hasSuperseded(in.conn) && (in.failed || !l.stays.Load()) || in.failed && time.Since(in.opened) >= replaceEvery
 }
@@ -246,13 +246,13 @@ func (l *sdkLink[T]) finish(ctx context.Context, in *instance[T], u use, started
 	}
 }
 
-// retire makes the next call open a new instance. The caller holds the mutex.
+// retire makes the next call open a new SDK sender or receiver. The caller holds the mutex.
 func (l *sdkLink[T]) retire(ctx context.Context) {
 	l.release(ctx, l.current)
 	l.current = nil
 }
 
-// discard retires the current instance, whose link has closed.
+// discard drops the current SDK sender or receiver after its AMQP link has closed. The next call opens a new one.
 func (l *sdkLink[T]) discard(ctx context.Context) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -261,7 +261,7 @@ func (l *sdkLink[T]) discard(ctx context.Context) {
 	}
 }
 
-// retireFailed retires the current instance if its last call has failed.
+// retireFailed stops using the current SDK sender or receiver if its last call has failed.
 func (l *sdkLink[T]) retireFailed(ctx context.Context) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -270,7 +270,8 @@ func (l *sdkLink[T]) retireFailed(ctx context.Context) {
 	}
 }
 
-// release closes a retired instance after its last call. The caller holds the mutex.
+// release drops one reference to an SDK sender or receiver, and closes it after the last. The caller holds the
+// mutex.
 func (l *sdkLink[T]) release(ctx context.Context, in *instance[T]) {
 	if in.users--; in.users == 0 {
 		in.conn.closeInBackground(ctx, in)
@@ -278,7 +279,8 @@ func (l *sdkLink[T]) release(ctx context.Context, in *instance[T]) {
 	}
 }
 
-// isAttached reports whether a call has succeeded on the current instance, and the instance need not be replaced.
+// isAttached reports whether the current SDK sender or receiver has made a successful call, and is not due for
+// replacement.
 func (l *sdkLink[T]) isAttached() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -227,7 +227,7 @@ func TestReceiver_IdleDayLogsAndLeaksNothing(t *testing.T) {
 	})
 }
 
-// The SDK cancels the calls on a management link that it closes because another call has failed.
+// When one call on a management link fails, the SDK closes the link and cancels the other calls on it.
 func TestManage_RepeatsOnlyACallThatTheSDKCancels(t *testing.T) {
 	for name, byCaller := range map[string]bool{"by the SDK": false, "by the caller": true} {
 		t.Run(name, func(t *testing.T) {

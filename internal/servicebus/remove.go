@@ -31,14 +31,14 @@ const (
 	errLocksExpire    = repeatableError("the locks on the messages ahead of them expired too soon: remove those first, or increase the entity's LockDuration")
 )
 
-// Remove deletes dead letters, and returns those that remain. If the error is
-// delivery.ErrRemovalUnconfirmed, they may be gone. Service Bus cannot receive them by sequence
-// number, so the messages ahead are locked too, and then abandoned. Each message is compared with its Ref
+// Remove deletes the given dead letters, and returns those that it could not delete. If the error is
+// delivery.ErrRemovalUnconfirmed, those may be gone too. Service Bus cannot receive a dead letter by sequence
+// number, so the messages ahead of it are also locked, and then abandoned. Each message is compared with its Ref
 // while it is locked, so a different message with the same sequence number is not deleted.
 func (q *DeadLetterQueue) Remove(ctx context.Context, refs []delivery.Ref) (left []delivery.Ref, err error) {
 	left = slices.Compact(slices.SortedFunc(slices.Values(refs), compareRefs))
 	for failures, unconfirmed := 0, false; len(left) > 0; {
-		s, peekErr := q.planSweep(ctx, left) // its peek also shows what an interrupted sweep has removed
+		s, peekErr := q.planSweep(ctx, left) // planSweep peeks at the queue, which also shows what an interrupted earlier pass has removed.
 		switch {
 		case peekErr != nil && unconfirmed:
 			return left, fmt.Errorf("%w: %w", delivery.ErrRemovalUnconfirmed, peekErr)
@@ -84,13 +84,14 @@ type sweep struct {
 	wanted      map[delivery.Ref]bool     // the dead letters that are still to be removed
 	reach       int                       // the position in the queue of the last wanted dead letter that can be reached
 	obstacle    error                     // why some wanted dead letters cannot be reached, or nil
-	locks       map[delivery.Ref][16]byte // tokens of the messages that were received and not settled
+	locks       map[delivery.Ref][16]byte // lock tokens of the messages that were received and not settled
 	interrupted bool                      // a receive or a completion has failed
 	unconfirmed bool                      // a completion has failed, and may have been applied
-	hurry       time.Time                 // when half of the first lock has elapsed
+	hurry       time.Time                 // when the lock of the first received message is halfway to its expiry
 }
 
-// planSweep peeks first, so that the sweep locks no more messages than it must. refs is sorted.
+// planSweep prepares one pass that removes the dead letters in refs, which must be sorted. It peeks to find their
+// positions, so that the pass locks no more messages than it must.
 func (q *DeadLetterQueue) planSweep(ctx context.Context, refs []delivery.Ref) (*sweep, error) {
 	s := &sweep{q: q, wanted: map[delivery.Ref]bool{}, locks: map[delivery.Ref][16]byte{}}
 	last, position := refs[len(refs)-1].Sequence, 0
@@ -144,7 +145,7 @@ func (s *sweep) run(ctx context.Context) error {
 			if s.interrupted = err != nil; s.interrupted || received == 0 {
 				return err
 			}
-			attached = received == size // after a short page, the link may have closed without the SDK reporting it
+			attached = received == size // If fewer messages arrived than were requested, the link may have closed without the SDK reporting it.
 			// A message whose lock expires returns to the head, and receiving it locks it anew.
 			if seen, repeated = seen+fresh, repeated+received-fresh; repeated > 0 && s.q.Forwarded() || fresh == 0 && repeated > 2*len(s.locks) {
 				return errLocksExpire
@@ -157,9 +158,10 @@ func (s *sweep) run(ctx context.Context) error {
 	})
 }
 
-// pace waits until the budget of throttling credits allows the next page, and returns the page's size. It always uses
-// the larger budget, that of operators' commands, because the locks that it holds block other removals. After the
-// time s.hurry it no longer waits, because the removal could never finish once its first locks have expired.
+// pace waits until the client's budget of Service Bus throttling credits allows the next page of dead letters, and
+// returns the page's size. It always uses the larger budget, that of operators' commands, because the sweep's message
+// locks block other removals. After the time s.hurry it no longer waits, because the removal could never finish once
+// its first locks have expired.
 func (s *sweep) pace(ctx context.Context, size int) (int, error) {
 	b := &s.q.client.budgets.commands
 	if !s.hurry.IsZero() && time.Now().After(s.hurry) {
@@ -169,8 +171,9 @@ func (s *sweep) pace(ctx context.Context, size int) (int, error) {
 	return size, b.spend(ctx, size)
 }
 
-// step receives one page and completes the wanted messages. fresh counts those that the sweep
-// has not received before. It ignores cancellation, which would leave messages locked.
+// step receives one page of dead letters and completes those in s.wanted. fresh counts the messages of the page
+// that s has not received before. step ignores cancellation, because stopping midway would leave messages
+// locked.
 func (s *sweep) step(ctx context.Context, sdk *sdkReceiver, size int) (received, fresh int, err error) {
 	ctx = context.WithoutCancel(ctx)
 	page, err := receivePage(ctx, sdk, size)
@@ -200,8 +203,8 @@ func (s *sweep) step(ctx context.Context, sdk *sdkReceiver, size int) (received,
 	return len(page), fresh, err
 }
 
-// receivePage returns the next messages, or none at the end of the queue. It waits for a full
-// page, because the SDK gives back what arrives between two calls, which changes the order.
+// receivePage returns the next messages, or none at the end of the queue. It waits for a full page, because the
+// SDK releases messages that arrive between two receive calls, which changes their order.
 func receivePage(ctx context.Context, sdk *sdkReceiver, size int) ([]*azservicebus.ReceivedMessage, error) {
 	wait, cancel := context.WithTimeout(ctx, removeWait)
 	defer cancel()
@@ -212,8 +215,9 @@ func receivePage(ctx context.Context, sdk *sdkReceiver, size int) ([]*azserviceb
 	return page, err
 }
 
-// settleByToken settles locked messages by their lock tokens: it completes the wanted ones, or abandons all. Each round
-// uses a new link without credit. The link that received them may have failed, or would lock them again at once.
+// settleByToken settles locked dead letters by their lock tokens: it completes those in s.wanted, or abandons all.
+// Each retry opens a new link that receives nothing. The link that received the messages may have failed, or would
+// lock them again at once.
 func (s *sweep) settleByToken(ctx context.Context, action delivery.Action) (err error) {
 	ctx = context.WithoutCancel(ctx)
 	for failures, timeout := 0, firstResponse; failures < requestAttempts; timeout = min(2*timeout, removeTimeout) {
@@ -261,8 +265,8 @@ func (s *sweep) forget(action delivery.Action, settled []lockedLetter) {
 	}
 }
 
-// settleEach completes or abandons messages, each within timeout, and returns those that it has
-// settled. It starts no more after a failure, unless that is the loss of one lock.
+// settleEach completes or abandons messages, each within timeout, and returns those that it has settled. After
+// any failure other than a lost message lock, it starts no further settlements.
 func settleEach(ctx context.Context, sdk *sdkReceiver, action delivery.Action, messages []lockedLetter, timeout time.Duration) ([]lockedLetter, error) {
 	var failed atomic.Bool
 	settled := make([]lockedLetter, len(messages))

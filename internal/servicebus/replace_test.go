@@ -14,8 +14,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// behindAlias returns a client whose connections reach a namespace without entities until move is
-// called. Those connections stay open, as after a failover.
+// behindAlias simulates a failover behind a Geo-DR alias. The client connects to an empty namespace until move is
+// called, and to the test's namespace afterwards. Its earlier connections stay open.
 func (w *world) behindAlias() (c *Client, move func()) {
 	former := w.OtherServiceBus(emulator.Config{})
 	moved := make(chan struct{})
@@ -162,8 +162,8 @@ func TestRecovery_ThrottlingOpensNoConnection(t *testing.T) {
 	}
 }
 
-// attaches returns a function that counts the later attaches, except those of a receiver's idle
-// checks, which make one peek each. It fails the test if a receiving link has been replaced.
+// attaches returns a function that counts the links attached from now on, except those with which an idle receiver
+// checks its connection (one peek each). That function fails the test if a receiving link has been replaced.
 func (w *world) attaches() func() int {
 	counter := func(operation string) func() int {
 		rule := w.arm(control.Rule{Do: "delay", Delay: 1, Match: control.Match{Operation: operation}})

@@ -49,8 +49,8 @@ func (r *receiveLoop) scheduleRetry(ctx context.Context, d *lockedMessage, s del
 		return false
 	}
 	err := r.sendRetry(ctx, d, s)
-	// This retry tested whether scheduling works again, and may have created a duplicate. So double the pause.
-	// The pause ends if the original message is then completed.
+	// Scheduling retries is paused after a failure, and this send tested whether it works again. The send may have
+	// created a duplicate, so double the pause. The pause ends if the original message is then completed.
 	if pause != nil && (err == nil || errors.Is(err, message.ErrUnknown)) {
 		r.pause.Store(&schedulingPause{time.Now(), min(2*pause.length, maxSendPause)})
 	}
@@ -65,13 +65,13 @@ func (r *receiveLoop) scheduleRetry(ctx context.Context, d *lockedMessage, s del
 	return err == nil
 }
 
-// startProbe reports whether the pause has ended and the caller may schedule one retry as a probe. It restarts the
-// pause, so that only one caller does.
+// startProbe reports whether the pause in scheduling retry messages has elapsed, so that the caller may schedule one
+// to test whether that works again. It restarts the pause, so that only one caller gets true.
 func (r *receiveLoop) startProbe(pause *schedulingPause) bool {
 	return time.Since(pause.since) >= pause.length && r.pause.CompareAndSwap(pause, &schedulingPause{time.Now(), pause.length})
 }
 
-// pauseScheduling starts a pause unless one is in effect, and reports whether it did.
+// pauseScheduling pauses the scheduling of retry messages. It returns false if scheduling was already paused.
 func (r *receiveLoop) pauseScheduling() bool {
 	return r.pause.CompareAndSwap(nil, &schedulingPause{time.Now(), sendPause})
 }
@@ -103,8 +103,8 @@ func sendRemedy(err error) string {
 	return noSendRemedy
 }
 
-// sendRetry schedules a retry, by the broker's clock, while the original is still
-// locked.
+// sendRetry sends a scheduled retry message while the original is still locked. The scheduled time is computed
+// from the clock of Service Bus.
 func (r *receiveLoop) sendRetry(ctx context.Context, d *lockedMessage, s delivery.Settlement) error {
 	sender, err := r.Client.Sender(r.retryQueue())
 	if err != nil {

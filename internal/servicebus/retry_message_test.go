@@ -149,7 +149,8 @@ func TestRetry_CarriesConsecutiveFailures(t *testing.T) {
 	})
 }
 
-// The correlation id may be missing or unrelated, so the retry's id comes from the body.
+// A retry's MessageID is derived from the task in the message body, because the CorrelationID may be missing or
+// unrelated.
 // Invariant servicebus/S4: a retry is a new scheduled message, which is sent before the original is completed.
 func TestRetry_IsNamedAfterTaskInBody(t *testing.T) {
 	for correlation, given := range map[string]*string{"none": nil, "unrelated": new("of-another"), "not an execution id": new("a/b c")} {
@@ -214,7 +215,8 @@ func TestRetry_CrashBeforeCompletionLeavesTwoMessages(t *testing.T) {
 	})
 }
 
-// A body may have several data sections. Other bodies are dead-lettered with a description.
+// The AMQP data sections of a body are joined. A message with any other kind of body is dead-lettered with a
+// description.
 func TestBody_JoinsDataSections(t *testing.T) {
 	whole := `{"task":"82f3"}`
 	for name, c := range map[string]struct {
@@ -262,9 +264,8 @@ func TestBody_JoinsDataSections(t *testing.T) {
 	}
 }
 
-// Service Bus redelivers the message, so a retry would be a duplicate, and for a failed task a
-// second dead letter.
-// Invariant servicebus/S4: no retry is scheduled after the lock has expired.
+// Invariant servicebus/S4: no retry is scheduled after the lock has expired. Service Bus then redelivers the
+// message, so a retry would be a duplicate, and would give a failed task a second dead letter.
 func TestRetry_IsNotScheduledAfterLockExpiry(t *testing.T) {
 	for why, broken := range map[string]control.Rule{
 		"it was lost":                 {Do: "lose-lock", Nth: 1},

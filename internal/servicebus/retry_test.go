@@ -114,7 +114,7 @@ func TestRetry_InPlaceSpendsNoDeliveryAndNoSlot(t *testing.T) {
 	}
 }
 
-// Each retry whose original is not completed adds a message to the queue.
+// If a retry is scheduled but the original message cannot be completed, the queue grows by one message.
 // Invariant servicebus/S4: if a retry cannot be scheduled, the message stays locked and is handled again.
 func TestRetry_PausesLongerWhileOriginalsAreNotCompleted(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
@@ -129,7 +129,7 @@ func TestRetry_PausesLongerWhileOriginalsAreNotCompleted(t *testing.T) {
 			time.Sleep(d)
 			return w.count("scheduled", nil) - before
 		}
-		// The pauses are 0.5, 1, 2, 4, 8 and 8 minutes.
+		// After each failed completion, the receiver stops scheduling retries: for 0.5, 1, 2, 4, 8 and 8 minutes.
 		time.Sleep(28 * time.Minute)
 		if n := w.count("scheduled", nil); n != 7 {
 			t.Errorf("%d retries were scheduled while no completion succeeded, want 7", n)

@@ -29,13 +29,16 @@ type sdkClient struct {
 	current      atomic.Pointer[connection] // changed under mu
 	replacements atomic.Int64               // how many stuck connections were replaced
 
-	// endPeekFailure is the error of ping's peek at LastSequence. It is kept until ping has peeked at the first message.
+	// endPeekFailure is the error with which a connection check failed to peek at the highest sequence number. It is
+	// kept until a check has tried the fallback, which is a peek at the first message.
 	endPeekFailure atomic.Pointer[error]
-	endPeekStrikes atomic.Int32 // consecutive pings in which only the peek at the first message succeeded
+	// endPeekStrikes rises when a ping's peek at LastSequence fails, but its peek at the first message succeeds.
+	// From maxStrikes on, pings peek only at the first message.
+	endPeekStrikes atomic.Int32
 
 	mu       sync.Mutex          // guards the fields below; never held over I/O
 	users    map[*connection]int // reference counts: one per link, and one for being current or spare
-	spare    *connection         // may be nil
+	spare    *connection         // a second connection, on which failing links are tried; may be nil
 	serial   int                 // the serial number of the newest connection
 	failures map[string]failures // by the link's purpose, such as "receiver of orders"
 	closed   bool
@@ -131,7 +134,8 @@ func (c *sdkClient) releaseLocked(conn *connection) {
 	}
 }
 
-// record updates a link's failure count after a call on conn. A success on the spare connection makes that the current one.
+// record updates a link's failure count after a call on conn. A link that keeps failing is tried on a spare
+// connection. If the call succeeded there, the spare becomes the client's current connection.
 func (c *sdkClient) record(purpose string, u use, conn *connection, started time.Time, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -151,7 +155,8 @@ func (c *sdkClient) record(purpose string, u use, conn *connection, started time
 			c.current.Store(conn)
 			c.releaseLocked(old)
 			c.dropSpare(conn)
-			// The log line does not blame the old connection: a missing entity may have been created meanwhile.
+			// The old connection may not have caused the failures: a missing entity may have been created meanwhile.
+			// So the log line does not mention the connection.
 			c.log.Info("Service Bus link works again", slog.String("link", purpose), slog.Int("failures", f.count), slog.Any("err", f.err))
 		}
 	}
@@ -161,7 +166,7 @@ func (c *sdkClient) hasSuperseded(conn *connection) bool {
 	return conn.serial < c.current.Load().serial
 }
 
-// dropSpare ends the role of conn as the spare, if it has that role.
+// dropSpare releases the spare connection, on which failing links are tried, if that connection is conn.
 func (c *sdkClient) dropSpare(conn *connection) {
 	if c.spare == conn {
 		c.spare = nil
@@ -177,7 +182,8 @@ func (c *sdkClient) replaceCurrent() {
 	}
 }
 
-// replaceStuck closes a connection whose watchdog has given up. Its links move at their next call.
+// replaceStuck closes a connection on which an SDK call has been blocked for too long. Each of its links moves to
+// another connection at its next call.
 func (c *sdkClient) replaceStuck(stuck *connection) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -247,7 +253,7 @@ func (c *sdkClient) newReceiver(entity string, o *azservicebus.ReceiverOptions, 
 	}, c.checkOpen()
 }
 
-// AcceptSession locks the session that accept selects.
+// AcceptSession locks a session by calling accept with an SDK client.
 func (c *sdkClient) AcceptSession(ctx context.Context, entity string, accept func(*azservicebus.Client) (*azservicebus.SessionReceiver, error)) (*sdkSession, error) {
 	purpose := "receiver of " + entity
 	conn, err := c.acquire(purpose)
@@ -274,8 +280,8 @@ type connection struct {
 	socket  atomic.Pointer[watchedSocket] // the socket that was opened last
 }
 
-// watchedSocket records that it has been closed. go-amqp closes it before it reports the end of its
-// connection, whatever the cause.
+// watchedSocket is a net.Conn that remembers whether it was closed. That detects a dead connection, because
+// go-amqp always closes the socket before it reports that the connection has ended.
 type watchedSocket struct {
 	net.Conn
 	closed atomic.Bool
@@ -292,7 +298,7 @@ func (c *connection) hasClosed() bool {
 	return socket != nil && socket.closed.Load()
 }
 
-// dial opens a socket for the SDK, unless the connection has been given up.
+// dial opens a socket for the SDK. It returns errStuck if the connection was abandoned as stuck.
 func (c *connection) dial(ctx context.Context, args azservicebus.NewWebSocketConnArgs) (net.Conn, error) {
 	if c.isStuck() {
 		return nil, errStuck

@@ -45,7 +45,7 @@ func (s *sdkSender) SendAMQPAnnotatedMessage(ctx context.Context, m *azservicebu
 		case !exceeds(ctx, sdk, m, limit):
 			return fmt.Errorf("%w: %w", errMaybeDetached, err)
 		}
-		return untransferred{err} // go-amqp checks the link's limit before it transfers
+		return untransferred{err} // m was not sent: go-amqp checks the link's size limit first
 	})
 }
 
@@ -70,11 +70,11 @@ func exceeds(ctx context.Context, sdk *azservicebus.Sender, m *azservicebus.AMQP
 	}
 	size := scale.NumBytes() - smallest - entryHeader
 	return size > smallest && limit.AddAMQPAnnotatedMessage(filler(size-smallest), nil) != nil &&
-		limit.AddAMQPAnnotatedMessage(filler(0), nil) == nil // rules out a link without a limit, whose batch accepts nothing
+		limit.AddAMQPAnnotatedMessage(filler(0), nil) == nil // if the link has no size limit, the SDK's batch rejects even this small message
 }
 
-// NewMessageBatch attaches the link, and sends nothing. It repeats a rejected attach once, because
-// callers take most rejections as final.
+// NewMessageBatch attaches the link, and sends nothing. It retries a rejected attach once, because callers treat
+// most rejections as permanent.
 func (s *sdkSender) NewMessageBatch(ctx context.Context, o *azservicebus.MessageBatchOptions) (*azservicebus.MessageBatch, error) {
 	attach := func(sdk *azservicebus.Sender) (*azservicebus.MessageBatch, error) { return sdk.NewMessageBatch(ctx, o) }
 	b, err := resultOf(ctx, &s.sdkLink, useAttach, attach)
@@ -114,9 +114,9 @@ type sdkReceiver struct {
 	lastManaged atomic.Pointer[time.Time] // when a request last succeeded on the management link of r.messages
 }
 
-// managementIdle is a minute less than the time after which Service Bus closes an idle link. Receiving
-// and settling do not use the management link, so a busy receiver can lose it. The SDK finds that out
-// at the next renewal, and then closes the receiving link too, whose messages can no longer be released (S15).
+// managementIdle is a minute less than the time after which Service Bus closes an idle link. Receiving and
+// settling do not use the management link, so even a busy receiver can lose that link. The SDK notices at the next
+// lock renewal, and then closes the receiving link too, whose messages can no longer be released (servicebus/S15).
 const managementIdle = 9 * time.Minute
 
 // recordManaged records the result of a request on the management link of r.messages.
@@ -164,13 +164,14 @@ func (r *sdkReceiver) manage(ctx context.Context, u use, f func(*azservicebus.Re
 	return r.locks.call(ctx, u, f)
 }
 
-// RenewMessageLock renews m's lock, but does not update m. The SDK gets a copy, because an abandoned call could
-// otherwise write to m at any later time.
+// RenewMessageLock renews m's lock, but does not update m. The SDK gets a copy of m, because a blocked SDK call
+// that is no longer waited for could write to it at any later time.
 func (r *sdkReceiver) RenewMessageLock(ctx context.Context, m *azservicebus.ReceivedMessage, o *azservicebus.RenewMessageLockOptions) error {
 	return r.manage(ctx, useRenew, func(sdk *azservicebus.Receiver) error { return sdk.RenewMessageLock(ctx, new(*m), o) })
 }
 
-// settle settles a received message on its link, and a bare lock token on a management link.
+// settle calls f with the SDK receiver that can settle m: the one that received m or, if m has only a lock token,
+// one that is used for management requests.
 func (r *sdkReceiver) settle(ctx context.Context, m *azservicebus.ReceivedMessage, f func(*azservicebus.Receiver) error) error {
 	if m.RawAMQPMessage == nil {
 		return r.manage(ctx, useSettle, f)
@@ -194,8 +195,8 @@ func (r *sdkReceiver) Close(ctx context.Context) error {
 	return errors.Join(r.messages.Close(ctx), r.locks.Close(ctx))
 }
 
-// sdkSession does not replace its links, because a session's lock belongs to them. Its owner
-// releases the session after a failure, or accepts it again.
+// sdkSession wraps the SDK's session receiver. It does not replace its links after a failure, because the
+// session's lock belongs to them. The caller must release the session, or accept it again.
 type sdkSession struct {
 	client  *sdkClient
 	purpose string

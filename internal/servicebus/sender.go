@@ -32,10 +32,10 @@ type Sender struct {
 // contentType is a variable because the SDK needs its address.
 var contentType = message.ContentType
 
-// Send returns when Service Bus has accepted the message. It retries until ctx is cancelled or
-// SendTimeout elapses, but not after ErrRefused or ErrNotFound. The error is, or is also,
-// ErrUnknown unless the message was never transferred, because the SDK retries silently and an
-// earlier try may have arrived. All tries have the same MessageID, but no receiver depends on that.
+// Send returns when Service Bus has accepted the message. It retries until ctx is cancelled or SendTimeout elapses,
+// but not after ErrRefused or ErrNotFound. Unless the message was never transferred, an error matches ErrUnknown,
+// perhaps in addition to another error: the SDK retries silently, so an earlier try may have arrived. All tries have
+// the same MessageID, but no receiver depends on that.
 func (s *Sender) Send(ctx context.Context, m message.Message) error {
 	return s.SendLater(ctx, m, time.Time{})
 }
@@ -108,14 +108,14 @@ func (s *Sender) transmit(ctx context.Context, m *azservicebus.AMQPAnnotatedMess
 	}
 }
 
-// attempt makes one SDK call.
+// attempt sends the messages with a single SDK call.
 func (s *Sender) attempt(ctx context.Context, messages ...*azservicebus.AMQPAnnotatedMessage) error {
 	op := "send to " + s.entity
 	err := transfer(ctx, s.sdk, messages)
 	if busy(err) {
 		s.client.reportBusy(err)
 	}
-	if deadLink(err) { // the condition that closed a link is not a response to this send
+	if deadLink(err) { // the error is about the closed link, and does not show whether the send succeeded
 		return fmt.Errorf("%s: %w: %w", op, message.ErrUnknown, err)
 	}
 	if isUntransferred(err) {
@@ -124,8 +124,9 @@ func (s *Sender) attempt(ctx context.Context, messages ...*azservicebus.AMQPAnno
 	return translate(op, err)
 }
 
-// unknown returns ErrUnknown with the last two errors, since the last may only be a timeout.
-// If Service Bus has named a cause, it returns that instead, with ErrUnavailable.
+// unknown returns the ErrUnknown for a send that may have arrived. It quotes the errors of the last two attempts,
+// since the last may only be a timeout. If Service Bus has reported why it is unavailable, the error gives that
+// reason instead, and also wraps ErrUnavailable.
 func (s *Sender) unknown(last, before error) error {
 	latest := last
 	if errors.Is(last, context.DeadlineExceeded) || errors.Is(last, context.Canceled) {

@@ -132,9 +132,8 @@ func TestSend_LostResponseStaysUnknown(t *testing.T) {
 	})
 }
 
-// The receiver stops just as the SDK renews its tokens. go-amqp then ends an AMQP session that
-// it never started, and the broker closes the connection with a condition that the SDK
-// considers fatal.
+// The receiver stops just as the SDK renews its access tokens. go-amqp then ends an AMQP session that it
+// never started, and the broker closes the connection with an error condition that the SDK considers fatal.
 func TestSend_SurvivesProtocolError(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		done := func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.Done() }
@@ -257,7 +256,7 @@ func TestTruncate_KeepsCharactersWhole(t *testing.T) {
 	}
 }
 
-// laterFaults are the ways in which the SDK's silent retry can fail.
+// laterFaults returns fault rules that each make the SDK's own retry of a send fail in a different way.
 func laterFaults() map[string]control.Rule {
 	faults := map[string]control.Rule{
 		"put-token 401": {Match: control.Match{Operation: "put-token"}, Do: "answer", Status: 401},
@@ -342,8 +341,8 @@ func TestSendMessage_IsNotUnknownWithoutATransfer(t *testing.T) {
 	}
 }
 
-// withLargest runs a test on each tier. send(0) sends the largest message that the link to orders
-// accepts. A Premium link has a lower limit for batches.
+// withLargest runs a test on each Service Bus tier. send(excess) sends a message that is excess bytes larger than
+// the largest that the link to "orders" accepts. A Premium link has a lower limit for batches.
 func withLargest(t *testing.T, test func(t *testing.T, w *world, send func(excess int) error)) {
 	for tier, limit := range map[string]int{"Standard": 256 << 10, "Premium": 2 << 20} {
 		t.Run(tier, func(t *testing.T) {

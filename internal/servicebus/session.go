@@ -17,26 +17,27 @@ import (
 const (
 	// sessionWait is how long Service Bus waits for a session that has messages.
 	sessionWait = 20 * time.Second
-	// shortestAccept is the minimum time between accepts, in case Service Bus reports a timeout without waiting.
+	// shortestAccept is the minimum time between two requests to accept a session. It prevents a busy loop if
+	// Service Bus reports a timeout without waiting.
 	shortestAccept = time.Second
 	// sessionResponse is how much longer than sessionWait the response to an accept may take. See earlyDeadline.
 	sessionResponse = sessionWait / 2
-	// sessionIdle is how long an empty session is kept, in addition to two round trips.
+	// sessionIdle, plus two round trips, is how long a receiver waits for another message before it closes a session.
 	// It is short, because the session occupies a slot.
 	sessionIdle = 200 * time.Millisecond
-	// sessionFirst is how long the first message of an accepted session may take.
+	// sessionFirst is how long to wait for the first message of a session that has just been accepted.
 	sessionFirst = 3 * time.Second
-	// maxSessionTime is how long a busy session is kept. Service Bus then queues it behind the
-	// sessions that are waiting.
+	// maxSessionTime is how long a receiver holds a busy session before it releases it. Service Bus then queues that
+	// session behind those that are waiting.
 	maxSessionTime = 30 * time.Second
 )
 
 // session is a locked session. Its messages are received one at a time, because a prefetched
 // message would overtake an earlier one that is abandoned.
 type session struct {
-	link        atomic.Pointer[sdkSession] // changed only by the renewer
+	link        atomic.Pointer[sdkSession] // changed only by the goroutine that renews the session's lock
 	delivering  *sdkSession                // the link that delivered the current message
-	unconfirmed atomic.Bool                // a renewal is in progress, or has failed
+	unconfirmed atomic.Bool                // a renewal of the session's lock is in progress, or has failed
 	offers      chan *sdkSession           // receives a new link for this session, if another goroutine has accepted it (see handOver)
 	id          string
 	accepted    time.Time     // when the session was accepted, by this process's clock
@@ -104,8 +105,9 @@ var errNoSession = errors.New("no session has messages")
 // errUnsettled makes the receiver release a session, because the state of its last message is unknown.
 var errUnsettled = errors.New("a message of the session was not settled")
 
-// startSession accepts a session and starts its goroutine. Finding none is not an error, and proves that Service Bus
-// is reachable. A successful accept does not end an outage while the accepted sessions keep failing to receive.
+// startSession accepts a session and starts its goroutine. If no session is available, that is not an error, and
+// proves that Service Bus is reachable. Accepting a session does not count as recovery from an outage while
+// receiving from the accepted sessions keeps failing.
 func (r *receiveLoop) startSession(ctx, work context.Context) (started int, err error) {
 	s, err := r.accept(ctx, r.Client.sdk)
 	if err != nil && !errors.Is(err, errNoSession) {
@@ -141,8 +143,9 @@ func (e earlyDeadline) Deadline() (time.Time, bool) {
 // attempt may be interrupted, and the second finds the connection closed and replaces it.
 const acceptAttempts = 3
 
-// interrupted reports whether an accept may have lost its connection. If the SDK reconnects between
-// the token and the attach, Service Bus rejects the attach as unauthorised.
+// interrupted reports whether an attempt to accept a session may have lost its connection. That includes an
+// "unauthorised" error, which Service Bus returns if the SDK reconnects between sending its access token and
+// attaching the link.
 func interrupted(err error) bool {
 	return deadConnection(err) || codeOf(err) == azservicebus.CodeConnectionLost || codeOf(err) == azservicebus.CodeUnauthorizedAccess
 }
@@ -180,11 +183,11 @@ func (r *receiveLoop) accept(ctx context.Context, client *sdkClient) (*session, 
 	return nil, translate("accept a session of "+r.entity, err)
 }
 
-// runSession processes a session in its slot, then releases both.
+// runSession processes a session's messages, then releases the session and its concurrency slot.
 func (r *receiveLoop) runSession(ctx, work context.Context, s *session) {
 	if holder := r.sessions.get(s.id); holder != nil && s.handOver(holder) {
 		r.slots.Free(1)
-		<-holder.lost.Done() // wait for holder, or acceptAll might close the connection that its new link uses
+		<-holder.lost.Done() // holder has taken over the link of s. Wait until holder is done, or acceptAll might close that link's connection.
 		return
 	}
 	defer r.slots.Free(1)
@@ -201,7 +204,7 @@ func (r *receiveLoop) runSession(ctx, work context.Context, s *session) {
 		r.slowDown(work, err)
 	}
 	r.Client.instruments.receiveFailures.Add(work, 1, r.telemetry.entity...)
-	// Back off in this session's slot, or the session would be accepted again at once.
+	// Back off before freeing the concurrency slot, or the failing session would be accepted again at once.
 	_ = message.Pause(ctx, reconnect.Delay(int(r.sessionFailures.Add(1))-1))
 }
 
@@ -297,14 +300,14 @@ func (r *receiveLoop) renewSession(ctx context.Context, s *session) {
 	}, lost, slog.String("session", s.id))
 }
 
-// switchMode switches between receiving messages and sessions if err says that the entity
-// requires the other mode. That can change when the entity is recreated.
+// switchMode switches between plain receiving and session receiving if err shows that the entity requires the
+// other mode, as it may after being recreated. It reports whether it has switched to a mode that is still untried.
 func (r *receiveLoop) switchMode(err error) (untried bool) {
 	if !r.Sessions || conditionOf(err) != amqp.ErrCondNotAllowed {
 		return false
 	}
 	r.bySession = !r.bySession
-	r.triedOtherMode = !r.triedOtherMode // if both modes are rejected, the error has another cause
+	r.triedOtherMode = !r.triedOtherMode // If Service Bus rejects receiving both with and without sessions, the error has another cause.
 	if r.triedOtherMode && r.bySession && r.outage.since.IsZero() {
 		r.setAttachment(nil) // report ready now: the entity exists, and the first accept may take sessionWait
 	}

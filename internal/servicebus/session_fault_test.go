@@ -264,7 +264,8 @@ func TestSession_LockIsNotUnderestimated(t *testing.T) {
 	})
 }
 
-// If Service Bus times out every accept at once, the receiver must make at most one accept a second (servicebus/S11).
+// If every request to accept a session times out at once, the receiver must make at most one such request a
+// second (servicebus/S11).
 func TestSession_AcceptThatTimesOutAtOnceIsNotRepeatedAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.sessions(1)

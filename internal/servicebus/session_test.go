@@ -258,7 +258,8 @@ func TestSession_WaitingMessageIsNotOvertaken(t *testing.T) {
 	})
 }
 
-// When a session's lock is lost, its waiting message stops waiting and frees its slot: another process has it by then.
+// When a session's lock is lost, a message that is waiting for a retry stops waiting and frees its concurrency slot,
+// because another process has the session by then.
 // Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
 func TestSession_LossEndsWait(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {

@@ -46,12 +46,13 @@ func (r *receiveLoop) settle(ctx context.Context, d *lockedMessage, action deliv
 	return action, err
 }
 
-// errUnconfirmed marks a settlement that timed out although the broker had just renewed its lock.
-// The SDK retries a throttled settlement until its context ends, and then reports only that.
+// errUnconfirmed marks a settlement that timed out although the broker had just renewed the message's lock.
+// Throttling looks like this: the SDK retries until the context expires, and then reports only the timeout.
 var errUnconfirmed = errors.New("the broker may be throttling it")
 
-// maySucceedLater reports whether a settlement may have been throttled, or its link has closed. The SDK
-// cancels every call on a management link when one of them fails.
+// maySucceedLater reports whether a failed settlement is worth retrying: it may have been throttled, or its link
+// has closed. context.Canceled counts as a closed link, because the SDK cancels every call on a management link
+// when one of those calls fails.
 func maySucceedLater(err error) bool {
 	closed := deadLink(err) || codeOf(err) == azservicebus.CodeConnectionLost || errors.Is(err, context.Canceled)
 	return busy(err) || errors.Is(err, errUnconfirmed) || closed && errors.Is(err, message.ErrUnknown)
@@ -60,8 +61,8 @@ func maySucceedLater(err error) bool {
 var settleBackoff = backoff.Policy{Min: throttledWait, Max: 4 * throttledWait, Late: 0.5}
 
 // repeatSettlement retries a failed settlement for one lock duration, or until shutdown (servicebus/S3, S9). The
-// message keeps its concurrency slot. Otherwise new deliveries could use up all throttling credits, and leave none
-// for settling. A session's message is left to the session's next receiver, which gets it first.
+// message keeps its concurrency slot meanwhile, so that new deliveries cannot use up the namespace's throttling
+// credits. In a session, it does not retry: the session's next receiver gets the message first.
 func (r *receiveLoop) repeatSettlement(ctx context.Context, d *lockedMessage, action delivery.Action, s delivery.Settlement, err error) error {
 	if action == delivery.ScheduleRetry {
 		action = delivery.Complete
@@ -82,12 +83,12 @@ func (r *receiveLoop) repeatSettlement(ctx context.Context, d *lockedMessage, ac
 	return err
 }
 
-// overlapAfter is how long after starting a completion the next message may be requested. It lets the completion be
-// written first.
+// overlapAfter is how long after starting to complete a message the receiver may request the next one. The
+// delay lets the completion's frame be written to the connection first.
 const overlapAfter = 500 * time.Microsecond
 
-// complete completes a message. Its slot is free while the broker's response is awaited,
-// so that the round trip of the next receive overlaps with this one (S1).
+// complete completes a message. It frees the message's concurrency slot while it waits for the response, so that the
+// next receive call overlaps with this round trip (servicebus/S1).
 func (r *receiveLoop) complete(ctx context.Context, d *lockedMessage, s delivery.Settlement) error {
 	if d.session == nil && !d.slot.Released() {
 		freed := make(chan bool, 1)
@@ -146,7 +147,9 @@ func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.T
 			defer r.Client.stranded.release(d.sdk.LockToken)()
 		}
 		first = d.settleOn(ctx, min(firstSettleTimeout, r.SettleTimeout/2), l.sdk, d.sdk, action, s)
-		if !errors.Is(first, message.ErrUnknown) && codeOf(first) == "" { // an error with an SDK code may hide a closed link
+		// An error with an azservicebus.Code may really mean that the link has closed. After such an error, or an unknown
+		// outcome, continue below and settle by lock token.
+		if !errors.Is(first, message.ErrUnknown) && codeOf(first) == "" {
 			return first
 		}
 	}
@@ -171,8 +174,8 @@ func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.T
 	return first
 }
 
-// settleByToken settles by the lock token alone. Renewing the lock first makes the
-// SDK repair a dead link at once, which settling would do only after seconds.
+// settleByToken settles a message by its lock token alone. It renews the lock first, because a renewal makes the
+// SDK repair a dead link at once, while a settlement does so only after seconds.
 func (r *receiveLoop) settleByToken(ctx context.Context, l *link, d *lockedMessage, action delivery.Action, s delivery.Settlement) error {
 	token := &azservicebus.ReceivedMessage{LockToken: d.sdk.LockToken}
 	first, cancel := message.Within(ctx, r.SettleTimeout/2)
@@ -227,8 +230,8 @@ type settler interface {
 	DeadLetterMessage(context.Context, *azservicebus.ReceivedMessage, *azservicebus.DeadLetterOptions) error
 }
 
-// letExpire lets a lock expire. A session is kept for one lock duration, because releasing it
-// would redeliver the message at once.
+// letExpire leaves a message unsettled, so that its lock expires. For a message in a session, letExpire waits for
+// one lock duration, because releasing the session would redeliver the message at once.
 func (r *receiveLoop) letExpire(ctx context.Context, d *lockedMessage) {
 	if d.session != nil && !d.released {
 		d.slot.Park(ctx, d.Lock)

@@ -24,8 +24,8 @@ const (
 	drainStart = 10 * time.Millisecond
 )
 
-// refreshStandby attaches the standby link in the background: that takes about 16 round
-// trips, which a shutdown should not wait for. After a failure, the next use attaches it.
+// refreshStandby attaches the standby link, on which messages are settled during a shutdown. It does so early and
+// in the background, because attaching takes about 16 round trips. If that fails, the link's next use attaches it.
 func (r *receiveLoop) refreshStandby(ctx context.Context) <-chan error {
 	standby, result := r.standby, make(chan error, 1)
 	standby.attachedAt = time.Now()
@@ -37,8 +37,8 @@ func (r *receiveLoop) refreshStandby(ctx context.Context) <-chan error {
 	return result
 }
 
-// resetStandby replaces the standby link with an unattached one. On a failing
-// connection, its background token renewal could block the receiver's recovery.
+// resetStandby replaces the spare link that settles messages during shutdown with an unattached one. On a failing
+// connection, the old link's background renewal of its access token could block the receiver's recovery.
 func (r *receiveLoop) resetStandby(work context.Context) {
 	old := r.standby
 	if old.attachedAt.IsZero() {
@@ -65,8 +65,8 @@ func (r *receiveLoop) stopReceiving(work context.Context) {
 	r.dispatch(work, r.late)
 }
 
-// withdrawCredit makes sure that the current link delivers nothing more. It adds the messages that were in transit to
-// the slice late, and returns those that it has not released. The caller must dispatch them.
+// withdrawCredit makes sure that the current link delivers nothing more. It returns the messages that the caller
+// must still dispatch: those in late, unless it has released them, and any that were in transit.
 func (r *receiveLoop) withdrawCredit(work context.Context, late []*azservicebus.ReceivedMessage) []*azservicebus.ReceivedMessage {
 	defer r.link.setDrained()
 	if r.releases() {
@@ -94,15 +94,15 @@ func (r *receiveLoop) drainLink(ctx context.Context, l *link) (late []*azservice
 	} else {
 		l.successor.Store(r.standby)
 		l.awaitUsers(ctx)
-		_ = l.sdk.Close(ctx) // after a failure, the link ends with its connection
+		_ = l.sdk.Close(ctx) // if Close fails, the link is closed later with its connection
 	}
 	cancel()
 	receiving.Wait()
 	return late
 }
 
-// acquire returns the link on which to renew or settle a message of l. The caller must
-// release it.
+// acquire returns the link on which to renew or settle a message that l received: l itself, or the link
+// that has replaced it. The caller must release the returned link.
 func (l *link) acquire() *link {
 	l.users.Add(1)
 	if next := l.successor.Load(); next != nil {
@@ -114,7 +114,7 @@ func (l *link) acquire() *link {
 
 func (l *link) release() { l.users.Add(-1) }
 
-// awaitUsers waits for the renewals and settlements in progress on a link that has a successor.
+// awaitUsers waits for the lock renewals and settlements still in progress on a link that has been replaced.
 func (l *link) awaitUsers(ctx context.Context) {
 	for l.users.Load() > 0 {
 		if message.Pause(ctx, time.Millisecond) != nil {

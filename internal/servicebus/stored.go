@@ -38,7 +38,7 @@ func (d *lockedMessage) Encode() ([]byte, error) {
 	return out.MarshalBinary()
 }
 
-// SendStored is like Resubmit, but for a message that Encode has returned. It sets the given oneeffect properties.
+// SendStored sends a copy of a message that Encode has serialised, and sets the given oneeffect properties on it.
 func (c *Client) SendStored(ctx context.Context, queue string, encoded []byte, properties map[string]string) error {
 	d, err := c.ReadStored(encoded)
 	if err != nil {

@@ -21,7 +21,8 @@ import (
 // A message is stranded if it arrived between two receive calls, and the SDK's release
 // failed. No receiver has it, so it would stay locked for a lock duration (S1).
 
-// strandedMessages passes the lock tokens of stranded messages from a client's connections to its receivers.
+// strandedMessages passes the lock tokens of stranded messages from a client's connections to its receivers. A
+// stranded message is one that no handler has, but that stays locked because the SDK failed to release it.
 type strandedMessages struct {
 	mu     sync.Mutex
 	tokens map[string]chan [16]byte // by entity, in lower case
@@ -48,7 +49,8 @@ func reordered(id [16]byte) [16]byte {
 	return id
 }
 
-// Stranded implements amqpfilter.Observer.
+// Stranded implements amqpfilter.Observer. It queues the lock token of a message that stayed locked because its
+// AMQP release failed, so that the receiver can abandon the message.
 func (s *strandedMessages) Stranded(entity string, tag [16]byte) {
 	select {
 	case s.of(entity) <- reordered(tag):
@@ -56,7 +58,8 @@ func (s *strandedMessages) Stranded(entity string, tag [16]byte) {
 	}
 }
 
-// Closed implements amqpfilter.Observer.
+// Closed implements amqpfilter.Observer. It records the delivery tags of the messages that were unsettled when
+// Service Bus closed their link.
 func (s *strandedMessages) Closed(entity string, tags [][16]byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,15 +73,16 @@ func (s *strandedMessages) release(token [16]byte) (done func()) {
 	return func() { s.releasing.Delete(reordered(token)) }
 }
 
-// Releases implements amqpfilter.Observer.
+// Releases reports whether an abandon of the message with this delivery tag must become an AMQP release, which
+// does not raise the delivery count. It implements amqpfilter.Observer.
 func (s *strandedMessages) Releases(tag [16]byte) bool {
 	_, ok := s.releasing.Load(tag)
 	return ok
 }
 
-// linkClosed reports whether the link that delivered m has closed. The SDK does not report that from a receive call
-// that returns messages. If it went unnoticed, the next receive call and a settlement would each open a link, and the
-// SDK would leak one of them with its credit.
+// linkClosed reports whether the link that delivered m has closed. The SDK does not report a closed link from a
+// receive call that also returns messages. If the closure went unnoticed, the next receive call and a settlement
+// would each open a link, and the SDK would leak one of them with its credit.
 func (s *strandedMessages) linkClosed(entity string, m *azservicebus.ReceivedMessage) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,7 +111,8 @@ func (r *receiveLoop) returnStranded(work context.Context) {
 	_ = returning.Wait() // no goroutine returns an error
 }
 
-// strandedBackoff spaces the attempts to abandon a stranded message. It does not grow, because a task is waiting.
+// strandedBackoff spaces the attempts to abandon a stranded message, which is locked although no handler has it.
+// The delay does not grow, because the message's task is waiting.
 var strandedBackoff = backoff.Policy{Min: throttledWait, Max: throttledWait, Late: 0.5}
 
 // abandonStranded abandons a message by its lock token. It retries for one lock duration, or until the grace period

@@ -60,7 +60,8 @@ func (c *Client) reportBusy(err error) {
 	}
 }
 
-// slowDown halves the concurrency (S9). Only the first reduction is a warning.
+// slowDown halves the concurrency after throttling (servicebus/S9). Only the first reduction is logged as a
+// warning.
 func (r *receiveLoop) slowDown(ctx context.Context, cause error) {
 	before, after := r.slots.Throttle()
 	if after == before {

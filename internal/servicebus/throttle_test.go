@@ -61,7 +61,9 @@ func TestThrottle_HalvesConcurrencyAndRecovers(t *testing.T) {
 				}
 				w.send("tasks", "trigger")
 				w.settled("trigger")
-				w.cut() // drop the link: credit issued before the throttling keeps its slots until then (servicebus/S1)
+				// Drop the link. Link credit that was issued before the throttling occupies its slots for as long as the
+				// link lasts (servicebus/S1).
+				w.cut()
 				time.Sleep(10 * time.Second)
 				if n := load("fewer", slots); n < slots/2 || n > slots/2+1 {
 					t.Errorf("%d at once after throttling, want %d or one more", n, slots/2)

@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// inject returns a copy of properties with the trace context of ctx, or properties itself if
-// there is none.
+// inject returns a copy of properties to which the trace context of ctx is added. If ctx has no trace context, it
+// returns properties itself.
 func (c *Client) inject(ctx context.Context, properties map[string]any) map[string]any {
 	if !trace.SpanContextFromContext(ctx).IsValid() {
 		return properties
@@ -45,7 +45,7 @@ func (c *Client) extract(ctx context.Context, properties map[string]any) context
 	return extracted
 }
 
-// carrier adapts application properties to a propagator.
+// carrier lets an OpenTelemetry propagator read and write a message's application properties.
 type carrier map[string]any
 
 var _ propagation.TextMapCarrier = carrier(nil)
@@ -75,9 +75,9 @@ func (c *Client) startSend(ctx context.Context, s *entityTelemetry, id, correlat
 	return ctx, span
 }
 
-// startProcess starts the span of a delivery. It is a child of the send span, so that every
-// redelivery is in the original request's trace. It also links to that span, as the
-// conventions expect.
+// startProcess starts the span of a delivery. That span is a child of the send span, so that every redelivery is
+// in the original request's trace. It also links to the send span, as OpenTelemetry's messaging conventions
+// expect.
 func (r *receiveLoop) startProcess(ctx context.Context, d *lockedMessage) (context.Context, trace.Span) {
 	c := r.Client
 	ctx = c.extract(ctx, d.sdk.ApplicationProperties)

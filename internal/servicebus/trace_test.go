@@ -168,7 +168,7 @@ func wantSpan(t *testing.T, s sdktrace.ReadOnlySpan, kind trace.SpanKind, common
 	}
 }
 
-// The retry's send is a child of the delivery that scheduled it, and the parent of the next.
+// The span that sends a retry is a child of the failed delivery's span, and the parent of the next delivery's span.
 // Invariant servicebus/S7: the trace context is sent as traceparent, tracestate and Diagnostic-Id.
 // Invariant servicebus/S10: each send, delivery and settlement has its own span.
 func TestTrace_ContinuesThroughRetry(t *testing.T) {
@@ -189,7 +189,7 @@ func TestTrace_ContinuesThroughRetry(t *testing.T) {
 		if len(got["send tasks"]) != 2 || len(got["process tasks"]) != 2 || len(got["complete tasks"]) != 2 {
 			t.Fatalf("spans: %v", got)
 		}
-		// Spans are listed as they finished, and a delivery may finish before its send.
+		// Spans are listed in the order in which they ended, and a delivery's span may end before that of its send.
 		var before trace.SpanID // the first span has no parent
 		for i, name := range []string{"send tasks", "process tasks", "send tasks", "process tasks"} {
 			child := slices.IndexFunc(got[name], func(s sdktrace.ReadOnlySpan) bool { return s.Parent().SpanID() == before })
@@ -221,7 +221,8 @@ func TestTrace_ZeroSettlementFailsSpan(t *testing.T) {
 	})
 }
 
-// A private dead-letter description must appear neither in the delivery's span (servicebus/S10) nor in the log.
+// A dead-letter description that is marked Private must appear neither in the delivery's span (servicebus/S10) nor
+// in the log.
 func TestTrace_OmitsPrivateDescription(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		spans := w.traced()

@@ -18,12 +18,12 @@ import (
 // receive's deadline is up to pingAfter away. When the connection is replaced, running handlers
 // renew and settle on the new one, and sessions are released.
 const (
-	// abandonAfter is how long a call may outlast its context before its caller continues.
+	// abandonAfter is how long the caller still waits for an SDK call after the call's context is done.
 	abandonAfter = time.Second
 	// stuckAfter is how long a call may outlast its context before its connection is given up.
 	// Until then, it may only be waiting for another call that is reconnecting.
 	stuckAfter = 10 * time.Second
-	// maxAbandoned limits the goroutines of abandoned calls.
+	// maxAbandoned limits how many SDK calls may still be blocked, each in a goroutine, after their callers gave up.
 	maxAbandoned = 10_000
 )
 
@@ -42,10 +42,12 @@ type Watchdog struct {
 	idle      sync.Pool     // reusable *pendingCall values
 }
 
-// NewWatchdog returns a watchdog for an SDK client that is not replaced when it is stuck.
+// NewWatchdog returns a Watchdog that abandons blocked SDK calls, but does not replace the SDK client if they stay
+// blocked.
 func NewWatchdog() *Watchdog { return newWatchdog(new(atomic.Int32), func() {}) }
 
-// newWatchdog returns a watchdog that calls onStuck once, after it has begun to refuse calls.
+// newWatchdog returns a Watchdog. When that declares the connection stuck, it starts to reject calls and then
+// calls onStuck, once.
 func newWatchdog(abandoned *atomic.Int32, onStuck func()) *Watchdog {
 	w := &Watchdog{abandoned: abandoned, stuck: make(chan struct{})}
 	w.giveUp = sync.OnceFunc(func() {
@@ -63,13 +65,13 @@ type pendingCall struct {
 	verdict   *time.Timer   // declares the connection stuck, unless the abandoned call returns first
 }
 
-// Call returns the error of call, which must use ctx. After a failure, call may still be
-// running, so the caller must not touch the variables that it writes.
+// Call runs the function call, which must use ctx, and abandons it if it blocks for too long after ctx is done.
+// After an error it may therefore still be running, so the caller must not touch the variables that it writes.
 func (w *Watchdog) Call(ctx context.Context, call func() error) error {
 	return w.callWithin(ctx, abandonAfter, call)
 }
 
-// callWithin is like Call, but abandons the call only when it has outlasted ctx by the duration patience.
+// callWithin is like Call, but after ctx is done it waits for patience before it abandons the call.
 func (w *Watchdog) callWithin(ctx context.Context, patience time.Duration, call func() error) error {
 	if err := w.refusal(); err != nil {
 		return err
@@ -120,7 +122,8 @@ func (w *Watchdog) finish(p *pendingCall, err error) error {
 	return err
 }
 
-// refusal returns why no call may start, or nil.
+// refusal returns an error if the watchdog allows no new SDK call, because the connection is stuck or too many
+// abandoned calls have not returned.
 func (w *Watchdog) refusal() error {
 	switch {
 	case w.isStuck():
@@ -152,7 +155,8 @@ func (w *Watchdog) close(ctx context.Context, sdk closer) error {
 	return w.Call(ctx, func() error { return sdk.Close(ctx) })
 }
 
-// closeInBackground closes a link or client in a new goroutine, which counts as an abandoned call until it returns.
+// closeInBackground closes a link or client in a new goroutine. Until Close returns, the Watchdog counts it
+// among the SDK calls that it has abandoned.
 func (w *Watchdog) closeInBackground(ctx context.Context, sdk closer) {
 	w.abandoned.Add(1)
 	go func() {
@@ -161,7 +165,7 @@ func (w *Watchdog) closeInBackground(ctx context.Context, sdk closer) {
 	}()
 }
 
-// callFor is like callWithin, but for a call that has a result.
+// callFor runs an SDK call that returns a result, and lets the watchdog abandon the call if it blocks.
 func callFor[T any](ctx context.Context, w *Watchdog, patience time.Duration, call func() (T, error)) (T, error) {
 	var result, none T
 	err := w.callWithin(ctx, patience, func() (err error) {

@@ -68,7 +68,7 @@ func TestWatchdog_DoesNotReportARejectionAfterGivingUp(t *testing.T) {
 	}
 }
 
-// Invariant servicebus/S13: the number of abandoned calls is limited.
+// Invariant servicebus/S13: the watchdog leaves only a limited number of hung SDK calls running in the background.
 func TestWatchdog_LimitsAbandonedCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, release := NewWatchdog(), make(chan struct{})

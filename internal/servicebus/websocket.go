@@ -27,7 +27,8 @@ type webSocketConn struct {
 	ws *websocket.Conn
 }
 
-// Close skips the closing handshake, which waits for a peer that may be dead. AMQP has its own.
+// Close skips the WebSocket closing handshake, which waits for a peer that may be dead. AMQP has its own
+// handshake.
 func (c webSocketConn) Close() error {
 	_ = c.ws.CloseNow() // fails only if the peer has closed first
 	_ = c.Conn.Close()  // needed to release its timers; its error only reports that ws is already closed

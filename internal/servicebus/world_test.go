@@ -21,7 +21,7 @@ const (
 	connectionString = "Endpoint=sb://localhost;SharedAccessKeyName=RootManageSharedAccessKey;SharedAccessKey=SAS_KEY_VALUE;UseDevelopmentEmulator=true"
 )
 
-// world is the fixture with a client of this package, whose connections a test can break.
+// world is the test fixture plus a Client whose network connections a test can break.
 type world struct {
 	*fixture.Fixture
 	t      *testing.T
@@ -179,7 +179,8 @@ func task(id string) message.Message {
 	return message.Message{ID: id, CorrelationID: id, Subject: message.TypeTask, Body: []byte(`{"task":"` + id + `"}`)}
 }
 
-// await waits for an event about a message, after the given sequence number.
+// await waits until the emulator's event log has an event of the given kind for the MessageID key. It ignores the
+// events up to number after.
 func (w *world) await(kind, key string, after uint64) control.Event {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), 24*time.Hour)

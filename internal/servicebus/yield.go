@@ -16,9 +16,12 @@ const (
 	// succession, and then once per yieldInterval. Each yield attaches a new link, which spends throttling credits.
 	yieldBurst    = 10
 	yieldInterval = 5 * time.Second
-	// yieldBatch is the minimum time between yields, so that messages that arrived together cause only one.
+	// yieldBatch is the minimum time between yields, in which a receiver lets others get the next messages. Messages
+	// that arrived together thus cause only one yield.
 	yieldBatch = 200 * time.Millisecond
-	// yieldRest is a little longer than the one-second retry delay of a task that is left to another worker.
+	// yieldRest has two uses. A receiver that leaves a task to another worker pauses if it has kept no message for
+	// this long. A receiver also waits this long before it gives up a session. The value is a little longer than
+	// the one-second retry delay of a task that is left to another worker.
 	yieldRest = 1500 * time.Millisecond
 )
 
@@ -57,8 +60,9 @@ func (r *receiveLoop) yieldAfter(d *lockedMessage, s delivery.Settlement) {
 	}
 }
 
-// request makes the receiver yield, unless it has done so too often. If it has given a message away and has kept
-// none recently, it also stops receiving for handOnRest.
+// request makes the receiver let other receivers get the next messages, unless it has done so too often. gaveAway
+// means that it has just left a task to another worker. If it has also kept no message recently, it stops
+// receiving for handOnRest.
 func (y *yielder) request(gaveAway bool) {
 	y.mu.Lock()
 	defer y.mu.Unlock()
@@ -76,7 +80,8 @@ func (y *yielder) request(gaveAway bool) {
 	}
 }
 
-// stepAside makes the receiver take no new messages for handOnRest. It keeps its link, on which other messages wait.
+// stepAside makes the receiver take no new messages for the time handOnRest. The link stays open, because messages
+// that were received on it are still waiting.
 func (y *yielder) stepAside() {
 	y.mu.Lock()
 	defer y.mu.Unlock()
@@ -89,8 +94,8 @@ func (y *yielder) resting() bool {
 	return time.Now().Before(y.restUntil)
 }
 
-// due reports whether a yield was requested since the last receive call. It stores interrupt, with which a later
-// request cancels the next receive call.
+// due reports whether, since its last receive call, the receiver was asked to let other receivers get the next
+// messages. It also stores interrupt, so that another such request can cancel the coming receive call.
 func (y *yielder) due(interrupt context.CancelFunc) bool {
 	y.mu.Lock()
 	defer y.mu.Unlock()

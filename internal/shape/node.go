@@ -28,7 +28,7 @@ func (n *Node) Field(name string) *Node {
 	return n.fields[i].node
 }
 
-// Item makes n an array, unless it has fields, and returns its element.
+// Item marks n as an array, and returns the node for its elements. If n has fields, it stays an object.
 func (n *Node) Item() *Node {
 	if n.item == nil {
 		n.item = &Node{}

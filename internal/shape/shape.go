@@ -100,8 +100,9 @@ func withoutEmptyStrings(value any) any {
 	return value
 }
 
-// CheckInput is like Check, for a value that a person has typed. It also rejects an empty value and a wrong JSON
-// type, which the decoder would report only after the value is stored. It accepts null for a map, an array or a field.
+// CheckInput validates a value that a person has typed. In addition to what Check rejects, it rejects an empty value
+// and a wrong JSON type, which the handler's decoder would report only after the value is stored. It accepts null for
+// a map, an array or a field.
 func (e Example) CheckInput(value []byte) error {
 	want, got := decode([]byte(e.JSON)), decode(value)
 	fields, isObject := got.(map[string]any)
@@ -121,8 +122,8 @@ func (e Example) Decodes(value []byte) bool {
 	return !e.mistyped(want, got) && (got != nil || want == nil || e.Nullable || e.CaseSensitive)
 }
 
-// ReadAs returns what the handler would see after decoding a value that sets no field: "nil", or the
-// example with its zero values.
+// ReadAs describes what the handler would get by decoding value, which sets none of the expected fields. The
+// result is "nil", or the example's JSON, in which every field has its zero value.
 func (e Example) ReadAs(value []byte) string {
 	if decode(value) == nil {
 		return "nil"
@@ -141,10 +142,11 @@ func (e Example) Template() string {
 	return token.ReplaceAllStringFunc(e.JSON, func(t string) string { return cmp.Or(placeholders[t], t) })
 }
 
-// HasValues reports whether the example contains zero values, which a handler could mistake for real ones.
+// HasValues reports whether the example JSON has placeholder values, such as 0 or "". If an operator submitted
+// them unchanged, a handler could mistake them for real values.
 func (e Example) HasValues() bool { return e.JSON != "" && e.JSON != "{}" }
 
-// IsCopy reports whether value is the example with all its zero values.
+// IsCopy reports whether value is an unedited copy of the example, with its zero values still in place.
 func (e Example) IsCopy(value []byte) bool {
 	return e.HasValues() && reflect.DeepEqual(decode([]byte(e.JSON)), decode(value))
 }
@@ -178,7 +180,7 @@ func (e Example) names(name, expected string) bool {
 	return name == expected || !e.CaseSensitive && strings.EqualFold(name, expected)
 }
 
-// decode returns nil for invalid JSON.
+// decode parses JSON text, keeping numbers as json.Number. It returns nil for invalid JSON.
 func decode(text []byte) (value any) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	if d.UseNumber(); d.Decode(&value) != nil {

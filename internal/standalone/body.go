@@ -21,7 +21,8 @@ func bodyOf(d delivery.Delivery) content.Body {
 // body that was inside any wrappers.
 func (f format) open(d delivery.Delivery) (reading, error) { return f.openWith(d, bodyOf(d).Unwrap) }
 
-// openWith is like open, but calls unwrap for the body. A caller that tries several formats can then unwrap it once.
+// openWith decodes the message body that unwrap returns, and reads its envelope. A caller that tries several
+// formats can cache the result of unwrap.
 func (f format) openWith(d delivery.Delivery, unwrap func() (content.Body, error)) (reading, error) {
 	if f.opaque != nil && f.opaque(d) {
 		return f.readText(d, bodyOf(d).Text())
@@ -72,7 +73,8 @@ func (c *Consumer) checkUsable(ctx context.Context, m parsed) error {
 // unquotes reports whether the payload is JSON inside a JSON string, and its handler decodes the inner JSON itself.
 func (c *Consumer) unquotes(m parsed) bool { return m.quoted && c.options.Unquoting[m.route] }
 
-// warnOfQuotedPayload warns, once for each handler, that it receives JSON as a string.
+// warnOfQuotedPayload logs a warning, once per handler, if the handler receives a string that contains JSON
+// instead of the decoded value.
 func (c *Consumer) warnOfQuotedPayload(ctx context.Context, m parsed) {
 	if !m.quoted || c.unquotes(m) {
 		return

@@ -215,7 +215,7 @@ func TestInspect_RecognisesEveryReadingOfABody(t *testing.T) {
 	}
 }
 
-// The options are those of the table of producers in docs/reference/message-formats.md.
+// Each producer's message is decoded with the options that docs/reference/message-formats.md lists for it.
 func TestDecode_Producers(t *testing.T) {
 	rebus := newDelivery(gzipped(order), "application/json;charset=utf-8", properties{"rbs2-msg-type": "Shop.Placed, Shop", "rbs2-content-encoding": "gzip"})
 	rebus.Subject = "Placed/m1"

@@ -25,7 +25,7 @@ import (
 	"oneeffect/internal/worker"
 )
 
-// Source identifies the entities of a standalone worker.
+// Source names the queues or subscription from which a standalone worker receives.
 type Source struct {
 	Queue               string
 	Topic, Subscription string
@@ -52,7 +52,8 @@ func (s Source) Flags() string {
 	return flags
 }
 
-// Consumer returns the default consumer name. Entity names are case-insensitive.
+// Consumer returns the default consumer name: the source's entity path. It is in lower case, because Service Bus
+// entity names are case-insensitive.
 func (s Source) Consumer() string { return strings.ToLower(s.Entity()) }
 
 // Validate checks that s names one queue or one subscription.
@@ -97,7 +98,7 @@ type Consumer struct {
 	typeFrom   *jq.Expr
 	types      typeWatch
 	scopes     scopeLog
-	routes     map[string]*Projection // by name; nil for a handler
+	routes     map[string]*Projection // by task or event type; the value is nil if a handler runs that type
 
 	warnedOfQuoted sync.Map // the names of the handlers that warnOfQuotedPayload has warned about
 }
@@ -146,7 +147,7 @@ func NewConsumer(o Options, handlers []string) (*Consumer, error) {
 	return c, errors.Join(errs...)
 }
 
-// Decode is the worker's Decode function for this queue.
+// Decode converts a message of the existing queue into a task for the worker.
 func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task, error) {
 	m, alreadyRead := ctx.Value(parsedKey{}).(parsed)
 	if !alreadyRead {
@@ -267,17 +268,17 @@ func (c *Consumer) WithProjections(w *worker.Worker, projectors map[string]*proj
 // parsed is a message whose envelope has been read.
 type parsed struct {
 	reading
-	asSent      reading // before anything was unquoted
+	asSent      reading // the message before any JSON inside a JSON string was unquoted
 	quoted      bool    // the payload is a string that holds JSON
-	messageType string  // the type in its claim id or receipt key
+	messageType string  // the message type that becomes part of the claim id or receipt key
 	route       string  // the name of its handler or projection, if it has one
 }
 
-// parsedKey is the context key under which Decode finds a message that is already parsed.
+// parsedKey is the context key for a message that is already parsed, so that Decode need not parse it again.
 type parsedKey struct{}
 
-// read parses a message. JSON inside a JSON string is unquoted only if the message is unusable
-// otherwise, because handlers and stored claims may depend on the string.
+// read parses a message. If the payload is JSON inside a JSON string, read unquotes it only when the
+// message is unusable as it is. Handlers and stored claims may depend on the quoted form.
 func (c *Consumer) read(ctx context.Context, d delivery.Delivery) (parsed, error) {
 	r, err := c.format.open(d)
 	if err != nil {
@@ -302,7 +303,7 @@ func (c *Consumer) read(ctx context.Context, d delivery.Delivery) (parsed, error
 	return m, err
 }
 
-// classify sets the message's type and route.
+// classify sets the message's type, and the name of the handler that it is routed to.
 func (c *Consumer) classify(ctx context.Context, m parsed) (parsed, error) {
 	types, err := c.typesOf(ctx, m.d, m)
 	if err != nil {
@@ -329,9 +330,11 @@ func (c *Consumer) noHandler(ctx context.Context, d delivery.Delivery, m parsed)
 	}
 	s.Type, s.Key = m.messageType, key
 	var formers []worker.Former
-	// InPlace also counts as seen before: another worker may have released such a message, which does not raise Count.
+	// A message that is retried in place may also have been delivered before: another worker may have released it,
+	// which does not raise its delivery count.
 	if seenBefore := d.Count > 1 || d.InPlace || d.MessageID != d.OriginalID; seenBefore && s.Key != "" {
-		// A worker that had the handler may have started the task, so the dead letter names the claim.
+		// Another worker, which does have a handler for this type, may have started the task. The dead letter
+		// therefore carries the claim's id.
 		s.Claim = ClaimID(c.options.Consumer, m.messageType, key)
 		if formers, err = c.formerTasks(ctx, d, m, key); err != nil {
 			return err

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// ReadableBody returns BodyText, or false if the body is binary.
+// ReadableBody returns a dead letter's body as text for display. ok is false if the body is binary.
 func ReadableBody(dead delivery.Dead) (text string, ok bool) {
 	body := BodyText(dead)
 	if !utf8.Valid(body) || bytes.ContainsFunc(body, func(r rune) bool { return r < ' ' && !unicode.IsSpace(r) }) {

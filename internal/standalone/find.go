@@ -19,7 +19,7 @@ const (
 	maxReceipts     = 200
 )
 
-// FindStore is what Find reads.
+// FindStore gives Find read access to Cosmos DB.
 type FindStore interface {
 	Scopes(ctx context.Context) ([]registry.Scope, error)
 	// Claim returns message.ErrNotFound if no claim has the id.

@@ -30,12 +30,12 @@ const (
 // envelope is what a format extracts from a message.
 type envelope struct {
 	payload jsontext.Value
-	types   []string // in the producer's order
-	key     string   // the default key; empty if the message lacks it
+	types   []string // the message's type names, in the order in which the producer listed them
+	key     string   // the deduplication key to use if none is configured; empty if the message lacks it
 }
 
 type format struct {
-	// read gets the delivery and its body converted to UTF-8.
+	// read decodes a delivery. text is the delivery's body, converted to UTF-8.
 	read       func(d delivery.Delivery, text []byte) (envelope, error)
 	keySource  string // where the default key comes from, for error messages; empty if the format has none
 	typeSource string
@@ -73,8 +73,8 @@ func isBinaryEvent(d delivery.Delivery) bool {
 	return eventAttribute(d, "specversion") != "" && !strings.HasPrefix(strings.ToLower(d.ContentType), "application/cloudevents")
 }
 
-// readCloudEvent follows the AMQP binding, but also accepts a structured event whose
-// content type is missing or application/json.
+// readCloudEvent decodes a message according to the CloudEvents AMQP binding. It also accepts a structured-mode
+// event whose content type is missing or application/json.
 func readCloudEvent(d delivery.Delivery, text []byte) (envelope, error) {
 	var e struct {
 		SpecVersion string         `json:"specversion"`
@@ -108,8 +108,8 @@ func readCloudEvent(d delivery.Delivery, text []byte) (envelope, error) {
 	return result, err
 }
 
-// eventData converts an event's bytes to the payload that its structured form has:
-// JSON unchanged, text as a string and other bytes as a base64 string.
+// eventData converts an event's data bytes to the payload that the same event would have in CloudEvents'
+// structured mode. JSON is unchanged, text becomes a string, and other bytes become a base64 string.
 func eventData(data content.Body) (_ jsontext.Value, err error) {
 	mediaType, _, _ := mime.ParseMediaType(data.ContentType) // an invalid content type is treated as binary
 	switch {

@@ -16,7 +16,8 @@ import (
 	"oneeffect/internal/worker"
 )
 
-// reading is a decoded message. A message can have several readings: as sent, unquoted, or as release 0.2.0 read it.
+// reading is one way to decode a message. There can be several: the body as sent, the JSON inside a body that is a
+// quoted string, and the body as release 0.2.0 decoded it.
 type reading struct {
 	d    delivery.Delivery
 	text []byte // the body as UTF-8
@@ -34,9 +35,9 @@ func (a identity) equal(b identity) bool {
 	return a.messageType == b.messageType && a.key == b.key && bytes.Equal(a.payload, b.payload)
 }
 
-// formers returns the other identities under which a message may already have a claim or receipt: its identity
-// before -type-from was set, and the one that release 0.2.0 derived. Most messages have none.
-// key is empty for a projection that computes its own keys.
+// formers returns the earlier identities (type, key and payload) under which a message may already have a claim
+// or receipt: the one from before -type-from was set, and the one that release 0.2.0 derived. Most messages have
+// none. key is empty for a projection that computes its own keys.
 func (c *Consumer) formers(ctx context.Context, d delivery.Delivery, m parsed, key string) (list []identity, err error) {
 	own := identity{m.ownType(), key, m.payload, true}
 	if own.messageType != m.messageType {
@@ -52,7 +53,7 @@ func (c *Consumer) formers(ctx context.Context, d delivery.Delivery, m parsed, k
 	misread := differs
 	if properties := releasedProperties(r.d.Properties); properties != nil && c.options.KeyFunc == nil {
 		r.d.Properties, differs = properties, true
-		r, _ = c.format.readText(r.d, r.text) // the body was read before, and other property values cannot make that fail
+		r, _ = c.format.readText(r.d, r.text) // cannot fail: the same body was read before, and only the properties differ
 	}
 	if !differs {
 		return list, nil
@@ -70,8 +71,8 @@ func (c *Consumer) formers(ctx context.Context, d delivery.Delivery, m parsed, k
 	return list, nil
 }
 
-// releasedProperties returns the properties as release 0.2.0 read them, or nil if that is
-// no different. It read a described value as the diagnostic text of go-amqp 1.7.0.
+// releasedProperties returns the message properties as oneeffect 0.2.0 read them, or nil if they would be unchanged.
+// That release read an AMQP described value as go-amqp 1.7.0's debug text, "DescribedType{...}".
 func releasedProperties(properties map[string]any) (released map[string]any) {
 	for name, value := range properties {
 		descriptor, inner, ok := amqpvalue.SplitDescribed(value)
@@ -107,8 +108,8 @@ func (c *Consumer) formerTasks(ctx context.Context, d delivery.Delivery, m parse
 	return append(tasks, worker.Former{ID: ClaimID(c.options.Consumer, m.messageType, key), Payload: m.payload}), nil
 }
 
-// formerEvents returns e under each of the identities that formers lists, so that older receipts are found.
-// e is the event that p built from the message and key.
+// formerEvents returns the event as earlier releases or configurations would have identified it, so that its older
+// receipts are found. e is the event that projection p has built from the message and key.
 func (c *Consumer) formerEvents(ctx context.Context, d delivery.Delivery, m parsed, key string, p *Projection, e receipt.Event) (events []receipt.Former, err error) {
 	formers, err := c.formers(ctx, d, m, key)
 	if err != nil {
@@ -117,7 +118,7 @@ func (c *Consumer) formerEvents(ctx context.Context, d delivery.Delivery, m pars
 	for _, f := range formers {
 		former, err := p.event(f.payload, f.messageType, f.key)
 		if err != nil {
-			continue // the event was invalid when it was read that way, so it got no receipt
+			continue // This earlier way of decoding the message gives an invalid event, so no receipt was stored for it.
 		}
 		sameKey := former.Entity == e.Entity && f.sameKey && (!p.OwnKey || unscopedKey(former.Key) == unscopedKey(e.Key))
 		if former.Key == e.Key && former.Entity == e.Entity {
@@ -128,8 +129,9 @@ func (c *Consumer) formerEvents(ctx context.Context, d delivery.Delivery, m pars
 	return events, nil
 }
 
-// presentKeys returns a function for receipt.Event.PresentKey. It converts a receipt key with the message's own
-// type to one with the type that -type-from gives. It is nil if the two types are equal.
+// presentKeys returns a function for receipt.Event.PresentKey. A receipt key starts with a message type. The function
+// replaces the type that the message has without -type-from by the type that -type-from gives it. presentKeys
+// returns nil if the two types are equal.
 func (m parsed) presentKeys() func(key string) string {
 	former, present := m.ownType(), m.messageType
 	if former == present {

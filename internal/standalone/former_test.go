@@ -24,7 +24,7 @@ func TestDecode_FormerTasks(t *testing.T) {
 		want          []worker.Former
 	}{
 		{".messageId", "", nil},
-		{".correlationId", "", nil}, // 0.2.0 found no key
+		{".correlationId", "", nil}, // release 0.2.0 read no key from a correlation ID that is not a string
 		{".correlationId // .messageId", "", []worker.Former{former("m1", false)}},
 		{".correlationId // .messageId", NoType, []worker.Former{former("c1", true), former("m1", false)}},
 		{".messageId", NoType, []worker.Former{former("m1", true)}},
@@ -35,7 +35,8 @@ func TestDecode_FormerTasks(t *testing.T) {
 		}
 	}
 
-	// Release 0.2.0 used go-amqp's text as the key. Stored claims depend on it, so it must survive a go-amqp update.
+	// For a .NET Uri property, release 0.2.0 used go-amqp's string form of the value as the key. Stored claims depend
+	// on that string, so a go-amqp update must not change it.
 	want := []worker.Former{former("DescribedType{descriptor: com.microsoft:uri, value: urn:a}", true)}
 	d.TypedCorrelationID = false
 	if got := inputOf(t, consumer(t, Options{Format: FormatJSON, Key: ".properties.uri"}, "Placed"), d); got.Origin.Key != "urn:a" || !reflect.DeepEqual(got.Formers, want) {

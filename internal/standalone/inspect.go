@@ -16,8 +16,8 @@ import (
 	"oneeffect/internal/receipt"
 )
 
-// Inspector reads the claims of dead letters. A worker records the claim's id on the
-// messages that it dead-letters. Service Bus does not, so those need a Search.
+// Inspector reads the claims of dead letters. A worker records the claim's id on the messages that it dead-letters.
+// A message that Service Bus itself dead-lettered lacks that id, so its claim must be found by a Search.
 type Inspector struct {
 	Claims      claim.Store
 	Consumer    string     // the worker's consumer name
@@ -116,7 +116,7 @@ func (in *Inspector) identify(ctx context.Context, dead delivery.Dead) (own *cla
 				others = append(others, stored.Claim.Origin.Consumer)
 			}
 		case own != nil:
-			return nil, true, nil // the producer reuses message ids
+			return nil, true, nil // two claims match, so the producer must have reused the MessageId
 		default:
 			own = stored
 		}

@@ -15,8 +15,10 @@ import (
 
 // Registered decodes messages with the settings that the current and earlier workers of a source have registered.
 type Registered struct {
-	workers  []registeredWorker // the most recently seen first
-	complete bool               // no worker should be missing: all registrations are readable, and the database format is 3 or later
+	workers []registeredWorker // the most recently seen first
+	// complete is true if no worker should be missing from workers. That requires every registration to be readable,
+	// and database format 3 or later, because older workers do not register.
+	complete bool
 }
 
 type registeredWorker struct {
@@ -27,7 +29,7 @@ type registeredWorker struct {
 
 // NewRegistered builds a decoder for each worker registration of the source.
 func NewRegistered(fleet registry.Fleet, source string) Registered {
-	r := Registered{complete: fleet.Format >= message.Format3} // workers of earlier formats do not register
+	r := Registered{complete: fleet.Format >= message.Format3} // before database format 3, some workers may not have registered
 	current := fleet.Current(source)
 	for _, w := range fleet.Of(source) {
 		names := slices.Clone(w.Types)
@@ -45,7 +47,7 @@ func NewRegistered(fleet registry.Fleet, source string) Registered {
 	return r
 }
 
-// readerOf returns a consumer that reads messages as the workers of a setup do.
+// readerOf returns a Consumer that parses messages in the same way as workers with the registered configuration s.
 func readerOf(s registry.Setup, handlers []string) (*Consumer, error) {
 	o := Options{Format: s.Format, Key: s.Key, Type: s.Type, TypeFrom: s.TypeFrom, Consumer: s.Consumer}
 	if s.KeyFunc || len(s.Types) == 0 && s.Key == "" {
@@ -63,7 +65,8 @@ type derived struct {
 	earlier []string // the claim ids that workers with earlier settings would have used
 }
 
-// derive reads a dead letter as every registered worker would.
+// derive decodes a dead letter with the settings of each registered worker, to find its task type, key
+// and claim ids.
 func (r Registered) derive(ctx context.Context, dead delivery.Dead, consumer string) (d derived) {
 	received := delivery.Delivery{Metadata: dead.Metadata, MessageID: dead.MessageID, CorrelationID: dead.CorrelationID, Body: dead.Body}
 	certain := r.complete && dead.Text(delivery.PropertyNotAfter) == ""

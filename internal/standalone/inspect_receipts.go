@@ -15,7 +15,7 @@ type ReceiptFinder interface {
 	Receipts(ctx context.Context, container string, keys []string, limit int) (map[string][]receipt.Receipt, error)
 }
 
-// keysPerQuery is how many receipt keys share one query.
+// keysPerQuery is the most receipt keys that one Cosmos DB query looks up.
 const keysPerQuery = 100
 
 // place identifies a receipt within its container: by partition key (entity) and event key.
@@ -31,7 +31,8 @@ func newReceipts() receipts {
 	return receipts{found: map[place]*receipt.Receipt{}, queried: map[string]bool{}}
 }
 
-// lookup is a receipt.Lookup on the receipts read so far. It adds an unread key to the next query.
+// lookup implements receipt.Lookup from the receipts read so far. If key has not been queried yet, lookup returns
+// nil, and marks the key for the next Cosmos DB query.
 func (all receipts) lookup(entity, key string) *receipt.Receipt {
 	if !all.queried[key] {
 		all.queried[key] = false

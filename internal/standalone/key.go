@@ -20,12 +20,12 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// Message is the input of a key expression or function. It is the same on every
-// retry and replay.
+// Message is the input of the jq expression or Go function that derives a message's deduplication key. It is the
+// same on every retry and replay.
 type Message = message.Original
 
-// key returns a message's key from the function, the expression or the format, in
-// that order of precedence.
+// key returns a message's deduplication key. It uses KeyFunc if set, otherwise the -key expression, otherwise
+// the key that the message format defines.
 func (c *Consumer) key(ctx context.Context, r reading) (key string, err error) {
 	source := c.format.keySource
 	switch {
@@ -69,13 +69,13 @@ func headerID(d delivery.Delivery, id string) string {
 	return id
 }
 
-// unscopedKey returns the id that scopedKey was given.
+// unscopedKey removes the prefix that scopedKey adds, and returns the original id.
 func unscopedKey(key string) string {
 	_, id, _ := strings.Cut(key, " ")
 	return id
 }
 
-// noKey returns an error that is logged in full, so cause must not quote the message.
+// noKey returns the error for a message without a key. It is logged in full, so cause must not quote the message.
 func noKey(cause string) error {
 	text := "the message has no key: " + cause
 	return invalid(errors.New(text), text)
@@ -97,7 +97,7 @@ func faultOnly(err error) error {
 	return nil
 }
 
-// keyInputs describes the input that evalKey builds.
+// keyInputs describes the fields of a message that the jq expression for its key can read.
 func keyInputs(format string) jq.Inputs {
 	in := jq.Inputs{Fields: []string{"body", "payload", "properties", "messageId", "subject", "correlationId", "sessionId"}, Data: "payload"}
 	if format == FormatJSON || format == FormatRaw {
@@ -153,7 +153,7 @@ func propertyValue(v any) jq.Value {
 		return v
 	case time.Time:
 		return v.UTC().Format(time.RFC3339Nano)
-	case amqpvalue.Decimal: // skips the Stringer case, so that a decimal becomes a JSON number below
+	case amqpvalue.Decimal: // empty on purpose: a decimal must become a JSON number below, not match fmt.Stringer
 	case fmt.Stringer: // a UUID
 		if !isComposite(v) {
 			return v.String()

@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/worker"
 )
 
-// faultIf returns an expression that causes a panic in package jq under a condition, by
-// redefining one of that package's functions.
+// faultIf returns a jq expression that makes package jq panic if the given jq condition is true. It does so by
+// redefining one of that package's internal functions.
 func faultIf(condition string) string {
 	return `def __open: null; if ` + condition + ` then [.body] else "Placed" end`
 }

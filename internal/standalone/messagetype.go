@@ -21,7 +21,7 @@ import (
 // NoType is the value of Options.TypeFrom with which messages have no type.
 const NoType = "none"
 
-// compileTypeFrom validates Options.TypeFrom against the routes.
+// compileTypeFrom compiles Options.TypeFrom, and checks that it suits the worker's handlers and projections.
 func (c *Consumer) compileTypeFrom() (err error) {
 	switch o := c.options; o.TypeFrom {
 	case "":
@@ -78,8 +78,8 @@ func dotted(messageType string) string {
 	}), ".")
 }
 
-// handlerName returns a valid handler name for any message type. If the dotted type is too
-// long or not ASCII, a hash stands for what is left out.
+// handlerName returns a valid handler name for any message type, by replacing punctuation with dots. If the result
+// is too long or not ASCII, it is cut to a valid name, and a hash of the type is appended.
 func handlerName(messageType string) string {
 	name := dotted(messageType)
 	if message.CheckHandlerName(name) == nil {
@@ -105,7 +105,8 @@ type typeWatch struct {
 	warned   bool
 }
 
-// typeSample is how many different types typeWatch collects before it compares their number with that of messages.
+// typeSample is how many different message types typeWatch collects before it decides whether types seem to be
+// unique per message.
 const typeSample = 50
 
 var (

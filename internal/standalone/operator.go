@@ -26,15 +26,15 @@ type Operator struct {
 	Name       string // the operator's name, which is recorded in the claims that they change
 	Announce   bool   // the worker publishes completion events
 
-	Fleet registry.Fleet // the registered workers, which show who reads Target and how they decode messages; optional
+	Fleet registry.Fleet // Fleet is optional. It lists the registered workers, with the entities they read and how they decode messages.
 
 	Bus     Bus
 	Claims  Claims
-	Records Records       // optional; without it, receipts are not read and concurrent repairs are not excluded
+	Records Records       // optional; without it, receipts are not read and concurrent repairs are not prevented
 	Timeout time.Duration // limits one write to a claim
 	Warn    func(string)  // may be nil
 
-	Removals *Removals // locks that are shared with other Operators; may be nil
+	Removals *Removals // keeps Operators that share it from removing one queue's dead letters at the same time; may be nil
 
 	found    sync.Map // caches the deadletter.Queue of each entity
 	removals Removals // used if Removals is nil
@@ -48,7 +48,7 @@ type Bus interface {
 	Resubmit(ctx context.Context, queue string, d delivery.Dead) error
 	// SendStored sends a copy of a message that a worker has stored, with further properties.
 	SendStored(ctx context.Context, queue string, encoded []byte, properties map[string]string) error
-	// ReadStored decodes a message that a worker has stored.
+	// ReadStored decodes the copy of a message that a worker has saved in Cosmos DB for a waiting workflow.
 	ReadStored(encoded []byte) (delivery.Dead, error)
 	// CheckResubmit predicts whether Resubmit would reject a dead letter, and sends nothing.
 	CheckResubmit(ctx context.Context, queue string, d delivery.Dead) error
@@ -62,9 +62,9 @@ type Claims interface {
 	Finder
 	// Message reads the message that a worker has stored for a waiting workflow.
 	Message(ctx context.Context, id string) ([]byte, error)
-	// KeyEntries reads the key index from the primary replica.
+	// KeyEntries reads the index entries that map a message's key to its claims, from the primary replica.
 	KeyEntries(ctx context.Context, consumer, key string) ([]claim.KeyEntry, error)
-	// RequireFormat returns an error unless the database has the format version of a feature.
+	// RequireFormat returns an error that names the feature if the database's format version is below required.
 	RequireFormat(ctx context.Context, required int, feature string) error
 }
 
@@ -76,7 +76,7 @@ type Records interface {
 	ReserveRepair(ctx context.Context, deadLetter, digest string) (string, error)
 	// Late searches for a consumer's claims that have the given status and may be overdue.
 	Late(ctx context.Context, consumer string, status claim.Status) (claim.Candidates, error)
-	// Waiting searches for about limit claims of a consumer whose wait for a signal has not ended.
+	// Waiting searches for a consumer's claims whose workflows are still waiting for a signal. limit is approximate.
 	Waiting(ctx context.Context, consumer string, limit int) (claim.Candidates, error)
 }
 
@@ -137,7 +137,7 @@ func (q entityQueue) Browse(ctx context.Context, from int64, limit int) ([]deliv
 	return page, nil
 }
 
-// queues returns the source's dead letters, and then those of its retry queue.
+// queues returns the dead-letter queue of the source, followed by that of the retry queue, if there is one.
 func (o *Operator) queues(ctx context.Context) ([]entityQueue, error) {
 	queues := []entityQueue{{entity: o.Source.Entity()}}
 	if o.Source.RetryQueue != "" {
@@ -170,7 +170,8 @@ func (o *Operator) findQueue(ctx context.Context, q entityQueue) (deadletter.Que
 	return o.Bus.FindDeadLetters(ctx, q.entity, o.ErrorQueue)
 }
 
-// Removals lets one removal at a time run on each queue: two would lock each other's messages.
+// Removals serialises the removals of dead letters from each queue, because concurrent removals would lock each
+// other's messages.
 type Removals struct{ turns sync.Map }
 
 func (o *Operator) remove(ctx context.Context, q entityQueue, refs []delivery.Ref) (left []delivery.Ref, err error) {

@@ -19,7 +19,7 @@ var (
 	ErrBulkRepair    = errors.New("a new body applies to one dead letter, which is selected by its ID")
 )
 
-// CheckReplay returns the error that Replay returns before it reads anything.
+// CheckReplay validates a replay's arguments as Replay does, without reading any dead letter.
 func (o *Operator) CheckReplay(a Action, options deadletter.ReplayOptions) error {
 	switch err := o.checkTarget(); {
 	case err != nil:
@@ -32,8 +32,8 @@ func (o *Operator) CheckReplay(a Action, options deadletter.ReplayOptions) error
 	return nil
 }
 
-// Replay sends dead letters to the worker again, and removes them. Without IDs or a verdict in
-// the filter, it replays only those that are safe.
+// Replay resends dead letters to the worker, and removes them from the dead-letter queue. If the filter has neither
+// IDs nor a verdict, it replays only dead letters with the verdict "safe".
 func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.ReplayOptions) (deadletter.Progress, error) {
 	if err := o.CheckReplay(a, options); err != nil {
 		return deadletter.Progress{}, err

@@ -22,8 +22,8 @@ type Address struct {
 	MessageType string // not needed if the workers run with -type-from none
 }
 
-// SignalKey is like Signal, but finds the task by its message's key and type. If the task has no claim yet, the
-// signal is stored until the message arrives (claim/C29). setup describes how the source's workers read messages.
+// SignalKey sends a signal to the workflow whose message has the given key and type. If the task has no claim yet,
+// the signal is stored until the message arrives (claim/C29). setup describes how the workers read messages.
 func (o *Operator) SignalKey(ctx context.Context, setup registry.Setup, to Address, r SignalRequest) (wire.SignalReceipt, error) {
 	l := locator{Operator: o, setup: setup, to: to, messageType: to.MessageType}
 	if l.setup.Projections = nil; setup.TypeFrom == NoType {
@@ -32,7 +32,7 @@ func (o *Operator) SignalKey(ctx context.Context, setup registry.Setup, to Addre
 	return o.signal(ctx, r, to.Key, func() (claim.Stored, error) { return l.find(ctx) })
 }
 
-// SignalRegistered is like SignalKey, but with the setup that the source's workers have registered.
+// SignalRegistered signals the workflow at an address, using the settings that the source's workers have registered.
 func (o *Operator) SignalRegistered(ctx context.Context, to Address, r SignalRequest) (wire.SignalReceipt, error) {
 	setup, found := o.WorkflowSetup()
 	if !found {
@@ -64,7 +64,7 @@ type locator struct {
 	*Operator
 	setup       registry.Setup
 	to          Address
-	messageType string // the message type from which the present id is derived
+	messageType string // the message type from which the workers' current settings derive the claim id
 }
 
 // find returns the task's claim. It tries the present id first, and then former ids. If no claim exists, it
@@ -103,9 +103,10 @@ func (l *locator) find(ctx context.Context) (claim.Stored, error) {
 
 func (l *locator) presentID(key string) string { return ClaimID(l.ConsumerName(), l.messageType, key) }
 
-// startedTasks returns the claims of started tasks that match the address. It combines two searches:
-//   - The key index lists the claims under former ids that would miss a signal stored under the present id.
-//   - Find adds finished tasks, and events whose key the caller gave without the event's source as a prefix.
+// startedTasks returns the claims of started tasks that have the key and message type to which a signal is sent.
+// It combines two searches. The index of business keys lists the claims under former ids, which would miss a signal
+// stored under the present id. Find adds finished tasks, and events whose key the caller gave without the event's
+// source as a prefix.
 func (l *locator) startedTasks(ctx context.Context) (tasks []Found, _ error) {
 	entries, err := l.Claims.KeyEntries(ctx, l.ConsumerName(), l.to.Key)
 	if err != nil {
@@ -135,7 +136,7 @@ func (l *locator) startedTasks(ctx context.Context) (tasks []Found, _ error) {
 	return tasks, nil
 }
 
-// isTask reports whether f, a claim with the address's key, also has the address's message type. Comparing the types
+// isTask reports whether f, a claim with the requested key, also has the requested message type. Comparing the types
 // is not enough: a claim that was created before -type-from was set records the type as it was derived then.
 func (l *locator) isTask(ctx context.Context, f Found, entries []claim.KeyEntry) (bool, error) {
 	c := &f.Claim.Claim

@@ -18,7 +18,8 @@ import (
 type Action struct {
 	Selection
 	DryRun bool
-	// IfVersion, if set, is the Message.Version that the operator saw. It requires IDs.
+	// IfVersion, if set, is the Message.Version that the operator last saw. The action fails with ErrChanged if the
+	// version has changed since. It requires that dead letters are selected by ID.
 	IfVersion string
 	// Report, if set, receives each result in order. Calls are never concurrent.
 	Report func(Result, deadletter.Progress)
@@ -33,7 +34,7 @@ type Result struct {
 	Remaining []string // the steps that run after a resolve
 }
 
-// ErrChanged reports that Action.IfVersion does not match.
+// ErrChanged reports that a dead letter's claim has changed since the operator read it (see Action.IfVersion).
 var ErrChanged = errors.New("its claim has changed since it was read, so nothing was changed: read the dead letter again")
 
 // excludedError explains why a bulk action skipped a dead letter that must be selected explicitly.
@@ -72,12 +73,12 @@ func (e RemovalError) Error() string {
 
 func (e RemovalError) Unwrap() error { return e.Err }
 
-// bulkRun feeds a deadletter.Bulk with the messages of an Action, a page at a time.
+// bulkRun applies an operator's Action to many dead letters. It passes them to a deadletter.Bulk a page at a time.
 type bulkRun struct {
 	Action
 	o      *Operator
 	bulk   deadletter.Bulk[*Result] // the caller sets Plan and Discard
-	oneRun bool                     // reject a claim id that also selects a dead letter of another run
+	oneRun bool                     // reject a claim id if one of its dead letters is from a run other than the claim's last
 
 	ahead      int // how many messages of the current queue were read, and not yet passed to a removal
 	notRemoved RemovalError
@@ -168,7 +169,8 @@ func (b *bulkRun) runAll(ctx context.Context, r *reader) error {
 // errStopped ends a scan when the caller breaks out of its loop.
 var errStopped = errors.New("stopped")
 
-// within yields the selected dead letters in extent, which is the part of the queue that runAll has counted.
+// within yields the selected dead letters in extent, the part of the queue that was counted at the start of the
+// action.
 func (b *bulkRun) within(ctx context.Context, r *reader, q entityQueue, extent deadletter.Extent) iter.Seq2[*Result, error] {
 	return func(yield func(*Result, error) bool) {
 		err := r.scan(ctx, q, r.From, extent.Last, 0, func(page []delivery.Dead, others int) error {
@@ -192,8 +194,8 @@ func (b *bulkRun) within(ctx context.Context, r *reader, q entityQueue, extent d
 	}
 }
 
-// apply runs the action on messages of one queue. It removes them even after an interrupt, so
-// that repeating the action does not apply it to them again.
+// apply runs the bulk action on the dead letters of one queue. It removes the processed ones even if ctx is
+// cancelled, so that a repeated command does not process them again.
 func (b *bulkRun) apply(ctx context.Context, q entityQueue, messages iter.Seq2[*Result, error]) error {
 	b.ahead = 0
 	b.bulk.Remove = func(done []delivery.Ref) ([]delivery.Ref, error) {
@@ -204,10 +206,10 @@ func (b *bulkRun) apply(ctx context.Context, q entityQueue, messages iter.Seq2[*
 		}
 		return left, err
 	}
-	// To reach a dead letter, a removal must also lock every message ahead of it that stays in the queue. So the
-	// removal waits until it would delete at least as many messages as stay, which makes the total cost linear.
-	// If dead letters are forwarded to an ordinary queue, each lock there counts as a delivery. A removal that would
-	// lock other messages then waits until the end.
+	// To delete a dead letter, a removal must also lock every message ahead of it, even those that stay in the queue.
+	// So removal is put off until it would delete at least as many messages as stay, which keeps the total cost
+	// linear. If dead letters are forwarded to an ordinary queue, each lock there raises a delivery count. In that
+	// case, a removal that would lock other messages is put off until the end of the bulk action.
 	b.bulk.RemovalDue = func(done int) bool {
 		kept := b.ahead - done
 		return len(b.IDs) == 0 && done >= max(deadletter.RemovalBatch, kept) && (kept == 0 && b.From == 0 || !q.Forwarded())

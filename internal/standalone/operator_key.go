@@ -12,8 +12,8 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// WithKey returns up to limit dead letters that have a key. found is the result of Find for that key. WithKey is
-// cheaper than a filter, because it skips the dead letters of other claims without reading those claims.
+// WithKey returns up to limit dead letters with the given business key. found is the result of Find for that key.
+// WithKey is cheaper than a filter, because it skips the dead letters of other claims without reading those claims.
 func (o *Operator) WithKey(ctx context.Context, key string, found []Found, limit int) (letters []deadletter.Message, err error) {
 	claims := map[string]bool{}
 	for _, f := range found {
@@ -76,7 +76,7 @@ const (
 	neverRan
 )
 
-// byName returns the dead letters that have each name as their key or claim id.
+// byName maps each of names to the dead letters whose business key or claim id is that name.
 func (o *Operator) byName(ctx context.Context, names []string) (map[string][]keyed, error) {
 	found := map[string][]keyed{}
 	for _, name := range names {
@@ -110,8 +110,8 @@ type Pick struct {
 	Run int  // if set, pick only the dead letters of this run
 }
 
-// IDsOf returns the IDs of the dead letters that have these keys or claim ids. Each must name one
-// task: a key can belong to messages of several types.
+// IDsOf returns the IDs of the dead letters that have the given keys or claim ids. Each name must identify exactly
+// one task. A key may not, because messages of several types can share it.
 func (o *Operator) IDsOf(ctx context.Context, names []string, pick Pick) (ids []string, err error) {
 	found, err := o.byName(ctx, names)
 	if err != nil {
@@ -140,8 +140,8 @@ func (o *Operator) IDsOf(ctx context.Context, names []string, pick Pick) (ids []
 	return ids, nil
 }
 
-// CheckNumbers returns an AmbiguousError if one of ids is a bare sequence number, and also the key of
-// another task's dead letter.
+// CheckNumbers returns an AmbiguousError if one of ids, such as "17", could mean two things: a dead letter's
+// sequence number, or the key of another task that has a dead letter.
 func (o *Operator) CheckNumbers(ctx context.Context, ids []string) error {
 	numbers := slices.DeleteFunc(slices.Clone(ids), func(text string) bool {
 		id, ok := parseID(text)

@@ -26,7 +26,7 @@ func (o *Operator) requireRepairs(ctx context.Context, m deadletter.Message) err
 	}
 	err := o.Claims.RequireFormat(ctx, message.Format3, "a replay with another payload")
 	if m.Claim == nil && errors.Is(err, message.ErrRefused) {
-		return nil // the format is stored in the claims container, which need not exist if there are only projections
+		return nil // The database format is stored in the claims container, which need not exist if there are only projections.
 	}
 	return err
 }
@@ -38,7 +38,7 @@ func (o *Operator) reserveRepair(ctx context.Context, m deadletter.Message, repa
 		return nil
 	}
 	if err := o.predictSend(ctx, repaired); err != nil {
-		return err // reserving a body that cannot be sent would block every other repair
+		return err // Only one new body can be reserved per dead letter, so one that cannot be sent would block all further repairs.
 	}
 	id := fmt.Sprintf("%s %d %d", strings.ToLower(m.Entity), m.Sequence, m.EnqueuedAt.UnixMilli())
 	digest := fmt.Sprintf("%x", sha256.Sum256(repaired.NewBody))
@@ -58,7 +58,8 @@ var errRetyped = errors.New("it was rejected before -type-from was set, and the 
 // applied (receipt/R13).
 func (o *Operator) checkRetyped(ctx context.Context, m deadletter.Message, repaired delivery.Dead) error {
 	refs := m.Receipts()
-	// After a ReceiptConflict, a resent original would conflict again, so it cannot be applied.
+	// An event that was dead-lettered as ReceiptConflict needs no check: if it is resent, it conflicts again and is
+	// not applied.
 	if repaired.NewBody == nil || len(refs) == 0 || m.Reason == message.ReceiptConflict {
 		return nil
 	}
@@ -79,7 +80,8 @@ func (o *Operator) checkRetyped(ctx context.Context, m deadletter.Message, repai
 	return nil
 }
 
-// deliveryOf returns a repair as a worker receives it, without its claim's id.
+// deliveryOf converts a dead letter with an edited body to the delivery that a worker would receive. It removes
+// the property that names the claim.
 func deliveryOf(repaired delivery.Dead) delivery.Delivery {
 	d := delivery.Delivery{Metadata: repaired.Metadata, MessageID: repaired.MessageID, CorrelationID: repaired.CorrelationID, Body: repaired.NewBody}
 	d.BodyIsText, d.Properties = true, maps.Clone(d.Properties) // the new body is sent as UTF-8
@@ -87,8 +89,8 @@ func deliveryOf(repaired delivery.Dead) delivery.Delivery {
 	return d
 }
 
-// predictRepair returns an error if every registered worker of the source would reject a new
-// body for its key or type. It cannot know the result of a KeyFunc.
+// predictRepair returns an error if every registered worker of the source would reject a dead letter's edited body
+// because of its key or type. It returns nil if a worker uses a KeyFunc, whose result it cannot predict.
 func (o *Operator) predictRepair(ctx context.Context, m deadletter.Message, repaired delivery.Dead) error {
 	workers := o.Fleet.Current(o.Source.Entity())
 	if repaired.NewBody == nil || repaired.RepairedClaim() == "" || len(workers) == 0 {

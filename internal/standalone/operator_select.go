@@ -22,7 +22,7 @@ const RetryPrefix = "retry:"
 // searchTimeout limits a scan for the claims of messages that Service Bus dead-lettered.
 const searchTimeout = 30 * time.Second
 
-// Selection names dead letters.
+// Selection specifies the dead letters to which an operator's command applies.
 type Selection struct {
 	IDs    []string // dead-letter IDs or claim ids; empty: all dead letters that match the filter
 	Filter deadletter.Filter
@@ -31,7 +31,7 @@ type Selection struct {
 	Limit  int             // how many dead letters to read from each queue; 0: all
 }
 
-// SelectionError is an ID that cannot be used. Nothing was changed.
+// SelectionError reports that an operator's ID selects no dead letter, or those of several runs. Nothing was changed.
 type SelectionError struct {
 	ID         string
 	AnotherRun bool // true: ID is a claim id that selects several runs; false: ID selects nothing
@@ -45,12 +45,12 @@ type Unselected interface {
 	Problem() string // the error's text without "so nothing was changed", for read-only commands
 }
 
-// nothingChanged ends the error of an action that has selected nothing.
+// nothingChanged is the suffix of a SelectionError's message.
 const nothingChanged = ", so nothing was changed"
 
 func (e SelectionError) Error() string { return e.Problem() + nothingChanged }
 
-// Problem implements Unselected.
+// Problem returns the error's text without the closing "so nothing was changed". It implements Unselected.
 func (e SelectionError) Problem() string {
 	if e.AnotherRun {
 		return fmt.Sprintf("claim %q has a dead letter of another run than the last", e.ID)
@@ -95,7 +95,8 @@ func (o *Operator) Page(ctx context.Context, f deadletter.Filter, cursor string,
 	return page, "", nil
 }
 
-// Get returns the dead letter with an ID or, for a claim id, the first one of that claim.
+// Get returns the dead letter with the given ID. If id is a claim id instead, it returns that claim's first dead
+// letter.
 func (o *Operator) Get(ctx context.Context, id string) (deadletter.Message, error) {
 	r, err := o.read(ctx, Selection{IDs: []string{id}})
 	if err != nil {
@@ -141,7 +142,8 @@ func (o *Operator) Groups(ctx context.Context, f deadletter.Filter) (deadletter.
 	return groups.Summary(), err
 }
 
-// queueID is the ID of a dead letter, with the prefix that tells the retry queue from the source.
+// queueID is the ID of a dead letter, with a prefix that shows whether the dead letter belongs to the retry queue
+// or to the source queue.
 type queueID struct {
 	prefix string
 	deadletter.ID
@@ -153,14 +155,15 @@ func (q entityQueue) position(sequence int64) string {
 	return q.prefix + strconv.FormatInt(sequence, 10)
 }
 
-// parseID reads the ID or the number of a dead letter. ok is false for any other text, such as a claim id.
+// parseID parses a dead letter's ID, such as "17-4f2a", or its bare sequence number. ok is false for any
+// other text, such as a claim id.
 func parseID(text string) (_ queueID, ok bool) {
 	rest := strings.TrimPrefix(text, RetryPrefix)
 	id, err := deadletter.ParseID(rest)
 	return queueID{strings.TrimSuffix(text, rest), id}, err == nil
 }
 
-// idSet holds IDs by the prefix of their queue.
+// idSet holds dead-letter IDs by queue. The key is RetryPrefix for the retry queue, and "" for the source.
 type idSet map[string]deadletter.IDs
 
 func newIDSet() idSet { return idSet{"": {}, RetryPrefix: {}} }
@@ -174,7 +177,7 @@ func (s idSet) add(text string) bool {
 	return ok
 }
 
-// reader reads one Selection.
+// reader reads the dead letters that one Selection matches.
 type reader struct {
 	Selection
 	o          *Operator
@@ -217,7 +220,8 @@ func (r *reader) bounds(q entityQueue) (from, through int64) {
 	return max(from, r.From), through
 }
 
-// searchBatch is how many dead letters are collected for one search, because each search scans every claim.
+// searchBatch is how many dead letters are collected before their claims are searched for. They are batched
+// because each search scans every claim.
 const searchBatch = 1000
 
 // scan peeks a range of sequence numbers. It calls visit with each batch of dead letters that may be selected, and
@@ -277,7 +281,7 @@ func (r *reader) each(ctx context.Context, visit func(deadletter.Message) error)
 	return nil
 }
 
-// named returns the dead letters that the IDs select, or an error if one selects none.
+// named returns the dead letters that the operator selected by ID. It fails if an ID matches no dead letter.
 func (r *reader) named(ctx context.Context) (selected []deadletter.Message, err error) {
 	found := map[string]bool{}
 	err = r.each(ctx, func(m deadletter.Message) error {
@@ -300,14 +304,15 @@ func (r *reader) selector(q entityQueue) deadletter.Selector[deadletter.Message]
 	}
 }
 
-// candidate reports whether d may be selected, judging by the message alone. The claims of other dead letters
-// then need not be read or searched for.
+// candidate reports whether d may match the selection, judging by the message alone. If it returns false, d's claim
+// need not be read or searched for.
 func (r *reader) candidate(q entityQueue, d delivery.Dead) (bool, error) {
 	numbered, err := r.ids[q.prefix].Has(d)
 	allowed, onlyErr := r.only[q.prefix].Has(d)
 	claimID, recorded := d.Properties[delivery.PropertyClaim].(string)
 	named := len(r.IDs) == 0 || numbered || recorded && r.claims[claimID] || len(r.claims) > 0 && !recorded
-	// Passing the filter's own type skips the type check. Only the claim has the type, so reader.judge checks it later.
+	// Matches is given the filter's own task type, so that its type check always passes. The real type is stored in
+	// the claim, which reader.judge reads and checks later.
 	return !d.Foreign && named && (r.Only == nil || allowed) && r.Filter.Matches(d, r.Filter.Type), cmp.Or(err, onlyErr)
 }
 

@@ -33,10 +33,10 @@ type SignalRequest struct {
 // SignalError reports that sending a signal failed. Unless Incomplete is set, the signal was not stored.
 type SignalError struct {
 	Err        error
-	Unexpected bool   // the value sets no expected field; SignalRequest.Force skips this check
-	Temporary  bool   // the task may accept the signal after a replay, or when a new round frees space
+	Unexpected bool   // the value has none of the fields that the workflow expects; SignalRequest.Force skips this check
+	Temporary  bool   // the task may accept the signal after a replay, or after Workflow.Continue has made room
 	Incomplete bool   // the signal may still take effect; repeat the request with the same key
-	State      string // if only the wake-up failed, the text of Err without its cause
+	State      string // set if the signal was stored but its wake-up was not sent: the text of Err without the underlying cause
 }
 
 func (e SignalError) Error() string { return e.Err.Error() }
@@ -160,7 +160,7 @@ func (o *Operator) storeSignal(ctx context.Context, c *claim.Claim, s journal.Si
 	switch {
 	case err != nil:
 		return nil, SignalError{Err: fmt.Errorf("the signal may still take effect: %w", err), Incomplete: true}
-	case next.FindSignal(s.ID) == nil: // the task has just finished, or has no room left
+	case next.FindSignal(s.ID) == nil: // the task has just finished, or has no room for another signal
 		return nil, refusedBy(next, next.AcceptsSignal(task, s))
 	}
 	return next, nil

@@ -164,7 +164,7 @@ func TestOperator_ReplaysEveryDeadLetterOnce(t *testing.T) {
 				if reports++; p.Total != total || p.Handled() != reports || r.Excluded != (r.Reason == message.InvalidMessage) {
 					t.Fatalf("report %d: %+v, excluded: %v", reports, p, r.Excluded)
 				}
-				time.Sleep(time.Millisecond) // the task fails again meanwhile
+				time.Sleep(time.Millisecond) // let the replayed task fail again before the bulk replay ends
 			},
 		}, fixed))
 		time.Sleep(time.Minute)

@@ -25,8 +25,8 @@ type Overdue struct {
 	Due   time.Time
 }
 
-// Overdue returns the source's overdue claims, the unfinished ones first. If only the search for FAILED claims
-// fails, it returns the unfinished claims together with the error.
+// Overdue returns the source's claims whose message seems lost, the unfinished ones first. If only the search for
+// FAILED claims fails, it returns the unfinished claims together with the error.
 func (o *Operator) Overdue(ctx context.Context) ([]Overdue, error) {
 	unfinished, err := o.OverdueWith(ctx, claim.StatusInProgress)
 	if err != nil {
@@ -76,7 +76,8 @@ func (o *Operator) OverdueWith(ctx context.Context, status claim.Status) ([]Over
 	}), nil
 }
 
-// RecordDiscard stops a claim from being reported as overdue, unless a worker has acquired it since it was read.
+// RecordDiscard notes in a claim that an operator has discarded its message, so that the claim is not reported as
+// overdue. It does nothing if a worker has acquired the claim since c was read.
 func (o *Operator) RecordDiscard(ctx context.Context, c *claim.Claim) error {
 	return o.manager().RecordDiscard(ctx, c.ID, c.Fence)
 }

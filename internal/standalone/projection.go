@@ -25,7 +25,7 @@ const invalidEntity = "oneeffect:invalid"
 
 // Projection is a user's projection, with its Go types erased.
 type Projection struct {
-	Type             string // empty: every message that has no other route
+	Type             string // the message type; empty for all messages that no handler or other projection matches
 	Container        string
 	PartitionKeyPath string
 	CreateContainer  bool
@@ -88,7 +88,8 @@ func (p Projection) event(payload jsontext.Value, messageType, key string) (rece
 	return e, err
 }
 
-// checked turns every failure of a user's effect into a rejection.
+// checked wraps a user's projection function. It returns a receipt.Rejection if the function fails or panics, or
+// if the new state is invalid or too large.
 func checked(effect receipt.Effect) receipt.Effect {
 	return func(state jsontext.Value) (jsontext.Value, error) {
 		next, err := guard(func() (jsontext.Value, error) { return effect(state) })

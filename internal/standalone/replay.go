@@ -30,7 +30,7 @@ func (c *Consumer) readReplay(t *worker.Task, d delivery.Delivery, body []byte) 
 		}
 	case failed.Run == 0: // the message was dead-lettered without a failed claim, so there is no run to reopen
 	case failed.Consumer != c.options.Consumer:
-		t.Run, t.Signals, t.WakeUp, claimID = 1, 0, "", "" // another subscription's dead letter is a duplicate here
+		t.Run, t.Signals, t.WakeUp, claimID = 1, 0, "", "" // Another subscription's dead letter was resubmitted. This consumer treats it as a duplicate, not a replay.
 	default:
 		claimID, t.Resubmitted = failed.Claim, true
 		t.Run = min(failed.Run, execution.MaxRuns-1) + 1 // capped, because a tool may resubmit the message in a loop
@@ -56,7 +56,8 @@ func (c *Consumer) leavesProjection(d delivery.Delivery, p *Projection) bool {
 		return false
 	}
 	// A dead letter that another tool resubmits to a topic also reaches other subscriptions, without any edit.
-	// So it counts as edited only if this consumer routes its recorded type to the container that rejected it.
+	// So a message that is not marked as a repair counts as edited only if this consumer would route the dead letter's
+	// recorded type to the container of the first receipt.
 	formerType := d.Text(delivery.PropertyType)
 	former := c.routes[c.route([]string{formerType})]
 	return d.Text(delivery.PropertyRepair) != "" || formerType != "" && former != nil && former.Container == refs[0].Container

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	scopeDelay   = time.Second // delays the first write, so that it covers several messages
+	scopeDelay   = time.Second // delays the first write of newly seen message types, so that it covers several messages
 	scopeTimeout = 2 * time.Second
 )
 
@@ -26,8 +26,8 @@ type scopeLog struct {
 	seen []registry.Scope
 }
 
-// noteScopes adds the message's type and key prefix to the scopeLog. It also adds the type that the message
-// would have without -type-from, because an older claim may be stored under that type.
+// noteScopes records the message's type and key prefix, which Find needs to compute a claim's id from a key. It
+// also records the type that the message would have without -type-from, because an older claim may use that type.
 func (c *Consumer) noteScopes(m parsed, key string) {
 	prefix := ""
 	if scope, _, scoped := strings.Cut(key, " "); scoped && key == m.key && (c.options.Format == FormatCloudEvents || c.options.Format == FormatEventGrid) {
@@ -38,8 +38,8 @@ func (c *Consumer) noteScopes(m parsed, key string) {
 	defer l.mu.Unlock()
 	for _, messageType := range []string{m.messageType, m.ownType()} {
 		s := registry.Scope{Consumer: c.options.Consumer, Type: messageType, KeyPrefix: prefix}
-		// The type that -type-from overrides may differ in every message. Such types get a lower limit, so that
-		// they cannot fill the log.
+		// If -type-from overrides a message's own type, that own type may differ in every message. Such types get a lower
+		// limit, so that they cannot fill l.seen.
 		limit := registry.MaxScopes
 		if messageType != m.messageType {
 			limit /= 4
@@ -63,7 +63,7 @@ func (l *scopeLog) signal() {
 // registry.Interval. If add fails, RecordScopes tries again; it logs a warning the first time.
 func (c *Consumer) RecordScopes(ctx context.Context, add func(context.Context, []registry.Scope) error) (stop func()) {
 	l, recorded, warned := &c.scopes, 0, false
-	detached := context.WithoutCancel(ctx) // a worker that drains still sees messages
+	detached := context.WithoutCancel(ctx) // keep recording during shutdown, when the worker still handles messages
 	record := func() {
 		l.mu.Lock()
 		seen := slices.Clone(l.seen)

@@ -31,9 +31,9 @@ type (
 	TextAgo    time.Duration // in UTC and RFC 3339, which compares correctly to within a second
 )
 
-// Query reads one page across partitions, with @now set to the Unix time of Cosmos DB in seconds.
-// cursor is empty for the first page, and next is empty after the last. All pages use the same
-// @now. The first is requested again if its response shows that @now was wrong.
+// Query reads one page across partitions. It sets the query parameter @now to the estimated Unix time of Cosmos
+// DB, in seconds, and uses the same value for all pages. It requests the first page again if the response shows
+// that the estimate was wrong. cursor is empty for the first page, and next is empty after the last.
 func (c *Clock) Query(ctx context.Context, items *azcosmos.ContainerClient, query string, o azcosmos.QueryOptions, cursor string) (page azcosmos.QueryItemsResponse, next string, err error) {
 	parameters := o.QueryParameters
 	for repeated := false; ; repeated = true {
@@ -73,8 +73,8 @@ func parametersAt(now int64, parameters []azcosmos.QueryParameter) []azcosmos.Qu
 	return all
 }
 
-// correct sets the clock to a response's Date, unless that lies between the clock's own times
-// for the request and the response. It reports whether the clock was wrong by over a second.
+// correct sets the clock to a response's Date header, unless that date lies between sent and received, which
+// were read from this clock. It reports whether the clock was wrong by over a second.
 func (c *Clock) correct(header http.Header, sent, received time.Time) (wrong bool) {
 	date, err := http.ParseTime(header.Get("Date"))
 	if err != nil || sent.Unix() <= date.Unix() && date.Unix() <= received.Unix() {

@@ -29,7 +29,7 @@ func newConflicts(limit int) *conflicts {
 	return &conflicts{seed: maphash.MakeSeed(), limit: limit, recent: map[uint64]firstRow{}}
 }
 
-// check returns an error if the row conflicts with an earlier one.
+// check returns an error if an earlier row has the same executionId or idempotency key, but different values.
 func (c *conflicts) check(r Row) error {
 	name, value := "executionId", r.Submission.ExecutionID
 	if value == "" {
@@ -58,7 +58,8 @@ func (c *conflicts) check(r Row) error {
 	return nil
 }
 
-// hashValues ignores spacing, field order and the spelling of numbers, as the API does.
+// hashValues hashes a submission's start time, task types and payloads. Like the API, it ignores spacing, field
+// order and the spelling of numbers. valid is false if a payload is invalid.
 func (c *conflicts) hashValues(s client.Submission) (sum uint32, valid bool) {
 	var h maphash.Hash
 	h.SetSeed(c.seed)

@@ -17,7 +17,7 @@ import (
 type sheet struct {
 	Options
 	table
-	header  record   // its line is 0 if the names come from Options.Columns
+	header  record   // header.line is 0 if the column names come from Options.Columns
 	columns []string // "" for a column without a name
 	width   int      // the number of columns up to the last one that has a name
 }
@@ -56,7 +56,7 @@ func (o Options) openCSV(ctx context.Context, text []byte, ends *lineEnds) (*Fil
 	return f, nil
 }
 
-// readSheet finds the dialect and the columns, and checks that every row fits them.
+// readSheet detects a CSV file's dialect, such as its separator, and its columns. It checks that every row fits them.
 func (o Options) readSheet(base table, separators string) (s sheet, err error) {
 	s.Options = o
 	if s.table, err = detect(base, separators); err != nil {
@@ -85,7 +85,7 @@ func (o Options) readSheet(base table, separators string) (s sheet, err error) {
 	})
 }
 
-// eachRow visits the records except the header, which concatenated files repeat.
+// eachRow visits every record except the header. It also skips repeated headers, as found in concatenated files.
 func (s sheet) eachRow(visit func(record) (more bool, err error)) error {
 	return s.records(func(r record) (bool, error) {
 		if slices.Equal(r.names(), s.columns) {
@@ -115,8 +115,8 @@ func (s sheet) checkRow(r record) error {
 	return nil
 }
 
-// suspect returns the line that an error should suggest skipping if r does not fit the columns. That is r itself, or
-// a header of one column, which may really be a title.
+// suspect returns the line that an error should suggest skipping if r does not fit the columns. That is usually r.
+// But if the header has only one column and r has more, it is the header, which may really be a title line.
 func (s sheet) suspect(r record) record {
 	if len(r.values) > len(s.columns) && len(s.header.values) == 1 && s.header.line > 0 {
 		return s.header
@@ -156,5 +156,5 @@ func filled(values []string) []string {
 	return slices.DeleteFunc(slices.Clone(values), func(v string) bool { return v == "" })
 }
 
-// excerpt quotes the start of a record, for a message.
+// excerpt quotes the start of a CSV record, for an error message.
 func (r record) excerpt() string { return fmt.Sprintf("%.64q", strings.Join(filled(r.names()), " ")) }

@@ -28,7 +28,8 @@ type table struct {
 // Export-Csv, and Excel's "sep=;".
 var preamble = regexp.MustCompile(`^(?:#TYPE (?:\w+\.[^\n]*|\w+)\n)?(?:"?sep=([^\n"])"?\n)?`)
 
-// readPreamble returns the offset after the preamble, and the characters that may separate columns.
+// readPreamble skips the lines that a program writes above a CSV header, such as Excel's "sep=;". It returns the
+// offset after them, and the characters that may separate columns.
 func (o Options) readPreamble(text []byte) (start int64, separators string, err error) {
 	match := preamble.FindSubmatch(text)
 	switch separators = strings.NewReplacer("tab", "\t", `\t`, "\t").Replace(o.Separator); {
@@ -108,7 +109,7 @@ func (t table) splitsARow() (splits bool) {
 	return splits
 }
 
-// record is a row of a table that is not empty.
+// record is a non-empty row of a table.
 type record struct {
 	line, lastLine int
 	end            int64 // the offset of the record's end in the file's text
@@ -157,9 +158,9 @@ func (r record) names() []string {
 	return names
 }
 
-// firstRecords returns up to n records, and ends at an error.
+// firstRecords returns the first n CSV records, or fewer if the file ends or a record cannot be read.
 func (t table) firstRecords(n int) (first []record) {
-	_ = t.records(func(r record) (bool, error) { // reading the rows reports the error
+	_ = t.records(func(r record) (bool, error) { // the error is reported later, when the rows are read
 		first = append(first, r)
 		return len(first) < n, nil
 	})

@@ -35,7 +35,7 @@ func (s sheet) checkDoubts() error {
 	doubts := s.doubtAlignment(sample)
 	above := tally{columns: make([]columnTally, s.width)}
 	err = s.eachRow(func(r record) (bool, error) {
-		values, kind := r.names()[:min(s.width, len(r.values))], "" // only a row of dashes or a row count can be too short
+		values, kind := r.names()[:min(s.width, len(r.values))], "" // A row has fewer than s.width values only if it is a line of dashes or a footer that counts the rows.
 		switch {
 		case s.Accept.has(r.line):
 		case isDecoration(values):
@@ -77,7 +77,7 @@ func (s sheet) doubtAlignment(sample []record) []error {
 // rowCount matches the footer of sqlcmd or psql.
 var rowCount = regexp.MustCompile(`^\(\d+ rows?( affected)?\)$`)
 
-// isDecoration reports whether a row is a rule of dashes, or a count of the rows.
+// isDecoration reports whether a row is a separator line such as "-----", or a footer that counts the rows.
 func isDecoration(values []string) bool {
 	text := strings.Join(values, "")
 	isRule := strings.Trim(text, "-=_+:` ") == "" && slices.ContainsFunc(values, func(v string) bool { return len(v) > 1 })
@@ -89,8 +89,8 @@ var (
 	missing = regexp.MustCompile(`(?i)^(|-+|\?|n/?a|#n/a|nan|null|none|nil|unknown|tbd|\\N)$`)
 )
 
-// describesColumns reports whether the first row looks like a second header: it has labels, or words where the other
-// rows have numbers.
+// describesColumns reports whether the first data row looks like a second header: it has labels, or it has words
+// in columns where the other rows have numbers.
 func (s sheet) describesColumns(first []string, rest []record) bool {
 	words, contrasts := 0, 0
 	for i, value := range first {
@@ -116,7 +116,8 @@ func (s sheet) describesColumns(first []string, rest []record) bool {
 // nameWord matches a word of at least three letters in a name such as orderId or ORDER_ID.
 var nameWord = regexp.MustCompile(`\pL\p{Ll}{2,}|\p{Lu}{3,}`)
 
-// isLabel reports whether text, unlike the values below it, repeats a word of its column's name.
+// isLabel reports whether the cell text looks like a column heading: it contains a word of the column's name that
+// none of the values below it contains.
 func isLabel(name, text string, below []string) bool {
 	return slices.ContainsFunc(nameWord.FindAllString(name, maxNameWords), func(word string) bool {
 		lacks := func(v string) bool { return !strings.Contains(strings.ToLower(v), strings.ToLower(word)) }
@@ -124,7 +125,7 @@ func isLabel(name, text string, below []string) bool {
 	})
 }
 
-// totalWords label a total in the languages of common spreadsheets.
+// totalWords are the words, in several languages, that label a summary row of a spreadsheet, such as a total.
 var totalWords = strings.Fields(`total totals subtotal subtotals sum summe gesamt gesamtsumme gesamtergebnis zwischensumme insgesamt
 	totaal totale totalt totaux somme somma soma suma summa razem celkem összesen yhteensä toplam итого всего 合計 合计 总计 總計 小計 小计 합계
 	average count durchschnitt mittelwert anzahl`)
@@ -175,7 +176,7 @@ func (t *tally) isTotal(values []string, isLast bool) bool {
 	var label string
 	var sums, gaps, textGaps, texts int
 	first := slices.IndexFunc(t.columns, func(c columnTally) bool { return c.filled > 0 })
-	// The row lacks the identifier that starts every row above.
+	// unnamed is true if the row lacks the identifier that starts every row above it.
 	unnamed := first >= 0 && (t.columns[first].filled == t.rows && values[first] == "" || t.columns[first].withDigit == t.rows && !hasDigit(values[first]))
 	for i, value := range values {
 		c := t.columns[i]
@@ -217,5 +218,5 @@ func (t *tally) isFooter(values []string) bool {
 	return c.withDigit == t.rows || leavesGap && len(strings.Fields(phrase)) > 2
 }
 
-// cent is the rounding error that a displayed sum may have.
+// cent is the rounding tolerance for recognising a CSV value as the total of the amounts above it.
 const cent = 0.011

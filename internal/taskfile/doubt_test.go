@@ -9,7 +9,8 @@ import (
 
 var advisedFlag = regexp.MustCompile(`--(skip|accept)-lines ([\d-]+)`)
 
-// Each file has two tasks, and a row that may not be one. The flags that the error suggests must work as described.
+// Each file has two tasks, and a row that may not be a task, such as a total. The flags that the error suggests
+// must work as described.
 func TestOpen_RejectsADoubtfulRow(t *testing.T) {
 	for text, want := range map[string]string{
 		"id,who,net\nP1,Ada,7\nP2,Bo,8\n,,15\n":                   "line 4, the last row, looks like a total",
@@ -77,7 +78,8 @@ func TestOpen_RejectsAListWithoutAHeader(t *testing.T) {
 	}
 }
 
-// warningOf returns the warning of a file that must be one task with the payload text.
+// warningOf reads text as a task file, checks that the whole text becomes one task's payload, and returns that
+// task's warning.
 func warningOf(t *testing.T, text string, o Options) string {
 	t.Helper()
 	var got []Row

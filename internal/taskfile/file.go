@@ -24,17 +24,17 @@ import (
 
 const (
 	maxLine = 1 << 20   // the API's limit for one submission
-	maxFile = 256 << 20 // for the formats that are read into memory
+	maxFile = 256 << 20 // the largest file, in bytes, for formats that must be read into memory whole
 )
 
-// Options are the flags of "taskctl submit --file", which the errors name.
+// Options are the flags of "taskctl submit --file". This package's error messages refer to them by flag name.
 type Options struct {
 	Type      string   // --type: each row is a payload of this type
 	KeyColumn string   // --key-column: the column or field that has the idempotency key
 	Separator string   // --separator: the CSV separator; detected if empty
 	Encoding  string   // --encoding: the encoding of a file that is not Unicode
 	Columns   []string // --columns: the names for a CSV file without a header
-	Skip      Lines    // --skip-lines: read as if they were empty
+	Skip      Lines    // --skip-lines: the lines to treat as empty
 	Accept    Lines    // --accept-lines: submit these even if they look like a total or header
 }
 
@@ -45,7 +45,7 @@ type Row struct {
 	Text       []byte // the row's JSON; nil if the row is only a payload
 	Err        error  // why this row is not a task; the other rows are unaffected
 	Warning    string // why the row may not be meant as one task
-	KeyColumn  string // the field that its key is from, if any
+	KeyColumn  string // the column or field that supplied the row's idempotency key, if any
 	List       *List  // set if the payload is an object that wraps a list
 	Offset     int64  // the bytes of decoded text up to the end of the row
 
@@ -54,7 +54,8 @@ type Row struct {
 	PayloadLF []byte
 }
 
-// Identity returns the submission whose values identify the row.
+// Identity returns the submission from which the row's idempotency key is derived. Line ends in its CSV values are
+// converted to LF.
 func (r Row) Identity() client.Submission {
 	s := r.Submission
 	if r.PayloadLF != nil {
@@ -68,11 +69,11 @@ type ReadError struct{ error }
 
 func (e ReadError) Unwrap() error { return e.error }
 
-// File is a file whose format is known.
+// File is an opened file of tasks, whose format has been determined.
 type File struct {
 	Format  string   // the format's name for display, such as "JSON Lines"
 	Columns []string // the column names of a CSV file
-	Notes   []string // tell the user what was skipped or split automatically
+	Notes   []string // messages for the user about what was skipped or split automatically
 	Whole   *Row     // if the rows come from a list inside an object: that object, read as one task
 
 	rows func(yield func(Row) bool) error
@@ -108,7 +109,7 @@ func Open(ctx context.Context, file io.Reader, o Options) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	all = bytes.TrimSuffix(bytes.TrimPrefix(all, bom), []byte("\x1a")) // copy on Windows appends Ctrl-Z
+	all = bytes.TrimSuffix(bytes.TrimPrefix(all, bom), []byte("\x1a")) // the Windows command "copy" appends Ctrl-Z
 	var f *File
 	if isJSON {
 		f, err = o.openJSON(all)
@@ -133,7 +134,7 @@ func (f *File) Rows() iter.Seq2[Row, error] {
 	}
 }
 
-// until makes the rows end when ctx is cancelled, and returns f.
+// until makes the iteration over f's rows stop when ctx is cancelled. It returns f.
 func (f *File) until(ctx context.Context) *File {
 	rows := f.rows
 	f.rows = func(yield func(Row) bool) (stopped error) {
@@ -158,7 +159,8 @@ func (o Options) openLines(text *bufio.Reader) *File {
 	}}
 }
 
-// checkWhole returns the first error that concerns the whole file.
+// checkWhole reads all rows, and returns the first error that makes the whole file invalid, such as two rows that
+// conflict. It ignores errors that affect only one row.
 func (f *File) checkWhole() error {
 	var conflict error
 	seen := newConflicts(0)

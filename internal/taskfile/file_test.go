@@ -101,7 +101,7 @@ func TestRows_ReadsEverySpellingOfAFileAlike(t *testing.T) {
 		t.Errorf("one column under a title: got %q, %v", got, err)
 	}
 	const text = "ID,name\n1,Zoë €\n"
-	for _, file := range []string{encoded(t, charmap.Windows1252, text), text} { // the second was saved again as UTF-8
+	for _, file := range []string{encoded(t, charmap.Windows1252, text), text} { // the second file is UTF-8, despite Options.Encoding
 		if got, err := rows(file, Options{Type: "t", KeyColumn: "id", Encoding: "windows-1252"}); err != nil || !slices.Equal(got, []string{`t 1 {"ID":"1","name":"Zoë €"}`}) {
 			t.Errorf("%q as windows-1252: got %q, %v", file, got, err)
 		}
@@ -253,7 +253,7 @@ func TestRows_StopsWhenCancelled(t *testing.T) {
 	}
 }
 
-// The time per column stays the same as the line grows.
+// The time per column should not grow with the number of columns in the CSV header.
 func BenchmarkOpen_WideHeader(b *testing.B) {
 	for _, width := range []int{10_000, 100_000} {
 		var header strings.Builder
@@ -271,8 +271,8 @@ func BenchmarkOpen_WideHeader(b *testing.B) {
 	}
 }
 
-// A line's key is derived from its submission, so each line that earlier releases accepted must
-// keep its meaning. An error about the whole file must come before any row.
+// Every JSON line that earlier releases accepted must still parse to the same submission, because its idempotency
+// key is derived from that. An error about the whole file must come before any row.
 func FuzzRows(f *testing.F) {
 	for _, seed := range []string{
 		`{"type":"t","payload":null,"runAt":"2030-01-31T09:00:00+01:00"}`, `{"tasks":[{"type":"t","payload":[1.0]}],"previousKeys":["k"]}`,

@@ -16,8 +16,8 @@ const (
 	sampleRows   = 100 // how many rows are compared with the header and with the first row
 )
 
-// findTitle returns the title rows above the header, or nil if it is not certain. Title rows must be narrower than the
-// header and must not form a table themselves, and the row below them must clearly be a header.
+// findTitle returns the title rows above a CSV file's header, or nil if in doubt. Title rows must have fewer
+// columns than the header and must not form a table themselves, and the row below them must clearly be a header.
 func (o Options) findTitle(base table, separators string) (title []record) {
 	if len(o.Columns) > 0 {
 		return nil
@@ -26,7 +26,7 @@ func (o Options) findTitle(base table, separators string) (title []record) {
 	for _, base.separator = range separators {
 		base.bareQuotes = true
 		rows := base.firstRecords(sampleRows)
-		above, split := 0, 0 // the width of the rows above r, and how many of them have several values
+		above, split := 0, 0 // Of the rows checked so far, above is the most values in one row, and split counts those with several values.
 		for i, r := range rows[:min(len(rows), maxTitleRows+1)] {
 			width := len(filled(r.names()))
 			standsOut := width > above || width == above && o.namesKey(r)
@@ -47,7 +47,7 @@ func (o Options) findTitle(base table, separators string) (title []record) {
 // usualName matches words that are common in a header and rare in data.
 var usualName = regexp.MustCompile(`(?i)(^|[ _])(id|key|name|e-?mail|type|status)$|[a-z](?-i:I[dD]|Name)$`)
 
-// isHeader reports whether there is evidence that r names the columns of rows.
+// isHeader reports whether r appears to be a header line that names the columns of rows.
 func (o Options) isHeader(r record, rows []record) bool {
 	if o.KeyColumn != "" {
 		return o.namesKey(r)
@@ -107,7 +107,7 @@ func (s sheet) headerAdvice() string {
 
 // doubtHeader returns an error if the header may be a title, or the first task of a file without a header.
 func (s sheet) doubtHeader(sample []record) error {
-	if s.KeyColumn != "" || len(s.Columns) > 0 || s.Accept.has(s.header.line) { // each of these flags confirms the header
+	if s.KeyColumn != "" || len(s.Columns) > 0 || s.Accept.has(s.header.line) { // with any of these flags, the user has confirmed that the row is the header
 		return nil
 	}
 	if err := doubtJSON(s.text); err != nil && s.width == 1 {
@@ -135,7 +135,7 @@ func (s sheet) doubtHeader(sample []record) error {
 // doubtArrayHeader returns an error if the rows of a JSON file are arrays, and the first names their columns.
 func (o Options) doubtArrayHeader(f *File) error {
 	var sample []record
-	_ = f.rows(func(r Row) bool { // checkWhole reports an error
+	_ = f.rows(func(r Row) bool { // an error can be ignored here, because checkWhole reports it
 		var cells []jsontext.Value
 		if json.Unmarshal(r.Submission.Payload, &cells) != nil || len(sample) == 0 && !all(cells, func(c jsontext.Value) bool { return c.Kind() == '"' }) {
 			return false
@@ -160,7 +160,7 @@ func (o Options) doubtArrayHeader(f *File) error {
 // jsonStart matches a line that starts a JSON object. It cannot match inside a quoted CSV value, which doubles its quotes.
 var jsonStart = regexp.MustCompile(`(?m)^(\[\s*)?\{\s*"[^"]`)
 
-// doubtJSON returns an error if text may be JSON below a comment or a title.
+// doubtJSON returns an error if the file may really be JSON, preceded by other text such as a comment or a title.
 func doubtJSON(text []byte) error {
 	at := jsonStart.FindIndex(text[:min(len(text), maxLine)])
 	if at == nil {

@@ -101,7 +101,7 @@ type item struct {
 	PreviousKeys   []string       `json:"previousKeys"`
 }
 
-// identifier is a string, or an integer that stands for its digits.
+// identifier is an id that JSON may give as a string or as an integer: 42 is read as "42".
 type identifier string
 
 var integer = regexp.MustCompile(`^-?\d+$`)
@@ -114,7 +114,7 @@ func (id *identifier) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*string)(id))
 }
 
-// errNoType means that a row is a payload, and that its task type is unknown.
+// errNoType means that a row holds only a payload, and no task type was given for it.
 var errNoType = errors.New(`not a task: pass --type TYPE to submit each row as a payload, or write {"type":…,"payload":…}`)
 
 func (o Options) fill(row *Row, text []byte) {
@@ -178,7 +178,7 @@ func (o Options) submission(text []byte) (s client.Submission, isPayload bool, e
 }
 
 func fieldsOf(object []byte) (fields map[string]jsontext.Value) {
-	_ = json.Unmarshal(object, &fields) // stays empty for another kind of value
+	_ = json.Unmarshal(object, &fields) // fields stays empty if the JSON is not an object
 	return fields
 }
 
@@ -192,7 +192,7 @@ func has(object jsontext.Value, name string) bool {
 	return false
 }
 
-// describe explains a decoding error without Go's types.
+// describe rewords a JSON decoding error so that it mentions no Go types.
 func describe(err error) error {
 	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
 		return fmt.Errorf("invalid JSON: %w", syntax.Err)

@@ -9,7 +9,7 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// roundedNumber matches a long number after a spreadsheet has dropped its last digits.
+// roundedNumber matches a long number that a spreadsheet has rounded, such as 1.23457E+15.
 var roundedNumber = regexp.MustCompile(`^\d([.,]\d+)?E\+\d+$`)
 
 // setKey takes a row's idempotency key from the KeyColumn field of its payload.

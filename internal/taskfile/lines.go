@@ -13,7 +13,7 @@ import (
 // Lines is a flag that names lines of a file, such as 2,7-9,20-.
 type Lines [][2]int
 
-// Set adds the lines that text names.
+// Set parses line numbers and ranges, such as "2,7-9,20-", and adds them to l.
 func (l *Lines) Set(text string) error {
 	for part := range strings.SplitSeq(text, ",") {
 		from, to, isRange := strings.Cut(strings.TrimSpace(part), "-")
@@ -45,7 +45,7 @@ func (l Lines) String() string {
 	return strings.Join(parts, ",")
 }
 
-// Type returns the placeholder shown in the help.
+// Type returns the placeholder for the flag's value in the help text.
 func (Lines) Type() string { return "lines" }
 
 func (l Lines) has(line int) bool { return l.overlaps(line, line) }
@@ -65,7 +65,7 @@ const (
 
 func (e lineEnd) String() string { return [...]string{lf: "\n", cr: "\r", crlf: "\r\n"}[e] }
 
-// lineEnds turns CR and CRLF into LF, and empties the lines to skip.
+// lineEnds turns CR and CRLF into LF, and replaces the lines that --skip-lines names with empty ones.
 type lineEnds struct {
 	skip     Lines
 	remember bool // record each line's end in original

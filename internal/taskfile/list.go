@@ -13,7 +13,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// wrapper is an object whose only content is the array "value", as Azure APIs return a list.
+// wrapper describes a JSON object of the form {"value":[…]}, in which Azure APIs return a list.
 type wrapper struct {
 	start, end int64 // the offsets of the array
 	objects    int   // how many of the array's elements are objects
@@ -24,7 +24,7 @@ type wrapper struct {
 
 var (
 	annotation = regexp.MustCompile(`^@?odata\.|^@?nextLink$`)
-	// metadata matches the other fields that describe a list, such as those of PowerShell and Cosmos DB.
+	// metadata matches the fields that PowerShell and Cosmos DB put beside a list to describe it, such as its count.
 	metadata = regexp.MustCompile(`(?i)^(count|_count|_rid)$`)
 )
 
@@ -42,7 +42,8 @@ func readWrapper(text []byte) (w wrapper, err error) {
 	return w, nil
 }
 
-// readObject reads an object that has the array "value", and otherwise only metadata about that list.
+// readObject reads an object that wraps a list in its field "value". Any other field must be metadata about the
+// list, such as nextLink.
 func (w *wrapper) readObject(d *jsontext.Decoder) error {
 	if open, err := d.ReadToken(); err != nil || open.Kind() != '{' {
 		return errNoWrapper
@@ -90,7 +91,8 @@ func (w *wrapper) readArray(d *jsontext.Decoder) error {
 	return nil
 }
 
-// mayWrapList reports whether a file starts with an object of the form {"value":[…]}, which head may cut off.
+// mayWrapList reports whether a file starts with an object of the form {"value":[…]}. head is the file's first
+// bytes, and may end in the middle of that object.
 func mayWrapList(head []byte) bool {
 	w, err := readWrapper(head)
 	return err == nil || errors.Is(err, io.ErrUnexpectedEOF) && w.objects > 0
@@ -112,7 +114,9 @@ func (o Options) openJSON(text []byte) (*File, error) {
 		f.Whole = nil
 	} else {
 		f.Format, text, from = `JSON, the array in "value"`, text[:w.end], w.start
-		if o.KeyColumn == "" { // with --key-column, only the elements have a key, so the split needs no note
+		// Tell the user that each array element becomes a task. With --key-column that is already clear, because only the
+		// elements have the key column.
+		if o.KeyColumn == "" {
 			f.Notes = []string{fmt.Sprintf(`line %d: each element of "value" is a task: --accept-lines %[1]d keeps the object one task`, line)}
 		}
 		if w.continues {
@@ -123,7 +127,8 @@ func (o Options) openJSON(text []byte) (*File, error) {
 	return f, o.doubtArrayHeader(f)
 }
 
-// Join undoes the split of an object's list into rows: it makes f.Whole the only row.
+// Join makes a file such as {"value":[…]} yield the whole object (f.Whole) as its only row, instead of one row
+// per list element.
 func (f *File) Join() {
 	f.Format, f.Notes = "JSON", nil
 	f.rows = func(yield func(Row) bool) error {
@@ -132,8 +137,8 @@ func (f *File) Join() {
 	}
 }
 
-// List describes an object that wraps a list. It can be submitted as one task, or as one task per element. Those tasks
-// have different keys, but would do the same work.
+// List describes a JSON object that wraps an array. It can be submitted as one task, or as one task per element.
+// The two ways give different idempotency keys, so using both would do the work twice.
 type List struct {
 	Whole  Row  // the object as one task, identified by its values if it lacks the key column
 	IsPage bool // the object has the form {"value":[…]}, like a page from an Azure API
@@ -142,14 +147,14 @@ type List struct {
 	keyColumn string
 }
 
-// list returns the list in a row's payload, or nil. The payload must have the form {"value":[…]} or, if the row has
-// no key, enclose another array.
+// list returns the array of items inside a row's payload, or nil. It recognises a payload of the form
+// {"value":[…]}. If the row has no idempotency key, it also searches the payload for any other array of objects.
 func (o Options) list(whole Row) *List {
 	l, payload := List{Whole: whole, keyColumn: o.KeyColumn}, jsontext.Value(whole.Submission.Payload)
 	if payload.Kind() != '{' || !bytes.ContainsRune(payload, '[') || whole.Submission.ExecutionID != "" {
 		return nil
 	}
-	if w, err := readWrapper(payload); err == nil && (w.annotated || w.objects > 0) { // the last page of a list has no nextLink, so objects suffice
+	if w, err := readWrapper(payload); err == nil && (w.annotated || w.objects > 0) { // The last page of an API's list has no annotation such as nextLink, so an array of objects counts too.
 		l.array, l.IsPage = payload[w.start:w.end], true
 	} else if whole.Submission.IdempotencyKey == "" {
 		_, l.array = enclosedList(payload, maxNesting)

@@ -23,8 +23,8 @@ func isCode(text string) bool {
 	return hasDigit(text) && !strings.Contains(text, " ") && strings.ContainsFunc(text, unicode.IsLetter) && !numberedName.MatchString(text)
 }
 
-// resembles reports whether text and all values are identifiers of one kind: they differ only
-// in their numbers, or are codes of one length.
+// resembles reports whether text and all values look like identifiers of one kind. Either they differ only
+// in their numbers, as "A-7" and "A-12" do, or they mix letters and digits and have the same length.
 func resembles(text string, values []string) bool {
 	if !hasDigit(text) {
 		return false
@@ -40,7 +40,7 @@ func all[T any](values []T, f func(T) bool) bool {
 	return len(values) > 0 && !slices.ContainsFunc(values, func(v T) bool { return !f(v) })
 }
 
-// column returns the values of a column that are not empty.
+// column returns the non-empty values in column i.
 func column(rows []record, i int) (values []string) {
 	for _, r := range rows {
 		if i < len(r.values) && strings.TrimSpace(r.values[i]) != "" {

@@ -70,7 +70,7 @@ func bridge(span trace.Span) tracing.Span {
 // server.address to network.peer.address, the only attribute from which Application Insights takes a
 // dependency's target.
 func current(told []tracing.Attribute) []attribute.KeyValue {
-	says := make([]attribute.KeyValue, 0, len(told)+2) // two attributes can each add a second one
+	says := make([]attribute.KeyValue, 0, len(told)+2) // room for error.type and network.peer.address
 	for _, a := range told {
 		switch a.Key {
 		case "db.system":

@@ -109,8 +109,8 @@ func (p *Providers) logs(ctx context.Context, who *resource.Resource, onlyFallba
 	return nil
 }
 
-// watchedExporter reports failed exports to a fallback. This is needed because ForceFlush does not return the
-// errors of exports that the SDK started in the background.
+// watchedExporter is a log exporter that sets fallback.exportFailed when an export fails. This is needed because
+// ForceFlush does not return the errors of exports that the SDK started in the background.
 type watchedExporter struct {
 	sdklog.Exporter
 	fallback *fallback

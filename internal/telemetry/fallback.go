@@ -10,10 +10,11 @@ import (
 	"time"
 )
 
-// consoleVariable selects which exported log records are also written to the console.
+// consoleVariable names the environment variable that selects which exported log records also go to the console.
 const consoleVariable = "OTEL_ONEEFFECT_CONSOLE"
 
-// consoleIsFallback reads consoleVariable.
+// consoleIsFallback reports whether OTEL_ONEEFFECT_CONSOLE is "fallback". If so, log records that the collector
+// accepts are not written to the console.
 func consoleIsFallback(getenv func(string) string) (bool, error) {
 	switch value := getenv(consoleVariable); value {
 	case "", "all":
@@ -26,9 +27,11 @@ func consoleIsFallback(getenv func(string) string) (bool, error) {
 }
 
 const (
-	confirmAfter   = 100 * time.Millisecond // the lines of this period are lost if the process is killed
+	confirmAfter   = 100 * time.Millisecond // the delay before log records are flushed; a kill during it loses them
 	confirmTimeout = 2 * time.Second
-	maxUnconfirmed = 512 // twice this fits in the SDK's queue, which drops the oldest records when full
+	// maxUnconfirmed limits the log lines that wait for their export. Twice as many fit in the OpenTelemetry SDK's
+	// queue, which drops the oldest records when full.
+	maxUnconfirmed = 512
 )
 
 // fallback holds the console line of each exported log record, and discards the line once the collector has
@@ -39,7 +42,7 @@ type fallback struct {
 	flush        func(context.Context) error // exports the queued records
 	exportFailed atomic.Bool                 // an export has failed since confirm last checked
 
-	confirming chan struct{} // of capacity 1; serialises confirm
+	confirming chan struct{} // a lock (capacity 1) that lets only one call of confirm run at a time
 
 	mu          sync.Mutex
 	exporting   []consoleLine // the lines whose records confirm is exporting now
@@ -55,7 +58,8 @@ type consoleLine struct {
 	record slog.Record
 }
 
-// add holds the line of a record that is queued for export, or writes it at once if exports are failing.
+// add buffers a log record until its export is confirmed. If exports are failing, it writes the record to the
+// console at once.
 func (f *fallback) add(l consoleLine) {
 	f.mu.Lock()
 	if !f.scheduled {
@@ -68,7 +72,7 @@ func (f *fallback) add(l consoleLine) {
 	switch {
 	case failing || waiting > maxUnconfirmed:
 		f.fail()
-	case l.record.Level >= slog.LevelError: // the process may be about to exit
+	case l.record.Level >= slog.LevelError: // flush an error at once, because the process may be about to exit
 		f.store()
 	case waiting == maxUnconfirmed/2:
 		go f.confirm()
@@ -97,8 +101,8 @@ func (f *fallback) confirm() {
 	f.exporting, f.failing = nil, false
 }
 
-// store waits until every line added so far is either confirmed or written to the console. It waits at most
-// confirmTimeout, even if other calls of confirm are queued ahead of it.
+// store waits until every log line added so far has either been exported successfully or been written to the
+// console. It waits at most confirmTimeout, even if other calls of confirm are queued ahead of it.
 func (f *fallback) store() {
 	confirmed := make(chan struct{})
 	go func() {
@@ -112,7 +116,8 @@ func (f *fallback) store() {
 	}
 }
 
-// fail writes every unconfirmed line to the console. Until an export succeeds, add writes new lines at once.
+// fail writes to the console every log line whose export is not confirmed. Until an export succeeds, new lines go
+// to the console at once.
 func (f *fallback) fail() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -122,8 +127,8 @@ func (f *fallback) fail() {
 	f.exporting, f.unconfirmed, f.failing = nil, nil, true
 }
 
-// stop confirms the queued records before the SDK shuts down. Later lines go to the console, because the SDK
-// discards their records.
+// stop exports the queued log records before the OpenTelemetry SDK shuts down. Later lines go to the console,
+// because the SDK would discard them.
 func (f *fallback) stop() {
 	f.mu.Lock()
 	f.stopped = true

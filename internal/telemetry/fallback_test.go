@@ -68,7 +68,7 @@ func TestFallback_ConsoleHasWhatTheCollectorLacks(t *testing.T) {
 			}
 			log := p.Logger(slog.New(slog.NewTextHandler(out, nil))).With("step", "charge")
 			log.InfoContext(t.Context(), "handled", "task", "82f3")
-			_ = p.Shutdown(t.Context()) // may report the rejection
+			_ = p.Shutdown(t.Context()) // may fail if the collector rejects the logs
 			log.InfoContext(t.Context(), "after the shutdown")
 			out.expect(t, "msg=handled step=charge task=82f3", c.printed)
 			out.expect(t, "after the shutdown", 1)

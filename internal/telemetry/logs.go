@@ -23,7 +23,9 @@ func (p Providers) Logger(log *slog.Logger) *slog.Logger {
 			slog.String("remedy", "to see every line here, set "+consoleVariable+"=all"))
 		local = deferred{local, p.fallback}
 	}
-	return slog.New(slog.NewMultiHandler(sent, local)) // sent comes first: a record must be queued before the fallback flushes it
+	// The exporting handler must come first: a record must be in the export queue before the console fallback
+	// flushes that queue.
+	return slog.New(slog.NewMultiHandler(sent, local))
 }
 
 // correlated adds the trace and span IDs from the context to each record.

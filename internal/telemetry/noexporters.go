@@ -4,7 +4,8 @@ package telemetry
 
 import "context"
 
-// startExporters only notes the requested signals, for WarnOfMissingExporters.
+// startExporters starts nothing, because this build has no exporters. It records which were requested, for
+// WarnOfMissingExporters.
 func (p *Providers) startExporters(_ context.Context, _ Options, requested []export) error {
 	p.missing = requested
 	return nil

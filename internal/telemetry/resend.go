@@ -18,9 +18,9 @@ import (
 // maxUnsent limits the failed exports that are kept for resending: an hour's worth at the default interval.
 const maxUnsent = 60
 
-// metricReader returns the configured metric reader. For delta temporality over OTLP, it builds the exporter
-// itself in order to wrap it in resending: autoexport does not expose its exporter. autoexport handles all
-// other cases.
+// metricReader returns the configured metric reader, usually from OpenTelemetry's autoexport package. For delta
+// temporality over OTLP, the exporter must be wrapped in the type "resending". autoexport does not expose its
+// exporter, so metricReader then builds one itself.
 func metricReader(ctx context.Context, name string, getenv func(string) string) (sdkmetric.Reader, error) {
 	if name != "otlp" || !strings.EqualFold(getenv("OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE"), "delta") || getenv("OTEL_METRICS_PRODUCERS") != "" {
 		return autoexport.NewMetricReader(ctx)
@@ -41,12 +41,12 @@ func metricReader(ctx context.Context, name string, getenv func(string) string) 
 	return sdkmetric.NewPeriodicReader(&resending{Exporter: exporter}), nil
 }
 
-// resending retains the deltas of failed exports, which the SDK would discard, and resends them after the
-// next successful export. It resends each only once, because the collector may have accepted an export that
-// timed out.
+// resending is a metric exporter that retains the data of failed exports, which the OpenTelemetry SDK would
+// discard, and resends it after the next successful export. An export is resent only once, because the collector
+// may have accepted one that timed out.
 type resending struct {
 	sdkmetric.Exporter
-	unsent []*metricdata.ResourceMetrics // oldest first; the reader serialises Export
+	unsent []*metricdata.ResourceMetrics // oldest first; needs no lock, because the SDK never calls Export concurrently
 }
 
 func (e *resending) Export(ctx context.Context, m *metricdata.ResourceMetrics) error {
@@ -61,8 +61,8 @@ func (e *resending) Export(ctx context.Context, m *metricdata.ResourceMetrics) e
 	return err
 }
 
-// copyDeltas copies the counters and explicit-bucket histograms, because the SDK reuses m.
-// The next export supersedes gauges and cumulative sums.
+// copyDeltas copies the counters and explicit-bucket histograms in m, because the OpenTelemetry SDK reuses m.
+// It omits gauges and cumulative sums, because the next export supersedes them.
 func copyDeltas(m *metricdata.ResourceMetrics) *metricdata.ResourceMetrics {
 	copied := &metricdata.ResourceMetrics{Resource: m.Resource}
 	for _, scope := range m.ScopeMetrics {
@@ -77,7 +77,8 @@ func copyDeltas(m *metricdata.ResourceMetrics) *metricdata.ResourceMetrics {
 	return copied
 }
 
-// copyDelta returns nil unless data is a delta of type N. It omits exemplars.
+// copyDelta copies a metric's data without its exemplars. It returns nil unless data is a delta sum or a histogram,
+// with values of type N.
 func copyDelta[N int64 | float64](data metricdata.Aggregation) metricdata.Aggregation {
 	if sum, ok := data.(metricdata.Sum[N]); ok && sum.Temporality == metricdata.DeltaTemporality {
 		sum.DataPoints = slices.Clone(sum.DataPoints)

@@ -42,7 +42,7 @@ func (t sparingTracer) dropped(at trace.SpanContext) bool {
 	return at.IsValid() && !at.IsSampled() && (t.follows || !at.IsRemote())
 }
 
-// samplerVariable selects the SDK's sampler. The default sampler is parent-based.
+// samplerVariable is the environment variable that selects the OpenTelemetry sampler. The default is parent-based.
 const samplerVariable = "OTEL_TRACES_SAMPLER"
 
 // follows reports whether the named sampler drops every span whose remote parent is not sampled. It returns

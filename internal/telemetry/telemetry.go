@@ -49,21 +49,21 @@ type Options struct {
 	Instance string // service.instance.id: one per process
 	Version  string // service.version; left out when empty
 
-	// Getenv reads the variables that turn a signal on. It is required. A command passes os.Getenv, because
-	// the exporters read the process environment directly. A test can pass a function that returns "" to keep
-	// telemetry off on any machine.
+	// Getenv reads the environment variables that turn on traces, metrics and logs. It is required. A command passes
+	// os.Getenv, because the exporters read the process environment directly. A test can pass a function that returns
+	// "" to keep telemetry off on any machine.
 	Getenv func(string) string
 
-	// Traces and Metrics, if set, are providers that the caller manages. Start ignores the variables of their
-	// signals, and Shutdown leaves them running.
+	// Traces and Metrics are optional providers that the caller manages. If one is set, Start ignores the environment
+	// variables for that kind of telemetry, and Shutdown leaves the provider running.
 	Traces  trace.TracerProvider
 	Metrics metric.MeterProvider
 
 	Flush time.Duration // timeout of Shutdown; zero means DefaultFlush
 }
 
-// Providers holds the OpenTelemetry providers of one service. After Start, all are usable: a signal that is
-// off has a no-op provider.
+// Providers holds the OpenTelemetry providers of one service. After Start, all are usable: if traces, metrics or
+// logs are turned off, their provider is a no-op.
 type Providers struct {
 	Traces  trace.TracerProvider
 	Metrics metric.MeterProvider
@@ -76,7 +76,7 @@ type Providers struct {
 	flush    time.Duration
 	stops    []func(context.Context) error
 	fallback *fallback // nil: the console gets every log line
-	missing  []export  // requested, but left out of this build
+	missing  []export  // exporters that the environment requests, but that this build lacks
 }
 
 // Start creates the providers that the environment variables configure. An invalid setting is an error that
@@ -118,7 +118,8 @@ const (
 // export names an OpenTelemetry signal, such as traces, and the exporter that the environment selects for it.
 type export struct{ signal, exporter string }
 
-// WarnOfMissingExporters logs each signal that the variables turn on and this build cannot export.
+// WarnOfMissingExporters logs a warning for each kind of telemetry (traces, metrics or logs) that the environment
+// variables enable but this build cannot export.
 func (p Providers) WarnOfMissingExporters(ctx context.Context, log *slog.Logger) {
 	for _, e := range p.missing {
 		own := map[string]string{traces: "set Config.TracerProvider, ", metrics: "set Config.MeterProvider, "}[e.signal]
@@ -130,9 +131,9 @@ func (p Providers) WarnOfMissingExporters(ctx context.Context, log *slog.Logger)
 
 const none = "none"
 
-// wanted returns the name of the exporter that the variables select for a signal. autoexport treats an unset
-// variable as "otlp" and would dial localhost:4318, even in tests. Here it means "none" unless an endpoint is
-// set.
+// wanted returns the name of the exporter that the OTEL_* environment variables select for a signal (traces,
+// metrics or logs). Package autoexport treats an unset variable as "otlp" and would dial localhost:4318, even in
+// tests. Here an unset variable means "none" unless an endpoint is set.
 func wanted(getenv func(string) string, signal string) (string, error) {
 	if strings.EqualFold(getenv("OTEL_SDK_DISABLED"), "true") {
 		return none, nil
@@ -185,8 +186,8 @@ func (p Providers) untraced() bool {
 }
 
 // Shutdown exports buffered data and stops the providers, within Options.Flush. It ignores the cancellation
-// of ctx, which is usually cancelled already when a service exits. It flushes the signals concurrently, so
-// that one unreachable endpoint does not use up the timeout of the others.
+// of ctx, which is usually cancelled already when a service exits. It flushes traces, metrics and logs
+// concurrently, so that one unreachable endpoint does not use up the timeout of the others.
 func (p Providers) Shutdown(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.flush)
 	defer cancel()

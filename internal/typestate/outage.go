@@ -6,18 +6,18 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A trial is a call that tests whether an outage has ended. These constants rank trials, from the most likely to
-// succeed to the least. A trial postpones further trials of the same and of less promising ranks only. So neither a
-// broken worker nor a task that always fails can delay a more promising trial.
+// A trial is a call that tests whether an outage has ended. These constants rank trials, from the most
+// likely to succeed to the least. A trial postpones only those trials that are equally or less likely to succeed.
+// So neither a broken worker nor a task that always fails can delay a more promising trial.
 const (
 	Untried     = iota // the worker knows of the outage only from other workers
 	OwnFailure         // the worker's own calls have failed
-	SuspectTask        // this idempotent task has failed before
+	SuspectTask        // the trial would use an idempotent task that has failed before
 	Ranks
 )
 
-// Outage is an open circuit breaker or a Retry-After that the workers of a source share. Its
-// times are by the clock of Cosmos DB.
+// Outage records that a downstream is unavailable, because a circuit breaker is open or it sent Retry-After. All
+// workers of one queue or subscription share the record. Its times are by the clock of Cosmos DB.
 type Outage struct {
 	ID     string               `json:"id"` // random
 	Source string               `json:"source"`
@@ -28,12 +28,14 @@ type Outage struct {
 	Since  time.Time            `json:"since"`
 	Until  time.Time            `json:"until"` // when the Retry-After ends, or when the breaker is dropped if no call tests it
 
-	// Consumer distinguishes sources of the same name in two namespaces. It is empty for the task queue.
+	// Consumer distinguishes queues or subscriptions that have the same name in different Service Bus namespaces. It
+	// is empty for the task queue.
 	Consumer string `json:"consumer,omitzero"`
 	// Only names the process that stored the outage, as long as no other process shares the outage. That process
 	// uses its in-memory state instead of this record.
 	Only string `json:"only,omitzero"`
-	// Trials has the earliest time of the next call that tests the downstream, for each rank such as Untried.
+	// Trials holds the earliest time of the next call that tests whether the downstream has recovered. It is indexed by
+	// how likely that call is to succeed: Untried, OwnFailure or SuspectTask.
 	Trials [Ranks]time.Time `json:"trials,omitzero"`
 }
 

@@ -48,12 +48,12 @@ type Report struct {
 	Cause     message.FailureClass `json:"cause,omitzero"` // in state Deferring: the cause of a breaker that another worker opened
 	Since     time.Time            `json:"since,omitzero"`
 	ExpiresAt time.Time            `json:"expiresAt"`   // after this time, the worker is assumed gone and the report is ignored
-	At        time.Time            `json:"at,omitzero"` // when it was stored, by the clock of Cosmos DB; zero from a worker of 0.3.0 or earlier
+	At        time.Time            `json:"at,omitzero"` // when the report was stored, by the clock of Cosmos DB; zero if written by release 0.3.0 or earlier
 
-	Adopted bool `json:"-"` // set by Breakers: the worker's own calls have not failed
+	Adopted bool `json:"-"` // set by States.Breakers if another worker opened the circuit breaker
 }
 
-// States is the state of all task types that are, or were, held back.
+// States is the state of all task types that are, or were, held back, for example by a pause or a circuit breaker.
 type States struct {
 	Pauses  []Pause
 	Reports []Report
@@ -79,7 +79,7 @@ func (s States) Breakers(taskType string) (own []Report) {
 	return own
 }
 
-// Of leaves out the reports of workers that read another source.
+// Of returns s without the reports of workers that read a queue or subscription other than source.
 func (s States) Of(source string) States {
 	s.Reports = slices.DeleteFunc(slices.Clone(s.Reports), func(r Report) bool { return r.Source != "" && !strings.EqualFold(r.Source, source) })
 	return s
@@ -96,8 +96,8 @@ func (s States) Pause(taskType string) Pause {
 	return Pause{}
 }
 
-// Defers reports whether tasks of the type may be waiting without a claim. Such a task
-// is not lost and must not be sent again.
+// Defers reports whether workers may be holding back tasks of the type, as during a pause or an outage. Such a task
+// may have no claim yet, but is not lost and must not be sent again.
 func (s States) Defers(taskType string) bool {
 	return s.Paused(taskType) || slices.ContainsFunc(s.Reports, func(r Report) bool { return r.Type == taskType })
 }

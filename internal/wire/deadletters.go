@@ -5,21 +5,24 @@ import (
 	"time"
 )
 
-// Filter selects dead letters. A field that is empty matches any, so the zero value selects
-// all. For a value from a variable, use the With methods: a bulk action then fails if it is empty.
+// Filter selects dead letters. An empty field matches everything, so the zero value selects all of them.
+// To filter by a variable, use the With methods: if the variable is empty, a bulk action then fails instead of
+// selecting everything.
 type Filter struct {
 	Type       string    `json:"type,omitzero"`
 	Reason     string    `json:"reason,omitzero"`
 	Cause      string    `json:"cause,omitzero"`
 	Verdict    string    `json:"verdict,omitzero"`
-	Since      time.Time `json:"since,omitzero"` // enqueue time
+	Since      time.Time `json:"since,omitzero"` // Since and Until select messages by their enqueue time
 	Until      time.Time `json:"until,omitzero"`
 	Unreadable bool      `json:"unreadable,omitzero"`
 	Sequences  []int64   `json:"sequences,omitzero"` // sequence numbers restart when the queue is recreated: prefer IDs
 	Key        string    `json:"key,omitzero"`       // a whole idempotency key, or an execution id
-	IDs        []string  `json:"ids,omitzero"`       // the request is rejected if an ID's sequence number now belongs to another message
+	// IDs selects dead letters by their IDs, such as 17-4f2a. The request is rejected if the sequence number in an ID
+	// now belongs to another message.
+	IDs []string `json:"ids,omitzero"`
 
-	empty string // a field that a With method was given no value for
+	empty string // the name of a field whose setter, such as WithType, was called with an empty value
 }
 
 // WithType sets Type, which must not be empty.
@@ -60,7 +63,7 @@ func CheckFilter(f Filter) error {
 	return nil
 }
 
-// BulkRequest acts on up to 1,000 dead letters. Reason is required unless DryRun is set.
+// BulkRequest is a request to replay or discard up to 1,000 dead letters. Reason is required unless DryRun is set.
 type BulkRequest struct {
 	Filter Filter `json:"filter"`
 	Reason string `json:"reason,omitzero"`
@@ -69,7 +72,8 @@ type BulkRequest struct {
 	From   int64  `json:"from,omitzero"`
 }
 
-// BulkResponse reports a bulk action. If Next is set, send it to continue.
+// BulkResponse reports the results of a bulk action. If Next is set, the action is unfinished: send Next as the
+// next request.
 type BulkResponse struct {
 	DryRun  bool         `json:"dryRun"`
 	Done    int          `json:"done"`
@@ -113,7 +117,7 @@ type DeadLetter struct {
 	Key           string    `json:"key,omitzero"`     // the execution's idempotency key
 	Preview       string    `json:"preview,omitzero"` // the start of the payload, or of the body if it is unreadable
 	ID            string    `json:"id,omitzero"`      // Sequence and a check value of the message, such as 17-4f2a
-	Cause         string    `json:"cause,omitzero"`   // the description without identifiers, for grouping
+	Cause         string    `json:"cause,omitzero"`   // the failure's description with identifiers removed, so that similar dead letters can be grouped
 	ETag          string    `json:"etag,omitzero"`    // the version of the execution that the verdict applies to
 
 	Compensation Compensation `json:"compensation,omitzero"`
@@ -148,8 +152,8 @@ type Eligibility struct {
 	Compensation Compensation `json:"compensation,omitzero"`
 }
 
-// Compensation is the state of a failed workflow's compensations. It is zero for any other task, and
-// in the response of an orchestrator that predates it.
+// Compensation is the state of a failed workflow's compensations. It is zero for any other task, and if the
+// orchestrator is too old to report this state.
 type Compensation struct {
 	Unverified bool `json:"unverified,omitzero"` // a compensation has used a step result that an operator supplied
 	Blocked    bool `json:"blocked,omitzero"`    // the failed compensation uses a step result that an operator supplied
@@ -164,9 +168,9 @@ func (c Compensation) NeedsCheck() bool { return c.Unverified || c.Blocked }
 // OnlyCheckLeft reports whether the compensations are complete, and an operator only has to check the downstream.
 func (c Compensation) OnlyCheckLeft() bool { return c.Unverified && c.Complete }
 
-// Correction is a resolved step whose value a second resolve can replace.
+// Correction describes a step that an operator has resolved, and can resolve again to correct its value.
 type Correction struct {
 	Step      string `json:"step"`
-	ResultRef string `json:"resultRef"`        // the second resolve must repeat it
-	Example   string `json:"example,omitzero"` // JSON, as in Expected
+	ResultRef string `json:"resultRef"`        // the first resolve's result reference, which the second must repeat
+	Example   string `json:"example,omitzero"` // an example of the step's value, as JSON
 }

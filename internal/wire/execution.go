@@ -8,7 +8,7 @@ import (
 // Status is the state of an execution.
 type Status string
 
-// Summary is an execution in a list.
+// Summary is the short form of an execution that list responses contain.
 type Summary struct {
 	Key         string    `json:"key,omitzero"` // the idempotency key of the submission, unless it was generated
 	ExecutionID string    `json:"executionId"`
@@ -47,22 +47,22 @@ type Cause struct {
 // Attempt is one worker's attempt at a task.
 type Attempt struct {
 	Fence  int64     `json:"fence"`                 // its fencing token
-	Owner  string    `json:"owner"`                 // the worker, as pod/process nonce/attempt nonce
-	At     time.Time `json:"at"`                    // when it started, by the clock of Service Bus
+	Owner  string    `json:"owner"`                 // the worker, as three parts: pod/random process ID/random attempt ID
+	At     time.Time `json:"at"`                    // when the attempt started, by the clock of Service Bus
 	End    string    `json:"end"`                   // how it ended; empty while it runs
 	Trace  string    `json:"trace,omitzero"`        // W3C traceparent of the delivery, if it is sampled
 	Busy   int       `json:"busySeconds,omitzero"`  // how long the delivery waited for the previous lease to expire
-	Lease  int       `json:"leaseSeconds,omitzero"` // its lease duration; set only if the next attempt's differs
+	Lease  int       `json:"leaseSeconds,omitzero"` // this attempt's lease duration; set only if the next attempt's differs
 	KeyRun int       `json:"keyRun,omitzero"`       // the run in which a replay or repair chose new idempotency keys, if any
 
-	Wait  string `json:"wait,omitzero"`  // the sleep or wait for a signal in which it ended
-	Calls []Call `json:"calls,omitzero"` // its requests to the downstream, oldest first
+	Wait  string `json:"wait,omitzero"`  // the sleep or wait for a signal with which the attempt ended
+	Calls []Call `json:"calls,omitzero"` // the attempt's requests to the downstream, oldest first
 }
 
 // Call is one request to the downstream.
 type Call struct {
 	Step    string `json:"step,omitzero"`    // empty for a handler without steps
-	Kind    string `json:"kind,omitzero"`    // empty, poll or lookup
+	Kind    string `json:"kind,omitzero"`    // "poll", "lookup", or empty for the step's own call
 	Status  int    `json:"status,omitzero"`  // HTTP status, if there was a response
 	Ms      int64  `json:"ms"`               // the duration in milliseconds
 	Effect  string `json:"effect"`           // applied, accepted, not applied or unknown

@@ -7,29 +7,31 @@ import (
 	"oneeffect/internal/shape"
 )
 
-// Expected describes the value that a resolve of Step or the signal named Signal should have.
+// Expected describes the JSON that a task expects: the result with which an operator resolves Step, or the value
+// of the signal named Signal.
 type Expected struct {
 	Step   string `json:"step,omitzero"`
 	Signal string `json:"signal,omitzero"`
-	// Example has the fields that the handler reads, with zero values, or null for any type.
+	// Example shows the fields that the handler reads, each with its zero value, or with null if any type is accepted.
 	Example json.RawMessage `json:"example"`
-	// CaseSensitive reports that a field's name must have the case of the example.
+	// CaseSensitive reports that field names must be capitalised exactly as in Example.
 	CaseSensitive bool `json:"caseSensitive,omitzero"`
-	// Nullable reports that the handler reads null as nil.
+	// Nullable reports that the value may be null, which the handler reads as nil.
 	Nullable bool `json:"nullable,omitzero"`
 	// Others describes the remaining signals, if the workflow waits for several with WaitForAny.
 	Others []ExpectedSignal `json:"others,omitempty"`
 }
 
-// ExpectedSignal describes the value of one signal, with the fields of Expected.
+// ExpectedSignal describes the value that a workflow expects for one signal. Its fields mean the same as in
+// Expected.
 type ExpectedSignal struct {
 	Signal   string          `json:"signal"`
 	Example  json.RawMessage `json:"example"`
 	Nullable bool            `json:"nullable,omitzero"`
 }
 
-// ShapeOf returns the example of the named signal, or for "" that of a resolve. If e is nil or
-// describes something else, the result accepts every value.
+// ShapeOf returns an example of the JSON value that the named signal must have. If signal is "", the example is
+// for the value of a resolve. If e is nil or has no such example, the result accepts every value.
 func ShapeOf(e *Expected, signal string) shape.Example {
 	if e == nil {
 		return shape.Example{}
@@ -42,8 +44,8 @@ func ShapeOf(e *Expected, signal string) shape.Example {
 	return shape.Example{}
 }
 
-// CheckSignal returns an error if e describes the named signal, and value is empty, sets none of
-// its fields or has the wrong type. e may be nil.
+// CheckSignal validates the value of the named signal against the JSON that e expects for it, if any. It returns
+// an error if value is empty, has the wrong type or sets none of the expected fields. e may be nil.
 func CheckSignal(e *Expected, name string, value []byte) error {
 	return signalMisfit(e, name, value, shape.Example.CheckInput)
 }
@@ -60,11 +62,12 @@ const CheckValueHeader = "Check-Value"
 
 // The values of CheckValueHeader.
 const (
-	CheckFields = "fields" // as CheckSignalFields
-	CheckStrict = "strict" // as CheckSignal
+	CheckFields = "fields" // reject only a non-empty object that sets none of the expected fields
+	CheckStrict = "strict" // validate the signal's value with CheckSignal
 )
 
-// signalMisfit runs check on a signal's value. Its error also explains what the workflow would do with that value.
+// signalMisfit uses check to compare a signal's value with the JSON shape that the workflow expects. Its error
+// also explains what the workflow would do with that value.
 func signalMisfit(e *Expected, name string, value []byte, check func(shape.Example, []byte) error) error {
 	example := ShapeOf(e, name)
 	switch cause := check(example, value); {

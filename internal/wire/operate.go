@@ -9,13 +9,14 @@ import (
 type Cancellation struct {
 	Type   string    `json:"type"`
 	Since  time.Time `json:"since,omitzero"` // submitted at or after
-	Until  time.Time `json:"until,omitzero"` // submitted before; now by default
+	Until  time.Time `json:"until,omitzero"` // selects executions submitted before this time; default: now
 	Reason string    `json:"reason,omitzero"`
 	DryRun bool      `json:"dryRun,omitzero"`
-	After  string    `json:"after,omitzero"` // set only in CancellationPage.Next
+	After  string    `json:"after,omitzero"` // the continuation token; set only in CancellationPage.Next
 }
 
-// CancellationPage is the outcome for up to 200 executions. It may be empty although more follow.
+// CancellationPage holds the results of a bulk cancel for up to 200 executions. A page may be empty although more
+// pages follow.
 type CancellationPage struct {
 	DryRun  bool           `json:"dryRun"`
 	Until   time.Time      `json:"until"`
@@ -39,10 +40,10 @@ type ResolveOptions struct {
 	All       bool            `json:"all,omitzero"`   // you applied the remaining steps too: complete the execution
 }
 
-// Resolve is the body of a resolve.
+// Resolve is the request body with which an operator marks a failed execution's step as applied.
 type Resolve struct {
 	ResolveOptions
-	Force bool `json:"force,omitzero"` // accept a Value that sets no field of Execution.Expected
+	Force bool `json:"force,omitzero"` // accept a Value that sets none of the expected fields (Execution.Expected)
 }
 
 // Action is the body of an operator's request that has only a reason.
@@ -50,7 +51,7 @@ type Action struct {
 	Reason string `json:"reason,omitzero"`
 }
 
-// Replay is the body of a replay. client.ReplayOptions explains its fields.
+// Replay is the JSON body of a request to replay an execution. client.ReplayOptions explains its fields.
 type Replay struct {
 	Reason               string          `json:"reason,omitzero"`
 	AssertNothingApplied bool            `json:"assertNothingApplied,omitzero"`

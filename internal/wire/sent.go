@@ -16,7 +16,7 @@ type Sent struct {
 	Downstream string `json:"downstream,omitzero"`
 }
 
-// StepSent is the newest call of a step. Step is empty for a handler without steps.
+// StepSent describes what the newest call of a step has sent. Step is empty for a handler without steps.
 type StepSent struct {
 	Step string `json:"step,omitzero"`
 	Sent
@@ -25,7 +25,7 @@ type StepSent struct {
 	Unconfirmed bool `json:"unconfirmed,omitzero"`
 }
 
-// SentFor returns the call of a step.
+// SentFor returns the record of what the named step sent to its downstream, and whether there is one.
 func SentFor(all []StepSent, step string) (StepSent, bool) {
 	if i := slices.IndexFunc(all, func(s StepSent) bool { return s.Step == step }); i >= 0 {
 		return all[i], true
@@ -33,7 +33,8 @@ func SentFor(all []StepSent, step string) (StepSent, bool) {
 	return StepSent{}, false
 }
 
-// DescribeKey returns the key with what carried it, such as "Idempotency-Key: abc", or "".
+// DescribeKey returns the idempotency key and where it was sent, such as "Idempotency-Key: abc". It returns "" if
+// there is no key.
 func DescribeKey(s Sent) string {
 	switch {
 	case s.Key == "":
@@ -44,7 +45,8 @@ func DescribeKey(s Sent) string {
 	return s.KeyIn + ": " + s.Key
 }
 
-// Describe returns DescribeKey and the downstream, as far as they are recorded.
+// Describe returns a call's idempotency key and downstream as text, in the form "<key> at <downstream>". It omits
+// a part that is not recorded.
 func Describe(s Sent) string {
 	return strings.Join(slices.DeleteFunc([]string{DescribeKey(s), s.Downstream}, func(part string) bool { return part == "" }), " at ")
 }

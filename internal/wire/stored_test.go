@@ -23,7 +23,8 @@ func TestStoredTypes_KeepTheirStoredForm(t *testing.T) {
 	wantStored(t, WorkerProjection{Type: "count", Container: "stock"}, `{"container":""}`, `{"type":"count","container":"stock"}`)
 }
 
-// wantStored checks the zero value and one that sets every field, in both directions.
+// wantStored checks that two values encode to the given JSON and decode back: the zero value of T, and full, which
+// must set every field.
 func wantStored[T any](t *testing.T, full T, zeroText, fullText string) {
 	t.Helper()
 	for field, value := range reflect.ValueOf(full).Fields() {

@@ -11,8 +11,10 @@ type TaskType struct {
 	At     time.Time `json:"at,omitzero"`
 
 	Breakers []Breaker `json:"breakers,omitempty"`
-	Expiries []Expiry  `json:"expiries,omitempty"` // for a paused type: when its waiting tasks reach their limits
-	Warnings []string  `json:"warnings,omitempty"`
+	// Expiries is set for a paused type. It lists when a waiting task first reaches the end of its key window, its
+	// message's time to live, or its notAfter.
+	Expiries []Expiry `json:"expiries,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Breaker is a worker's report that it is holding back a task type.
@@ -27,7 +29,7 @@ type Breaker struct {
 	Adopted   bool      `json:"adopted,omitzero"` // another worker opened the breaker; this one's own calls have not failed
 }
 
-// Expiry is the earliest time at which a limit affects a task of a paused type.
+// Expiry is the earliest time at which a task of a paused type reaches a time limit, such as its message's TTL.
 type Expiry struct {
 	Limit       string    `json:"limit"` // keyWindow, messageTTL or notAfter
 	At          time.Time `json:"at"`

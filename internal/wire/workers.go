@@ -11,24 +11,26 @@ type Workers struct {
 	Warnings      []string   `json:"warnings,omitempty"` // work that could not be checked
 }
 
-// Worker is a live worker or projector, or the last one that had its configuration. The fields
-// from Queue to TypeFrom have the values of its flags.
+// Worker describes a registered worker or projector. One that is no longer live is listed if it was the last to
+// run with its configuration. The fields from Queue to TypeFrom hold the values of its flags.
 type Worker struct {
 	ID        string    `json:"id"`
 	Version   string    `json:"version"`        // the version of the worker's program
 	State     string    `json:"state"`          // live, stalled, stopped or lost
-	Cause     string    `json:"cause,omitzero"` // why it is stalled, or may be lost
+	Cause     string    `json:"cause,omitzero"` // why the worker is stalled, or may be lost
 	StartedAt time.Time `json:"startedAt"`
 	LastSeen  time.Time `json:"lastSeen"`
 	Source    string    `json:"source"` // QUEUE or TOPIC/subscriptions/NAME, in lower case
 
-	// A worker of 0.3.0 lacks these three fields. When it starts, it also erases them from the other workers'
-	// registrations, for up to a minute.
+	// A worker of release 0.3.0 reports no Revision, LibraryVersion or MaxFormatVersion. When it starts, it also
+	// erases them from the other workers' registrations, for up to a minute.
 	Revision         string `json:"revision,omitzero"`         // the program's VCS revision, if its build recorded one
 	LibraryVersion   string `json:"libraryVersion,omitzero"`   // the version of oneeffect
-	MaxFormatVersion int    `json:"maxFormatVersion,omitzero"` // the highest database format version that it handles
+	MaxFormatVersion int    `json:"maxFormatVersion,omitzero"` // the highest database format version that the worker supports
 
-	Service      string `json:"service"` // worker or projector; orchestrator for the responding replica, while it is stalled
+	// Service is "worker" or "projector". The orchestrator that serves the request lists itself too, as
+	// "orchestrator", while it is stalled.
+	Service      string `json:"service"`
 	Queue        string `json:"queue,omitzero"`
 	Topic        string `json:"topic,omitzero"`
 	Subscription string `json:"subscription,omitzero"`
@@ -43,17 +45,17 @@ type Worker struct {
 
 	Types           []string           `json:"types,omitempty"` // the task types of its handlers
 	Projections     []WorkerProjection `json:"projections,omitempty"`
-	Requires        map[string]int     `json:"requires,omitempty"`        // by type: the database format version, if above 1
+	Requires        map[string]int     `json:"requires,omitempty"`        // by task type: the database format that it needs, if above 1
 	Deadlines       map[string]float64 `json:"deadlineSeconds,omitempty"` // by type: the handler's own deadline, if it sets one
-	UpgradeRequired []string           `json:"upgradeRequired,omitempty"` // the types that it postpones until taskctl upgrade
+	UpgradeRequired []string           `json:"upgradeRequired,omitempty"` // the task types that the worker postpones until "taskctl upgrade" has been run
 
-	Namespace string   `json:"namespace,omitzero"` // the Service Bus host of a standalone worker
-	SendTo    []string `json:"sendTo,omitempty"`   // the queues and topics of its -send-to
+	Namespace string   `json:"namespace,omitzero"` // the host name of the Service Bus namespace; set for a worker on an existing queue
+	SendTo    []string `json:"sendTo,omitempty"`   // the queues and topics in the worker's -send-to flag
 }
 
 // WorkerProjection is one of a worker's projections.
 type WorkerProjection struct {
-	Type      string `json:"type,omitzero"` // empty: every message that has no other route
+	Type      string `json:"type,omitzero"` // the message type; empty for all messages that no handler or other projection matches
 	Container string `json:"container"`
 }
 

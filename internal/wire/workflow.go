@@ -40,7 +40,7 @@ type WorkflowEntry struct {
 
 	Undoes        string         `json:"undoes,omitzero"`         // for a compensation: the name of the step that it undoes
 	CompensatedBy []string       `json:"compensatedBy,omitempty"` // for a step: the compensations that have undone it
-	Resolution    StepResolution `json:"resolution,omitzero"`     // if an operator supplied the result
+	Resolution    StepResolution `json:"resolution,omitzero"`     // set if an operator supplied the step's result
 	SentBy        string         `json:"sentBy,omitzero"`         // for a signal: who sent it
 	Signal        string         `json:"signal,omitzero"`         // the name of the signal, if it differs from that of the wait
 }
@@ -57,7 +57,7 @@ type StepResolution struct {
 	Run    int       `json:"run"`             // the failed run; the next one continues the task
 	Step   string    `json:"step"`            // the step that was resolved
 	By     string    `json:"by,omitzero"`     // the operator
-	Reason string    `json:"reason,omitzero"` // as the operator gave it
+	Reason string    `json:"reason,omitzero"` // the reason that the operator gave
 	At     time.Time `json:"at"`              // when the step was resolved
 }
 
@@ -86,7 +86,7 @@ type SignalReceipt struct {
 	Name        string    `json:"name"`
 	SignalID    string    `json:"signalId"`
 	AcceptedAt  time.Time `json:"acceptedAt"`
-	Repeated    bool      `json:"repeated"` // an earlier request with this key was accepted
+	Repeated    bool      `json:"repeated"` // an earlier request with the same idempotency key was accepted
 
 	// Warning is set if the workflow's current wait would not read the signal, or expects another kind of value.
 	Warning string `json:"warning,omitzero"`

@@ -13,8 +13,8 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// Admission decides whether a worker may start a task now. It is called before the
-// claim is acquired, so postponing it costs no attempt and no key window.
+// Admission decides whether a worker may start a task now. It is called before the claim is acquired, so
+// postponing a task does not count as an attempt, and does not start the downstream's key window.
 type Admission interface {
 	// Admit returns a permit, or nil and the settlement that postpones the delivery. It is
 	// not called for a task that has no handler or is past its notAfter.
@@ -24,20 +24,22 @@ type Admission interface {
 // Permit paces the calls and polls of one admitted delivery, and receives their outcomes. A delivery may make any
 // number of calls, including none. Lookups bypass the Permit. It is used by one goroutine.
 type Permit interface {
-	// Pause returns the last pause or resume of the task's type. A pause postpones the task's deadline.
+	// Pause returns the record of an operator's last pause or resume of the task's type. A pause postpones the task's
+	// deadline.
 	Pause() typestate.Pause
 	// SetDeadline tells the permit the task's deadline according to its claim, which may be later than the message's.
 	SetDeadline(deadline time.Time)
-	// Before is called before each call or poll, and may block briefly to pace it. A positive
-	// wait skips the request and releases the claim for that long, at no cost in attempts.
+	// Before is called before each call or poll, and may block briefly to pace it. If it returns a positive wait, the
+	// worker skips the request and releases the claim for that long. This does not count towards the retry limit.
 	Before(ctx context.Context, step handler.Step) (wait time.Duration)
 	// Start is called just before each request that Before has allowed, and may block briefly.
-	// If it returns false, the request is skipped, at no cost in attempts.
+	// If it returns false, the request is skipped, which does not count towards the retry limit.
 	Start(ctx context.Context) bool
-	// Postpone sets the fields Yield and Wake of s, the settlement that retries the delivery. It may be called after Done.
+	// Postpone adds to s, the settlement that retries the delivery, whether another worker can run the task now
+	// (Yield), and a channel that ends the wait early (Wake). It may be called after Done.
 	Postpone(ctx context.Context, s delivery.Settlement) delivery.Settlement
 	// Observe receives the outcome of each call. If it returns true for a failed
-	// idempotent call, the call is retried at no cost in attempts.
+	// idempotent call, the call is retried, and the failure does not count towards the retry limit.
 	Observe(step handler.Step, o handler.Outcome) (free bool)
 	// ObservePoll receives the outcome of each poll.
 	ObservePoll(step handler.Step, o handler.Outcome)
@@ -45,7 +47,7 @@ type Permit interface {
 	Done()
 }
 
-// admit reports whether the delivery may request its claim. If not, it returns the settlement.
+// admit reports whether this delivery may go on to acquire the task's claim. If not, later is how to settle it.
 func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitted bool) {
 	expired := a.untilNotAfter() < 0
 	if a.handler == nil {
@@ -92,7 +94,8 @@ func (w *Worker) requireFormat(ctx context.Context, required int, feature string
 	return err
 }
 
-// briefWait is the longest wait for the rate limit after which heldBack does not check for a cancel request.
+// briefWait is the threshold for waits for the rate limit: only after a longer wait does heldBack check whether
+// the task was cancelled meanwhile.
 const briefWait = 250 * time.Millisecond
 
 // heldBack waits for the rate limit, and reports whether the request must be skipped.

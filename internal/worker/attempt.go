@@ -50,7 +50,7 @@ func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task)
 		return a
 	}
 	a.schedule.Length = a.handler.Deadline
-	a.task.Deadline = a.deadline(nil) // admission needs the deadline before the claim is read
+	a.task.Deadline = a.deadline(nil) // admit needs the deadline before the claim is read
 	a.key.Length = a.handler.KeyWindow()
 	for _, step := range a.handler.Steps {
 		if step.Idempotent { // the whole call must fit into the key window
@@ -60,7 +60,7 @@ func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task)
 	return a
 }
 
-// duplicateWait is how long a duplicate waits for its original in the same process.
+// duplicateWait is how long a duplicate delivery waits for the same task to finish in this process.
 const duplicateWait = 2 * time.Second
 
 // acquire tries to acquire the claim, and waits up to BusyWait for another worker's lease to expire. The wait pays off

@@ -79,8 +79,8 @@ func TestAtMostOnce_NoCallWithoutCallStarted(t *testing.T) {
 	})
 }
 
-// The delivery is interrupted between callStarted and the call. The claim is released, and the
-// next delivery calls.
+// A delivery is interrupted after it has saved callStarted, but before it calls the downstream. The claim is
+// released, and the next delivery makes the call.
 // Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
 func TestAtMostOnce_WithdrawnCallIsMadeLater(t *testing.T) {
 	for _, lost := range []bool{false, true} {

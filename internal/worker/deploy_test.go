@@ -57,7 +57,8 @@ func TestDeploy_IncompatibleHandlerMakesNoCall(t *testing.T) {
 					b.script(test.script...)
 					time.Sleep(b.deliver(t.Context(), 1).Delay)
 					b.deploy(test.after)
-					// A lost response must not make the waiting claim look acquired.
+					// Lose the response to the write that marks the claim as waiting. The worker must not conclude that it has
+					// acquired the claim.
 					b.arm(control.Rule{Match: control.Match{Operation: "replace"}, When: "after", Do: "drop", Times: 1})
 					b.deliver(t.Context(), 1)
 					b.wantWaiting(claim.WaitHandlerChanged)
@@ -135,7 +136,8 @@ func TestDeploy_ExpiredKeyIsNotReused(t *testing.T) {
 	}
 }
 
-// A task without a handler records that in its claim once, and waits until a worker has the handler (worker/W3).
+// If the worker has no handler for a task, it records that in the claim once. The task then waits until a worker
+// has the handler (worker/W3).
 func TestDeploy_MissingHandlerIsRecorded(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		handlers, from := b.Handlers, b.hub.Last()

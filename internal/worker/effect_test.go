@@ -182,7 +182,7 @@ func TestPayloads_DifferByTheirLastDigit(t *testing.T) {
 		one.Payload, other.Payload = jsontext.Value(`0.12345678901234567891`), jsontext.Value(`0.12345678901234567892`)
 		b.drain(one)
 		b.wantEnd(other, message.IdempotencyKeyReused, journal.EffectApplied, 1)
-		b.edit(func(c *claim.Claim) { c.Digits = "" }) // as a worker of database format 1 wrote it
+		b.edit(func(c *claim.Claim) { c.Digits = "" }) // claims in database format 1 have no Digits
 		b.wantEnd(one, "", journal.EffectApplied, 1)
 	})
 }

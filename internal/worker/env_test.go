@@ -94,7 +94,7 @@ func (b *env) another(name string) *Worker {
 	}
 }
 
-// Handle runs the worker with the handler as the test has declared it by now.
+// Handle passes a delivery to the worker. It first rebuilds the handler if the test has changed b.declared.
 func (b *env) Handle(ctx context.Context, d delivery.Delivery) delivery.Settlement {
 	b.adapting.Lock()
 	if b.Handlers != nil && !reflect.DeepEqual(b.adapted, b.declared) {
@@ -120,7 +120,7 @@ func (b *env) onExistingQueue() {
 	}
 }
 
-// deliver hands the task to the worker, as the count-th delivery.
+// deliver hands the task to the worker with the given delivery count.
 func (b *env) deliver(ctx context.Context, count int) delivery.Settlement {
 	b.t.Helper()
 	task := message.Task{

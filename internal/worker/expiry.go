@@ -37,8 +37,8 @@ func (a *attempt) withoutBackoff(p journal.Pause) journal.Pause {
 	return p
 }
 
-// unlessExpired returns retry unchanged for a task that has started. For any other task, it dead-letters an expired
-// message, or makes the retry due by the message's expiry.
+// unlessExpired returns retry unchanged for a task that has started. For any other task, it dead-letters an
+// expired message, or schedules the retry no later than the message's expiry.
 func (a *attempt) unlessExpired(c *claim.Claim, retry delivery.Settlement) delivery.Settlement {
 	switch {
 	case !c.Unstarted():
@@ -49,8 +49,8 @@ func (a *attempt) unlessExpired(c *claim.Claim, retry delivery.Settlement) deliv
 	return a.delivery.ByExpiry(retry)
 }
 
-// admitExpired admits an expired message that Admission has postponed, if its task seems not to have started.
-// The message may make no call, but can be dead-lettered without waiting for the pause or outage to end.
+// admitExpired admits an expired message that Admission has postponed, if its task seems not to have started. The
+// worker must then make no call, but can dead-letter the message without waiting for the pause or outage to end.
 func (a *attempt) admitExpired(ctx context.Context, wait time.Duration) bool {
 	if !a.delivery.Expired() {
 		return false
@@ -62,7 +62,7 @@ func (a *attempt) admitExpired(ctx context.Context, wait time.Duration) bool {
 	return true
 }
 
-// closedPermit allows no call and no poll.
+// closedPermit is a Permit that makes every call and poll wait.
 type closedPermit struct{ wait time.Duration }
 
 func (closedPermit) Pause() typestate.Pause                               { return typestate.Pause{} }

@@ -147,7 +147,8 @@ func TestExpiry_StopsNoTaskThatMayHaveAnEffect(t *testing.T) {
 	}
 }
 
-// A task that may have had an effect continues after its message expires (worker/W9), but still waits during a pause.
+// A task that may have had an effect continues after its message expires (worker/W9), but it still waits while its
+// task type is paused.
 func TestExpiry_DoesNotBypassAPause(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.script(timedOut)

@@ -19,8 +19,9 @@ type Former struct {
 	SameKey bool
 }
 
-// findFormer switches the task to a former id (see Former) if a claim exists under that id. Signals that are stored
-// under the task's other ids are then copied to the chosen claim (claim/C29, claim/C30).
+// findFormer switches the task to an id that an earlier release or configuration derived from its message, if a
+// claim exists under that id. Signals that are stored under the task's other ids are then copied to the chosen
+// claim (claim/C29, claim/C30).
 func (a *attempt) findFormer(ctx context.Context) error {
 	var early []*claim.Stored
 	own, err := a.chooseID(ctx, func(ctx context.Context, id string) (*claim.Claim, error) {
@@ -45,8 +46,9 @@ func (a *attempt) findFormer(ctx context.Context) error {
 	return nil
 }
 
-// chooseID decides whether the task runs under its present id or a former id, and updates a.task. It returns false
-// if the chosen claim belongs to a message with another payload. Acquiring that claim will report a reused key.
+// chooseID decides whether the task runs under the claim id that the current worker settings give it, or under an id
+// from earlier settings, and updates a.task. It returns false if the chosen claim belongs to a message with another
+// payload. Acquiring that claim will report a reused key.
 func (a *attempt) chooseID(ctx context.Context, read func(context.Context, string) (*claim.Claim, error)) (own bool, _ error) {
 	t := &a.task
 	former, stored, err := FormerClaim(ctx, read, t.Formers)
@@ -56,8 +58,9 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 	matches := stored.Matches("", former.Payload)
 	own = matches || t.Run > 1 // a replay may correct the payload
 	if stored.Status != claim.StatusCompleted && former.ID != t.ExecutionID {
-		// The key index lets the sender of a signal find the former claim. Write the index entry before the read
-		// below. In the other order, a signal that is stored between the two would be missed.
+		// The task has a claim under a former id, which the sender of a signal finds through an index of business keys.
+		// Write the index entry before the read below. In the other order, a signal that is stored between the read and the
+		// write would be missed.
 		if own && a.handler != nil && a.handler.Workflow != nil {
 			if err := a.indexKey(ctx, former.ID, message.TaskLifetime); err != nil {
 				return false, err
@@ -78,8 +81,9 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 	if matches {
 		t.Fingerprint, t.Digits = stored.Fingerprint, stored.Digits
 		if max(t.Run, stored.Run) == 1 {
-			// The first run keeps the former payload, because a downstream may reject a known idempotency key
-			// with a different request. A replay gets the present payload: the former may have caused the failure.
+			// In the first run, use the payload as it was decoded when the claim was created, because a downstream may
+			// reject a known idempotency key with a different request. A replay uses the current decoding, since the old
+			// one may have caused the failure.
 			t.Payload = former.Payload
 		}
 	}
@@ -92,13 +96,15 @@ func onlyCreated(c *claim.Claim) bool {
 		!c.Pending.CallStarted && c.Pending.Accepted == nil && (c.Workflow == nil || len(c.Workflow.Entries) == 0)
 }
 
-// formerClaim calls FormerClaim with w.Claims.ReadPrimary as the read function.
+// formerClaim searches for a claim that a message already has under the id that an earlier release or
+// configuration gave it. It reads from the primary replica.
 func (w *Worker) formerClaim(ctx context.Context, formers []Former) (Former, *claim.Claim, error) {
 	return FormerClaim(ctx, w.Claims.ReadPrimary, formers)
 }
 
-// FormerClaim returns the first element of formers that has a claim with a matching payload, and that claim. Failing
-// that, it returns the first element that has SameKey set and any claim. read must return nil if an id has no claim.
+// FormerClaim looks for a task's claim under the ids that earlier worker settings gave the task (formers). It returns
+// the first Former whose claim has a matching payload, and that claim. Failing that, it returns the first Former
+// that has SameKey set and any claim. read must return nil if an id has no claim.
 func FormerClaim(ctx context.Context, read func(ctx context.Context, id string) (*claim.Claim, error), formers []Former) (found Former, c *claim.Claim, err error) {
 	for _, f := range formers {
 		stored, err := read(ctx, f.ID)
@@ -108,7 +114,7 @@ func FormerClaim(ctx context.Context, read func(ctx context.Context, id string) 
 		case stored == nil, stored.AwaitsMessage():
 		case stored.Matches("", f.Payload):
 			return f, stored, nil
-		case f.SameKey && c == nil: // the key was reused, unless a later former task has the same payload
+		case f.SameKey && c == nil: // The key was used with another payload. Return this claim, unless one of the remaining claims matches.
 			found, c = f, stored
 		}
 	}

@@ -127,7 +127,8 @@ func TestFormer_LateCreateDoesNotRestartTheTask(t *testing.T) {
 	})
 }
 
-// Invariant claim/C25: operators are shown a step's idempotency key only if a worker has recorded the key or its form.
+// Invariant claim/C25: operators are shown a step's idempotency key only if a worker has recorded the key
+// itself or its format, such as UUID.
 func TestFormer_RecordsTheKeyOfTheFormerID(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.script(timedOut, succeeded)

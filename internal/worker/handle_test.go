@@ -126,8 +126,8 @@ func TestTakeover_CancelsCallAndDropsResult(t *testing.T) {
 	})
 }
 
-// Another worker has acquired and released the claim by the time that the first one writes.
-// The first one writes nothing more, and leaves the task to a scheduled retry.
+// By the time the first worker writes, a second worker has acquired and released the claim. The first worker
+// writes nothing more, and leaves the task to a scheduled retry.
 // Invariant claim/C4: only the newest holder can complete, fail, renew or release a claim.
 // Invariant claim/C8: attempts are counted when they start, so even a task that kills its worker eventually fails.
 func TestRecord_FencedWorkerDoesNotAcquireAgain(t *testing.T) {
@@ -269,7 +269,7 @@ func TestRetry_NeverDueAfterNotAfter(t *testing.T) {
 					b.arm(control.Rule{Do: "answer", Status: test.store})
 				}
 				b.respond = func(context.Context, message.Call) message.Outcome { return test.outcome }
-				// The deadline has passed, so only retries that cost an attempt remain.
+				// The deadline has passed, so only a failure that counts towards the retry limit is still retried.
 				task := message.Task{ExecutionID: "82f3", Run: 1, Type: test.taskType, Payload: jsontext.Value(`{}`), Deadline: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(left)}
 				s := b.deliverRetry(t.Context(), task, delivery.Settlement{ConsecutiveFailures: 20})
 				if s.Action != delivery.ScheduleRetry || time.Now().Add(s.Delay).After(task.NotAfter) {
@@ -287,7 +287,7 @@ func TestRetry_NeverDueAfterNotAfter(t *testing.T) {
 	}
 }
 
-// Retries end however the downstream fails.
+// A task is never retried for ever, no matter how the downstream fails.
 // Invariant claim/C8: attempts are counted when they start, so even a task that kills its worker eventually fails.
 // Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
 func TestRetry_AlwaysEnds(t *testing.T) {

@@ -33,8 +33,9 @@ func (a *attempt) handOn(ctx context.Context, maxHops int) delivery.Settlement {
 	return s
 }
 
-// handOnMessage leaves a message of an existing queue to a worker that has its handler. Without the handler, this
-// worker cannot even decode it. The message is dead-lettered if no live worker with the handler can get it.
+// handOnMessage leaves a message of an existing queue to a worker that has the message's handler. Without the
+// handler, this worker cannot even decode the message. If no live worker with the handler can receive the message,
+// it is dead-lettered.
 func (w *Worker) handOnMessage(ctx context.Context, d delivery.Delivery, e *DecodeError) delivery.Settlement {
 	s := e.DeadLetter
 	a := &attempt{Worker: w, delivery: d}
@@ -58,7 +59,8 @@ func (w *Worker) handOnMessage(ctx context.Context, d delivery.Delivery, e *Deco
 	return a.handOn(ctx, hopLimit(live))
 }
 
-// peerWith returns the first of the handlers that a live worker has, or "", and the number of live workers.
+// peerWith returns the first of the given handler names that some live worker has registered, or "" if there is
+// none. It also returns the number of live workers.
 func (w *Worker) peerWith(ctx context.Context, handlers []string, since time.Time) (name string, live int, err error) {
 	for _, name := range handlers {
 		if name == "" {

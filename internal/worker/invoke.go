@@ -20,10 +20,10 @@ import (
 	"oneeffect/internal/workflow"
 )
 
-// ErrCancelled is the cause of a handler's context when its execution is cancelled.
+// ErrCancelled is what context.Cause returns for a handler's context when the execution is cancelled.
 var ErrCancelled = errors.New("the execution was cancelled")
 
-// errTimeout is the cause of a handler's context when the step's timeout has passed.
+// errTimeout is the context.Cause of a handler's context once the step's timeout has passed.
 type errTimeout time.Duration
 
 func (e errTimeout) Error() string { return fmt.Sprintf("no response within %v", time.Duration(e)) }
@@ -47,7 +47,7 @@ func (a *attempt) invoke(ctx context.Context, step handler.Step, kind string, f 
 		input.Barred = a.tooLate
 	}
 
-	var inTime atomic.Bool // f returned before the timeout, so any timeout was caused by a middleware
+	var inTime atomic.Bool // the handler returned before the timeout, so any timeout was caused by a middleware
 	timed := func(ctx context.Context, c handler.Call) handler.Outcome {
 		defer func() { inTime.Store(time.Since(start) < step.Timeout) }()
 		return f(ctx, c)
@@ -104,7 +104,8 @@ func (a *attempt) input(step handler.Step) handler.Call {
 	return c
 }
 
-// Original implements message.Source. A handler's goroutine may call it.
+// Original returns the message as its producer sent it, which implements message.Source. It is safe to call from a
+// handler's goroutine.
 func (a *attempt) Original() message.Original {
 	m := a.delivery.Original(a.task.Payload)
 	m.Body = a.task.Body
@@ -123,7 +124,7 @@ func (a *attempt) await(ctx context.Context, step handler.Step, f handler.Func, 
 	return a.abandon(ctx, c.Step)
 }
 
-// runHandler calls f and reports its outcome, even if f ends the goroutine.
+// runHandler calls f and passes its outcome to report, even if f calls runtime.Goexit.
 func (a *attempt) runHandler(ctx context.Context, f handler.Func, c handler.Call, report func(journal.Observation)) {
 	o := unknown(handler.Counted, "the handler called runtime.Goexit")
 	defer func() { report(o) }()
@@ -151,8 +152,8 @@ func (a *attempt) finishes(ctx context.Context, f func()) bool {
 	}
 }
 
-// growStack gives a new goroutine the 16 KB that an HTTP request needs. Growing a stack costs
-// time for each of its frames, so it is cheaper once at the start than twice inside net/http.
+// growStack grows a new goroutine's stack to the 16 KB that an HTTP request needs. Growing a stack takes longer
+// the more frames it has, so growing it once at the start is cheaper than twice inside net/http.
 //
 //go:noinline
 func growStack() {
@@ -169,7 +170,7 @@ func (a *attempt) abandon(ctx context.Context, step string) journal.Observation 
 	return o
 }
 
-// recovered calls f. A panic ends only this request, and its outcome is unknown.
+// recovered calls f. If f panics, only this request fails, with an unknown outcome.
 func (a *attempt) recovered(ctx context.Context, who string, f handler.Func, c handler.Call) (o journal.Observation) {
 	defer func() {
 		p := recover()

@@ -18,7 +18,8 @@ import (
 
 // These tests cover what Go handlers can do and YAML handlers cannot.
 
-// inBothWays runs a test with and without Step.HonoursContext.
+// inBothWays runs a test twice: with a handler that promises to return as soon as its context is cancelled
+// (Step.HonoursContext), and with a handler that does not.
 func inBothWays(t *testing.T, test func(t *testing.T, b *env)) {
 	for _, prompt := range []bool{false, true} {
 		t.Run(fmt.Sprintf("prompt %t", prompt), func(t *testing.T) {

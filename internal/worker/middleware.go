@@ -13,17 +13,17 @@ import (
 	"oneeffect/internal/message"
 )
 
-// request is a call, poll or lookup on its way through the middleware. Whatever a middleware
-// does, f runs at most once, under the worker's context, and its outcome is the one that is recorded.
+// request is a call, poll or lookup on its way through the middleware. Whatever a middleware does, the handler's
+// function f runs at most once and under the worker's context, and the worker records the outcome of f.
 type request struct {
 	*attempt
 	kind        string
 	f           handler.Func
 	input       handler.Call
-	deliveryCtx context.Context // cancelled at the end of the grace period
+	deliveryCtx context.Context // cancelled at the end of the shutdown grace period
 
-	// outcome is nil at first. It is set to the placeholder "running" when f starts, or else to the reason why
-	// the request was not made. In the second case, f can no longer start.
+	// outcome is nil at first. When f starts, outcome is set to the placeholder "running". If the request is rejected
+	// before then, outcome is set to the reason, and f can no longer start.
 	outcome atomic.Pointer[journal.Observation]
 	decided chan struct{} // closed when outcome is final
 }
@@ -48,9 +48,10 @@ func (r *request) await(ctx context.Context) journal.Observation {
 	return *o
 }
 
-// enter runs the first middleware, or f if none is left. It returns when the outcome is final.
+// enter runs the first of the remaining middleware, or the handler function r.f if none is left. It returns when
+// the request's outcome is final.
 func (r *request) enter(ctx context.Context, middleware []handler.Middleware) {
-	defer func() { <-r.decided }() // next may still be running in another goroutine
+	defer func() { <-r.decided }() // the middleware may have called next in a goroutine that is still running
 	if len(middleware) == 0 {
 		if r.outcome.CompareAndSwap(nil, running) {
 			r.runHandler(ctx, r.f, r.input, func(o journal.Observation) {
@@ -112,8 +113,9 @@ func (r *request) mustNotStart() string {
 	return cmp.Or(r.barred(r.deliveryCtx), r.tooLate())
 }
 
-// refuse sets the outcome of a request whose middleware did not call next. A middleware can fail a task by rejecting
-// its call. A rejected poll or lookup is retried, because it shows nothing about the earlier call.
+// refuse sets the outcome of a request whose middleware did not call next. If the middleware rejects a call, the
+// task can fail. If it rejects a poll or lookup, that request is retried, because the rejection does not show
+// whether the earlier call was applied.
 func (r *request) refuse(advice handler.Outcome) {
 	o := skipped(message.NotPassedOn + advice.Description)
 	o.Retry, o.After = advice.Retry, advice.After
@@ -127,7 +129,8 @@ func (r *request) refuse(advice handler.Outcome) {
 	r.prevent(o)
 }
 
-// prevent makes o the outcome, unless f has started or the request has already been prevented.
+// prevent stops the handler's function from being called, and records o as the request's outcome instead. It does
+// nothing if the function has already started, or if the request was already prevented.
 func (r *request) prevent(o journal.Observation) {
 	if o.Prevented = true; r.outcome.CompareAndSwap(nil, &o) {
 		close(r.decided)

@@ -53,8 +53,7 @@ func taskOfRun(run int) message.Task {
 	}
 }
 
-// drain delivers a task and its retries until it is settled for good. It replaces a
-// crashed worker.
+// drain delivers a task and its retries until no retry remains. If the worker crashes, drain starts a new one.
 func (b *env) drain(task message.Task) (s delivery.Settlement) {
 	b.t.Helper()
 	for range 500 {

@@ -14,12 +14,12 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The backoffs of deliveries that make no progress. An outage of an hour costs a task about
-// twenty scheduled retries, and its end is noticed within five minutes.
+// The backoffs of deliveries that make no progress. During a one-hour outage, a task is retried about twenty times.
+// It runs within five minutes of the outage's end.
 var (
-	handlerBackoff = backoff.Policy{Min: time.Minute, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}                // until a worker with the handler receives the task
-	handOnBackoff  = backoff.Policy{Min: 2 * time.Second, Max: 4 * time.Minute, Factor: 3, Early: 0.25, Late: 0.25} // after hopLimit retries missed the worker with the handler, which may only be busy
-	outageBackoff  = backoff.Policy{Min: 10 * time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}           // after an error of Cosmos DB or the topic
+	handlerBackoff = backoff.Policy{Min: time.Minute, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}                // handlerBackoff spaces a task's retries until it reaches a worker that has its handler.
+	handOnBackoff  = backoff.Policy{Min: 2 * time.Second, Max: 4 * time.Minute, Factor: 3, Early: 0.25, Late: 0.25} // after hopLimit retries failed to reach a worker that has the handler; that worker may only be busy
+	outageBackoff  = backoff.Policy{Min: 10 * time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}           // after a Cosmos DB error, or a failure to publish an event
 	wakeUpBackoff  = backoff.Policy{Min: time.Second, Max: 4 * time.Minute, Early: 0.25, Late: 0.25}                // until the claim shows the signal that a wake-up message announces
 	publishBackoff = backoff.Policy{Min: time.Second, Max: time.Second, Early: 0.25, Late: 0.25}
 )
@@ -43,13 +43,14 @@ func (a *attempt) publishAndSettle(ctx context.Context, state claim.State, err e
 	a.measureDelivery(ctx, state, s, err)
 	a.logDelivery(ctx, state, s, err)
 	final := state.Kind == claim.Completed || state.Kind == claim.Failed
-	// A delivery that did not acquire the claim is a duplicate, unless it retries a failure, such as a failed publish.
+	// A delivery that did not acquire the claim is a duplicate, unless it is the retry of a delivery that failed, for
+	// example while publishing the result.
 	duplicate := a.lease == nil && a.delivery.ConsecutiveFailures == 0
 	return s.WithResult(final && !duplicate, err)
 }
 
-// publish sends the event of a completed or failed claim. Repeating it is harmless,
-// because its id and content come from the claim.
+// publish sends the event of a completed or failed claim. Sending it twice is harmless, because the event's id
+// and content come from the claim.
 func (a *attempt) publish(ctx context.Context, state claim.State) error {
 	event, final := a.event(state)
 	if !final || a.Publish == nil || a.outlivedWorkflow(&state.Claim) {
@@ -119,8 +120,8 @@ func (a *attempt) settlement(state claim.State, err error) delivery.Settlement {
 	case state.Kind != claim.Busy:
 		return delivery.Settlement{} // a bug: the receiver logs it and lets the lock expire
 	case a.redundant() && state.Reason != claim.WaitHandlerChanged:
-		// Drop a message that the reconciler has resent. After a handler change it is retried instead, because it
-		// may take several deliveries to reach a worker that still has the previous handler.
+		// This message is an extra copy from the reconciler, so drop it. If the task's handler has changed, the message
+		// is retried instead: it may take several deliveries to reach a worker that still has the previous handler.
 		return delivery.Done()
 	case state.Reason != "": // the task waits for another worker
 		return a.retryWith(outageBackoff)
@@ -134,7 +135,7 @@ var rejections = map[string]string{
 	message.IdempotencyKeyReused: "this execution id is already used for another task type or payload, which may have been applied; use a new id only for a separate task",
 }
 
-// postponeUnknownType leaves a task until a worker has its handler.
+// postponeUnknownType postpones a task for which this worker has no handler, so that a worker with one can run it.
 func (a *attempt) postponeUnknownType(ctx context.Context, err error) delivery.Settlement {
 	description := fmt.Sprintf("no handler for task type %q here: declare one, or wait for a worker that has it", a.task.Type)
 	if err != nil {
@@ -143,7 +144,8 @@ func (a *attempt) postponeUnknownType(ctx context.Context, err error) delivery.S
 	return a.postpone(ctx, handlerBackoff, message.UnknownTaskType, description)
 }
 
-// postpone retries a task that this worker cannot run, until its notAfter (W3).
+// postpone schedules a retry of a task that this worker cannot run. Retries end at the task's notAfter
+// (worker/W3).
 func (a *attempt) postpone(ctx context.Context, p backoff.Policy, reason, description string) delivery.Settlement {
 	s := a.retryWith(p)
 	if a.redundant() {
@@ -188,7 +190,8 @@ func (a *attempt) retryWith(p backoff.Policy) delivery.Settlement {
 	return a.beforeNotAfter(s)
 }
 
-// beforeNotAfter brings a retry forward, so that it is due by the task's notAfter.
+// beforeNotAfter shortens a retry's delay, so that the retry is due by notAfter, the last time at which the task
+// may start.
 func (a *attempt) beforeNotAfter(s delivery.Settlement) delivery.Settlement {
 	if left := a.untilNotAfter(); left >= 0 {
 		s.Delay = max(min(s.Delay, left), time.Second)

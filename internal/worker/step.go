@@ -69,7 +69,8 @@ func (a *attempt) runStep(ctx context.Context, step handler.Step, at position) j
 	}
 	if d.Action == journal.Continue && !at.workflow {
 		if err := a.saveResult(ctx, step, d.Result); err != nil {
-			// Retrying is safe. An idempotent step can be repeated, and callStarted prevents a second call of any other.
+			// Retrying is safe: an idempotent step can be repeated, and callStarted prevents a second call of a
+			// non-idempotent step.
 			o = unknown(handler.Free, "the step was applied, but its result may not be saved: "+err.Error())
 			o.RetryLookup = step.Lookup != nil
 			return a.decide(step, at, o)
@@ -78,7 +79,7 @@ func (a *attempt) runStep(ctx context.Context, step handler.Step, at position) j
 	return d
 }
 
-// decide supplies journal.Decide with the current journal, time and limits.
+// decide returns what to do after a step's outcome o, given the current journal, time and limits.
 func (a *attempt) decide(step handler.Step, at position, o journal.Observation) journal.Decision {
 	current := a.lease.Claim()
 	return journal.Decide(&current.Journal, step, o, journal.Conditions{
@@ -179,7 +180,8 @@ func (a *attempt) barred(ctx context.Context) string {
 	return why
 }
 
-// withdrawCall clears callStarted. If the write fails, the release that follows clears it.
+// withdrawCall clears the claim's callStarted flag. If that write fails, the flag is cleared when the claim
+// is released.
 func (a *attempt) withdrawCall(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.CleanupTimeout)
 	defer cancel()
@@ -210,8 +212,9 @@ func (a *attempt) poll(ctx context.Context, step handler.Step) journal.Observati
 	return o
 }
 
-// lookUp queries the downstream for the effect of a call whose outcome, o, is unknown. If the effect exists, it returns
-// the lookup's result, which completes the step (worker/W5). Otherwise it returns o with a note about the lookup.
+// lookUp queries the downstream for the effect of a call whose outcome is unknown. If the effect exists, it returns
+// the lookup's result, which completes the step (worker/W5). Otherwise it returns the call's outcome o, with a
+// note about the lookup.
 func (a *attempt) lookUp(ctx context.Context, step handler.Step, o journal.Observation) journal.Observation {
 	if why := a.interrupted(ctx); why != "" {
 		o.Lookup, o.RetryLookup, o.LookupPostponed = "lookup skipped: "+why, true, true

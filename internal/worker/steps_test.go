@@ -147,7 +147,7 @@ func TestSteps_TakeoverResumesAtPendingStep(t *testing.T) {
 				succeed := b.respond
 				b.respond = func(ctx context.Context, c message.Call) message.Outcome {
 					if c.Step == test.dies && !b.hub.Isolated("worker-1") {
-						b.hub.Isolate("worker-1") // drops all its requests
+						b.hub.Isolate("worker-1") // the emulators now drop every request of worker-1
 						<-ctx.Done()
 						return message.Outcome{Effect: message.EffectUnknown}
 					}
@@ -272,7 +272,8 @@ func TestSteps_UnsavedNonIdempotentResultFailsTask(t *testing.T) {
 	})
 }
 
-// A rolling deployment drops the steps after a finished one, or moves it to the end.
+// A finished step is not repeated if a new version of the handler removes the steps after it, or moves it to the
+// end.
 // Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
 func TestSteps_FinishedStepIsNotRepeatedAfterReordering(t *testing.T) {
 	for _, now := range [][]string{{"-letter"}, {"mail", "-letter"}} {
@@ -331,7 +332,7 @@ func TestSteps_SmallValueReachesLaterSteps(t *testing.T) {
 	}
 }
 
-// The handler declares no steps here: each is chosen from the result of the one before it.
+// The handler declares no steps here. The test chooses each step from the previous step's result.
 // Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
 // Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
 func TestRunStep_NeedsNoListOfSteps(t *testing.T) {

@@ -40,7 +40,7 @@ type Counters struct {
 	panics     metric.Int64Counter
 }
 
-// NewCounters creates the instruments.
+// NewCounters creates the worker's OpenTelemetry metric instruments.
 func NewCounters(meter metric.Meter) (Counters, error) {
 	b := observe.Builder{Meter: meter}
 	c := Counters{
@@ -67,14 +67,14 @@ func (c Counters) Fenced(ctx context.Context) {
 	observe.Count(ctx, c.claims, keyOutcome.String("fenced"))
 }
 
-// traceTask names the task in the delivery's span.
+// traceTask adds the task's id, run and type to the delivery's span.
 func (a *attempt) traceTask(ctx context.Context) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		span.SetAttributes(keyTask.String(a.task.ExecutionID), keyRun.Int(a.task.Run), keyType.String(a.task.Type))
 	}
 }
 
-// reportClaim counts and traces the result of a claim request. The span links to the attempt
+// reportClaim counts and traces the result of trying to acquire the claim. The span links to the earlier attempt
 // that this delivery duplicates or takes over.
 func (a *attempt) reportClaim(ctx context.Context, state claim.State, err error) {
 	outcome, earlier := state.Kind.String(), state.Claim.Attempts
@@ -182,9 +182,9 @@ func (a *attempt) noteEffect(step handler.Step, r claim.CallRecord, o handler.Ou
 	}
 }
 
-// effect returns the outcome of this delivery's newest call for the log, or "" if it made none. That distinguishes a
-// delivery that did the work from a duplicate, since both are logged as "done". The last decision alone is not
-// enough, because it may be about a sleep, a skipped step or the end of a workflow function.
+// effect returns, for the log, the outcome of this delivery's newest call, or "" if it made no call. That
+// distinguishes a delivery that did the work from a duplicate, since both are logged as "done". a.decision alone
+// is not enough, because it may be about a sleep, a skipped step or the end of a workflow function.
 func (a *attempt) effect() string {
 	switch d := &a.decision; {
 	case d.Outcome == 0,
@@ -226,7 +226,8 @@ func (a *attempt) logUnconsumed(ctx context.Context, c *claim.Claim) {
 	}
 }
 
-// reportNotRun counts, traces and logs a message that this worker cannot run, now or ever.
+// reportNotRun counts, traces and logs a message that this worker cannot run, whether temporarily or
+// permanently.
 func (w *Worker) reportNotRun(ctx context.Context, level slog.Level, d delivery.Delivery, s delivery.Settlement, description string) {
 	w.Log.LogAttrs(ctx, level, "message not processed",
 		slog.String("task", d.CorrelationID), slog.String("message", d.MessageID), slog.String("settlement", s.Action.String()),

@@ -90,7 +90,7 @@ func TestTelemetry_OmitsDetail(t *testing.T) {
 	})
 }
 
-// A message that never reaches its claim is counted and traced like any other delivery.
+// A message that is rejected before its claim is read is counted and traced like any other delivery.
 func TestTelemetry_ReportsUnprocessedMessage(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		var log strings.Builder
@@ -130,7 +130,7 @@ func TestMetrics_CountLeaseEvents(t *testing.T) {
 		other.Counters = b.Counters
 		b.declared.Timeout = 4 * time.Minute
 		b.respond = func(ctx context.Context, _ message.Call) message.Outcome {
-			time.Sleep(101 * time.Second) // one renewal
+			time.Sleep(101 * time.Second) // long enough for one lease renewal
 			b.hub.Jump(10 * time.Minute)  // expires the lease by the clock of Cosmos DB
 			b.respond = func(context.Context, message.Call) message.Outcome { panic("no") }
 			b.Worker = other
@@ -142,7 +142,7 @@ func TestMetrics_CountLeaseEvents(t *testing.T) {
 		wantCounted(t, reader, map[string]int64{
 			"oneeffect.worker.lease_renewals oneeffect.outcome=renewed": 1, "oneeffect.worker.lease_renewals oneeffect.outcome=failed": 1,
 			"oneeffect.worker.claims oneeffect.outcome=granted": 1, "oneeffect.worker.claims oneeffect.outcome=takeover": 1,
-			"oneeffect.worker.claims oneeffect.outcome=fenced": 2, // the renewal, and then the result
+			"oneeffect.worker.claims oneeffect.outcome=fenced": 2, // two rejected writes: the lease renewal and the task's result
 			"oneeffect.worker.panics oneeffect.task_type=t":    1, "oneeffect.worker.unknown_outcomes oneeffect.task_type=t": 1,
 			"oneeffect.worker.deliveries oneeffect.settlement=copy later,oneeffect.verdict=busy": 2,
 		})
@@ -170,7 +170,7 @@ func TestLog_HasFenceOfOwnAttempt(t *testing.T) {
 	})
 }
 
-// wantCounted checks for exactly these series.
+// wantCounted checks that the reader reports exactly these metric series and values.
 func wantCounted(t *testing.T, reader sdkmetric.Reader, want map[string]int64) {
 	t.Helper()
 	var all metricdata.ResourceMetrics

@@ -60,7 +60,8 @@ func TestDeadline_RestartsWhenAnOperationIsAcceptedLate(t *testing.T) {
 	})
 }
 
-// Invariant worker/W3: a message that the reconciler has resent does not wait in addition to its original.
+// Invariant worker/W3: if a task's original message is already waiting for a retry, a copy that the reconciler has
+// resent is completed instead of being retried too.
 func TestResentMessage_DoesNotWaitWithItsOriginal(t *testing.T) {
 	for name, wait := range map[string]func(*env){
 		"retrying":             func(b *env) { b.script(throttled) },

@@ -26,7 +26,7 @@ type Worker struct {
 	Middleware []handler.Middleware
 	// Admission may postpone a task before its claim is acquired; nil admits every task.
 	Admission Admission
-	// Format returns the database's format version. It may return a cached version if that is at least wanted.
+	// Format returns the database's format version. It may return a cached version v if v >= wanted.
 	// If Format is nil, the latest version is assumed.
 	Format func(ctx context.Context, wanted int) (int, error)
 	// StoreMessage stores the message of a workflow that waits for a signal on an existing queue.
@@ -40,8 +40,8 @@ type Worker struct {
 	Peers func(ctx context.Context, taskType string, since time.Time) (having, live int, err error)
 
 	BusyWait       time.Duration // how long a delivery waits for another worker's lease to expire
-	PublishTimeout time.Duration // budget of all tries to publish one event
-	CleanupTimeout time.Duration // limit for clearing callStarted, and for a cancelled handler to return
+	PublishTimeout time.Duration // the total time allowed for publishing one event, including retries
+	CleanupTimeout time.Duration // the timeout for clearing callStarted, and for a cancelled handler to return
 	KeyMargin      time.Duration // safety margin at the end of a key window
 
 	Log      *slog.Logger
@@ -63,7 +63,7 @@ func (w *Worker) Handle(ctx context.Context, d delivery.Delivery) delivery.Settl
 	}
 	defer a.close()
 	state, err := a.acquire(ctx)       // 2, 7: create the claim, or take it over
-	for state.Kind == claim.Acquired { // twice only if a workflow's signal arrives as it starts to wait
+	for state.Kind == claim.Acquired { // repeats only if a signal arrives just as a workflow starts to wait for it
 		decision := a.run(ctx)               // 3–4, 8–9: call the downstream
 		state, err = a.record(ctx, decision) // 10: complete, fail or release the claim
 	}
@@ -86,7 +86,7 @@ func (w *Worker) Wait(ctx context.Context) error {
 	}
 }
 
-// Task is a decoded message. It carries everything that depends on the kind of queue.
+// Task is a decoded message. It includes everything that differs between the task queue and an existing queue.
 type Task struct {
 	message.Task
 	Fingerprint string // identifies the payload
@@ -96,15 +96,16 @@ type Task struct {
 
 	Source claim.Source
 
-	// Origin is set if the id was derived from the message. It is stored in a new claim.
+	// Origin records what the claim's id was derived from, if it was derived from the message. A new claim stores it.
 	Origin *claim.Origin
 	// Key is set together with Origin. It is the whole business key, which Origin may shorten.
 	Key string
 	// Body is the message's body, decompressed and unwrapped. It is set only if Origin is.
 	Body []byte
-	// Formers lists the ids and payloads under which the message may already have a claim.
+	// Formers lists the ids and payloads that an earlier release or configuration derived from this message. A claim
+	// may already exist under one of those ids.
 	Formers []Former
-	// Repair is set if the payload may replace that of a failed claim (claim/C20).
+	// Repair is set if an operator has edited the payload, which may then replace that of a failed claim (claim/C20).
 	Repair *claim.Repair
 	// NeedsClaim is set if the message continues a failed run, so it must not create the claim.
 	NeedsClaim bool
@@ -113,11 +114,12 @@ type Task struct {
 	// WakeUp is the id of the message that a signal's sender sent to resume the workflow. It is set together with
 	// Signals, and only on an existing queue (claim/C27).
 	WakeUp string
-	// Advice replaces the description of a dead letter, by reason.
+	// Advice maps a dead-letter reason to the text that replaces the dead letter's usual description.
 	Advice map[string]string
 }
 
-// digits returns message.Digits for the form of the payload from which Fingerprint was computed.
+// digits returns the value that distinguishes payloads which have the same Fingerprint but differ in long decimals.
+// It prefers t.Digits, because Fingerprint may have been computed from another form of the payload.
 func (t *Task) digits() string { return cmp.Or(t.Digits, message.Digits(t.Payload)) }
 
 // DecodeTask decodes a message of the orchestrator's task queue.
@@ -134,11 +136,11 @@ func DecodeTask(_ context.Context, d delivery.Delivery) (Task, error) {
 	return t, err
 }
 
-// DecodeError lets a decoder choose the dead letter of a message.
+// DecodeError is the error with which a decoder rejects a message and specifies how to dead-letter it.
 type DecodeError struct {
 	DeadLetter delivery.Settlement
 	Summary    string   // logged instead of the description, which may quote the message
-	Formers    []Former // older ids of the message; the first that has a claim replaces DeadLetter.Claim
+	Formers    []Former // older claim ids of the message; the first whose claim exists replaces DeadLetter.Claim
 
 	// Handlers is set if the only problem is a missing handler, and lists the names that the handler may have.
 	// Until NotAfter, the message is left to a live worker that has one of them.
@@ -148,9 +150,9 @@ type DecodeError struct {
 
 func (e *DecodeError) Error() string { return e.Summary }
 
-// DecoderFault is a decoder's own failure, which implies nothing about the message.
+// DecoderFault is an error in the decoder itself. It does not mean that the message is invalid.
 type DecoderFault struct {
-	Summary  string    // logged, so it must not quote the message
+	Summary  string    // is written to the log, so it must not quote the Service Bus message
 	NotAfter time.Time // the message is retried until this time
 }
 
@@ -178,7 +180,9 @@ func (w *Worker) Reject(ctx context.Context, d delivery.Delivery, err error) del
 			s.Claim = former.ID
 		}
 	}
-	s.Claim = cmp.Or(d.RepairedClaim(), s.Claim) // a rejected repair keeps its claim id, to check the next repair against
+	// If the message is an operator's repair, its dead letter keeps the original claim's id, so that the next repair
+	// can be checked against that claim.
+	s.Claim = cmp.Or(d.RepairedClaim(), s.Claim)
 	w.reportNotRun(ctx, level, d, s, summary)
 	return s
 }

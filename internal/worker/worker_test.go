@@ -32,11 +32,11 @@ func TestSettlement_CoversEveryState(t *testing.T) {
 		{claim.State{Kind: claim.Failed, Claim: failure}, nil, delivery.DeadLetter, message.OutcomeUnknown},
 		{claim.State{Kind: claim.Rejected, Reason: message.TooOld}, nil, delivery.DeadLetter, message.TooOld},
 		{claim.State{Kind: claim.Rejected, Reason: message.IdempotencyKeyReused}, nil, delivery.DeadLetter, message.IdempotencyKeyReused},
-		// An error overrides the state: a result that was not published must not be settled.
+		// An error overrides the claim's state: if the result was not published, the message must be retried.
 		{claim.State{Kind: claim.Completed}, errors.New("no topic"), delivery.ScheduleRetry, ""},
 		{claim.State{Kind: claim.Failed, Claim: failure}, errors.New("no topic"), delivery.ScheduleRetry, ""},
 		{claim.State{}, errors.New("no store"), delivery.ScheduleRetry, ""},
-		// An unknown state chooses no settlement.
+		// The zero State without an error yields no settlement action.
 		{claim.State{}, nil, 0, ""},
 	} {
 		got := attemptWith(time.Hour).settlement(test.state, test.err)

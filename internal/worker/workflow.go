@@ -20,23 +20,23 @@ type flow struct {
 	function *workflow.Run
 	event    workflow.Event // the request to serve next, or the function's end
 	served   bool           // runFunction has already used this flow, and must start a new one
-	declined []string       // patches for which Patched returns false, although the journal records them
-	matched  bool           // the function has repeated every request that the journal records
+	declined []string       // the names for which Workflow.Patched returns false, although the journal records them
+	matched  bool           // the workflow function has passed every step and wait that the journal records
 	mismatch string         // how the function differs from the journal, or ""
-	waited   bool           // this run has ended a wait for which the workflow was suspended
+	waited   bool           // the workflow was suspended for a wait, and this call of its function has finished that wait
 
-	at            int             // how many journal entries the function has passed
-	requests      int             // how many requests count towards journal.MaxSteps so far
+	at            int             // how many journal entries this run of the workflow function has gone through
+	requests      int             // the number of steps and waits so far, which journal.MaxSteps limits
 	names         map[string]bool // the names that steps and compensations have used
 	patches       map[string]bool
 	newest        handler.Step // the step that was requested last
-	applied       int          // the position of the newest applied step, from 1
+	applied       int          // the journal position of the newest applied step, counting from 1
 	rejected      string       // the name of a step that was rejected after the newest applied step, or ""
 	compensations []compensation
-	undoing       string // the function's error, once it has returned one
+	undoing       string // the error that the workflow function returned, if any
 }
 
-// proceed is the decision that lets the function continue.
+// proceed is the decision that lets the workflow function continue.
 var proceed = journal.Decision{Action: journal.Continue}
 
 // startWorkflow runs the workflow function until it first requests something, such as a step or a wait. That needs
@@ -74,8 +74,9 @@ func (a *attempt) runWorkflow(ctx context.Context) journal.Decision {
 	}
 }
 
-// runRound runs one round of the workflow. If the function's steps differ from the journal, runRound runs it again with
-// other results for its calls of Patched. It returns the decision proceed if the next round is to run at once.
+// runRound runs one round of the workflow. If the workflow function requests steps that differ from the journal,
+// runRound reruns the function with some of its Patched calls returning false, to find a branch that matches.
+// It returns the decision "proceed" if the next round is to run at once.
 func (a *attempt) runRound(ctx context.Context) journal.Decision {
 	d := a.runFunction(ctx, nil)
 	first := a.flow
@@ -90,7 +91,8 @@ func (a *attempt) runRound(ctx context.Context) journal.Decision {
 	return first.awaitOtherCode()
 }
 
-// runFunction runs the workflow function once from the top. Patched returns false for the names in declined.
+// runFunction runs the workflow function once from its start. In this run, Workflow.Patched returns false for the
+// patch names in declined.
 func (a *attempt) runFunction(ctx context.Context, declined []string) journal.Decision {
 	// attempt.acquire has already started the workflow function, with the first round's payload. Start it again
 	// if that run has been used, or if the task is in a later round.
@@ -140,7 +142,8 @@ func (f *flow) serve(ctx context.Context, e workflow.Event) (reply handler.Reply
 	return f.wait(ctx, e.Request)
 }
 
-// storable returns a requested step with its stored name and its defaults.
+// storable returns step with its name in the form that the journal stores, and with the default timeout if it has
+// none.
 func storable(step handler.Step) handler.Step {
 	step.Name, step.Timeout = journal.StoredName(step.Name), cmp.Or(step.Timeout, message.DefaultTimeout)
 	return step
@@ -274,8 +277,8 @@ func (f *flow) atEnd() bool {
 	return f.at == len(current.Workflow.Entries) && !pending && current.Workflow.Wait == nil
 }
 
-// storableResult returns the reference and value to record in the journal. If the function needs a value that
-// cannot be stored, problem explains why.
+// storableResult returns a step's result reference and value, to record in the journal. If the workflow function
+// needs the value and it cannot be stored, problem explains why.
 func (f *flow) storableResult(step handler.Step, r handler.Result) (ref, value, problem string) {
 	switch {
 	case len(r.Value) == 0 && r.Omitted != "":
@@ -308,8 +311,8 @@ func (f *flow) readValue(step handler.Step, e journal.Entry, fresh bool, read fu
 	} else if err := read(e.Result()); err != nil {
 		problem, detail = "it does not decode into the step's result type", err.Error()
 	} else {
-		// The value was marked as unusable, but a corrected function has now read it. Clear the mark, so that an
-		// operator can no longer replace the value with a resolve.
+		// If the step's result was marked as unusable, a corrected workflow function has now decoded it. Clear the mark,
+		// so that an operator can no longer replace the result with a resolve.
 		if e.Problem != "" && f.atEnd() {
 			f.lease.Stage(func(c *claim.Claim) { c.MarkValue("", journal.Example{}) })
 		}

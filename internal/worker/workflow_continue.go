@@ -10,8 +10,8 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// roundPause is the delay after a round that did not wait. Without it, a loop of such rounds would occupy a
-// concurrency slot for ever, and write its claim as fast as it can.
+// roundPause is the delay before a workflow's next round, if the last round did not sleep or wait. Without it,
+// such a workflow would occupy a concurrency slot for ever, and write its claim as fast as it can.
 const roundPause = time.Second
 
 // payload returns the payload of the task's current round: the message's in the first round, and the claim's later.
@@ -24,8 +24,8 @@ func (a *attempt) payload() jsontext.Value {
 	return a.task.Payload
 }
 
-// endRound handles the workflow's call of Continue (claim/C28). If it returns proceed, the next round runs in this
-// attempt, and that round's first write also stores the end of the current round.
+// endRound handles the workflow's call of Continue (claim/C28). If it returns the decision proceed, the next round
+// runs in this same attempt. The end of the current round is then stored with the next round's first claim write.
 func (f *flow) endRound(ctx context.Context, payload []byte) journal.Decision {
 	if _, _, d := f.match("", journal.KindStep); d.Action != journal.Continue {
 		return d

@@ -10,8 +10,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// match compares the function's request with the journal, by position and name. A function that differs must make no
-// call (claim/C16). match returns the request's entry if that is recorded. The empty name stands for the function's end.
+// match compares the workflow function's next operation, such as a step or a sleep, with the journal, by
+// position and name. If they differ, no call may be made (claim/C16). match returns the operation's journal
+// entry, if it has one. An empty name means that the function has returned.
 func (f *flow) match(name string, kind journal.Kind) (e journal.Entry, recorded bool, d journal.Decision) {
 	current := f.lease.Claim()
 	entries := current.Workflow.Entries
@@ -62,14 +63,16 @@ func asked(name string, kind journal.Kind) string {
 	return "asks for " + describe(name, kind)
 }
 
-// changed records how the workflow function differs from the journal, and returns a decision that ends this run of it.
+// changed records how the workflow function differs from the journal, and returns a decision that stops the
+// function.
 func (f *flow) changed(format string, args ...any) journal.Decision {
 	f.mismatch = fmt.Sprintf(format, args...)
 	return journal.Decision{Action: journal.Wait}
 }
 
-// awaitOtherCode leaves the task to a worker whose function matches the journal (claim/C11). It fails the task instead
-// if this run is a replay, whose operator expects a result, or if no such worker has come in time.
+// awaitOtherCode leaves the task to a worker whose workflow function matches the journal (claim/C11). It fails the
+// task instead if no such worker has come in time, or if an operator has replayed the task and so expects a
+// result.
 func (f *flow) awaitOtherCode() journal.Decision {
 	current, now := f.lease.Claim(), f.delivery.BrokerNow()
 	description := f.mismatch + ": run a worker with the previous code and stop the others"

@@ -7,9 +7,10 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// A patch in the journal shows that Patched once returned true, but not that the new branch ran. A worker with code
-// from before the patch may have continued the task on the old branch. That worker, which may be of any release,
-// records nothing about the patch. So the function takes whichever branches match the recorded steps (worker/W10).
+// A KindPatch entry in the journal shows that Workflow.Patched once returned true, but not that the new branch ran.
+// A worker whose workflow code lacks that call of Patched may have continued the task on the old branch. Such a
+// worker, of any release, records nothing about the patch. So the workflow function takes whichever branches match
+// the recorded steps (worker/W10).
 
 // patched implements Workflow.Patched. It returns true, for the new branch, unless the task passed this point before
 // the call of Patched was added.
@@ -27,7 +28,8 @@ func (f *flow) patched(name string) bool {
 	return true
 }
 
-// maxOpenPatches limits the patches whose branches are tried in every combination.
+// maxOpenPatches is the number of Workflow.Patched names for which otherBranches tries every combination of
+// true and false.
 const maxOpenPatches = 8
 
 // otherBranches is used when the workflow function does not match the journal. It yields sets of patch names for which
@@ -61,7 +63,8 @@ func (f *flow) otherBranches() iter.Seq[[]string] {
 	}
 }
 
-// unaskedPatch returns a patch in the journal that the function has passed without calling Patched for it, or "".
+// unaskedPatch checks the journal entries that the workflow function has already passed. It returns the name of a
+// recorded patch for which the function has not called Patched, or "".
 func (f *flow) unaskedPatch() string {
 	for _, e := range f.entries()[:min(f.at, len(f.entries()))] {
 		if _, asked := f.patches[e.Name]; e.Kind == journal.KindPatch && !asked {

@@ -100,7 +100,7 @@ func (f *flowEnv) deploy(program string) {
 	f.Handlers = map[string]*handler.Handler{"t": handler.Handler{Type: "t", Workflow: workflow}.WithDefaults()}
 }
 
-// receive delivers the task as the message with the given original id.
+// receive delivers the task to the worker, with id as the delivery's OriginalID, and returns the settlement.
 func (f *flowEnv) receive(id string, change ...func(*delivery.Delivery)) delivery.Settlement {
 	d := f.delivery(f.task, 1)
 	d.OriginalID = id
@@ -263,12 +263,12 @@ func TestWorkflow_PatchedFollowsTheBranchThatAReplayTook(t *testing.T) {
 	}
 }
 
-// Invariant worker/W10: code that guards a change with Patched can continue any journal that it and the older code
-// wrote.
+// Invariant worker/W10: a workflow function that guards a change with Patched can continue any journal, even one
+// that the old and the new function wrote in alternation.
 func TestWorkflow_PatchedSurvivesAnyAlternationOfCode(t *testing.T) {
 	releases := []string{"a ~1 ~2 b ~3 ~4 c", "^p a ~1 +p ~2 b ~3 ~4 c", "^p ^q a ~1 +p ~2 +q b ~3 +q ~4 c"}
 	const deployments = 4
-	for order := range 81 { // every sequence of three releases
+	for order := range 81 { // 3⁴ sequences: each of the four deployments is one of the three releases
 		withFlow(t, "", func(t *testing.T, f *flowEnv) {
 			for n, rest := 0, order; f.last.Action != delivery.Complete; n, rest = n+1, rest/len(releases) {
 				if f.deploy(releases[rest%len(releases)]); n >= deployments {

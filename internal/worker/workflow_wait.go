@@ -12,10 +12,10 @@ import (
 	"oneeffect/internal/message"
 )
 
-// maxSleepInPlace limits a wait that keeps its message locked.
+// maxSleepInPlace is the longest that a workflow may sleep or wait while the worker keeps its message locked.
 const maxSleepInPlace = time.Hour
 
-// wait serves a request to sleep or to wait for a signal.
+// wait handles the workflow function's request to sleep or to wait for a signal.
 func (f *flow) wait(ctx context.Context, r handler.Request) (handler.Reply, journal.Decision) {
 	w := timerOf(r)
 	e, recorded, d := f.match(w.Name, w.Kind)
@@ -70,7 +70,8 @@ func (f *flow) wait(ctx context.Context, r handler.Request) (handler.Reply, jour
 	}
 }
 
-// retryWait releases the claim after an error of Cosmos DB, so that the next delivery asks for the wait again.
+// retryWait handles a Cosmos DB error during a workflow's sleep or wait for a signal. It returns the decision to
+// release the claim, so that the next delivery reruns the workflow function and reaches that wait again.
 func retryWait(err error) journal.Decision {
 	return journal.Decision{Action: journal.Wait, Pause: journal.Pause{NothingApplied: true, Description: message.Clip(err.Error(), journal.MaxSummary)}}
 }

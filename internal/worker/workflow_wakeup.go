@@ -15,19 +15,21 @@ import (
 // queue, the only copy is a scheduled message, which the sender cannot reach. So the worker stores the message
 // in Cosmos DB. A workflow without a stored message polls its claim for signals instead.
 
-// The intervals at which a workflow without a stored message polls its claim for signals.
+// The intervals at which a waiting workflow polls its claim for signals. It polls only if Cosmos DB has no copy of
+// its message that could be sent as a wake-up.
 const (
 	pollInPlace   = 5 * time.Second  // for a message that stays locked while it waits; a poll costs one read
-	pollMoved     = 15 * time.Second // for a wait that began with a locked message, before its subscription got a retry queue
+	pollMoved     = 15 * time.Second // for a wait that started before the subscription had a retry queue
 	pollScheduled = 5 * time.Minute  // for a message that is too large to store
 )
 
-// maxMovedBody is the largest body that is polled at the pollMoved interval, since each poll copies the message.
-// It equals the message size limit of the Standard tier.
+// maxMovedBody is the largest message body for which a workflow polls for signals as often as pollMoved, because
+// every poll copies the message. It equals the message size limit of the Standard tier.
 const maxMovedBody = 256 << 10
 
-// prepareWakeUp makes sure that a copy of the message is stored until after the wait, and notes its id in the claim.
-// It notes no copy if the workflow must poll instead.
+// prepareWakeUp stores a copy of the message before a workflow on an existing queue waits for a signal, so that
+// the copy can be sent to wake the workflow. It records the copy's id in the claim, unless the workflow must
+// poll for the signal instead.
 func (f *flow) prepareWakeUp(ctx context.Context, w journal.Timer, now time.Time) error {
 	stored := f.lease.Claim().Workflow.Message
 	switch {
@@ -66,8 +68,8 @@ func (a *attempt) indexKey(ctx context.Context, claimID string, retention time.D
 	return a.IndexKey(ctx, a.task.Origin.Consumer, a.task.Key, claim.KeyEntry{TaskID: a.presentID, ClaimID: claimID}, retention)
 }
 
-// polls reports whether the workflow must poll its claim for a signal, because it has stored no message with which the
-// signal's sender could wake it up.
+// polls reports whether the workflow must poll its claim for a signal. That is necessary on an existing queue if
+// the worker has not stored a message that the signal's sender could send to wake the workflow.
 func (a *attempt) polls(c *claim.Claim) bool {
 	return !a.task.Source.HasExecution && c.AwaitsSignal() && c.Workflow.Message.ID == ""
 }
@@ -79,8 +81,9 @@ func (a *attempt) untilNextPoll(state claim.State) time.Duration {
 		return state.Wait
 	case a.delivery.InPlace:
 		return min(state.Wait, pollInPlace)
-	// The wait probably began before the subscription had a retry queue, so no message was stored for a wake-up.
-	// Only a worker that holds the claim could store it now, so keep polling.
+	// The workflow's wait probably started before the subscription had a retry queue, so the claim has no stored
+	// message from which to send a wake-up. Only a worker that holds the claim could store that message now, so keep
+	// polling the claim for the signal.
 	case state.Wait <= maxSleepInPlace && len(a.delivery.Body) <= maxMovedBody:
 		return min(state.Wait, pollMoved)
 	}

@@ -29,14 +29,14 @@ const Patience = 30 * time.Second
 
 // Event is what a workflow function did next: it requested something, such as a step or a wait, or it ended.
 type Event struct {
-	handler.Request // its Kind is AskStop if the function misused the API, and zero if it returned
+	handler.Request // Kind is AskStop if the function misused the API, and zero if the function returned
 
 	Outcome handler.Outcome // what the function returned
 	Err     error
 	Stack   string // set if the function panicked
 }
 
-// Run is one run of a workflow function. Its methods are for one goroutine.
+// Run is one invocation of a workflow function. Its methods must all be called from the same goroutine.
 type Run struct {
 	events  chan Event
 	replies chan handler.Reply
@@ -45,17 +45,19 @@ type Run struct {
 
 	// Set by the function's goroutine.
 	goroutine string
-	skipped   string // the request that a deferred function made during a panic
+	skipped   string // the name of a step that a deferred function requested during a panic, and that did not run
 }
 
-// Start runs f until its first request. The wait group counts f's goroutine until its deferred calls have returned.
+// Start runs the workflow function f until it first requests something, such as a step or a wait, or ends. The wait
+// group counts f's goroutine until f's deferred calls have returned.
 func Start(goroutines *sync.WaitGroup, f handler.Workflow, c handler.Call) (*Run, Event) {
 	r := &Run{events: make(chan Event), replies: make(chan handler.Reply), left: make(chan struct{}), broken: make(chan Event, 1)}
 	goroutines.Go(func() { r.execute(f, c) })
 	return r, r.next()
 }
 
-// execute is the function's goroutine. inspectCallers recognises it by this name.
+// execute runs the workflow function f, on f's own goroutine. Do not rename it: inspectCallers searches the call
+// stack for this name.
 func (r *Run) execute(f handler.Workflow, c handler.Call) {
 	end := stop("the workflow function called runtime.Goexit: return an error instead")
 	defer func() {
@@ -70,7 +72,7 @@ func (r *Run) execute(f handler.Workflow, c handler.Call) {
 	executing.add(r)
 	outcome, err := f(r.ask, c)
 	if err != nil {
-		err = &returned{message.Line(err.Error()), err} // call Error here, where a panic in that user code is recovered
+		err = &returned{message.Line(err.Error()), err} // err.Error is user code, so call it here, where a panic is recovered
 	}
 	end = Event{Outcome: outcome, Err: err}
 }
@@ -83,7 +85,8 @@ type returned struct {
 func (e *returned) Error() string { return e.text }
 func (e *returned) Unwrap() error { return e.err }
 
-// Resume answers the last request, and runs the function until its next one.
+// Resume passes reply to the workflow function, which is blocked on a request such as a step. It then lets the
+// function run until its next request or its end.
 func (r *Run) Resume(reply handler.Reply) Event {
 	r.replies <- reply
 	return r.next()
@@ -93,7 +96,8 @@ func (r *Run) Resume(reply handler.Reply) Event {
 func (r *Run) Leave() { close(r.left) }
 
 func (r *Run) next() Event {
-	// The second wait lets the function catch up if the whole process was suspended.
+	// After the timeout, wait one more second. If the whole process was suspended, the workflow function has had no
+	// chance to run.
 	for _, limit := range []time.Duration{Patience, time.Second} {
 		select {
 		case e := <-r.broken:
@@ -111,7 +115,8 @@ func (r *Run) next() Event {
 }
 
 func (r *Run) send(e Event) bool {
-	// The function has recovered from a panic, and wrongly assumes that its skipped request was served.
+	// A step that a deferred function requested during a panic was skipped. If the workflow function has recovered,
+	// stop it, because it would wrongly assume that the step ran.
 	if r.skipped != "" && e.Kind != handler.AskStop {
 		e = stop(fmt.Sprintf("the workflow function panicked, and a deferred function requested %q: correct the panic, then replay the task", message.Clip(r.skipped, 64)))
 	}
@@ -125,7 +130,7 @@ func (r *Run) send(e Event) bool {
 
 var errLeft = errors.New("the workflow function has been left, so this call does nothing")
 
-// ask implements handler.Ask.
+// ask passes a request of the workflow function, such as for a step, to the worker. It implements handler.Ask.
 func (r *Run) ask(request handler.Request) handler.Reply {
 	inFunction, unwinding := inspectCallers()
 	switch {

@@ -27,9 +27,9 @@ func (r *Run) ownsCaller(inFunction bool) bool {
 	return inFunction && executing.isOnly(r) || goroutineID() == r.goroutine
 }
 
-// inspectCallers reports whether the caller is on the goroutine of some workflow function, and
-// whether it is a deferred function that a panic or runtime.Goexit is running. Only the return
-// addresses show the latter.
+// inspectCallers examines the call stack. inFunction is true on the goroutine of any workflow function.
+// unwinding is true in a deferred function that a panic or runtime.Goexit is running, which only the stack's return
+// addresses reveal.
 func inspectCallers() (inFunction, unwinding bool) {
 	for name := range callers {
 		inFunction = inFunction || strings.HasSuffix(name, "/internal/workflow.(*Run).execute")
@@ -61,15 +61,16 @@ var unwinders = func() []string {
 	return slices.DeleteFunc(unwinding, func(name string) bool { return slices.Contains(returning, name) })
 }()
 
-// callersOfDeferred returns the functions that are on the stack of a deferred call, after its goroutine has called end().
+// callersOfDeferred calls end, which may panic or call runtime.Goexit, in a new goroutine. It returns the names of
+// the functions that are on the stack when that goroutine's deferred function runs.
 func callersOfDeferred(end func()) []string {
 	names := make(chan []string)
 	go reportDeferred(names, end)
 	return <-names
 }
 
-// reportDeferred calls end, and sends the callers of a deferred function to names. It is not a closure, because
-// inlining would give each copy of a closure another name.
+// reportDeferred defers a function and calls end. The deferred function sends the function names on its call stack
+// to names. reportDeferred is not a closure, because inlining would give each copy of a closure another name.
 func reportDeferred(names chan<- []string, end func()) {
 	for range 1 { // prevents an inlined defer, so that the runtime makes the call on an ordinary return too
 		defer func() {
@@ -80,8 +81,9 @@ func reportDeferred(names chan<- []string, end func()) {
 	end()
 }
 
-// executing contains the runs whose function is running now, rather than waiting for its worker. Functions mostly
-// wait, so the set usually has one run. ownsCaller can then identify the caller without the slow goroutineID.
+// executing contains the runs whose workflow function is running now, rather than waiting for the worker. Workflow
+// functions mostly wait, so the set usually has one run. ownsCaller can then tell which run the calling goroutine
+// belongs to without the slow goroutineID.
 var executing = runSet{runs: map[*Run]bool{}}
 
 type runSet struct {

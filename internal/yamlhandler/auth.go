@@ -26,13 +26,13 @@ import (
 
 // Auth is how a call authenticates. At most one method is set.
 type Auth struct {
-	Env    string  `yaml:"env"`   // the variable that contains a token
+	Env    string  `yaml:"env"`   // the environment variable that contains a token
 	File   string  `yaml:"file"`  // the file that contains a token
 	Scope  string  `yaml:"entra"` // the scope of a Microsoft Entra ID token
 	Basic  *Basic  `yaml:"basic"`
 	OAuth2 *OAuth2 `yaml:"oauth2"`
 
-	Header string `yaml:"header"` // carries the bare token, instead of Authorization: Bearer
+	Header string `yaml:"header"` // the name of a header that carries just the access token, instead of "Authorization: Bearer <token>"
 }
 
 // Basic contains credentials for HTTP Basic authentication.
@@ -113,7 +113,7 @@ func (p *parser) auth(n *yaml.Node) (a Auth) {
 	return a
 }
 
-// tokenFunc supplies the secret of each request.
+// tokenFunc returns the secret with which a request authenticates. It is called for each request.
 type tokenFunc func(context.Context) (string, error)
 
 func fixedToken(token string) tokenFunc {
@@ -130,10 +130,10 @@ func (e throttledError) Error() string {
 	return "the token endpoint is throttling requests (" + httpcall.StatusText(e.status) + ")"
 }
 
-// errTokenPending means that a request's time ran out before it could ask for a token.
+// errTokenPending means that a downstream request timed out while it waited for its turn to get an OAuth2 token.
 var errTokenPending = errors.New("the OAuth2 token is being replaced")
 
-// throttledBy returns a throttledError if a token endpoint's error response asks to wait.
+// throttledBy returns a throttledError if an OAuth token endpoint's error response asks the client to wait.
 func throttledBy(resp *http.Response) error {
 	now := time.Now()
 	after := httpcall.RetryAfter(resp.Header, now)
@@ -143,7 +143,7 @@ func throttledBy(resp *http.Response) error {
 	return throttledError{resp.StatusCode, now.Add(min(max(after, tokenRetryDelay), maxTokenRetryDelay))}
 }
 
-// unauthenticated is the outcome of a request that got no token.
+// unauthenticated returns the outcome of a request that was not sent because no access token could be obtained.
 func unauthenticated(ctx context.Context, err error) handler.Outcome {
 	o := notSent(httpcall.Deferred, httpcall.Reason(ctx, err))
 	if throttled, ok := errors.AsType[throttledError](err); ok {
@@ -154,8 +154,8 @@ func unauthenticated(ctx context.Context, err error) handler.Outcome {
 	return o
 }
 
-// tokenSource returns nil for a call without authentication. It fails if a secret
-// is missing, so that a worker does not start without it.
+// tokenSource returns the function that supplies the call's access token, or nil if the call has no
+// authentication. It fails if a secret is missing, so that a worker does not start without the secret.
 func (h *caller) tokenSource(o Options) (tokenFunc, error) {
 	switch a := h.declared.Auth; {
 	case a.Env != "":

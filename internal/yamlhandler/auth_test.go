@@ -46,7 +46,7 @@ func TestOAuth2_CachesAndRefreshes(t *testing.T) {
 		status = 200
 		after(0, "applied Bearer t3")
 		tokenStatus = 503
-		after(50*time.Minute, "applied Bearer t3") // still valid
+		after(50*time.Minute, "applied Bearer t3") // the token endpoint fails, but the cached token is still valid
 		after(10*time.Minute, "not applied unauthorized retry free notsent")
 	})
 }

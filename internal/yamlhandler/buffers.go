@@ -18,12 +18,12 @@ const (
 
 var errNoMemory = errors.New("other calls were using the memory for large bodies")
 
-// bufferLimits makes calls with large bodies wait for each other, whatever the concurrency limit. A response waits
-// for at most half of its call's remaining time, and is then read despite the memory limit: the effect has happened,
-// and a timeout would make its outcome unknown.
+// bufferLimits limits the memory for large HTTP bodies, by making calls wait for each other even below the
+// concurrency limit. Reading a response waits for at most half of the call's remaining time, and then ignores the
+// memory limit: the effect has happened, and a timeout would make its outcome unknown.
 type bufferLimits struct {
 	requests *semaphore.Weighted
-	units    chan struct{} // a semaphore for memory, which a response acquires bit by bit as it arrives
+	units    chan struct{} // a semaphore for memory; a response acquires more units as its body arrives
 	overflow chan struct{} // lets one response finish when partly read responses hold all the memory
 }
 
@@ -36,11 +36,11 @@ type reservation struct {
 	limits      *bufferLimits
 	deadline    time.Time // when the request times out
 	done        <-chan struct{}
-	waitTimeout <-chan time.Time // set by the first wait of the response
+	waitTimeout <-chan time.Time // set when the response first has to wait for memory
 	request     int64
 	units       int
 	overflow    bool
-	exempt      bool // the response has waited long enough, and may exceed the limit
+	exempt      bool // the response has waited long enough for memory, and may now exceed the memory limit
 	read        int
 }
 

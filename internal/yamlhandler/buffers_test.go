@@ -16,7 +16,7 @@ import (
 	"oneeffect/internal/handler"
 )
 
-// list returns a JSON object of about size bytes, which takes 30 times as much decoded.
+// list returns a JSON object of about size bytes, which needs 30 times as much memory when decoded.
 func list(size int) string {
 	const row = `{"id":12345},`
 	return `{"ok":true,"items":[` + strings.Repeat(row, size/len(row)) + `{}],"id":"c7"}`

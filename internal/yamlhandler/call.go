@@ -22,7 +22,7 @@ type caller struct {
 	route     handler.Route
 	userAgent string
 	token     tokenFunc     // nil without authentication
-	oauth2    *oauth2Source // the cache behind token, if any
+	oauth2    *oauth2Source // the OAuth2 token cache that the token function uses; nil without OAuth2
 	checks    []payloadCheck
 	buffers   *bufferLimits
 
@@ -31,7 +31,7 @@ type caller struct {
 	pool    http.RoundTripper   // the connections, with the step's tls settings
 	calls   *httpcall.Transport // sends the step's call
 	reads   *httpcall.Transport // sends polls, lookups and health checks to the call's origin
-	foreign *httpcall.Transport // sends them to any other origin, without the client certificate
+	foreign *httpcall.Transport // sends polls, lookups and health checks to other origins, without the client certificate
 }
 
 func (d Request) caller(o Options) (*caller, error) {
@@ -99,7 +99,7 @@ type exchange struct {
 	status  int    // the response's status, or 0
 }
 
-// wrap gives each exchange its timeout, and removes secrets from its outcome.
+// wrap turns do into a handler.Func that runs under the declared timeout, and whose outcome has its secrets removed.
 func (h *caller) wrap(do func(context.Context, *exchange) handler.Outcome) handler.Func {
 	return func(ctx context.Context, c handler.Call) handler.Outcome {
 		ctx, cancel := message.WithinCause(ctx, h.declared.Timeout, httpcall.ErrTimeout)
@@ -180,13 +180,13 @@ func (h *caller) send(ctx context.Context, x *exchange, transport http.RoundTrip
 	return response, handler.Outcome{}
 }
 
-// authenticate adds the token to r. The caller calls done once the request has its response.
+// authenticate adds the handler's access token to r. Call done once the response has arrived.
 func (h *caller) authenticate(ctx context.Context, r outgoing, atMostOnce bool) (token string, done func(), err error) {
 	done = func() {}
 	if h.token == nil || r.url != h.origin && !sameOrigin(r.url, h.origin) {
 		return "", done, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, h.declared.Timeout/2) // leave time for the request
+	ctx, cancel := context.WithTimeout(ctx, h.declared.Timeout/2) // getting the token may use only half of the call's timeout
 	defer cancel()
 	if atMostOnce && h.oauth2 != nil {
 		token, done, err = h.oauth2.reserve(ctx)
@@ -199,7 +199,7 @@ func (h *caller) authenticate(ctx context.Context, r outgoing, atMostOnce bool) 
 	return token, done, err
 }
 
-// awaitToken waits for any refresh that is due, so that the call itself finds a token at once.
+// awaitToken refreshes the access token if necessary, so that the downstream call does not have to wait for one.
 func (h *caller) awaitToken(ctx context.Context) (o handler.Outcome, ready bool) {
 	_, done, err := h.authenticate(ctx, outgoing{url: h.origin, header: http.Header{}}, true)
 	if err != nil {
@@ -213,7 +213,7 @@ func (h *caller) awaitToken(ctx context.Context) (o handler.Outcome, ready bool)
 type read struct {
 	name    string
 	url     *url.URL
-	headers []header // in addition to the call's
+	headers []header // sent in addition to the headers of the step's call
 	result  string
 }
 
@@ -239,13 +239,14 @@ func (h *caller) get(ctx context.Context, x *exchange, r read, in input) (*respo
 	if in == nil { // a health check has no task
 		in = input{}
 	}
-	// Ignore a condition that cannot be evaluated: it was written for the response to the call, not to this GET.
+	// Ignore errors from the step's jq conditions that classify a response. They were written for the response to the
+	// step's main request, not for this GET.
 	got, _, _ := h.receive(ctx, x, raw, r.name, r.result, in, true)
 	return got, o
 }
 
-// readHeaders returns the declared headers of a GET. Only the request's own origin
-// receives the request's headers.
+// readHeaders returns the headers for a poll, lookup or health check. Besides its own headers, such a GET inherits
+// headers from the step's main request, but only if both go to the same origin.
 func (d Request) readHeaders(r read, ownOrigin bool, in input) (headers []header) {
 	for _, declared := range d.headers {
 		forWrite := strings.HasPrefix(declared.name, "Content-") || strings.HasPrefix(declared.name, "If-")

@@ -314,7 +314,8 @@ func TestResponse_EndlessBodyIsReadUpToTheLimit(t *testing.T) {
 	}
 }
 
-// Invariant yamlhandler/D4: unless a rule needs the body, an unreadable body does not change what the status means.
+// Invariant yamlhandler/D4: an unreadable body does not change what the HTTP status means, unless a condition in the
+// handler's "response" section needs the body.
 func TestResponse_TruncatedBodyDoesNotChangeTheOutcome(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Length", "100")

@@ -15,9 +15,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// receive reads a response, and applies response.throttled and response.unauthorized, which may change its status.
-// It also returns the condition that matched or could not be evaluated. The parameter evaluated means that jq
-// expressions will read the body; if it is false, their input (in) may be nil.
+// receive reads a response. If it matches the YAML condition response.throttled or response.unauthorized,
+// receive may change its status. c is the condition that matched or could not be evaluated. Set evaluated if jq
+// expressions will read the response: it is then added to their input, in. Otherwise in may be nil.
 func (h *caller) receive(ctx context.Context, x *exchange, raw *http.Response, name, pointer string, in input, evaluated bool) (r *response, c *condition, err error) {
 	r = readResponse(raw, pointer, x.buffers, evaluated)
 	r.description = name + ": " + httpcall.StatusText(r.Status)
@@ -33,10 +33,11 @@ func (h *caller) receive(ctx context.Context, x *exchange, raw *http.Response, n
 	return r, c, err
 }
 
-// classify applies the declared rules to the response of a call, then the status rules.
+// classify converts a call's HTTP response to an outcome. It first tries the handler's YAML conditions, such as
+// response.success and response.rejected. If none matches, the HTTP status decides.
 func (h *caller) classify(ctx context.Context, x *exchange, raw *http.Response, sent *url.URL, in input) handler.Outcome {
 	d, rules := &h.declared, h.declared.rules
-	ctx = context.WithoutCancel(ctx) // the response has arrived, and must not be lost
+	ctx = context.WithoutCancel(ctx) // a cancellation must not discard a response that has already arrived
 	r, matched, err := h.receive(ctx, x, raw, h.target, d.Result, in, rules.declared() || d.poll != nil)
 	polls := d.poll != nil && r.startsOperation()
 	if polls {
@@ -78,7 +79,8 @@ func (h *caller) classify(ctx context.Context, x *exchange, raw *http.Response, 
 	return d.succeeded(r, r.description)
 }
 
-// disbelief explains why a condition that matched did not decide the outcome.
+// disbelief explains why a YAML condition, such as response.success, matched the response but was not trusted. It
+// returns "" if there is no such condition.
 func (r *response) disbelief() string {
 	if r.unproven == nil {
 		return ""
@@ -105,7 +107,8 @@ func usableRef(ref string) string {
 	return strings.ToValidUTF8(ref, "")
 }
 
-// applied returns a success, with a warning if the declared result is missing.
+// applied returns the outcome of a successful call. It adds a warning if the handler's "result:" pointer found no
+// usable value in the response.
 func (r *response) applied(description, ref, pointer string) handler.Outcome {
 	o := httpcall.Succeeded.Outcome(description)
 	var problem string
@@ -127,8 +130,8 @@ func (r *response) applied(description, ref, pointer string) handler.Outcome {
 // unevaluated is the outcome of an expression that failed on a response.
 func (r *response) unevaluated(description, name string, err error) handler.Outcome {
 	o := r.Failed(httpcall.UnknownRetry, description+": cannot evaluate "+name)
-	// Description is logged and stored with each attempt, so it must not quote the response. Errors about limits
-	// quote no data, so they can go there.
+	// Description is logged and stored with each attempt, so it must not quote the response. An error about an
+	// exceeded limit quotes no data, so it may be added to Description.
 	if _, tooLarge := errors.AsType[bodyTooLarge](err); tooLarge {
 		o.Description += ": " + err.Error() + ": request a smaller response, or use only .status and .headers"
 	} else if errors.Is(err, jq.ErrLimit) {
@@ -137,7 +140,8 @@ func (r *response) unevaluated(description, name string, err error) handler.Outc
 	} else if errors.Is(err, jq.ErrInternal) {
 		o.Description += ": " + jq.ErrInternal.Error()
 	} else {
-		// Cut off the value that gojq quotes. gojq shortens it, so a secret in it could not be recognised and masked.
+		// Remove the value that gojq quotes in its error. gojq truncates that value, so a secret in it might not be
+		// recognised and masked.
 		o.Detail, _, _ = strings.Cut(err.Error(), " (")
 	}
 	return o

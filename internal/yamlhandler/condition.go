@@ -21,8 +21,9 @@ type condition struct {
 	alternatives []alternative
 }
 
-// alternative is one operand of a condition's "or". Each is judged separately. Otherwise the status test in
-// '.status == 409 or .body.error == null' would make the body test trusted too, even on a gateway's error.
+// alternative is one operand of a condition's "or". A gateway may have written an error response, so a test
+// of the body alone is trusted less than a test of the status. Each operand is judged separately. Otherwise the
+// status test in '.status == 409 or .body.error == null' would make the body test trusted too.
 type alternative struct {
 	*jq.Expr
 	statuses jq.Compared
@@ -55,12 +56,13 @@ type match int
 
 const (
 	unmatched match = iota
-	unproven        // the condition is true, but is ignored because a gateway may have written the response
+	unproven        // The YAML condition is true, but is ignored, because a gateway in front of the API may have written the response.
 	proven
 )
 
-// test evaluates the condition, which may be nil, and reports whether a match can be trusted on this response
-// (see [response.requires]). The jq input must already include the response.
+// test evaluates the condition, which may be nil. It also reports whether a match can be trusted, since a gateway
+// may have written the response instead of the API (see [response.requires]). The jq input must already include
+// the response.
 func (c *condition) test(ctx context.Context, r *response, in input) (match, error) {
 	if c == nil {
 		return unmatched, nil
@@ -84,7 +86,8 @@ func (c *condition) test(ctx context.Context, r *response, in input) (match, err
 	return unproven, nil
 }
 
-// proves reports whether the alternative is true and also tests the required part of the response, such as its status.
+// proves reports whether this alternative of a jq condition matches the response, and whether that match depends on
+// the required part of the response, such as its status.
 func (a alternative) proves(ctx context.Context, required proof, r *response, in input) bool {
 	switch {
 	case !a.holdsWith(ctx, in, nil):
@@ -99,9 +102,9 @@ func (a alternative) proves(ctx context.Context, required proof, r *response, in
 	return a.needsStatusOrHeader(ctx, in) || required == bodyContent && a.needsBody(ctx, r, in)
 }
 
-// needsStatusOrHeader reports whether the match depends on the status or the headers. It evaluates the expression again
-// with other statuses and without headers. Inspecting the syntax would be unreliable: .status may be a field
-// of the body, or reach its comparison through a variable or a function.
+// needsStatusOrHeader reports whether a jq condition that matched a response did so because of its status or
+// headers. It evaluates the expression again with other statuses and without headers. Inspecting the syntax would
+// be unreliable: .status may be a field of the body, or reach its comparison through a variable or a function.
 func (a alternative) needsStatusOrHeader(ctx context.Context, in input) bool {
 	others := slices.Concat([]int{0, 200, 999}, a.statuses.Equal, a.statuses.Unequal)
 	return a.MayRead("headers") && !a.holdsWith(ctx, in, input{"headers": input{}}) ||
@@ -113,8 +116,8 @@ var otherValues = sync.OnceValues(func() (*jq.Expr, error) {
 	return jq.Compile(`.body | walk(if type == "string" then "?" elif type == "number" then . + 1 elif type == "boolean" then not else . end)`)
 })
 
-// needsBody reports whether the match depends on something that is present in the body. A test for absence, such as
-// '.body.error == null', does not count.
+// needsBody reports whether this part of a jq condition matches because of something that the response body
+// contains. A test for absence, such as '.body.error == null', does not count.
 func (a alternative) needsBody(ctx context.Context, r *response, in input) bool {
 	if !a.MayRead("body") {
 		return r.successful() && !a.MayRead("headers") // a constant such as "done: true" is trusted on a 2xx
@@ -127,8 +130,8 @@ func (a alternative) needsBody(ctx context.Context, r *response, in input) bool 
 	if !a.holdsWith(ctx, in, input{"body": input{}}) && (isObject || !a.holdsWith(ctx, in, input{"body": blank})) {
 		return true
 	}
-	// The expression also matches an empty body, but may still recognise this one, as
-	// 'IN(.body.error.code; null, "duplicate")' does. To find out, evaluate it with the body's values changed.
+	// The expression also matches an empty body, yet this match may depend on the body's content, as with
+	// 'IN(.body.error.code; null, "duplicate")'. To find out, change the body's values and evaluate it again.
 	change, err := otherValues()
 	if err != nil || !r.structured() || len(r.Body) > maxStored {
 		return false
@@ -137,13 +140,14 @@ func (a alternative) needsBody(ctx context.Context, r *response, in input) bool 
 	return err == nil && a.falseWith(ctx, in, input{"body": other})
 }
 
-// holdsWith evaluates the alternative with some fields of the input replaced.
+// holdsWith reports whether a's jq expression is true when the fields in replaced override those of the input.
 func (a alternative) holdsWith(ctx context.Context, in, replaced input) bool {
 	matches, err := holds(ctx, a.Expr, replace(in, replaced))
 	return matches && err == nil
 }
 
-// falseWith is the opposite of holdsWith, except that both are false after an error.
+// falseWith reports whether the alternative is false when some fields of the input are replaced. It returns
+// false if the evaluation fails.
 func (a alternative) falseWith(ctx context.Context, in, replaced input) bool {
 	matches, err := holds(ctx, a.Expr, replace(in, replaced))
 	return !matches && err == nil
@@ -155,9 +159,9 @@ func replace(in, fields input) input {
 	return in
 }
 
-// holds evaluates a condition.
+// holds reports whether the jq expression e is true for the input.
 func holds(ctx context.Context, e *jq.Expr, in input) (bool, error) {
-	v, err := e.Eval(context.WithoutCancel(ctx), in) // a timeout while other evaluations run must not lose the response
+	v, err := e.Eval(context.WithoutCancel(ctx), in) // Ignore cancellation: a timeout while Eval waits for other evaluations would lose a response that has arrived.
 	// jq treats 0, "", [] and {} as true. Reject them, or '.body.items | length' would find an effect in an empty list.
 	if _, isBool := v.(bool); !isBool && slices.Contains([]string{`0`, `""`, `[]`, `{}`}, string(jq.Encode(v))) {
 		return false, errors.New("the condition is zero or empty, which is ambiguous: compare it, as in 'length > 0'")
@@ -165,8 +169,8 @@ func holds(ctx context.Context, e *jq.Expr, in input) (bool, error) {
 	return jq.Truthy(v), err
 }
 
-// addTo adds status, headers and body to the input of expressions. A body that is
-// not JSON is a string, and an empty one is null.
+// addTo adds the response's status, headers and body to the input of jq expressions. A body that is not JSON
+// becomes a string, and an empty body becomes null.
 func (r *response) addTo(in input) {
 	headers := make(input, len(r.Header))
 	for name, values := range r.Header {

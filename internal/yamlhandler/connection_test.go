@@ -264,7 +264,7 @@ func TestResponse_SwitchingProtocolsDoesNotBlockTheCall(t *testing.T) {
 	checkOutcome(t, call(t, nonIdempotentAt(s.url), Options{UserAgent: "w"}), handler.Unknown, handler.Final)
 }
 
-// net/http's error for a malformed header quotes the header.
+// net/http's error for a malformed header quotes that header, so the error can be long and not valid UTF-8.
 func TestResponse_BinaryHeaderGetsAValidDescription(t *testing.T) {
 	s := serve(t, func(_ int64, c net.Conn, _ *http.Request) bool {
 		fmt.Fprint(c, "HTTP/1.1 200 OK\r\n\xff\xfe"+strings.Repeat("x", 10_000)+"\r\n\r\n")

@@ -171,7 +171,8 @@ func (p *parser) checkMethod(line int, method string) {
 	}
 }
 
-// checkBlanks reports expressions without a value, which would silently act as absent.
+// checkBlanks reports YAML keys that should hold an expression but are empty. They would otherwise be
+// silently treated as absent.
 func (p *parser) checkBlanks(item *yaml.Node) {
 	for _, path := range []string{
 		"request.json", "request.form", "poll.failed",
@@ -191,8 +192,8 @@ func (p *parser) pointer(line int, text string) string {
 	return text
 }
 
-// retry parses the retry field. Its attempts apply to idempotent calls. Its backoff also spaces the requests for
-// an access token. Polls and lookups have their own intervals.
+// retry parses a handler's retry field. retry.attempts applies to idempotent calls. retry.backoff applies to those,
+// and also to failed requests for an access token. Polls and lookups have their own intervals.
 func (p *parser) retry(item *yaml.Node, e entry, d *Declared) {
 	waits := func(r Request) bool { return r.Idempotent || r.poll != nil || r.lookup != nil || r.Auth.methods() > 0 }
 	if slices.ContainsFunc(d.Requests, waits) {

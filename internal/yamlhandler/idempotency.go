@@ -17,17 +17,17 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Form is how an idempotency key is written.
+// Form is the format in which an idempotency key is sent: bare, quoted or as a UUID.
 type Form = handler.KeyForm
 
-// The forms that a handler can declare.
+// The ways in which a handler can format its idempotency key.
 const (
 	Bare   = handler.Bare
 	Quoted = handler.Quoted
 	UUID   = handler.UUID
 )
 
-// Scheme is a way to deduplicate other than by one header or body field.
+// Scheme is a way to make a request idempotent, other than sending a key in one header or body field.
 type Scheme string
 
 // The values of Scheme.
@@ -144,7 +144,7 @@ func (d Request) route(target string) handler.Route {
 	return r
 }
 
-// readsKey reports whether an expression of the call itself reads .key.
+// readsKey reports whether a jq expression in the call's URL, headers or body reads .key, the idempotency key.
 func (d Request) readsKey() bool {
 	exprs := []*jq.Expr{d.body}
 	if d.url != nil {

@@ -9,7 +9,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// breaksEvaluator causes a panic in package jq, by redefining one of its own functions.
+// breaksEvaluator is a jq expression that makes package jq panic, by redefining its internal function __open.
 const breaksEvaluator = `def __open: null; [.payload]`
 
 func TestCall_InternalErrorIsNotBlamedOnTheData(t *testing.T) {

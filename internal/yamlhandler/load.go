@@ -31,7 +31,7 @@ type Options struct {
 	Transport http.RoundTripper
 
 	UserAgent     string
-	Getenv        func(string) string                    // for ${NAME} and auth env:NAME
+	Getenv        func(string) string                    // reads the environment variables that handlers.yaml names as ${NAME} or, under auth, as env:NAME
 	NewCredential func() (azcore.TokenCredential, error) // for auth entra:SCOPE; called only if it is needed
 	Tracer        trace.Tracer                           // nil: no spans
 	Meter         metric.Meter                           // nil: no metrics
@@ -142,7 +142,7 @@ type Declared struct {
 	Warnings []string // likely errors that do not prevent loading, each with its line
 }
 
-// Request is one declared call.
+// Request describes one HTTP call that handlers.yaml declares.
 type Request struct {
 	Step    string // empty if the task is one call
 	Method  string
@@ -158,7 +158,7 @@ type Request struct {
 	Scheme     Scheme         // replaces Header and BodyField, if set
 	Form       Form           // how the key is written
 	KeyWindow  time.Duration  // how long the downstream retains the key
-	Statuses   httpcall.Rules // how the downstream marks a running call and a stored response
+	Statuses   httpcall.Rules // how the downstream reports that a call with this key is still running, or that it repeats a stored response
 
 	Auth   Auth
 	TLS    TLS
@@ -177,6 +177,6 @@ type Request struct {
 	lookup   *lookup
 	secrets  secrets
 
-	inputs  []resultInput // one for each earlier step
-	expects *shape.Node   // what later steps read of its value, or nil
+	inputs  []resultInput // the results of earlier steps, one entry per step
+	expects *shape.Node   // the fields of this step's result that later steps read, or nil
 }

@@ -29,7 +29,7 @@ type OAuth2 struct {
 
 const (
 	defaultTokenLifetime = 5 * time.Minute // if the response has no expires_in
-	tokenRetryDelay      = time.Second     // between token requests after a failure
+	tokenRetryDelay      = time.Second     // the wait after a failed request for an OAuth token
 	maxTokenRetryDelay   = time.Hour       // caps the Retry-After of the token endpoint
 
 	// maxReservation is the longest that a running non-idempotent call delays a token refresh. By then, the call has
@@ -38,11 +38,11 @@ const (
 	allCalls       = math.MaxInt32
 )
 
-// oauth2Source caches a token. Unlike oauth2.ReuseTokenSource, it honours each call's
-// context, discards a rejected token, and survives a failed early refresh.
+// oauth2Source caches an OAuth 2.0 access token. Unlike oauth2.ReuseTokenSource, it honours each call's context,
+// discards a rejected token, and survives a failed early refresh.
 //
-// Some servers revoke a token when they issue the next, and a non-idempotent call cannot be
-// repeated after its 401. So such calls and a refresh exclude each other (D9).
+// Some servers revoke a token when they issue the next, and a non-idempotent call cannot be repeated after a 401.
+// So a refresh never runs at the same time as a non-idempotent call (yamlhandler/D9).
 type oauth2Source struct {
 	config    *clientcredentials.Config
 	transport http.RoundTripper
@@ -61,8 +61,8 @@ type cachedToken struct {
 	refreshAt, expiresAt time.Time
 }
 
-// oauth2Source returns the token cache for a client. The handlers of a file share it, because some servers revoke a
-// client's token when they issue the next.
+// oauth2Source returns the access token cache for an OAuth 2.0 client. All handlers in a YAML file share that
+// cache, because some servers revoke a client's token when they issue the next.
 func (o Options) oauth2Source(c OAuth2, t TLS, transport http.RoundTripper) *oauth2Source {
 	same := c
 	same.Scopes = slices.Sorted(slices.Values(c.Scopes))
@@ -85,8 +85,7 @@ func (o Options) oauth2Source(c OAuth2, t TLS, transport http.RoundTripper) *oau
 	return s
 }
 
-// current returns the cached token unless it has expired, and whether it is too
-// new to refresh.
+// current returns the cached OAuth2 token, or "" if it has expired. fresh is true if no refresh is due yet.
 func (s *oauth2Source) current() (token string, fresh bool) {
 	if c, now := s.cached.Load(), time.Now(); c != nil && now.Before(c.expiresAt) {
 		return c.value, now.Before(c.refreshAt)
@@ -94,8 +93,8 @@ func (s *oauth2Source) current() (token string, fresh bool) {
 	return "", false
 }
 
-// token returns the token for a request that can be repeated. While the cached one is valid,
-// it waits for no other request.
+// token returns an OAuth access token for a request that is safe to repeat. While the cached token is valid, this
+// never waits for other requests to finish.
 func (s *oauth2Source) token(ctx context.Context) (string, error) {
 	token, fresh := s.current()
 	if fresh || token != "" && (len(s.refreshing) > 0 || !s.idle()) {
@@ -109,8 +108,8 @@ func (s *oauth2Source) token(ctx context.Context) (string, error) {
 	return s.renew(ctx, startBy, false)
 }
 
-// reserve returns the token for a non-idempotent call. No refresh starts until the caller
-// calls done, or maxReservation has passed.
+// reserve returns the OAuth token for a non-idempotent call. A refresh may revoke the token, so none starts until
+// the caller calls done, or maxReservation has passed.
 func (s *oauth2Source) reserve(ctx context.Context) (token string, done func(), err error) {
 	startBy, err := s.lock(ctx)
 	if err != nil {
@@ -128,8 +127,8 @@ func (s *oauth2Source) reserve(ctx context.Context) (token string, done func(), 
 	return token, func() { limit.Stop(); release() }, nil
 }
 
-// lock acquires s.refreshing. startBy is the latest time to start a refresh, which leaves the refresh half of the
-// caller's time. A token request that times out may still reach the server later, and revoke a newer token.
+// lock acquires s.refreshing. startBy is the latest time to start refreshing the OAuth token: halfway to
+// ctx's deadline. A later refresh might time out, still reach the server afterwards, and revoke a newer token.
 func (s *oauth2Source) lock(ctx context.Context) (startBy time.Time, err error) {
 	deadline, _ := ctx.Deadline()
 	startBy = deadline.Add(-time.Until(deadline) / 2)
@@ -143,7 +142,7 @@ func (s *oauth2Source) lock(ctx context.Context) (startBy time.Time, err error) 
 
 func (s *oauth2Source) unlock() { <-s.refreshing }
 
-// idle reports whether no call has reserved the token.
+// idle reports whether no downstream call is using the OAuth access token.
 func (s *oauth2Source) idle() bool {
 	idle := s.calls.TryAcquire(allCalls)
 	if idle {

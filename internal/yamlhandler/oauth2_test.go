@@ -20,11 +20,11 @@ import (
 	"oneeffect/internal/handler"
 )
 
-// issuer is an API that revokes its token when it issues the next.
+// issuer is a fake API with an OAuth token endpoint. Each new token revokes the previous one.
 type issuer struct {
 	mu       sync.Mutex
 	current  int
-	requests int // the number of token requests
+	requests int // the number of requests for an OAuth access token
 	rejected int // calls with a revoked token
 
 	travel time.Duration // how long a call takes to reach the API, which then checks its token
@@ -115,7 +115,7 @@ func TestOAuth2_RefreshDoesNotStartAtTheEndOfItsTime(t *testing.T) {
 			group.Go(func() { expect(t, h.Call(t.Context(), task(`{}`)), "applied") })
 			time.Sleep(wait)
 		}
-		// No refresh starts, because waiting for the running calls would use 9 of the 10 s allowed for a token.
+		// The OAuth token is not refreshed: waiting for the running calls would use 9 of the 10 s allowed to get one.
 		expect(t, h.Call(t.Context(), task(`{}`)), "not applied retry free notsent")
 		if group.Wait(); api.requests != 1 {
 			t.Errorf("%d token requests, want 1", api.requests)

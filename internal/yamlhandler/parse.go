@@ -18,7 +18,7 @@ import (
 const maxFile = 1 << 20
 
 // ReadHandlers parses handlers.yaml and reports all its errors at once. ${NAME} in
-// any value is replaced by a variable, which must be set.
+// any value is replaced by the environment variable NAME, which must be set.
 func ReadHandlers(r io.Reader, getenv func(string) string) ([]Declared, error) {
 	declared, errs := parse(r, getenv)
 	if len(errs) > 0 {
@@ -108,8 +108,8 @@ var (
 	smallInteger = regexp.MustCompile(`^(0|-?[1-9]\d{0,8})$`)
 )
 
-// expand substitutes variables after the file is parsed, so that their values cannot
-// change its structure.
+// expand substitutes ${NAME} variables in the parsed YAML. It runs after parsing, so that a variable's value
+// cannot change the file's structure.
 func (p *parser) expand(n *yaml.Node) {
 	for _, child := range n.Content {
 		p.expand(child)
@@ -138,7 +138,7 @@ func (p *parser) expand(n *yaml.Node) {
 	}
 }
 
-// source returns a value as it is written in the file.
+// source returns a value as it is written in the file, before ${NAME} variables were substituted.
 func (p *parser) source(s scalar) string {
 	if source, ok := p.sources[s.position]; ok {
 		return source
@@ -158,7 +158,7 @@ func at(n *yaml.Node, path ...string) int {
 	return n.Line
 }
 
-// field returns a field that is written in n itself, and not merged into it.
+// field returns the value of a field of the YAML mapping n, or nil. It ignores fields from a merge key (<<).
 func field(n *yaml.Node, name string) *yaml.Node {
 	if n == nil || n.Kind != yaml.MappingNode {
 		return nil

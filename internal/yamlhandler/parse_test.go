@@ -22,7 +22,7 @@ func env(pairs ...string) func(string) string {
 	}
 }
 
-// settings clears the fields that are derived from a declaration.
+// settings clears the line numbers, digests and secrets of parsed handlers, so that tests can compare the rest.
 func settings(all []Declared) []Declared {
 	for _, d := range all {
 		for i := range d.Requests {

@@ -10,8 +10,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// find streams JSON up to a pointer (RFC 6901). It returns a string's text, any other
-// value as JSON, and "" for null or a missing value.
+// find returns the value at a JSON pointer (RFC 6901), and reads r no further than needed. It returns a string's
+// text, any other value as JSON, and "" for null or a missing value.
 func find(r io.Reader, pointer string) string { return search(newDecoder(r), pointer) }
 
 func newDecoder(r io.Reader) *jsontext.Decoder {
@@ -37,12 +37,13 @@ func search(decoder *jsontext.Decoder, pointer string) string {
 	}
 	text := string(value)
 	if _, err := decoder.ReadToken(); err != nil {
-		return "" // the body may have broken off within a number
+		return "" // the body may have been truncated in the middle of a number
 	}
 	return text
 }
 
-// enter advances to a field or element of the next value.
+// enter moves the decoder to the named field of the next JSON object, or to the element with that index in the
+// next array. It reports whether the field or element exists.
 func enter(decoder *jsontext.Decoder, name string) bool {
 	kind := decoder.PeekKind()
 	if kind != '{' && kind != '[' {
@@ -66,8 +67,8 @@ func enter(decoder *jsontext.Decoder, name string) bool {
 	return false
 }
 
-// findInStream is like find, but for a body of any size. The decoder buffers each token, and the
-// whole value at the pointer, so it must not see a long one.
+// findInStream is like find, but for a body of any size. The JSON decoder buffers each token and the whole value
+// at the pointer, so the body first passes through a shortener, which limits their length.
 func findInStream(r io.Reader, pointer string) string {
 	s := &shortener{source: r}
 	s.decoder = newDecoder(s)

@@ -68,13 +68,14 @@ func (r *response) operationHeader() string {
 
 func (r *response) monitor() string { return cmp.Or(r.operationHeader(), r.Header.Get("Location")) }
 
-// startsOperation is true for a 202, and for any 2xx that names a status monitor.
+// startsOperation reports whether the response starts a long-running operation: it is a 202, or any 2xx with
+// an Operation-Location or Azure-AsyncOperation header.
 func (r *response) startsOperation() bool {
 	return r.Status == http.StatusAccepted || r.successful() && r.operationHeader() != ""
 }
 
-// accepted returns the outcome of a call that started an operation. Its Operation is
-// the poll URL. The fragment carries the result's reference, if the response had one.
+// accepted returns the outcome of a call that started a long-running operation. The outcome's Operation is
+// the URL to poll. That URL's fragment carries the result's reference, if the response had one.
 func (h *caller) accepted(ctx context.Context, x *exchange, r *response, sent *url.URL, in input, description string) handler.Outcome {
 	p := h.declared.poll
 	u, err := p.locate(ctx, r, sent, in)
@@ -119,7 +120,8 @@ func (p *poll) locate(ctx context.Context, r *response, sent *url.URL, in input)
 	return u, nil
 }
 
-// declaredOrigin reports whether the handler, and not only a response, names u's origin.
+// declaredOrigin reports whether u has the origin of the request URL or the poll URL in the handler's YAML. It is
+// false for an origin that only a response has named.
 func (h *caller) declaredOrigin(u *url.URL) bool {
 	if t := h.declared.poll.url; t != nil {
 		if declared, err := url.Parse(t.fill("x")); err == nil && sameOrigin(u, declared) {
@@ -141,8 +143,8 @@ func digestURL(u url.URL) string {
 	return hex.EncodeToString(sum[:4])
 }
 
-// changedVariables returns the variables of the stored poll URL that may have changed. u is that URL with their current
-// values. The result is "" if u's digest shows that it is still the URL that the downstream gave.
+// changedVariables lists the ${NAME} variables in a stored poll URL whose values may have changed since it was
+// stored. u is that URL with the current values. The result is "" if u is still the URL that the downstream gave.
 func changedVariables(c handler.Call, u url.URL) string {
 	stored, _, _ := strings.Cut(c.Operation, "#")
 	if c.OperationDigest == digestURL(u) {
@@ -173,12 +175,13 @@ func (h *caller) poll(ctx context.Context, x *exchange) handler.Outcome {
 		return o
 	}
 	description, failed := r.description, p.failed
-	// A changed variable may have made the URL wrong, so an error does not show that the operation has failed.
+	// If an environment variable in the poll URL has changed, the URL may be wrong. An error response then does not show
+	// that the operation has failed.
 	if changed := changedVariables(x.Call, *u); changed != "" && !r.readable() {
 		description += fmt.Sprintf(" for a URL that depends on %s: restore the name and value that it had when the operation started", changed)
 		failed = nil
 	}
-	// Many APIs mark a failed operation as done, so failed is tested first.
+	// Many APIs also mark a failed operation as done, so the "failed" condition is tested before "done".
 	switch matched, err := r.first(ctx, in, failed, p.done); {
 	case err != nil:
 		return r.unevaluated(description, matched.name, err)

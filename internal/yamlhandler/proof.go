@@ -6,33 +6,33 @@ import (
 	"slices"
 )
 
-// verdict is what a condition states about the effect when it matches.
+// verdict is what a match of a YAML condition, such as response.success, means for the call's effect.
 type verdict int
 
 const (
-	callApplied     verdict = iota // response.success
+	callApplied     verdict = iota // the YAML condition response.success
 	notApplied                     // any other condition under response, such as response.rejected
 	effectFound                    // lookup.found
 	operationDone                  // poll.done
 	operationFailed                // poll.failed
 )
 
-// proof is the part of a response that a condition must test for its match to be trusted. A condition that compares
-// .status with the response's exact status satisfies every value of proof except the one named impossible.
+// proof is the part of an HTTP response that a jq condition in the YAML, such as poll.done, must test for its match
+// to be trusted. Testing the exact status, as in .status == 500, satisfies every proof except "impossible".
 type proof int
 
 const (
 	anyMatch       proof = iota
 	bodyContent          // a field or value of the body; the status or a header also suffices
-	statusOrHeader       // the status, or a header that is present
-	statusRange          // a range of errors, as in .status >= 400
-	statusNumber         // the status itself, as in .status == 500
+	statusOrHeader       // the condition must test the status, or a header that the response has
+	statusRange          // a range of error statuses, as in .status >= 400
+	statusNumber         // one exact status code, as in .status == 500
 	impossible
 )
 
-// requires returns which part of this response a condition must test before its verdict v is trusted (yamlhandler/D7).
-// Conditions are written for the API's own responses. But a gateway also writes errors, in any format, and both
-// before and after the effect.
+// requires returns which part of this response a YAML condition, such as response.success, must test before its match
+// is trusted to mean v (yamlhandler/D7). Users write conditions for the API's own responses. But a gateway in front
+// of the API also returns errors, in any format, both before and after the API has applied the call.
 func (r *response) requires(v verdict) proof {
 	body := bytes.TrimSpace(r.Body)
 	empty := len(body) == 0 || string(body) == "null"
@@ -58,8 +58,8 @@ func (r *response) requires(v verdict) proof {
 	return anyMatch
 }
 
-// requiresOfRead returns what poll.done or lookup.found must test. It is strict, because the status describes only
-// the GET, and not the effect.
+// requiresOfRead returns which part of this response a poll.done or lookup.found condition must test for its match
+// to be trusted. It is strict, because the HTTP status shows only that the GET worked, not that the effect exists.
 func (r *response) requiresOfRead(empty bool) proof {
 	switch {
 	case !r.successful() || r.isHTML():
@@ -70,8 +70,9 @@ func (r *response) requiresOfRead(empty bool) proof {
 	return anyMatch
 }
 
-// requiresOfPollError returns what poll.failed must test on an error response. The error may concern the
-// poll request and not the operation. Such an error must never count as "not applied" (worker/W4).
+// requiresOfPollError returns how specific the YAML condition poll.failed must be for the error response r to
+// prove that the polled operation failed. An error that concerns only the poll request itself must never count as
+// "not applied" (worker/W4).
 func (r *response) requiresOfPollError() proof {
 	switch {
 	case r.Status < 400, r.isHTML(), slices.Contains(pollErrors, r.Status):
@@ -82,8 +83,8 @@ func (r *response) requiresOfPollError() proof {
 	return statusRange
 }
 
-// readable reports whether the response to a poll describes the operation, which may also end
-// with a redirect to its result.
+// readable reports whether a poll's response shows the state of the long-running operation. That is a successful
+// response other than an HTML page, or a 303 redirect to the operation's result.
 func (r *response) readable() bool {
 	return r.successful() && !r.isHTML() || r.Status == http.StatusSeeOther
 }
@@ -95,11 +96,12 @@ var (
 	gatewayErrors = []int{
 		http.StatusUnauthorized, http.StatusProxyAuthRequired, http.StatusRequestTimeout, http.StatusTooEarly, http.StatusTooManyRequests,
 	}
-	// pollErrors always mean that the poll request has failed, never that the operation has.
+	// pollErrors are HTTP statuses that always mean that the poll itself failed, never that the polled operation did.
 	pollErrors = slices.Concat(gatewayErrors, []int{
 		http.StatusMisdirectedRequest, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout,
 	})
-	// ambiguousErrors, like a 5xx, more often mean a failed poll request or an expired poll URL than a failed operation.
+	// ambiguousErrors are statuses of a poll response that, like a 5xx, do not show that the operation failed. More
+	// often the poll request itself has failed, or its URL has expired.
 	ambiguousErrors = []int{
 		http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotAcceptable, http.StatusGone,
 		http.StatusRequestURITooLong, http.StatusRequestHeaderFieldsTooLarge,

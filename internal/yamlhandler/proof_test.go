@@ -17,8 +17,8 @@ func callWith(t *testing.T, rules string, r cannedResponse) handler.Outcome {
 	return script(t, simpleCall+`response: {`+rules+`}`, r).Call(t.Context(), task(`{}`))
 }
 
-// Invariant yamlhandler/D7: a condition that tests only the body is not trusted on a response that a gateway may have
-// written.
+// Invariant yamlhandler/D7: a response.success expression that tests only the body is ignored for a status, such
+// as 502, that may come from a gateway instead of the downstream.
 func TestProof_BodyAloneMakesNoSuccessOfAGatewayError(t *testing.T) {
 	for _, success := range []string{
 		`true`, `.body.code == "duplicate"`, `.body | .status != 1`, `any(.body; .status != 1)`, `.body.code != ".status"`, `.body.code # .headers`,

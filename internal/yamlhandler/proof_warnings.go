@@ -9,7 +9,7 @@ import (
 	"oneeffect/internal/jq"
 )
 
-// usualGatewayError has the fields of RFC 9457, API Management and other gateways.
+// usualGatewayError is a sample error body, with the fields that RFC 9457, API Management and other gateways use.
 const usualGatewayError = `{"message":"Forbidden","statusCode":403,"status":403,"title":"Forbidden","detail":"Forbidden","requestId":"1"}`
 
 // checkGatewayResponses warns if a gateway's response could match the condition and so decide the call's outcome.
@@ -26,15 +26,16 @@ func (p *parser) checkGatewayResponses(line int, c *condition) {
 	}
 }
 
-// believedError returns a status with which a gateway's error would match the condition and be trusted, or 0. It
-// ignores statuses that the condition names explicitly, except 504, which only a gateway sends.
+// believedError returns an HTTP status with which a gateway's error response would match the condition and be
+// mistaken for the downstream's own result, or 0. It ignores statuses that the condition names explicitly, except
+// 504, which only a gateway sends.
 func (c *condition) believedError() int {
 	statuses, bodies := []int{504, 502, 503, 500, 408}, []string{``, `<html></html>`, usualGatewayError}
 	switch c.verdict {
 	case callApplied:
 		statuses = append(statuses, 429, 401, 403, 302)
 	case notApplied:
-		named := input{} // the error may have any field that the condition reads
+		named := input{} // Also try an error body that has every field that the expression reads.
 		for _, name := range c.expr.NamedFields("body") {
 			named[name] = input{"message": "failed"}
 		}
@@ -58,7 +59,7 @@ func (c *condition) believes(status int, body string) bool {
 		r.Header = http.Header{"Content-Type": {"application/json"}, "Retry-After": {"1"}}
 	}
 	r.addTo(in)
-	m, _ := c.test(context.Background(), r, in) // an error is no match
+	m, _ := c.test(context.Background(), r, in) // a condition that fails to evaluate counts as not matching
 	return m == proven
 }
 

@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/httpcall"
 )
 
-// Rendered is a request with its secrets masked.
+// Rendered is the HTTP request that a YAML handler would send, with its secrets masked.
 type Rendered struct {
 	Step    string            `json:"step,omitzero"`
 	Method  string            `json:"method"`
@@ -22,15 +22,15 @@ type Rendered struct {
 	Skipped     bool   `json:"skipped,omitzero"` // the step's condition is false, so there is no request
 	Compensates string `json:"compensates,omitzero"`
 
-	// Undecided lists the steps whose results the condition reads and the sample lacks, so a
-	// real task may decide otherwise. The caller sets it.
+	// Undecided lists the earlier steps whose results this step's condition reads, but the sample input lacks. For a
+	// real task the condition may therefore differ. The caller sets Undecided.
 	Undecided []string `json:"undecided,omitzero"`
 
-	Poll   *Rendered `json:"poll,omitzero"` // its URL has placeholders for what the response supplies
+	Poll   *Rendered `json:"poll,omitzero"` // Poll is the poll request. Its URL has placeholders for the parts that come from the call's response.
 	Lookup *Rendered `json:"lookup,omitzero"`
 }
 
-// Render builds the request for a call without sending it or getting a token.
+// Render builds the HTTP request for a call, without sending it or fetching an access token.
 func (d Request) Render(ctx context.Context, c handler.Call) (Rendered, error) {
 	origin, err := url.Parse(d.URL)
 	if err != nil {
@@ -43,7 +43,8 @@ func (d Request) Render(ctx context.Context, c handler.Call) (Rendered, error) {
 	return d.masked(r, d.headers, true), nil
 }
 
-// RenderAll is like Render, but applies the step's condition and adds the poll and lookup requests.
+// RenderAll returns a step's request and its poll and lookup requests, with secrets masked. If the step's "when"
+// condition is false, it only reports the step as skipped.
 func (d Request) RenderAll(ctx context.Context, c handler.Call) (Rendered, error) {
 	if runs, err := d.selected(ctx, c); !runs {
 		return Rendered{Step: d.Step, Compensates: d.Compensates, Skipped: true}, err
@@ -72,7 +73,8 @@ func (d Request) renderPoll(ctx context.Context, in input) (*Rendered, error) {
 	if t := d.poll.url; t != nil {
 		return d.renderGet(ctx, t.without(fromResponse, "status", "headers", "body"), nil, in)
 	}
-	// The response supplies the whole URL. Show the request for one on the call's origin.
+	// The poll URL will come from the call's response, so it is unknown here. Show a placeholder URL on the call's
+	// host.
 	root := strings.TrimRight(completeHost.FindString(d.URL+"/"), "/?")
 	return d.renderGet(ctx, &template{literals: []string{root + "/" + fromResponse}}, nil, in)
 }

@@ -20,7 +20,7 @@ import (
 // input is the object that a handler's jq expressions are evaluated on.
 type input = map[string]jq.Value
 
-// The fields of an input, before and after a response is added.
+// The fields that a handler's jq expressions can read, before and after the HTTP response has arrived.
 var (
 	requestInputs  = jq.Inputs{Fields: []string{"payload", "id", "key", "firstCallAt", "steps"}, Data: "payload"}
 	responseInputs = jq.Inputs{Fields: append([]string{"status", "headers", "body"}, requestInputs.Fields...), Data: "body"}
@@ -49,7 +49,7 @@ func (d Request) input(c handler.Call) input {
 	return in
 }
 
-// hasExpressions is false for a call that needs no input.
+// hasExpressions reports whether the call may evaluate jq expressions, and so needs their input to be built.
 func (d Request) hasExpressions() bool {
 	return d.url != nil || d.body != nil || d.rules.declared() || d.poll != nil ||
 		slices.ContainsFunc(d.headers, func(h header) bool { return len(h.value.exprs) > 0 })
@@ -89,8 +89,8 @@ func (h *caller) prepare(ctx context.Context, x *exchange, in input) (outgoing, 
 	return h.build(ctx, x.Call, in)
 }
 
-// unprepared returns the outcome for an error from prepare. Only an error that every attempt
-// would repeat fails the task.
+// unprepared returns the outcome of a call whose request could not be built. The outcome fails the task only if every
+// attempt would get the same error.
 func unprepared(err error) handler.Outcome {
 	o := notSent(httpcall.Rejected, "cannot build the request from the payload")
 	if errors.Is(err, jq.ErrInterrupted) || errors.Is(err, errNoMemory) {
@@ -101,8 +101,9 @@ func unprepared(err error) handler.Outcome {
 	return unbuilt(o, err)
 }
 
-// unbuilt adds err, from building a request, to o. Only an exceeded limit or an internal error goes into
-// the description, which is logged. Other errors may quote the payload or a variable.
+// unbuilt adds to o the error that prevented building an HTTP request. o.Description is logged, so it reports only
+// an exceeded jq limit or an internal jq error. Other errors may quote the payload or a variable, and go only
+// into o.Detail.
 func unbuilt(o handler.Outcome, err error) handler.Outcome {
 	o.Detail = err.Error()
 	if errors.Is(err, jq.ErrLimit) {
@@ -143,15 +144,16 @@ func (h *caller) build(ctx context.Context, c handler.Call, in input) (r outgoin
 	return r, renderHeaders(ctx, d.headers, in, r.header)
 }
 
-// payloadCheck evaluates part of a later request, so that a payload which cannot
-// complete the task fails it before the first call.
+// payloadCheck evaluates part of a later request in advance. If the payload cannot produce that request, the task
+// fails before its first call.
 type payloadCheck struct {
 	name string
 	run  func(context.Context, input) error
 }
 
-// payloadChecks returns the checks to run before the first call: of conditions, lookups and later calls. They leave out
-// steps that the payload skips, and expressions that need an earlier step's result.
+// payloadChecks returns the checks that run before a task's first call. They test whether the payload works in the
+// steps' "when" conditions, the lookups and the later calls. They leave out steps that are skipped for that
+// payload, and expressions that need an earlier step's result.
 func (d Declared) payloadChecks() (checks []payloadCheck) {
 	for i, r := range d.Requests {
 		switch own := r.payloadChecks(i > 0); {
@@ -188,7 +190,7 @@ func (d Request) payloadChecks(withCall bool) (checks []payloadCheck) {
 	}
 	step := "step " + d.Step + ": "
 	if d.when != nil {
-		step = "" // the enclosing check of the step's condition adds the step's name
+		step = "" // for a step with a "when" expression, the check that wraps these adds the step's name to errors
 	}
 	add(step+"url", d.url, escapeURL)
 	for _, h := range d.headers {

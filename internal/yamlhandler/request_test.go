@@ -42,7 +42,8 @@ func load(t *testing.T, fields string, o Options) handler.Step {
 	return loaded.Handlers[0].Steps[0]
 }
 
-// script responds with the responses in order, and then with an empty 200.
+// script loads a handler from the given YAML fields, with a fake downstream. The downstream records each request,
+// and returns the given responses in order and then an empty 200.
 func script(t *testing.T, fields string, responses ...cannedResponse) *scripted {
 	t.Helper()
 	s := &scripted{}

@@ -19,7 +19,7 @@ const (
 	maxStored    = 64 << 10 // the largest body that is stored as the result's value
 	maxEvaluated = 4 << 20  // the largest body that expressions can read
 	maxDigested  = 8 << 20  // how much is read to hash the body, once the result is found
-	maxSearched  = 64 << 20 // how much is searched for the result
+	maxSearched  = 64 << 20 // how many bytes of a body are searched for the value that the step's "result" field selects
 )
 
 // response is an HTTP response whose body has been read.
@@ -29,11 +29,11 @@ type response struct {
 	found  string // the part of the body that the JSON pointer in the step's "result" field selects
 	digest string // the hash of a body that is too large to retain
 
-	description string     // the request and the status that it received
+	description string     // text for errors that names the request and the response's status
 	unproven    *condition // the last condition that matched, but was ignored because a gateway may have responded
 }
 
-// bodyTooLarge is the limit, in bytes, that a body exceeds.
+// bodyTooLarge is the error for a body that exceeds a size limit. Its value is that limit, in bytes.
 type bodyTooLarge int
 
 func (limit bodyTooLarge) Error() string {
@@ -74,7 +74,7 @@ func (r *response) structured() bool {
 	return kind == '{' || kind == '['
 }
 
-// isHTML recognises a sign-in, maintenance or error page.
+// isHTML reports whether the response is an HTML page, such as a sign-in, maintenance or error page.
 func (r *response) isHTML() bool {
 	declared := strings.ToLower(r.Header.Get("Content-Type"))
 	switch {
@@ -86,8 +86,8 @@ func (r *response) isHTML() bool {
 	return !strings.Contains(declared, "xml") && strings.HasPrefix(http.DetectContentType(r.Body), "text/html")
 }
 
-// value returns the body if it is JSON that a claim can store. Otherwise it returns
-// the reason, without quoting the body, and the digest of a body that exceeds a limit.
+// value returns the body if it is JSON that a claim can store. Otherwise reason may explain why not, without
+// quoting the body, and digest is the body's hash if the body exceeds a limit.
 func (r *response) value() (value jsontext.Value, digest, reason string) {
 	switch {
 	case r.err != nil:

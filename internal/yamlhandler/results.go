@@ -15,12 +15,12 @@ import (
 	"oneeffect/internal/shape"
 )
 
-// reader reports whether a later step can observe a part of a step's result, such as
-// "ref" or "value", "id".
+// reader reports whether a later step may read the given part of a step's result. For example, the path
+// ("value", "id") means .steps.NAME.value.id.
 type reader func(path ...string) bool
 
-// linkSteps records, in each earlier step, which parts of its result the later step reads.
-// Secret variables are not hidden in those parts, because the later step may need to send them.
+// linkSteps records, in each earlier step, which parts of that step's result the later step reads.
+// The values of secret variables are not masked in those parts, because the later step may need to send them.
 func linkSteps(earlier []Request, later *Request, exprs []*jq.Expr) {
 	all := later.Results
 	for i := range earlier {
@@ -51,7 +51,7 @@ func (d *Request) expect(exprs []*jq.Expr, later secrets) {
 			for _, part := range path {
 				if part.Element {
 					n = n.Item()
-				} else if later.redact(part.Name) == part.Name { // a field name may come from a secret variable
+				} else if later.redact(part.Name) == part.Name { // omit a field whose name contains a secret variable's value
 					n = n.Field(part.Name)
 				} else {
 					break
@@ -88,7 +88,8 @@ func (s secrets) redactRef(ref string) string {
 	return httpcall.ReplaceSecrets(ref, all, httpcall.MinMaskedInResult)
 }
 
-// redactValue is like redactRef, but for a result's value. It returns nil if no valid JSON remains.
+// redactValue masks the secrets in the JSON value of a step's result. It returns nil if that makes the JSON
+// invalid.
 func (s secrets) redactValue(value jsontext.Value) jsontext.Value {
 	named, text := s.namedInResults(), string(value)
 	if len(s.readers) == 0 {
@@ -105,7 +106,7 @@ func (s secrets) redactValue(value jsontext.Value) jsontext.Value {
 	return value
 }
 
-// redactUnread replaces secrets in the strings of a JSON text that no later step reads.
+// redactUnread replaces the secrets in a JSON text, except within the strings that a later step reads.
 func (s secrets) redactUnread(text string, named []httpcall.Replacement) string {
 	if httpcall.ReplaceSecrets(text, named, httpcall.MinMaskedInResult) == text {
 		return text
@@ -118,12 +119,13 @@ func (s secrets) redactUnread(text string, named []httpcall.Replacement) string 
 	})
 }
 
-// mapStrings rewrites each string of a result's value. raw includes the punctuation before it.
+// mapStrings rewrites each string in the JSON value of a step's result. raw is the quoted string together
+// with the separator before it, such as a comma or colon.
 func mapStrings(text string, rewrite func(path []string, raw string) string) string {
 	var b strings.Builder
 	for d, start := jsontext.NewDecoder(strings.NewReader(text)), 0; ; {
 		token, err := d.ReadToken()
-		if err != nil { // the end, or masking a credential has made the text invalid
+		if err != nil { // the text has ended, or masking a credential has made it invalid JSON
 			return b.String() + text[start:]
 		}
 		end := int(d.InputOffset())
@@ -158,7 +160,7 @@ func (d Request) hiddenInput(c handler.Call) string {
 					return raw
 				})
 			}
-			if hidden && !bytes.Contains(c.Payload, []byte(name)) { // a name that is in the payload may just have been echoed
+			if hidden && !bytes.Contains(c.Payload, []byte(name)) { // If the payload contains the secret's name, the downstream may just have echoed that name.
 				return fmt.Sprintf("the result of step %q was stored with the name %s in place of that secret, before this step read it: "+
 					"change this step to read only other fields and to take the value from the variable", in.step, name)
 			}

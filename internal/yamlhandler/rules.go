@@ -20,7 +20,7 @@ type responseEntry struct {
 
 // rules are the compiled fields of a handler's response section. Each may be nil.
 type rules struct {
-	throttled, unauthorized  *condition // also tested on polls, lookups and health checks
+	throttled, unauthorized  *condition // these two also apply to the responses of polls, lookups and health checks
 	success, rejected, retry *condition
 	retryAfter               *jq.Expr
 }
@@ -45,8 +45,8 @@ func (p *parser) rules(e responseEntry) rules {
 
 func (s rules) declared() bool { return s != rules{} }
 
-// first returns the first condition that matches and is trusted, or that cannot be evaluated. It records a match that
-// is not trusted in r.unproven.
+// first returns the first of the conditions, such as response.rejected, that matches r or cannot be evaluated. It
+// skips a match if the response may have come from a gateway, and records that condition in r.unproven.
 func (r *response) first(ctx context.Context, in input, conditions ...*condition) (*condition, error) {
 	for _, c := range conditions {
 		switch m, err := c.test(ctx, r, in); {
@@ -79,8 +79,9 @@ func (s rules) translate(ctx context.Context, r *response, in input) (c *conditi
 	return c, err
 }
 
-// setRetryAfter replaces Retry-After by response.retryAfter, if that gives a wait. Call it only for a response that
-// asks to wait, because many APIs send the end of their quota period with every response.
+// setRetryAfter evaluates the YAML expression response.retryAfter. If the result is a positive wait, it replaces
+// the Retry-After header. Call it only for a response that asks the client to wait, because many APIs send the end
+// of their quota period with every response.
 func (s rules) setRetryAfter(ctx context.Context, r *response, in input) {
 	if s.retryAfter == nil {
 		return

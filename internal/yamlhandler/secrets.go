@@ -18,7 +18,7 @@ type secrets struct {
 	httpcall.Secrets
 
 	variables map[string]string // the values that may be secret, by their ${NAME}
-	parts     []urlPart         // the values of the variables in URLs, and parts of them
+	parts     []urlPart         // the values of the variables in URLs, and parts of those values, such as the host
 	hosts     []hostAlias
 	address   string // the call's URL, as diagnostics show it
 
@@ -37,7 +37,8 @@ func (p *parser) hideVariables(source string) {
 	}
 }
 
-// redact hides all secrets in diagnostic text. A variable in a URL is shown by its name.
+// redact hides all secrets in diagnostic text. In a URL, it shows an environment variable's name instead of its
+// value.
 func (s secrets) redact(text string) string {
 	if text == "" {
 		return ""
@@ -49,14 +50,15 @@ func (s secrets) redact(text string) string {
 	return httpcall.ReplaceSecrets(text, append(all, httpcall.Masks(s.Credentials, s.Suspects, slices.Collect(maps.Values(s.variables)))...), httpcall.MinMasked)
 }
 
-// describe returns what telemetry shows of a URL: its origin.
+// describe returns the parts of a URL that telemetry may show: the scheme and the host.
 func (s secrets) describe(u *url.URL) httpcall.Target {
 	shown := url.URL{Scheme: u.Scheme, Host: s.shownHost(u)}
 	return httpcall.Target{URL: shown.String(), Host: shown.Hostname()}
 }
 
-// describeCall is like describe, but adds the path as written in the file. The host is never shown as ${NAME}, because
-// Application Insights takes a dependency's target from it.
+// describeCall returns what telemetry shows of a call's URL: the origin, plus the path as written in the YAML
+// file. The host is never shown as an unexpanded ${NAME}, because Application Insights uses it as the dependency's
+// target.
 func (s secrets) describeCall(u *url.URL, address string) httpcall.Target {
 	target := s.describe(u)
 	_, path, found := strings.Cut(withoutScheme(address), "/")

@@ -55,7 +55,7 @@ func (p *parser) steps(item *yaml.Node, e entry) (requests []Request) {
 	return requests
 }
 
-// link appends the request that was just parsed, and connects it to the results that it reads.
+// link appends the newly parsed request r to earlier, and records which results of earlier steps r reads.
 func (p *parser) link(earlier []Request, r Request) []Request {
 	linkSteps(earlier, &r, p.exprs)
 	p.checkSkippable(earlier, r)

@@ -69,7 +69,7 @@ func (p *parser) substitute(text string, escape func(string) string) string {
 	})
 }
 
-// compile is compileExpr, with a warning for each reference to an unknown step.
+// compile compiles a jq expression, and warns if it reads the result of a step that is not an earlier step.
 func (p *parser) compile(line int, source string, inputs jq.Inputs, compile func(string) (*jq.Expr, error)) *jq.Expr {
 	e := p.compileExpr(line, source, inputs, compile)
 	if e != nil {
@@ -78,11 +78,11 @@ func (p *parser) compile(line int, source string, inputs jq.Inputs, compile func
 	return e
 }
 
-// checkStepNames reports each step that an expression reads and that is not an earlier one.
+// checkStepNames reports each .steps.NAME in a jq expression where NAME is not an earlier step.
 func (p *parser) checkStepNames(line int, source string, e *jq.Expr, report func(line int, format string, args ...any)) {
 	for _, name := range e.NamedFields("steps") {
 		shown := ".steps." + name
-		if !strings.Contains(source, name) { // the name may be a variable's value
+		if !strings.Contains(source, name) { // the name came from a ${NAME} variable, so show the expression as written
 			shown = source
 		}
 		if !slices.Contains(p.earlier, name) {
@@ -97,7 +97,8 @@ func (p *parser) compileExpr(line int, source string, inputs jq.Inputs, compile 
 	character, mistyped := errors.AsType[jq.CharacterError](err)
 	switch {
 	case mistyped && strings.ContainsRune(source, character.Char):
-		// Count the position in the expression as written, whatever the variables contain.
+		// Compile again with same-length placeholders for the ${NAME} variables, so that the error's position refers
+		// to the expression as it is written in the file.
 		blanked := variable.ReplaceAllStringFunc(source, func(name string) string { return strings.Repeat("x", len(name)) })
 		_, asWritten := compile(blanked)
 		p.errorf(line, "%v, in: %s", cmp.Or(asWritten, err), source)
@@ -147,7 +148,7 @@ func (t *template) render(ctx context.Context, in input, escape escaper) (string
 	return text, nil
 }
 
-// maxRendered limits a URL or a header value.
+// maxRendered is the maximum length in bytes of a URL or header value that a template produces.
 const maxRendered = 16 << 10
 
 func evalText(ctx context.Context, e *jq.Expr, in input) (string, error) {
@@ -162,7 +163,7 @@ func evalText(ctx context.Context, e *jq.Expr, in input) (string, error) {
 	return text, nil
 }
 
-// without returns a copy with a placeholder for each expression that reads one of the fields.
+// without returns a copy of the template, in which placeholder replaces each expression that reads one of fields.
 func (t *template) without(placeholder string, fields ...string) *template {
 	known := &template{literals: []string{t.literals[0]}}
 	for i, e := range t.exprs {

@@ -11,10 +11,10 @@ import (
 	"oneeffect/internal/message"
 )
 
-// TLS names PEM files.
+// TLS holds the paths of the PEM files for TLS connections to a downstream.
 type TLS struct {
 	Cert string `yaml:"cert"` // the client certificate
-	Key  string `yaml:"key"`  // its private key
+	Key  string `yaml:"key"`  // the client certificate's private key
 	CA   string `yaml:"ca"`   // authorities to trust in addition to the system's
 }
 

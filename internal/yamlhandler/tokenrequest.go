@@ -19,11 +19,11 @@ import (
 	"oneeffect/internal/httpcall"
 )
 
-// maxTokenResponse limits the body of a token response, after decompression.
+// maxTokenResponse limits the body of an OAuth token response, after decompression.
 const maxTokenResponse = 1 << 20
 
-// tokenRequest is the transport of one attempt to get a token. Package oauth2 may send two
-// requests through it, to find out where the server expects the credentials.
+// tokenRequest is the http.RoundTripper for one attempt to get an OAuth 2.0 access token. Package oauth2 may send
+// two requests through it, to find out whether the server expects the credentials in a header or in the body.
 type tokenRequest struct {
 	transport http.RoundTripper
 
@@ -43,7 +43,7 @@ func (t *tokenRequest) send(ctx context.Context, config *clientcredentials.Confi
 	return token, nil
 }
 
-// RoundTrip returns the response in the form that package oauth2 can parse.
+// RoundTrip sends a request for an OAuth token, and returns the response in a form that package oauth2 can parse.
 func (t *tokenRequest) RoundTrip(r *http.Request) (*http.Response, error) {
 	if t.throttled != nil {
 		return nil, errors.Join(t.throttled, r.Body.Close())
@@ -68,7 +68,7 @@ func (t *tokenRequest) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &decoded, nil
 }
 
-// roundExpiry turns an expires_in such as 3599.0 or "3599.5" into an integer.
+// roundExpiry turns an OAuth token response's expires_in, such as 3599.0 or "3599.5", into an integer.
 func (t *tokenRequest) roundExpiry(body []byte) []byte {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(body, &fields) != nil {

@@ -45,8 +45,8 @@ func (p *parser) checkURL(line int, t *template) *template {
 	p.secrets.AddQuery(u)
 	p.hideURL(t.source, u, true)
 	if len(t.exprs) > 0 {
-		// One unescaped character makes net/url encode the path again from its decoded
-		// form, which would turn an escaped slash from the payload into a separator.
+		// Escape the literal parts of the URL. If a single character that needs escaping remained, net/url would
+		// encode the path again from its decoded form. That would turn an escaped slash from the payload into a separator.
 		t.literals[0] = t.literals[0][len(host):]
 		for i, literal := range t.literals {
 			t.literals[i] = httpcall.EscapeUnsafe(literal)

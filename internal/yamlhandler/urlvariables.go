@@ -12,16 +12,16 @@ import (
 )
 
 var (
-	// secretInURL selects the variables that are also hidden in results. Other variables
-	// are often base URLs and account ids, which a result's readers need.
+	// secretInURL matches the names of the URL variables whose values are hidden in task results, and not only in logs
+	// and errors. Other variables are often base URLs and account ids, which the reader of a result needs.
 	secretInURL = regexp.MustCompile(`(?i)(secret|token|password|hook|(api|access|auth).?key)s?(ur[il])?(_|$)`)
 	tokenLike   = regexp.MustCompile(`\d.*[A-Za-z]|[A-Za-z].*\d|[A-Za-z].{15}`)
 	expression  = regexp.MustCompile(`(?s)\{\{.*?\}\}+`)
 	notInLabel  = regexp.MustCompile(`[^a-z0-9]`)
 )
 
-// urlPart is the value of a variable in a URL, or a part of it that an error or a response
-// may repeat alone.
+// urlPart is text to hide: the value of a ${NAME} variable in a URL, or a piece of that value that an error or a
+// response may quote on its own.
 type urlPart struct {
 	value     string
 	shown     string // replaces the value in logs and errors
@@ -30,9 +30,9 @@ type urlPart struct {
 	inResults bool // the value is also replaced in results, by the text in shown
 }
 
-// hideURL records the variables of a declared URL, so that their values can be hidden. source is the URL as written,
-// and u is the URL after substitution. inResults is false for a URL that cannot appear in a result, such as that
-// of a token endpoint.
+// hideURL records the ${NAME} variables of a URL in handlers.yaml, so that their values can be redacted. source is
+// the URL as written, and u is the URL after substitution. inResults is false for a URL that cannot appear in a
+// step's result, such as that of an OAuth token endpoint.
 func (p *parser) hideURL(source string, u *url.URL, inResults bool) {
 	s := &p.secrets
 	// If several URLs share a host, the last one decides how the host is shown. The call's own URL comes last.
@@ -51,8 +51,8 @@ func (p *parser) hideURL(source string, u *url.URL, inResults bool) {
 	}
 }
 
-// hideTokenURL records the variables of auth.oauth2.tokenUrl, which is decoded after
-// substitution.
+// hideTokenURL hides the values of the environment variables in auth.oauth2.tokenUrl. value is the URL with the
+// variables already expanded, so hideTokenURL first searches for the YAML text that expands to it.
 func (p *parser) hideTokenURL(value string, u *url.URL) {
 	for _, source := range p.sources {
 		if p.expandVariables(source) == value {
@@ -126,7 +126,7 @@ func withoutScheme(address string) string {
 	return address
 }
 
-// shownHost returns the host and port of u, or the alias of a secret one.
+// shownHost returns the host and port of u for display. If the host is a secret, it returns the host's alias instead.
 func (s secrets) shownHost(u *url.URL) string {
 	host := u.Host
 	for _, h := range s.hosts {
@@ -137,13 +137,13 @@ func (s secrets) shownHost(u *url.URL) string {
 	return host
 }
 
-// hostAlias stands for a secret host in telemetry and in a stored poll URL. It is a
-// valid name that never resolves, so a worker that does not know it only fails to poll.
+// hostAlias pairs a secret host name with the alias that replaces it in telemetry and in a stored poll URL. The
+// alias is a valid name that never resolves, so a worker that cannot map it back to the host only fails to poll.
 type hostAlias struct{ host, alias string }
 
-// concealOperation prepares a poll URL, whose origin the handler declares, for storing in the claim. It replaces the
-// values of secret variables by their names. Other variables keep their values, because a deployment may change them
-// while the operation runs.
+// concealOperation returns a poll URL in the form that is stored in the claim: the values of secret variables are
+// replaced by their names. Other variables keep their values, because a deployment may change them while the
+// operation runs. u must have a scheme and host that the handler declares.
 func (s secrets) concealOperation(u *url.URL) string {
 	rest := strings.TrimPrefix(u.String(), u.Scheme+"://"+u.Host)
 	for _, r := range s.storedForms() {
@@ -154,8 +154,8 @@ func (s secrets) concealOperation(u *url.URL) string {
 	return u.Scheme + "://" + s.shownHost(u) + rest
 }
 
-// revealOperation reverses concealOperation, with the variables' current values. A URL on
-// an origin that is not declared must not receive them.
+// revealOperation restores a poll URL that was stored in the claim: it replaces the names of secret variables
+// with their current values. If the handler does not declare the URL's origin, the URL gets no secrets.
 func (s secrets) revealOperation(operation string, declared func(*url.URL) bool) (*url.URL, error) {
 	u, err := url.Parse(operation)
 	if err != nil {

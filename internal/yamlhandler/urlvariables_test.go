@@ -75,7 +75,7 @@ func TestURLVariable_StoredPollURL(t *testing.T) {
 			t.Errorf("stored %s, want %s", call.Operation, c.stored)
 		}
 		h.Poll(t.Context(), call)
-		call.Operation = c.location // as earlier releases store it
+		call.Operation = c.location // earlier releases stored the poll URL as it was received
 		h.Poll(t.Context(), call)
 		if got := (*urls)[1:]; len(got) != 2 || got[0] != c.location || got[1] != c.location {
 			t.Errorf("polled %v, want %s twice", got, c.location)

@@ -15,7 +15,7 @@ import (
 	"oneeffect/internal/httpcall"
 )
 
-// Finding is the result of Verify.
+// Finding is Verify's conclusion about whether a downstream deduplicates repeated requests.
 type Finding string
 
 // The values of Finding.
@@ -32,18 +32,18 @@ type Verification struct {
 	Trials  []Trial `json:"requests"`
 }
 
-// Trial is one request of a verification.
+// Trial is the result of one of the requests that Verify sends with the same idempotency key.
 type Trial struct {
 	Concurrent bool   `json:"concurrent"`
 	Status     int    `json:"status"`           // 0 if there was no response
-	Ref        string `json:"ref,omitzero"`     // the result, or the accepted operation
+	Ref        string `json:"ref,omitzero"`     // the id or URL of the result, or of the operation that was accepted
 	Error      string `json:"error,omitzero"`   // empty for a success
 	Unknown    bool   `json:"unknown,omitzero"` // the outcome is unknown, so the request may have created another resource
 }
 
-// Verify sends a call concurrently, then sequentially, under one key, and compares
-// the results. The concurrent requests come first, because an API that checks for
-// the key before it stores it fails only while the key is new.
+// Verify tests whether the API honours idempotency keys. It repeats a call with one key, first concurrently and
+// then sequentially, and compares the results. The concurrent requests come first, because a race between the
+// API's check for a key and its storing of that key shows only while the key is new.
 func (d Request) Verify(ctx context.Context, o Options, c handler.Call, concurrent, sequential int) (Verification, error) {
 	if !d.Idempotent {
 		return Verification{}, errors.New("the call has honoured: false, so it must not be repeated")
@@ -82,7 +82,8 @@ func (d Request) Verify(ctx context.Context, o Options, c handler.Call, concurre
 	return v, ctx.Err()
 }
 
-// compareTrials returns the finding and its reason. inRequest reports whether an id is a value that was sent.
+// compareTrials judges from the results of Verify's requests whether the API honours idempotency keys, and explains
+// why. inRequest reports whether an id in a response merely repeats a value from the request.
 func compareTrials(trials []Trial, inRequest func(id string) bool) (Finding, string) {
 	refs := map[string]int{}
 	var ref string

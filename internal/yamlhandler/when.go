@@ -24,7 +24,7 @@ func (p *parser) when(step *yaml.Node, s scalar, r *Request) {
 		p.errorf(s.line, "when is one jq expression: remove {{ and }}")
 	case strings.TrimSpace(source) != "":
 		if r.when = p.compileExpr(s.line, source, whenInputs, jq.Compile); r.when != nil {
-			// An unknown step is always null, so the condition would decide every task in the same way.
+			// A step name that does not exist always evaluates to null, so every task would get the same result from "when".
 			p.checkStepNames(s.line, source, r.when, p.errorf)
 		}
 		r.secrets = p.secrets
@@ -33,7 +33,8 @@ func (p *parser) when(step *yaml.Node, s scalar, r *Request) {
 	}
 }
 
-// Reading is what a condition may read of an earlier step, besides whether it ran.
+// Reading names an earlier step on which a "when" condition may depend. Ref and Value state whether the condition
+// reads that step's ref and value, and not only whether the step ran.
 type Reading struct {
 	Step       string
 	Ref, Value bool
@@ -52,7 +53,8 @@ func (d Request) ConditionReads() (all []Reading) {
 	return all
 }
 
-// checkSkippable warns if an unconditional request needs the result of a conditional step.
+// checkSkippable warns if a request without a "when" condition needs the result of an earlier step that has one, and
+// so may be skipped.
 func (p *parser) checkSkippable(earlier []Request, r Request) {
 	if r.when != nil {
 		return

@@ -52,7 +52,8 @@ func (d Declared) workflow(steps []handler.Step) handler.Workflow {
 	}
 }
 
-// withResults returns a step whose expressions see the results so far, and no later ones.
+// withResults returns a copy of s whose jq expressions see a snapshot of the given step results, even if more
+// steps finish before s runs.
 func withResults(s handler.Step, results map[string]message.StepResult) handler.Step {
 	results = maps.Clone(results)
 	for _, f := range []*handler.Func{&s.Call, &s.Poll, &s.Lookup} {

@@ -16,13 +16,15 @@ func (b *bench) loopSetup(name string) setup {
 	return setup{name: name, program: b.binary("sdkloop"), plain: true, bare: true}
 }
 
-// existingQueueSetup returns the setup for libworker, which reads the same plain messages as sdkloop.
+// existingQueueSetup returns the setup for libworker, a worker built with the oneeffect library. It reads the same
+// plain JSON messages as sdkloop, the baseline that uses only the Azure SDKs.
 func (b *bench) existingQueueSetup(name, than string, flags ...string) setup {
 	flags = append(flags, "-queue=tasks", "-format=json", "-key=.messageId", "-type=customer.post")
 	return setup{name: name, than: than, program: b.binary("libworker"), plain: true, bare: true, flags: flags}
 }
 
-// measureLibrary compares a library worker on an existing queue with sdkloop, while the CPUs are the bottleneck.
+// measureLibrary compares a worker that is built with the Go library with sdkloop, a baseline that uses the Azure
+// SDKs directly. Both read an existing queue, with the CPUs saturated.
 func (b *bench) measureLibrary(ctx context.Context) error {
 	loop := b.loopSetup("loop")
 	library := b.existingQueueSetup("library", loop.name, noTaskLines)
@@ -44,8 +46,8 @@ func (b *bench) measureTelemetry(ctx context.Context) (err error) {
 	return b.compareSaturated(ctx, collector, b.tasks, silent, traced)
 }
 
-// measureSlots compares the library worker with sdkloop under network latency. At the usual concurrency the
-// latency limits the throughput, and at eight times that concurrency the CPUs do.
+// measureSlots compares a worker built with this library against sdkloop, a plain Azure SDK receive loop, under
+// network latency. At the usual concurrency the latency limits the throughput, and at eight times that the CPUs do.
 func (b *bench) measureSlots(ctx context.Context) error {
 	if err := b.compareRemote(ctx, slots, b.tasks/2); err != nil {
 		return err
@@ -67,8 +69,9 @@ func (b *bench) compareRemote(ctx context.Context, concurrency, tasks int) error
 	return nil
 }
 
-// sampleRemote measures one round under network latency. It starts a new process, so that the peak memory is this
-// round's. The process runs alone and is never paused, because network delays would elapse during a pause.
+// sampleRemote measures one benchmark round with network latency. It starts a new worker process, so that earlier
+// rounds do not affect the peak memory. The process runs alone and is never paused, because network delays would
+// elapse during a pause.
 func (b *bench) sampleRemote(ctx context.Context, s setup, concurrency, tasks int) (err error) {
 	s.remote = true
 	c, err := s.start(ctx, b, s.environment(nil, 0), min(tasks, 2*concurrency), fmt.Sprint("-slots=", concurrency))

@@ -49,7 +49,7 @@ func (o *office) batch(ctx context.Context, requests []string) error {
 	return err
 }
 
-// measureBatch compares one batch with sequential requests, under network latency.
+// measureBatch compares submitting tasks in one batch request with submitting them one by one, under network latency.
 func (b *bench) measureBatch(ctx context.Context) error {
 	size := min(b.tasks, 1000)
 	return b.withOrchestrator(ctx, "batch", true, func(o *office) error {

@@ -15,7 +15,7 @@ import (
 // receives.
 const collectCommand = "collect"
 
-// startCollector starts the collector in a separate process, as in production.
+// startCollector starts the telemetry collector in a separate process, as in production.
 func startCollector(ctx context.Context) (*measure.Server, error) {
 	return measure.LaunchSelf(ctx, collectCommand)
 }

@@ -103,7 +103,7 @@ func (b *bench) price(ctx context.Context, o *office, log *bills, k kind, tasks 
 // bill counts the operations and request units that a number of tasks have cost.
 type bill struct {
 	operations                map[string]int     // Cosmos DB requests, by "worker" or "orchestrator"
-	units                     map[string]float64 // request units, with the same keys
+	units                     map[string]float64 // request units, by "worker" or "orchestrator"
 	sends, settlements, calls int
 	ended                     int // events that the orchestrator has settled
 }

@@ -127,7 +127,7 @@ func (b *bench) failAll(ctx context.Context, s *site, flags ...string) (err erro
 	}), w.Stop())
 }
 
-// awaitFailed waits until the orchestrator has recorded the failure of the last dead letters.
+// awaitFailed waits until none of the last 100 of n dead letters belongs to an execution that is still RUNNING.
 func (o *office) awaitFailed(ctx context.Context, n int) error {
 	return poll(ctx, func() (bool, error) {
 		page, err := o.ask(ctx, http.MethodGet, fmt.Sprintf("/v1/dead-letters?limit=100&from=%d", max(n-99, 0)), "", http.StatusOK)
@@ -146,7 +146,7 @@ func poll(ctx context.Context, reached func() (bool, error)) error {
 	}
 }
 
-// counted is a taskctl command, with a text and the number of times that its output must contain that text.
+// counted is a taskctl command whose output must contain a text a given number of times.
 type counted struct {
 	command, text string
 	times         int

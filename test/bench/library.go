@@ -81,7 +81,7 @@ func serveUsage(w http.ResponseWriter, _ *http.Request) {
 	}
 }
 
-// usage requests the memory statistics of the first worker. The worker command reports none, so it yields zeros.
+// usage requests the memory statistics of the first worker. It returns zeros for cmd/worker, which reports none.
 func (c *crew) usage(ctx context.Context) (u usage, err error) {
 	if c.workers[0].Control == "" {
 		return u, nil

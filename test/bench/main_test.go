@@ -96,7 +96,7 @@ func TestEveryRowIsMeasured(t *testing.T) {
 	}
 }
 
-// recorded returns the names of the rows that make bench-guard checks against recorded.json.
+// recorded returns the names of the result rows that "make bench-guard" checks against recorded.json.
 func recorded(t *testing.T) (rows []string) {
 	t.Helper()
 	text, err := os.ReadFile("recorded.json")

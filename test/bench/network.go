@@ -9,7 +9,7 @@ import (
 	"oneeffect/test/latency"
 )
 
-// Round trips within one Azure region, as the benchmarks assume them.
+// The network round-trip times that the benchmarks assume within one Azure region.
 const (
 	cosmosTrip = 5 * time.Millisecond
 	busTrip    = 10 * time.Millisecond

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	outboxTopic    = message.TaskEvents // this topic has no duplicate detection, which would hide repeats
+	outboxTopic    = message.TaskEvents // chosen because it has duplicate detection off, so that repeated sends stay visible
 	outboxReplicas = 3
 	drainTimeout   = 5 * time.Minute
 )
@@ -34,7 +34,7 @@ type shop struct {
 	drained   chan struct{} // closed when undeleted reaches zero
 	requests  atomic.Int64  // counts the requests to Cosmos DB
 	orders    int
-	peeked    int64 // the next sequence number of the subscription
+	peeked    int64 // the sequence number from which the subscription is peeked next
 }
 
 func (b *bench) withShop(ctx context.Context, do func(*shop) error) (err error) {

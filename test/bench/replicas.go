@@ -27,8 +27,8 @@ type crew struct {
 	entity  string // the entity whose settlements are counted; empty: the task queue
 }
 
-// measureReplicas measures how fast one, two, four and eight workers empty a queue. Each group has its own
-// emulator, and is idle while another group is measured.
+// measureReplicas measures how fast one, two, four and eight workers empty a queue. Each group of workers has its
+// own emulator, and is idle while another group is measured.
 func (b *bench) measureReplicas(ctx context.Context) (err error) {
 	var crews []*crew
 	for _, n := range replicas {

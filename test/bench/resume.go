@@ -24,8 +24,8 @@ const anyCall = `{"service":"downstream"}`
 // renewal. Each benchmark round uses one of them.
 var killAfter = []string{anyCall, `{"service":"cosmos","operation":"replace","entity":"claims"}`, `{"service":"servicebus","operation":"renew-lock"}`}
 
-// measureResume measures the time from a SIGKILL during a call until another worker repeats
-// the call. The workers have no timing flags.
+// measureResume measures the time from a worker's SIGKILL during a call until another worker repeats the call. The
+// workers use their default timing.
 func (b *bench) measureResume(ctx context.Context) error {
 	library, err := librarySetup("library worker")
 	config := filepath.Join(b.work, "short-lock.json")
@@ -95,7 +95,8 @@ func (b *bench) replaceWorker(ctx context.Context, c *crew, s setup, match strin
 	}, err
 }
 
-// holdCall sends a task whose first call gets no response, and waits for an operation that matches.
+// holdCall sends a task whose first downstream call gets no response. It then waits until the emulator sees an
+// operation selected by match, which is the JSON of a fault rule's "match" field.
 func (c *crew) holdCall(ctx context.Context, match string) error {
 	if _, err := c.site.server.Ask(ctx, http.MethodPost, "/control/rules", `{"name":"held","match":`+anyCall+`,"do":"hold","nth":1}`); err != nil {
 		return err

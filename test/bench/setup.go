@@ -14,7 +14,7 @@ import (
 
 const (
 	slots  = 64  // a worker's concurrency, unless a benchmark sets another
-	warmUp = 500 // the most warm-up tasks, which open connections and fill pools
+	warmUp = 500 // the maximum number of warm-up tasks, which open connections and fill pools
 
 	fewer      = 4         // benchmarks with slow tasks divide -tasks by this
 	leastTasks = 2 * fewer // the smallest -tasks that leaves every benchmark a task
@@ -61,8 +61,8 @@ func (b *bench) sampleSaturated(ctx context.Context, collector *measure.Server, 
 	before := make([]struct{ worker, server float64 }, len(setups))
 	used := make([]usage, len(setups))
 	for _, i := range rand.Perm(len(setups)) {
-		// Only one of the workers runs at a time. With this interval, each exports its metrics once per second that
-		// it runs.
+		// The workers run in turns, one at a time. Scale the export interval so that each worker exports its metrics once
+		// per second of its own running time.
 		env := setups[i].environment(collector, time.Duration(len(setups))*time.Second)
 		if crews[i], err = setups[i].start(ctx, b, env, min(tasks/fewer+1, warmUp), fmt.Sprint("-slots=", slots)); err != nil {
 			return err

@@ -14,7 +14,8 @@ import (
 	"oneeffect/measure"
 )
 
-// measureWorkflow measures what a workflow's steps, sleeps and signals cost a library worker.
+// measureWorkflow measures the cost of a workflow's steps, sleeps and signals, in a worker built with the Go
+// library.
 func (b *bench) measureWorkflow(ctx context.Context) error {
 	library, err := librarySetup("workflow")
 	if err != nil {
@@ -67,7 +68,7 @@ func (b *bench) countSteps(ctx context.Context, p *pipeline) error {
 	positions := []int{few, 50, many}
 	id := func(steps int) string { return fmt.Sprintf("loop-%03d", steps) }
 	log, cost := &bills{server: p.site.server}, map[int]bill{}
-	lengths := []int{1} // a warm-up workflow absorbs the processes' one-time reads
+	lengths := []int{1} // a warm-up workflow runs first, so that one-time startup reads are not measured
 	for _, n := range positions {
 		lengths = append(lengths, n-1, n)
 	}
@@ -125,8 +126,8 @@ func (s *site) readClaim(ctx context.Context, id string) ([]byte, error) {
 	return item.Value, nil
 }
 
-// timeSignal starts a workflow and signals it once it waits. It returns the time from the
-// start of the signal's request until the downstream has the workflow's next call.
+// timeSignal starts a workflow and signals it once it waits. It returns the time from sending the signal until
+// the downstream receives the workflow's next call.
 func (p *pipeline) timeSignal(ctx context.Context, id string) (time.Duration, error) {
 	waiting, err1 := p.expect(ctx, 1, id+"-waiting")
 	called, err2 := p.expectMatch(ctx, `{"service":"downstream"}`, 1, id+"-called")
@@ -160,8 +161,8 @@ func (b *bench) compareSteps(ctx context.Context, library setup) error {
 	return b.compareSaturated(ctx, nil, b.tasks/fewer, fixed, workflow)
 }
 
-// compareSleeping compares two idle workers. One has completed tasks of one call, and the
-// other has run as many workflows that make one call and then sleep.
+// compareSleeping compares two idle workers. The first has completed a number of single-call tasks. The second has
+// started the same number of workflows, each of which makes one call and then sleeps.
 func (b *bench) compareSleeping(ctx context.Context, library setup) (err error) {
 	tasks, idle := b.tasks*5/2, time.Duration(b.tasks)*3*time.Millisecond // by default, 10,000 and 12 s
 	setups := [2]setup{library, library}
@@ -207,7 +208,7 @@ func (b *bench) sampleIdle(ctx context.Context, s setup, c *crew, period time.Du
 	var polls, others float64
 	for _, e := range events[1:] {
 		switch {
-		case e.Key == "~paused": // counted separately, because the number of these polls varies by chance
+		case e.Key == "~paused": // a worker's periodic read of the pauses; counted separately, because their number varies
 			polls++
 		case e.Key == "~workers": // not counted: the worker renews its registration once a minute
 		case e.Rule == "":

@@ -19,7 +19,7 @@ func TestStoredData_FinishesAfterUpgrade(t *testing.T) {
 	eachRelease(t, func(t *testing.T, release version) { testStoredData(t, release, true) })
 }
 
-// keyed is a submission whose last amount release 0.1.0 rounded when it computed the payload's fingerprint.
+// keyed is a submission with a very precise amount, which release 0.1.0 rounded in the payload's fingerprint.
 const keyed = `{"type":"pay","payload":{"name":"keyed","amounts":[10.50,1e2,1.000000000000000001]}}`
 
 // storeWithRelease uses an earlier release to store executions in every state in the data directory. It returns the

@@ -147,7 +147,7 @@ func describe(object types.Object) []string {
 		for field := range t.Fields() {
 			add(field)
 		}
-	case *types.Interface: // a new method would break implementations
+	case *types.Interface: // count the methods, because adding one would break users' implementations
 		all = append(all, fmt.Sprintf("%s with %d methods", name, t.NumMethods()))
 		for method := range t.Methods() {
 			add(method)

@@ -155,8 +155,8 @@ var intended = []rewrite{
 	{`^find nothing`, `dead-letters list --key=nothing`, "standalone list --key"},
 	// A timeline now omits an idempotency key that was not recorded, and marks the events that it has inferred.
 	{`^timeline`, ` · Idempotency-Key: \S+|, inferred| \[inferred\]|│`, ""},
-	// The reasons in a dry run now come from the orchestrator. The release's dry run also predicted success for a
-	// replay that would be rejected.
+	// The reasons that a dry run prints now come from the orchestrator. In release 0.3.0, a dry run also predicted
+	// success for a replay that would be rejected.
 	{`^dead-letters replay (unknown --|partial --payload).*--dry-run`, `(left run 1 |detail: ).*`, "$1"},
 	{`^dead-letters replay rejected --assert-not-applied --dry-run`, `would be replayed|left|(run 1 |detail: |dead-letters: ).*`, "$1"},
 }

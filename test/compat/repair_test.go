@@ -21,8 +21,8 @@ func TestRepair_ReleaseSuppressesAReplacedEvent(t *testing.T) {
 	testReplacedEvent(t, second, second.bin("balance"), "")
 }
 
-// Repairing an event from before -type-from marks it as replaced under both its former and its present key.
-// Release 0.3.0 must then not apply the event either.
+// If an event was sent before -type-from was enabled, its receipt key has since changed. A repair marks the event
+// as replaced under both keys, so that release 0.3.0 does not apply the original event either.
 func TestRepair_ReleaseFollowsAMarkToThePresentKey(t *testing.T) {
 	begin(t)
 	examples := third.build(t, "examples", "./examples/orders", "./examples/balance")

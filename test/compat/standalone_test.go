@@ -113,7 +113,7 @@ func (s *system) spawn(binary string, args ...string) (kill func()) {
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), s.environment("worker")...), &output, &output
 	must(s.t, cmd.Start())
 	kill = sync.OnceFunc(func() {
-		_ = cmd.Process.Kill() // the end of the test may have killed it
+		_ = cmd.Process.Kill() // the process may already have been killed as the test ended
 		s.t.Logf("%s: %v\n%s", binary, cmd.Wait(), &output)
 	})
 	s.t.Cleanup(kill)

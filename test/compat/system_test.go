@@ -41,7 +41,7 @@ const handlers = `
     - { name: pay, request: { url: "${API}/pay", timeout: 10s }, idempotency: { honoured: true }, result: /id }
 `
 
-// polling declares handlers that release 0.1.0 cannot load.
+// polling declares a handler with a "poll:" section, which release 0.1.0 cannot load.
 const polling = `
 - type: report
   retry: { backoff: 1s..2s }

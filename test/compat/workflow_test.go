@@ -187,7 +187,7 @@ func TestRollingUpgrade_SignalsDoNotEndAReleasedHoldersLease(t *testing.T) {
 	timing := []string{"-lease=" + lease.String(), "-challenger-margin=" + margin.String()}
 	s := workflowSystem(t)
 	api := s.start(current, "orchestrator").HTTP
-	// With a concurrency of one, the busy holder receives no further message of its task.
+	// With one slot, the worker that holds the lease is busy, and receives no other message for the same task.
 	s.startWorkflows(third, "PATCH=", append(timing, "-id=holder", "-slots=1")...)
 	s.fail(map[string]int{"pay/long": slow})
 	s.submit(api, order("long", "flow", "wait"))

@@ -62,7 +62,7 @@ type programs struct {
 }
 
 func (p programs) command(name string, args ...string) *exec.Cmd {
-	path, _ := filepath.Abs(filepath.Join("../../bin", name)) // if this fails, starting the command reports the wrong path
+	path, _ := filepath.Abs(filepath.Join("../../bin", name)) // if Abs fails, so does starting the command
 	cmd := exec.Command(path, args...)
 	cmd.Dir, cmd.Env = p.dir, p.env
 	return cmd
@@ -229,7 +229,7 @@ func (b *browser) reloadUntil(selector, want string) {
 	b.t.Helper()
 	for b.text(selector) != want {
 		time.Sleep(100 * time.Millisecond)
-		b.do(chromedp.Reload()) // ends the loop when the tab times out
+		b.do(chromedp.Reload()) // fails the test once the browser tab times out, so the loop cannot run for ever
 	}
 }
 

@@ -60,7 +60,7 @@ func TestIncident(t *testing.T) {
 	s.ask(http.MethodDelete, s.control+"/control/rules/broken", "")
 	bulk := func(button, preview, result string) {
 		t.Helper()
-		b = open(t, s.page+"/dead-letters") // a new tab, because each has a three-minute timeout
+		b = open(t, s.page+"/dead-letters") // open a new browser tab, because a tab times out after three minutes
 		b.follow(button)
 		b.says("main [role=status]", preview)
 		b.shoot("bulk")

@@ -23,7 +23,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// The orchestrator's client ID and audience at the issuer.
+// The orchestrator's client ID and audience at the OpenID Connect issuer.
 const (
 	client   = "page"
 	audience = "api://oneeffect"

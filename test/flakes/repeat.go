@@ -32,7 +32,7 @@ type test struct {
 	hung         bool
 }
 
-// due returns how often the test runs in the next round.
+// due returns how many times to run the test in the next round. If count is positive, it is the total to reach.
 func (t *test) due(count int) int {
 	wanted, perRound := slowRuns, 1
 	if t.quick {
@@ -100,7 +100,8 @@ func underLoad(jobs int, tests []*test, f func(*test)) {
 
 // runProcess runs the test up to count times in one process. A panic ends the process early, and an example runs only once.
 func (t *test) runProcess(ctx context.Context, count int, timeout time.Duration) {
-	// The process reports its own timeout with a stack dump. The later deadline covers a hang in TestMain.
+	// The test binary reports its own timeout with a stack dump. This deadline is a minute later, and catches a
+	// hang in TestMain.
 	deadline, cancel := context.WithTimeout(ctx, timeout+time.Minute)
 	defer cancel()
 	start := time.Now()

@@ -30,7 +30,7 @@ func (t *test) headline() string {
 	return line
 }
 
-// report prints the failed tests and a line of totals. It reports whether a test ran and none failed.
+// report prints the failed tests and a line of totals. It returns true if at least one test ran and none failed.
 func report(tests []*test, out io.Writer) bool {
 	var quick, slow []int
 	var runs, failed, skipped, unreached int
@@ -56,7 +56,7 @@ func report(tests []*test, out io.Writer) bool {
 	return runs > 0 && failed == 0
 }
 
-// describeRuns states how many runs the tests of one kind reached.
+// describeRuns summarises how often each test of one kind ran, such as "12 quick (5 to 8 runs each)".
 func describeRuns(kind string, runs []int) string {
 	if len(runs) == 0 {
 		return "0 " + kind

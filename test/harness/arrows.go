@@ -137,7 +137,8 @@ func killed(ctx context.Context, d *demonstration) (sight, error) {
 	if d.lie != lieNoKill {
 		d.worker1.kill()
 	}
-	// Wait for both disconnections, so that a worker that is still running cannot pass for a dead one.
+	// Wait until the worker has disconnected from both Service Bus and Cosmos DB, so that a worker that is still
+	// running is not mistaken for a dead one.
 	gone, err := d.events.await(ctx, func(e event) bool { return e.Kind == "disconnected" && e.Client == worker1 })
 	if err != nil {
 		return sight{}, fmt.Errorf("wait for worker 1 to disconnect from Service Bus: %w", err)

@@ -2,13 +2,13 @@ package harness
 
 import "time"
 
-// scaleRule models how KEDA and the Horizontal Pod Autoscaler choose the number of workers for a queue. KEDA
-// alone scales between zero and one.
+// scaleRule models how KEDA and the Horizontal Pod Autoscaler choose the number of workers for a queue. Scaling
+// between zero workers and one is done by KEDA alone.
 type scaleRule struct {
 	target   int           // target queue length per worker
 	most     int           // maximum number of workers
 	cooldown time.Duration // how long the queue must be empty before scaling to zero
-	settle   time.Duration // stabilisation window: scale in only as far as the highest recommendation in it
+	settle   time.Duration // stabilisation window: never scale below the highest worker count recommended within it
 }
 
 // scaleMemory is the state that the autoscaler carries from one decision to the next.
@@ -17,7 +17,7 @@ type scaleMemory struct {
 	asked  []scaleAsk
 }
 
-// scaleAsk is the number of workers that one decision recommended.
+// scaleAsk is the number of workers that the autoscaler recommended at one time.
 type scaleAsk struct {
 	at      time.Time
 	workers int

@@ -68,7 +68,7 @@ func crash(ctx context.Context, bin string, args []string, stdout, stderr io.Wri
 	return errors.Join(r.closeRecord(), r.conclude(ctx, len(chosen)))
 }
 
-// crashing is the state of one run of the crash matrix.
+// crashing is the state of one run of all crash test cases.
 type crashing struct {
 	bin    string
 	folder string

@@ -60,7 +60,7 @@ type stage struct {
 	gateway *httptest.Server // a proxy for the downstream; set only if the handler polls
 
 	victim    *child
-	held      bool   // the crash point's rule holds the operation instead of dropping it
+	held      bool   // at the crash point, the emulator blocks the operation instead of dropping it
 	successor string // name of the process that replaces the process under test, once started
 	asked     chan error
 	claim     claim.Claim // the final claim
@@ -237,7 +237,7 @@ func (s *stage) armFirst(ctx context.Context) error {
 }
 
 // arm adds the fault rule for the crash point. If the process is meant to survive and notice a lost response, the
-// rule drops the response. Otherwise it blocks the operation until the method strike releases it.
+// rule drops the response. Otherwise the rule blocks the operation until stage.strike lets it continue.
 func (s *stage) arm(ctx context.Context) error {
 	p := s.cell.point
 	r := rule{Name: pointRule, Match: p.at, When: "before", Do: "hold", Late: p.late, Nth: p.nth}

@@ -76,8 +76,8 @@ const (
 // reservationKey returns the event key by which the projector deduplicates the reservation.
 func reservationKey(sku string) string { return "inventory:" + sku + ":2" }
 
-// sendReservation sends the initial stock count and waits for it. Only then does it add the crash point's
-// rule and send the reservation.
+// sendReservation sends the initial stock count and waits until that message is settled. Only then does it arm the
+// fault rule that causes the crash, and send the reservation event.
 func (s *stage) sendReservation(ctx context.Context) error {
 	topic, err := s.bus.Sender(inventory.Topic)
 	if err != nil {

@@ -89,7 +89,7 @@ func allowed(t *testing.T, column string) map[mode][]outcome {
 	return of
 }
 
-// never lists the rows that need no SIGKILL test case, because they test another signal.
+// never lists the rows of the crash matrix that need no SIGKILL test case, because they test another signal.
 var never = []string{"paused past the lease around the call, then resumed", "renewal in flight at SIGTERM"}
 
 // The crash matrix has exactly the rows of the table in doc.go, and each test case expects an outcome that its row
@@ -145,7 +145,7 @@ func gaps(row string, may map[mode][]outcome, have []cell) []string {
 		}
 	}
 	for m := range may {
-		if len(may) < len(modes) && !with[m] { // the entry names modes such as "paused", so each needs a test case
+		if len(may) < len(modes) && !with[m] { // If the documentation names particular modes, such as "paused", each of them needs a test case.
 			problems = append(problems, fmt.Sprintf("no cell is %s", m))
 		}
 	}

@@ -45,8 +45,8 @@ var queryRows = []crossing{
 	},
 }
 
-// collection returns the URL path to which the handler posts. The created resource is always this path plus "/1001",
-// because each test case has a new downstream, whose numbers start there.
+// collection returns the URL path to which the handler posts. The created resource is always this path plus
+// "/1001", because each test case has a new downstream, which numbers resources from 1001.
 func (s *stage) collection() string {
 	if s.cell.isKeyed {
 		return "/customers"
@@ -54,8 +54,8 @@ func (s *stage) collection() string {
 	return "/letters"
 }
 
-// declareHandlers returns the test case's handlers.yaml. For a poll it starts a gateway that turns the
-// downstream's successes into 202.
+// declareHandlers returns the test case's handlers.yaml. If the case tests polling, it also starts a proxy that
+// turns the downstream's successful POST responses into 202 Accepted.
 func (s *stage) declareHandlers() []byte {
 	base, query := "${PRINT_URL}", `lookup: { url: "URL/1001", found: '.status == 200' }`
 	switch {

@@ -95,7 +95,7 @@ func (s *stage) succeed(ctx context.Context) error {
 	return err
 }
 
-// takenOver waits until the successor has finished the work of the process under test.
+// takenOver waits until a second process has finished the work of the process under test.
 func (s *stage) takenOver(ctx context.Context) error {
 	var last func(event) bool
 	left := func([]event) bool { return false }
@@ -159,7 +159,8 @@ func (s *stage) pause(ctx context.Context) error {
 	return s.end(ctx, s.victim)
 }
 
-// terminate sends SIGTERM to the process under test before it releases the held operations.
+// terminate sends SIGTERM to the process under test, releases the operations that fault rules are blocking, and
+// waits for the process to exit.
 func (s *stage) terminate(ctx context.Context) error {
 	if err := s.victim.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		return err

@@ -68,7 +68,7 @@ func unknown(effects int) outcome {
 	return outcome{Effects: effects, Status: string(execution.Failed), Failures: 1, Runs: 1, DeadLetters: []string{message.OutcomeUnknown}}
 }
 
-// ends holds the expected outcome of a crash point for each mode.
+// ends holds the expected outcome of a crash point for each way of disrupting the process, such as SIGKILL.
 type ends map[mode]outcome
 
 func all(o outcome, of ...mode) ends {
@@ -96,7 +96,7 @@ type cell struct {
 	want    outcome
 }
 
-// name returns the name that -cells matches.
+// name returns the test case's name, by which the -cells flag selects it.
 func (c cell) name() string {
 	parts := []string{c.titled()}
 	if kind := c.kind(); kind != noHandler {
@@ -105,7 +105,7 @@ func (c cell) name() string {
 	return strings.Join(append(parts, string(c.mode)), " / ")
 }
 
-// titled returns the row's title, followed by c.how if that is set.
+// titled returns the name of the test case's crash point, and how the point is reached if there are several ways.
 func (c cell) titled() string {
 	if c.how == "" {
 		return c.row

@@ -34,17 +34,18 @@ var demoWorker = []string{
 
 var demoOrchestrator = []string{
 	"-lock=5s", "-settle-timeout=500ms", "-store-timeout=2s", "-grace=8s", "-lease=3s", "-challenger-margin=1s",
-	"-relay-age=3m", // so that the execution keeps its first ETag until it completes, even on a slow machine
+	"-relay-age=3m", // Keep the outbox relay from changing the execution's ETag before the task completes, even on a slow machine.
 }
 
-// Timeouts for the whole demo, for one step (arrow) of its sequence diagram, and for a step after one was missed.
+// Timeouts for the whole demo, for one step (an arrow in its sequence diagram), and for each remaining step once
+// an expected step has failed to occur.
 const (
 	demoBound       = 28 * time.Second
 	arrowBound      = 9 * time.Second // covers the 5 s message lock, and worker 2's wait for the lease to expire
 	arrowBoundAfter = time.Second
 )
 
-// The values of -lie: defects that the demo must detect.
+// The values of the flag -lie. Each injects a defect that the demo must detect.
 const (
 	lieForgetful    = "downstream-forgets-keys"
 	lieNoKill       = "nobody-is-killed"

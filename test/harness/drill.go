@@ -25,7 +25,7 @@ const (
 	drillRate   = 4 // tasks per second
 	drillFor    = 30 * time.Second
 	drillPoll   = 2 * time.Second
-	drillBound  = 100 * time.Second // timeout of one round
+	drillBound  = 100 * time.Second // timeout of one scale-out scenario (a round) of the drill
 	evictions   = 2                 // busy workers to kill at the maximum replica count
 	drillSlots  = "-slots=2"
 	lengthBound = 10 * time.Second
@@ -40,8 +40,8 @@ var drillRule = scaleRule{target: 8, most: 8, cooldown: loadGrace, settle: 5 * t
 // autoscaler.
 const takeoverBound = max(loadLock, loadLease+loadMargin+time.Second) + max(loadBusy, time.Second) + drillPoll
 
-// drill scales workers out during a downstream outage. On new emulators, it then scales them out
-// and in, first with SIGTERM and then with SIGKILL.
+// drill tests autoscaling. It first adds workers during a downstream outage. On new emulators, it then adds and
+// removes workers, stopping them first with SIGTERM and then with SIGKILL.
 func drill(ctx context.Context, bin string, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("local drill", flag.ContinueOnError)
 	flags.SetOutput(stderr)
@@ -87,7 +87,7 @@ type round struct {
 	name   string
 	signal syscall.Signal // sent to a worker to scale in
 	peak   int
-	evict  int // busy workers that are still to be killed at the peak
+	evict  int // how many busy workers are still to be killed at the peak
 }
 
 func (d *drilling) run(ctx context.Context) error {
@@ -233,7 +233,7 @@ func (d *drilling) dismiss(by syscall.Signal) string {
 	return w.name
 }
 
-// conclude checks and prints the counts and the takeover times.
+// conclude checks that no effect was lost or doubled. It also checks how long takeovers took, and prints the results.
 func (d *drilling) conclude(ctx context.Context) error {
 	counted, err := d.count(ctx)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	outageLength = 15 * time.Second // ends between the circuit breaker's second and third trial call
+	outageLength = 15 * time.Second // the outage ends between the circuit breaker's second and third trial call
 	outageRate   = 5                // tasks per second
 
 	// outageHandlers declares only one task type. With a second, healthy type, workers would keep receiving and
@@ -31,8 +31,8 @@ const (
 	minTrialInterval, maxTrialInterval = 5 * time.Second, 5 * time.Minute
 )
 
-// outageRound scales out while the downstream of a non-idempotent handler is down, and checks
-// the number of dead letters. It requires emulators that have run no other round.
+// outageRound adds workers while the downstream of a non-idempotent handler is down, and checks the number of dead
+// letters. It requires fresh emulators, on which no other round of the drill has run.
 func (d *drilling) outageRound(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, drillBound, fmt.Errorf("the outage round timed out after %v", drillBound))
 	defer cancel()
@@ -111,9 +111,9 @@ func (d *drilling) scaleDuringOutage(ctx context.Context) (time.Time, error) {
 type outageCount struct {
 	shared      bool // a worker stored the outage in Cosmos DB
 	deadLetters int
-	earlyCalls  int // calls that started before the breaker was shared
-	intervals   int // the circuit breaker's intervals, each allowing one trial call, that started in the outage
-	added       int // workers that started during the outage (after it was stored, if it was)
+	earlyCalls  int // calls that started before a worker stored the outage in Cosmos DB
+	intervals   int // how many trial intervals of the circuit breaker started during the outage; each allows one call
+	added       int // workers that started during the outage; if shared is set, only those that started after it was stored
 }
 
 // countOutage counts what happened during an outage, which lasted from the first call until the given time. A call
@@ -123,7 +123,7 @@ type outageCount struct {
 func countOutage(events []event, restored time.Time) outageCount {
 	var c outageCount
 	var since time.Time
-	started := map[string]time.Time{} // by worker: its first request for ~paused, the item that lists outages
+	started := map[string]time.Time{} // started has the time of each worker's first request for "~paused", the Cosmos DB item that lists outages.
 	for _, e := range events {
 		switch {
 		case e.Kind == "dead-lettered" && e.Entity == message.Tasks:

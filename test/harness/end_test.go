@@ -132,7 +132,8 @@ func TestStop_SIGKILLLeavesNoProcess(t *testing.T) {
 	s.wantEnded(syscall.SIGKILL)
 }
 
-// The first interrupt waits for a worker that does not exit. The second ends every process at once.
+// After one interrupt signal, the harness waits for a worker that does not exit. A second signal ends every
+// process at once.
 func TestStop_SecondInterruptExitsAtOnce(t *testing.T) {
 	t.Parallel()
 	s := stand(t)

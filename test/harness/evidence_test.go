@@ -96,7 +96,8 @@ func verifyRun(t *testing.T, taskctl, dir string) {
 	}
 }
 
-// withoutVersionRule returns a directory of binaries in which taskctl's projector applies stale versions.
+// withoutVersionRule returns a directory of binaries with a deliberate bug: taskctl's projector applies an event
+// even if its version is not newer than the stored item's.
 func withoutVersionRule(t *testing.T, good string) (bin string) {
 	t.Helper()
 	bin = buildBroken(t, "./cmd/taskctl", map[string][2]string{

@@ -18,7 +18,7 @@ func holdFolder(path string) (release func(), err error) {
 		return nil, fmt.Errorf("lock the log directory: %w", err)
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		_ = f.Close() // this process did not get the lock
+		_ = f.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
 			return nil, fmt.Errorf("another run has its logs in %s: stop it with Ctrl-C, or set different values for -dir, -data, -amqp, -cosmos, -downstream, -control, -api and -projector", path)
 		}

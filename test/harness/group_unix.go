@@ -16,7 +16,7 @@ func inGroupOfItsOwn(cmd *exec.Cmd) {
 }
 
 // stopped sends SIGSTOP and waits until the child has stopped. The signal takes effect only when the child is
-// next scheduled, and the child may do a lot until then. This does not disturb the Wait call in watch.
+// next scheduled, and the child may do a lot until then. This wait does not interfere with a concurrent cmd.Wait.
 func (c *child) stopped() error {
 	if err := c.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		return fmt.Errorf("pause %s: %w", c.name, err)

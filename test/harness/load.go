@@ -62,7 +62,7 @@ type crew struct {
 	*system
 	handlers    string
 	workerFlags []string
-	log         *controller // reads the emulators' event log, only on behalf of the field tally
+	log         *controller // reads the emulators' event log; use it only to update tally
 	rules       *controller
 	tally       *tally
 	hired       int

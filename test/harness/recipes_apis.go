@@ -13,7 +13,7 @@ type recipeAPI struct {
 	taskType string
 	effects  int    // expected effects per task
 	ref      string // expected result reference
-	failures string // the states in the API's OpenAPI file that are final and have no effect
+	failures string // the final states, in the API's OpenAPI file, that mean that nothing was applied
 	serve    func(standInRequest) (status int, body string)
 	traits   recipeTraits
 }

@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// gatewayBodies are the values of "gateway" in the emulator's fault rules.
+// gatewayBodies are the kinds of error body that the emulator can return as if from an API gateway.
 var gatewayBodies = []string{"json", "json-error", "html", "empty"}
 
 // gatewayError is a response that the gateway writes in place of the API's. The zero value is no error.
@@ -32,10 +32,10 @@ func (e gatewayError) transient() bool {
 	return e.status != http.StatusForbidden && e.status != http.StatusProxyAuthRequired
 }
 
-// gatewayFault is the errors that the gateway injects into one task. Each affects only the
-// first request to a URL.
+// gatewayFault lists the error responses that the test's gateway injects into one task. Each error affects only
+// the first request to a URL.
 type gatewayFault struct {
-	before gatewayError // returned for a call, which does not reach the API
+	before gatewayError // returned instead of forwarding a call to the API
 	after  gatewayError // returned for a call that the API has handled
 	read   gatewayError // returned for a poll or lookup, which does not reach the API
 }
@@ -52,8 +52,8 @@ func (g gatewayFault) name() recipeFault {
 	return recipeFault(name)
 }
 
-// gatewayErrors returns three errors for each status. Two have the JSON bodies, which a recipe's conditions can
-// parse. The third alternates between an HTML and an empty body.
+// gatewayErrors returns three error responses for each status. Two have JSON bodies, which the jq expressions in a
+// recipe's YAML can read. The third alternates between an HTML and an empty body.
 func gatewayErrors(statuses ...int) (all []gatewayError) {
 	for i, status := range statuses {
 		for _, body := range []string{gatewayBodies[0], gatewayBodies[1], gatewayBodies[2+i%2]} {
@@ -87,7 +87,7 @@ func (api recipeAPI) gatewayFaults() (faults []gatewayFault) {
 	return faults
 }
 
-// recordedResponse is a response of the emulator's gateway, which the fake API repeats.
+// recordedResponse is a simulated API gateway error, captured from the emulator so that the fake API can return it.
 type recordedResponse struct {
 	status int
 	header http.Header
@@ -126,7 +126,7 @@ func (r *recipeRun) recordGateway(ctx context.Context, g gatewayFault) (map[gate
 	return responses, nil
 }
 
-// playGateway runs one task behind the gateway.
+// playGateway runs one task whose downstream is behind a simulated API gateway with the fault g.
 func (r *recipeRun) playGateway(ctx context.Context, g gatewayFault) error {
 	responses, err := r.recordGateway(ctx, g)
 	if err != nil {
@@ -151,7 +151,8 @@ type gateway struct {
 	reads     int             // polls and lookups that got an error
 }
 
-// intercept returns the error for a request, if any, and whether the request reaches the API.
+// intercept returns the error response that the gateway injects for r, or nil. It also reports whether r reaches
+// the API.
 func (g *gateway) intercept(r *http.Request) (_ *recordedResponse, forwarded bool) {
 	target := r.Method + " " + r.URL.Path
 	if g == nil || g.seen[target] || isTokenRequest(r) {
@@ -180,7 +181,8 @@ func (r *recordedResponse) write(w http.ResponseWriter) {
 	_, _ = w.Write(r.body) // the worker notices a failed write
 }
 
-// checkGateway checks that a task that ran behind the gateway has a status and result that match its effects.
+// checkGateway checks a task whose calls passed through the simulated faulty gateway: the execution's status and
+// result must match the downstream's effects.
 func (s *standIn) checkGateway(e execution.Execution) error {
 	g, completed := s.gateway, e.Status == execution.Completed
 	var problem string
@@ -203,7 +205,8 @@ func (s *standIn) checkGateway(e execution.Execution) error {
 	return fmt.Errorf("%s: %s with %d of %d effects, result %+v and failure %+v", problem, e.Status, s.effects, s.api.effects, e.Result, e.Failure)
 }
 
-// mustComplete reports whether a retry, a poll or a lookup can overcome the gateway's errors.
+// mustComplete reports whether the task must complete despite the gateway's errors, because a retry, a poll or a
+// lookup can overcome them.
 func (s *standIn) mustComplete() bool {
 	g := s.gateway
 	if g.before.status != 0 {

@@ -30,7 +30,7 @@ func (api recipeAPI) faults() []recipeFault {
 	return append(faults, lostResponse, killedWorker)
 }
 
-// failure returns the state that the API is to report, if any.
+// failure returns the failure state that the fake API must report. ok is false if the fault names no such state.
 func (f recipeFault) failure() (state string, ok bool) {
 	return strings.CutPrefix(string(f), string(rejection)+"-")
 }

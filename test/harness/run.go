@@ -24,7 +24,7 @@ Commands:
 
 Run "local COMMAND -h" for a command's flags`
 
-// Run executes the subcommand in args with the binaries next to the current one.
+// Run executes the subcommand in args. It looks for the services' binaries in the directory of the running binary.
 func Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if len(args) == 0 {
 		return errors.New("missing command\n\n" + usage)

@@ -29,8 +29,8 @@ type soakPlan struct {
 	overload float64 // the load as a multiple of the namespace's capacity; if 0, the field rate sets the load
 }
 
-// maxUnderWay limits the number of unfinished tasks. drainBound is how long they may take to finish after the
-// load stops. It is many times what a task needs whose worker was killed at the last moment.
+// maxUnderWay limits the number of unfinished tasks. drainBound is how long they may take to finish after the load
+// stops. That is ample even for a task whose worker was killed at the last moment.
 const (
 	maxUnderWay = 400
 	drainBound  = 3 * time.Minute
@@ -274,7 +274,7 @@ func (s *soaking) missing() []error {
 	return none
 }
 
-// fault is a rule that fires at random, and the kind under which it is counted.
+// fault is an emulator fault rule that fires at random. kind is the name under which its firings are counted.
 type fault struct {
 	rule
 	kind string

@@ -21,7 +21,7 @@ const (
 
 func (p soakPlan) overloaded() bool { return p.overload > 0 }
 
-// capacity is how many tasks a second the namespace's credits allow.
+// capacity returns how many tasks per second the Service Bus namespace can carry before it throttles.
 func (p soakPlan) capacity() float64 { return float64(p.credits) / taskCredits }
 
 // settings returns the entity configuration and flags for the soak test. An overload run uses the default timeouts
@@ -38,7 +38,7 @@ func (p soakPlan) settings() settings {
 }
 
 // probability scales a fault's probability so that an overload run has as many faults per second as a normal
-// soak. Otherwise no link would last a second.
+// soak test. Otherwise faults would drop every AMQP link within a second.
 func (p soakPlan) probability(f fault) float64 {
 	if !p.overloaded() || f.kind == slow {
 		return f.Probability

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// The size of the standalone check, for each format.
+// The numbers of messages, orders and kills with which standalone mode is tested, for each message format.
 const (
 	checkMessages = 1000
 	checkOrders   = checkMessages * 4 / 5
@@ -115,7 +115,7 @@ func runIn(ctx context.Context, dir string, env []string, command ...string) err
 type formatCheck struct {
 	*system
 	module, format string
-	victims        chan string // workers that wait for a response and are to be killed
+	victims        chan string // the workers to kill while they wait for the downstream's response
 
 	mu      sync.Mutex
 	calls   int
@@ -123,8 +123,8 @@ type formatCheck struct {
 	effects map[string]int // the number of shipments, by order id
 }
 
-// ServeHTTP ships an order once per idempotency key. After some of the effects it has
-// the caller killed instead of responding.
+// ServeHTTP ships an order once per idempotency key. After some shipments it sends no response, and has the
+// calling worker killed.
 func (c *formatCheck) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var order struct{ OrderID string }
 	body, err := io.ReadAll(r.Body)

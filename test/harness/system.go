@@ -135,7 +135,7 @@ type links struct {
 	bus   *servicebus.Client
 }
 
-// connect opens both clients. Call disconnect even if it fails.
+// connect opens the Cosmos DB and Service Bus clients. Call disconnect even if connect fails.
 func (l *links) connect(ctx context.Context, s *system) (err error) {
 	if l.store, err = s.database(ctx); err != nil {
 		return err
@@ -178,7 +178,7 @@ func (s *system) stopOthers() {
 	stopping.Wait()
 }
 
-// failed returns an error as soon as a child exits, or nil when ctx is done.
+// failed waits until a child process exits, and returns an error. It returns nil if ctx is done first.
 func (s *system) failed(ctx context.Context) error {
 	first := make(chan *child, len(s.children))
 	for _, c := range s.children {

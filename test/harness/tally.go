@@ -233,7 +233,7 @@ type sum struct {
 	lost, doubled  int // among all tasks
 
 	dead            map[string]int // dead-lettered non-idempotent tasks, by reason
-	deadWith        int            // how many of them had an effect
+	deadWith        int            // how many of the dead-lettered non-idempotent tasks had an effect
 	twice           int            // executions that finished more than once
 	wrong           []string       // descriptions of the first problems found
 	keyed           map[string]int // effects of each idempotent task

@@ -84,8 +84,8 @@ func TestTally_ReportsLostAndDoubledTasks(t *testing.T) {
 	}
 }
 
-// A task that is dead-lettered as OutcomeUnknown is counted separately. It may have no effect or one, but two
-// count as doubled.
+// A task that is dead-lettered as OutcomeUnknown is counted separately. It may have no effect or one. Two effects
+// count as a duplicate.
 func TestTally_CountsDeadLettersSeparately(t *testing.T) {
 	for effects, doubled := range map[int]int{0: 0, 1: 0, 2: 1} {
 		tally := newTally()

@@ -48,7 +48,7 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	w.Header().Set("Content-Type", "application/x-protobuf")
 }
 
-// watchDemo starts a receiver, and returns the environment that makes the demo's processes export to it.
+// watchDemo starts an OTLP trace receiver, and returns the environment that makes the demo's processes export to it.
 func watchDemo(t *testing.T) (r *receiver, env []string) {
 	t.Helper()
 	r = &receiver{spans: map[string][]*tracespb.Span{}}

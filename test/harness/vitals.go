@@ -28,7 +28,7 @@ type vitals struct {
 // vital is one sample of a process's resource use.
 type vital struct {
 	after      time.Duration
-	goroutines float64 // not counting the goroutines in the next field
+	goroutines float64 // all goroutines except those counted in renewals
 	renewals   float64 // SDK goroutines that renew a link's token; see ofRenewal
 	heap       float64 // live heap bytes after a garbage collection
 	resident   float64 // resident set size in bytes
@@ -137,7 +137,8 @@ func numberIn(profile []byte, number string) (float64, error) {
 // goroutines behind.
 const ofRenewal = "azservicebus/internal.(*Namespace).startNegotiateClaimRenewer."
 
-// goroutinesIn counts the goroutines in a profile, with token renewals counted separately.
+// goroutinesIn counts the goroutines in a pprof profile. Those with which the Service Bus SDK renews its access
+// tokens are counted separately, because the SDK leaks some.
 func goroutinesIn(profile []byte) (others, renewals float64, err error) {
 	total, err := numberIn(profile, `^goroutine profile: total (\d+)`)
 	if err != nil {

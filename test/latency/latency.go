@@ -21,7 +21,7 @@ func (l *Line) Set(roundTrip time.Duration) { l.roundTrip.Store(int64(roundTrip)
 // Accepted returns how many connections Proxy has accepted.
 func (l *Line) Accepted() int { return int(l.accepted.Load()) }
 
-// Wrap delays a client's connection. It works in a testing/synctest bubble.
+// Wrap returns a connection to server with added network latency. It works in a testing/synctest bubble.
 func (l *Line) Wrap(server net.Conn) net.Conn {
 	client, near := net.Pipe()
 	go l.relay(near, server)
@@ -86,7 +86,7 @@ func (l *Line) relay(client, server net.Conn) {
 	})
 	for p := range packets {
 		time.Sleep(time.Until(p.due))
-		_, _ = client.Write(p.data) // the other direction notices a closed client
+		_, _ = client.Write(p.data) // if the client has closed, the goroutine that reads from it notices
 	}
 	_ = client.Close()
 	copying.Wait()

@@ -24,7 +24,8 @@ func (m *model) pendingStep(s *state, w int) (step message.Step, i uint8, ok boo
 // keys is a set of idempotency keys, as the downstream distinguishes them.
 type keys uint16
 
-// keyOf returns the key of a step's request; the empty set if it has none.
+// keyOf returns a set that holds the idempotency key of a step's request. The set is empty for a step without a
+// key.
 func keyOf(step message.Step, view record) keys {
 	if !step.Keyed {
 		return 0
@@ -171,8 +172,8 @@ func (m *model) lookUp(s state, w int) {
 	}
 }
 
-// unknown handles a call with an unknown outcome. Like the methods notApplied and rejected, it mirrors
-// journal.Decide. If the task is retried, the claim is released with the write given in the last argument.
+// unknown models what journal.Decide does after a call with an unknown outcome. release is the write that releases
+// the claim if the task is retried.
 func (m *model) unknown(t *state, w int, release op) {
 	step, _, _ := m.pendingStep(t, w)
 	switch view := m.records.list[t.slot[w].view]; {

@@ -17,7 +17,7 @@ func (m *model) publish(s state, w int) {
 	m.fault(s, "cannot publish:", w, func(t *state) { t.slot[w].phase, t.slot[w].op, t.slot[w].view = scheduling, noOp, 0 })
 }
 
-// event puts the claim's result in flight to the orchestrator.
+// event publishes the claim's result as an event, which the orchestrator has yet to receive.
 func (s *state) event(r record) {
 	switch {
 	case r.status == claim.StatusCompleted && s.doneEvent != 0 && s.doneEvent != r.fence,
@@ -89,7 +89,7 @@ func (m *model) settle(s state, w int) {
 	}
 }
 
-// elapse emits the steps that the passing of time causes.
+// elapse emits the state transitions that are caused by time alone, such as the expiry of a lease.
 func (m *model) elapse(s state) {
 	cur := m.records.list[s.cur]
 	if cur.status == claim.StatusInProgress && !cur.released && !s.stale && !m.trusted(&s, cur.owner) {
@@ -132,8 +132,8 @@ func (m *model) trusted(s *state, owner name) bool {
 	return (owner == worker1 || owner == worker2) && s.slot[owner-1].trust
 }
 
-// inFlight reports whether a request has been sent or is about to be. The model assumes that this
-// lasts less than the key window's margin and the wait before an operator acts.
+// inFlight reports whether a downstream request is in flight or about to be sent. The model assumes that a request
+// finishes within the key window's safety margin, and before an operator acts on the task.
 func (s *state) inFlight() bool {
 	return s.slot[0].phase == calling || s.slot[1].phase == calling ||
 		s.sentWithKey != [2]keys{} || s.sentWithoutKey[0] > 0 || s.sentWithoutKey[1] > 0
@@ -171,7 +171,7 @@ func (m *model) apply(t *state, next id) {
 	t.slot[0].fresh, t.slot[1].fresh = false, false
 }
 
-// land emits late arrivals: writes at Cosmos DB and requests at the downstream.
+// land emits the states in which a delayed write reaches Cosmos DB, or a delayed request reaches the downstream.
 func (m *model) land(s state) {
 	for i, l := range s.late {
 		if l != 0 {

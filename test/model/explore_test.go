@@ -18,12 +18,13 @@ import (
 const (
 	maxMessages = 3
 	maxRuns     = 2
-	maxStarts   = 3 // claim.Policy.MaxStarts
-	maxTries    = 2 // message.Declaration.Attempts
+	maxStarts   = 3 // a task fails after this many attempts have lost their lease
+	maxTries    = 2 // how many calls with an unknown outcome a task may make
 	maxCount    = 2 // the queue's MaxDeliveryCount
 )
 
-// model is one exploration: the rules, each worker's handler, and the limits.
+// model is one search of the state space: the protocol's rules, each worker's handler, and the limits on
+// faults and deliveries.
 type model struct {
 	rules    rules
 	declared [2]message.Declaration
@@ -130,7 +131,7 @@ func newModel(r rules, first, second message.Declaration) *model {
 	}
 }
 
-// within sets the limits of one exploration.
+// within limits the faults and the deliveries that the model explores, and allows one resend of the task.
 func (m *model) within(faults, deliveries int) *model {
 	m.maxFaults, m.maxDeliveries, m.maxRedispatch = uint8(faults), uint8(deliveries), 1
 	return m
@@ -145,8 +146,8 @@ func (m *model) emit(t state, what string, who int) {
 	m.emitted(t, action{what, who})
 }
 
-// fault emits a step that needs a fault, an operator action or a long wait. Each counts against
-// maxFaults.
+// fault emits a transition of the model that needs a fault, an operator action or a long wait. One explored path has
+// at most maxFaults such transitions.
 func (m *model) fault(s state, what string, who int, change func(t *state)) {
 	if m.faultless || s.faults >= m.maxFaults {
 		return
@@ -343,8 +344,8 @@ func (m *model) trace(known *table[state], n int) string {
 	return b.String()
 }
 
-// checkLiveness follows fair, fault-free steps from a state in which both workers are idle. Each
-// handler version must be able to finish the task alone. If one cannot, it returns that path.
+// checkLiveness checks that the task can finish without further faults, from a state in which both workers are
+// idle. Each worker's handler version must be able to finish it alone. On failure, it returns the steps taken.
 func (m *model) checkLiveness(s state, finishes map[state]struct{}) (path []string, violated violation) {
 	for w := range s.slot {
 		if path, violated := m.checkLivenessOf(s, w, finishes); path != nil {
@@ -354,7 +355,8 @@ func (m *model) checkLiveness(s state, finishes map[state]struct{}) (path []stri
 	return nil, noViolation
 }
 
-// maxLivenessSteps limits a liveness check, which needs only a few deliveries.
+// maxLivenessSteps is the most model steps in one check that a task can still finish. Finishing needs only a few
+// deliveries.
 const maxLivenessSteps = 200
 
 func (m *model) checkLivenessOf(s state, w int, finishes map[state]struct{}) (path []string, violated violation) {
@@ -366,7 +368,8 @@ func (m *model) checkLivenessOf(s state, w int, finishes map[state]struct{}) (pa
 	m.maxDeliveries, m.maxRedispatch, m.deliveryCost, m.faultless = 1, 1, 0, true
 	s.faults, s.redispatch, s.slot[0].deliveries, s.slot[1].deliveries = 0, 0, 0, 0
 	s.prev = 0 // replicas catch up
-	// Use up the other worker's deliveries, so that only w continues. The cached states then also differ by w.
+	// Use up the other worker's deliveries, so that only worker w continues. This also keeps the two workers'
+	// states distinct in the finishes cache.
 	s.slot[1-w].deliveries = 1
 	type step struct {
 		action action
@@ -399,7 +402,7 @@ func (m *model) checkLivenessOf(s state, w int, finishes map[state]struct{}) (pa
 	return path, cmp.Or(s.violation, neverFinishes)
 }
 
-// fair returns the next step if nothing goes wrong.
+// fair returns the model's next state, and the action that leads to it, if no fault occurs.
 func (m *model) fair(s state, w int) (next state, taken action, ok bool) {
 	m.emitted = func(t state, a action) {
 		if !ok && t != s {

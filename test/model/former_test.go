@@ -52,7 +52,7 @@ type formerProcess struct {
 	standalone.Claims
 	standalone.Bus
 
-	proceed       chan bool     // receives true for the next request, or false for a crash; nil if the process runs alone
+	proceed       chan bool     // true lets the process make its next request, false crashes it; nil if it runs alone
 	paused        chan struct{} // the process sends on it before each request, and when it is done
 	responses     string        // everything that the process has observed, which determines what it does next
 	crashed, done bool
@@ -71,7 +71,8 @@ func (w *formerWorld) start(run func(*formerProcess)) *formerProcess {
 	return p
 }
 
-// request waits until the search lets the process make its next request.
+// request pauses the process until the search of interleavings picks it to run next, and then calls do. It fails
+// if the search has crashed the process instead.
 func (p *formerProcess) request(do func() (response string)) error {
 	if p.proceed != nil && !p.crashed {
 		p.paused <- struct{}{}
@@ -229,7 +230,8 @@ func (p *formerProcess) sendSignals() {
 	}
 }
 
-// formerMove is one event that the search can choose to happen next.
+// formerMove is an event that the test can make happen next: a request by the worker or by the signal's sender, or
+// the worker's crash.
 type formerMove int
 
 const (
@@ -238,8 +240,8 @@ const (
 	workerCrashes
 )
 
-// play runs the worker and the sender until both finish, and returns a violation or "". At each step, the callback
-// picks one of the possible moves.
+// play runs the worker and the sender of signals until both finish, and returns the violated rule or "". At each
+// step, choose picks which of the possible moves happens next.
 func (c formerCase) play(t *testing.T, choose func(state string, moves []formerMove) formerMove) string {
 	w := &formerWorld{formerCase: c, t: t, claims: map[string]claim.Stored{}}
 	alone := &formerProcess{formerWorld: w}

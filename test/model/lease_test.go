@@ -41,10 +41,10 @@ type leaseState struct {
 	violation violation
 }
 
-// leaseRules are what a mutant can replace.
+// leaseRules are the parts of the lease logic that a mutation test can replace with faulty versions.
 type leaseRules struct {
 	stored func(c claim.Claim, etag claim.ETag, written, now time.Time) claim.Stored
-	write  func(*claim.Claim) // alters a write of the orchestrator
+	write  func(*claim.Claim) // alters the claim that the orchestrator writes
 }
 
 var productLease = leaseRules{stored: claim.NewStored, write: func(*claim.Claim) {}}

@@ -20,7 +20,8 @@ type mutant struct {
 	want        violation
 }
 
-// explore runs the search with the mutant's rule and handler versions, and at most maxFaults faults.
+// explore searches the model's states with the mutant's deliberate bug, its pair of handler versions, and at most
+// maxFaults faults.
 func (mu mutant) explore(t *testing.T, maxFaults int) report {
 	t.Helper()
 	for _, d := range deploys {

@@ -59,7 +59,7 @@ func (m *model) mark(s state) {
 		t.unsentRun, t.markSent = 0, false
 		m.emit(t, "a marked task is sent, and its mark cleared", noWorker)
 	}
-	// The mark is gone, so a sender that tries to clear it later changes nothing.
+	// The execution's unsent mark is removed here, so a stalled sender that clears it later changes nothing.
 	s.unsentRun, s.markSent, s.lateClear = 0, false, false
 	if m.rules.exchangesMark {
 		s.outbox = s.run
@@ -125,8 +125,8 @@ func (m *model) reconcile(s state) {
 	}
 }
 
-// runExamine carries out claim.Examine. Its result is modelled as an event, which updates the execution in a later
-// step. If the orchestrator crashes, the execution is not updated.
+// runExamine models the orchestrator's check of a claim (claim.Examine). The result is modelled as an event, which
+// updates the execution in a later step. If the orchestrator crashes, the execution is not updated.
 func (m *model) runExamine(s state, in examineInput, what string) {
 	result := m.examine(in)
 	t := s
@@ -191,7 +191,7 @@ func (m *model) operator(s state) {
 			}
 		}
 		r := m.records.list[s.cur]
-		// The operator has found the failed step's effect, or repeats an earlier request.
+		// The operator resolves the task after finding the failed step's effect, or repeats an earlier resolve.
 		if r.status == claim.StatusFailed && (!m.allEffectsRecorded(&s) && !s.inFlight() || r.resolved.run != 0) {
 			m.resolve(s, *r.claim(), s.run)
 		}

@@ -21,7 +21,7 @@ type record struct {
 	owner             name // the process that acquired the claim
 	writer            name // the process that wrote this version
 	idempotent        bool
-	nonIdempotentStep string // Plan.NonIdempotent
+	nonIdempotentStep string // the claim's Plan.NonIdempotent
 	callStarted       bool
 	keyExpired        bool // the key window that started at FirstCallAt has expired
 	waiting           bool // NotBefore is in the future
@@ -32,9 +32,9 @@ type record struct {
 	reason            string
 	outcome           string
 	plan              int   // the handler's recorded steps, as an index into plans
-	unrecorded        uint8 // Claim.Pending.Unrecorded, capped at 2
+	unrecorded        uint8 // how many attempts may have made a call whose outcome was never recorded; capped at 2
 	keyRun            uint8
-	cancel            bool // CancelRequested
+	cancel            bool // models Claim.CancelRequested
 	accepted          bool
 	parked            bool // the task waits for a worker with a matching handler
 	repaired          bool // an operator's repair has replaced the payload
@@ -160,8 +160,8 @@ func (r record) claim() *claim.Claim {
 	return c
 }
 
-// abstract is the inverse of record.claim. A result is identified by its fence, which differs for
-// every write that completes a claim.
+// abstract converts a real claim to the model's compact record; record.claim converts it back. The record identifies
+// a result by its fence, which differs for every write that completes a claim.
 func abstract(c claim.Claim) record {
 	r := record{
 		status: c.Status, run: uint8(c.Run), fence: uint8(c.Fence), owner: named(c.Owner), writer: named(c.Nonce),
@@ -205,7 +205,7 @@ type records struct {
 	renamed map[renaming]id
 }
 
-// id is a record's number; 0 is none.
+// id is the number that stands for a record (a version of the claim). 0 means no record.
 type id uint16
 
 type renaming struct {
@@ -230,7 +230,8 @@ func (r *records) id(rec record) id {
 	return next
 }
 
-// rename replaces n with noName as a record's owner or writer. It is called when process n forgets its nonce.
+// rename returns the id of a copy of the record "of" in which n is no longer the owner or, if write is set, the
+// last writer. It is called when process n forgets the random value by which it recognises its lease or its write.
 func (r *records) rename(of id, n name, write bool) id {
 	rec := r.list[of]
 	if !write && rec.owner != n || write && rec.writer != n {

@@ -13,15 +13,16 @@ import (
 
 const repairedFingerprint = "sha256:repaired"
 
-// repairOrResubmit starts the second run without checking the claim and without waiting, so that only the worker's
-// own check protects the downstream. It does not count towards maxFaults.
+// repairOrResubmit models two ways to start a failed task's second run: an operator replaces the payload, or another
+// tool resubmits the dead letter. It skips the usual check of the claim and the wait before a replay, so that only
+// the worker's own check protects the downstream. It does not count towards maxFaults.
 func (m *model) repairOrResubmit(s state) {
 	if !m.repairs || m.faultless || s.exec != failed || s.run >= maxRuns {
 		return
 	}
 	if c := m.records.list[s.cur].claim(); m.respells && (c == nil || c.Repairable() != nil) {
-		// A repair that only rewrites a number looks like a plain replay to the worker. So the model applies the
-		// orchestrator's check in this case.
+		// A repair that only rewrites a number (2.0 as 2) looks like a plain replay to the worker. So in this case the
+		// model first checks that the claim allows a repair, as the orchestrator does.
 		return
 	}
 	s.applyChange(execution.Change{From: execution.Failed, Status: execution.Running, Reopened: &execution.Reopened{Run: int(s.run) + 1}}, 0)
@@ -31,9 +32,9 @@ func (m *model) repairOrResubmit(s state) {
 	m.emit(resubmitted, "another tool resubmits the dead letter", noWorker)
 }
 
-// resolveBarred reports whether a delayed resolve, requested before a repair, is blocked by execution.BarRepair. The
-// model blocks it only if the repair keeps the payload's fingerprint. For other repairs, the worker's own check
-// suffices.
+// resolveBarred reports whether a delayed resolve is blocked because a repair came first, as execution.BarRepair
+// ensures. The model blocks it only if the repair keeps the payload's fingerprint, as in rewriting 2.0 as 2. For
+// other repairs, the worker's own check suffices.
 func (m *model) resolveBarred(s *state) bool { return m.respells && s.repaired }
 
 // hasRepair reports whether a message of the given run has the repaired payload.

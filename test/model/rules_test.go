@@ -10,7 +10,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// rules are the decisions being explored: the product's own, or those of a mutant.
+// rules are the decision functions that the model checker runs: the product's own, or deliberately broken ones.
 type rules struct {
 	acquire          func(current *claim.Claim, age time.Duration, req claim.Request, owner string, p claim.Policy) (claim.Claim, claim.State, bool)
 	examine          func(current *claim.Claim, age time.Duration, e claim.Execution, owner string, p claim.Policy) (claim.Claim, claim.Finding, bool)
@@ -35,7 +35,7 @@ type rules struct {
 	expiresAnyTask       bool    // a message's expiry also stops a task that has or may have an effect
 	notFound             op      // the write that follows a lookup which finds nothing
 	pollTimeout          outcome // the failure when polling reaches the deadline
-	exchangesMark        bool    // an outbox entry replaces an execution's unsent mark if the send is in doubt
+	exchangesMark        bool    // an execution that is marked as unsent gets an outbox entry if its task may not have been sent
 	assertionWaits       bool    // a replay with an assertion waits until no call can be in flight, whatever the failure
 }
 
@@ -178,7 +178,7 @@ func (m *model) decideCancel(a examineInput) examineResult {
 	return result
 }
 
-// afterWrite returns the record after one write by its holder.
+// afterWrite returns the model's version of a claim after the claim's holder has made the write a.
 func (m *model) afterWrite(a writeInput) id {
 	if known, ok := m.writes[a]; ok {
 		return known
@@ -322,7 +322,7 @@ func (m *model) transition(s *state, in transitionInput) (change execution.Chang
 
 const contradicted = "contradiction"
 
-// execution expands the state into the execution that the orchestrator's rules decide on.
+// execution converts the model's compact state to an execution.Execution, for the real decision functions.
 func (s *state) execution() execution.Execution {
 	e := execution.Execution{Status: statuses[s.exec], Run: int(s.run), NotAfter: notAfter(s.tooOld), Asserted: s.asserted}
 	if s.exec == completed {

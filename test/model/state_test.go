@@ -15,10 +15,10 @@ type state struct {
 	// one can never succeed.
 	cur, prev id    // the current version, and the previous one, which a lagging replica returns
 	stale     bool  // cur is older than the lease plus its margin, so it may be taken over
-	late      [3]id // writes that may still land while cur is current; index 2 is the orchestrator's
+	late      [3]id // delayed writes that may still replace cur: one per worker, then the orchestrator's
 
 	slot [2]slot
-	msg  [maxMessages]msg // sorted; the zero value is no message
+	msg  [maxMessages]msg // the task's messages, sorted; unused elements are zero
 
 	// The downstream's state. Each array has one element for each of the task's two steps.
 	effects        [2]uint8
@@ -37,13 +37,13 @@ type state struct {
 	repaired       bool  // the second run has another payload
 	resubmitted    bool  // another tool has started the second run
 	cancelReturned bool  // a cancel request has succeeded
-	uncertain      bool  // a replay of the failure requires an assertion
-	digest         uint8 // the result's digest, modelled as the fence that completed the claim
-	outbox         uint8 // the run that has an outbox entry
+	uncertain      bool  // to replay the failed task, an operator must assert that nothing was applied
+	digest         uint8 // the result's digest, modelled as the fence of the attempt that completed the claim
+	outbox         uint8 // the number of the run whose task is waiting in the outbox
 	unsentRun      uint8 // the run that the execution marks as unsent
 	markSent       bool  // the task has been sent, but is still marked as unsent
 	lateClear      bool  // a stalled sender has yet to clear the unsent mark
-	doneEvent      uint8 // the digest of a TaskCompleted in flight
+	doneEvent      uint8 // the result digest of a TaskCompleted event that is in flight
 	failEvent      [maxRuns + 1]failEvent
 	resolved       bool // an operator resolved the claim
 	purged         bool // a dead letter was removed by hand
@@ -102,7 +102,7 @@ const (
 	calling          // the worker sends its downstream request, or is about to
 	publishing       // the event is to be published
 	settling         // the worker is about to send the settlement in slot.op
-	scheduling       // a retry is to be scheduled, then the original completed
+	scheduling       // the worker is about to schedule a retry, and then to complete the original message
 	lookingUp        // the task fails unless a lookup finds the effect
 )
 
@@ -187,7 +187,7 @@ func (s *state) free() int {
 	return slices.IndexFunc(s.msg[:], func(m msg) bool { return m.place == gone })
 }
 
-// at returns the index of a message in place p, or -1.
+// at returns the index of the first message whose location is p, or -1.
 func (s *state) at(p place) int {
 	return slices.IndexFunc(s.msg[:], func(m msg) bool { return m.place == p })
 }

@@ -65,8 +65,8 @@ func (m *model) deliver(s state, w int) {
 	}
 }
 
-// crash exits the worker's process. Its writes in flight may still be applied, but no process knows them as its
-// own.
+// crash kills worker w. Its writes in flight may still be applied, but no running worker will recognise their
+// nonces.
 func (m *model) crash(s state, w int) {
 	m.fault(s, "crashes", w, func(t *state) {
 		m.idle(t, w)
@@ -96,8 +96,8 @@ func (m *model) decideAcquire(s *state, w int, of id, stale bool) acquireResult 
 	return m.acquire(acquireInput{of, stale, s.tooOld, slot.run, slot.asserted, uint8(w), s.overdue || m.faultless, s.newKey && slot.run > 1, s.hasRepair(slot.run), s.resubmitted && slot.run > 1})
 }
 
-// tryAcquire is one round of Manager.Acquire: read, decide, write conditionally. It is one step,
-// because the write's condition detects any change after the read.
+// tryAcquire models one iteration of Manager.Acquire: read, decide, write conditionally. The model treats these as
+// one atomic step, because the write's condition detects any change after the read.
 func (m *model) tryAcquire(s state, w int) {
 	if m.recognised(s.cur, w) {
 		t := s
@@ -174,7 +174,7 @@ func (m *model) conclude(t *state, w int, a acquireResult, of id) {
 		neverHeld := slot.phase == acquiring
 		slot.phase, slot.op = scheduling, noOp
 		if own := t.at(lockedBy(w)); own >= 0 && t.msg[own].resent && t.msg[own].count == 1 && neverHeld && !m.records.list[of].parked {
-			// A message that the reconciler has resent is dropped if the claim is busy, and not retried.
+			// If the claim is busy, a message that the reconciler has resent is dropped instead of retried.
 			slot.phase, slot.op = settling, settleDone
 		}
 	}
@@ -189,8 +189,8 @@ func (m *model) write(t *state, w int, o op) {
 	m.discardNonce(t, w, true)
 }
 
-// runStep emits what a lease holder can do about its next step, such as call, write callStarted first, or skip the
-// call.
+// runStep emits a successor state for each action that lease holder w can take on its next step, such as making
+// the call, writing callStarted first, or skipping the call.
 func (m *model) runStep(s state, w int) {
 	step, i, ok := m.pendingStep(&s, w)
 	t := s
@@ -318,8 +318,8 @@ func (m *model) written(t *state, w int) {
 	}
 }
 
-// peekClaim models the read that a worker makes after it has lost the claim to a takeover. The worker never acquires
-// the claim here. If it could, it schedules a retry instead.
+// peekClaim models the read that a worker makes after it has lost the claim to a takeover. The worker never
+// acquires the claim here: even if the claim is free, it only schedules a retry.
 func (m *model) peekClaim(s state, w int) {
 	decide := func(t *state, of id, stale bool) {
 		result := m.decideAcquire(t, w, of, stale)
@@ -361,7 +361,7 @@ func (m *model) onWriteTimeout(t *state, w int) {
 	}
 }
 
-// recheckLease checks the lease once more between callStarted and the call.
+// recheckLease models the worker's last check of its lease, after it has saved callStarted and before it calls.
 func (m *model) recheckLease(s state, w int) {
 	if m.mayCall(&s, w) {
 		t := s

@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// flowModel is one exploration of a workflow.
+// flowModel holds the settings and working data of one search through a workflow's possible states.
 type flowModel struct {
 	flowCase
 	t         *testing.T
@@ -173,7 +173,8 @@ func (m *flowModel) checkCall(s *flowState, w int, step flowStep) {
 	}
 }
 
-// checkEffect checks a call that the downstream has just applied.
+// checkEffect runs when the downstream has applied a step. It checks that this is the step's only effect, and that
+// no ordinary step follows a compensation.
 func (m *flowModel) checkEffect(s *flowState, step flowStep) {
 	m.require(s, s.effects[step] == 1, secondEffect)
 	m.require(s, step.undoes() || s.effects[refund]+s.effects[release] == 0, stepAfterCompensation)
@@ -218,7 +219,7 @@ func (m *flowModel) checkWrite(s *flowState, old, next *claim.Claim) {
 	}
 }
 
-// explore searches breadth first, like model.explore.
+// explore searches the workflow model's states breadth first.
 func (m *flowModel) explore(limit int) (f report) {
 	var known table[flowState]
 	initial := flowState{run: 1}
@@ -281,8 +282,8 @@ func (m *flowModel) finishes(from flowState, known map[flowState]bool) bool {
 	return false
 }
 
-// trace describes the steps that lead to state n. Because states sort their workers, w1 and w2 may be swapped from
-// one step to the next.
+// trace describes the steps that lead to state n. A state stores its workers in sorted order, so the labels w1 and w2
+// may swap from one step to the next.
 func (m *flowModel) trace(known *table[flowState], n int) string {
 	var steps []string
 	for ; n != 0; n = int(known.parent[n]) {

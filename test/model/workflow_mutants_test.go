@@ -19,7 +19,7 @@ type flowRules struct {
 	wakes   func(*claim.Claim) bool
 	resolve func(claim.Claim, claim.ResolveRequest, string, claim.Policy) (claim.Claim, bool, error)
 	read    func(*claim.Claim)
-	write   func(old, next *claim.Claim) // old may be nil
+	write   func(old, next *claim.Claim) // alters a claim that the worker writes; old may be nil
 	settle  func(*delivery.Settlement)
 	key     func(string) string // alters an idempotency key on its way to the downstream
 	decode  func(*worker.Task)
@@ -50,7 +50,7 @@ func resolving(alter func(*claim.Claim, *claim.ResolveRequest)) func(*flowRules)
 	}
 }
 
-// resolvingPending makes Resolve decide on a workflow with an altered pending step.
+// resolvingPending returns a mutant in which alter changes the workflow's pending step before Resolve sees it.
 func resolvingPending(alter func(*journal.PlannedStep)) func(*flowRules) {
 	return resolving(func(c *claim.Claim, _ *claim.ResolveRequest) {
 		if len(c.Plan.Steps) > 0 {

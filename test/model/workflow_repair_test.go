@@ -15,7 +15,7 @@ func (m *flowModel) runsLeft(s *flowState) bool {
 	return s.run < maxRuns || m.resolves && s.run == maxRuns
 }
 
-// replay starts the next run with the given message.
+// replay models an operator's replay: it enqueues message as the start of the task's next run.
 func (s *flowState) replay(message flowMessage) {
 	s.run, s.reported = s.run+1, false
 	message.run, message.signals, message.sender, message.resumes = s.run, s.letter.signals, s.letter.sender, s.letter.resumes
@@ -60,8 +60,9 @@ func (m *flowModel) resolve(t *flowState, c *claim.Claim, step flowStep) {
 	}
 }
 
-// correct requests a correction of a mistyped resolve value. It does so in every state, to test the claim's own
-// check. A list of steps must accept the correction whenever it has failed and no call has an unknown outcome.
+// correct models an operator who resolved a step with a mistyped value, and now resolves it again with the right
+// one. It does so in every state, to test the claim's own check. If the handler is a list of steps, the claim
+// must accept the correction whenever the task has failed and no call has an unknown outcome.
 func (m *flowModel) correct(s flowState, c *claim.Claim) {
 	step := flowSteps[reserve]
 	if c == nil || string(c.ResultOf(step).Value) != mistypedValue {

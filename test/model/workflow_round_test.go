@@ -25,11 +25,11 @@ var (
 	stepInRounds = flowCase{description: "a step in each round", functions: []flowFunction{chargeInEachRound}}
 )
 
-// vetoName is the name of the first signal if flowCase.vetoes is set.
+// vetoName is the name of the first signal in the test cases whose two signals have different names.
 const vetoName = "veto"
 
-// voteInEachRound waits for a signal in each of two rounds. If it had to wait, the second round starts in the same
-// attempt. Otherwise it starts with a new message.
+// voteInEachRound is a workflow that waits for a signal in each of two rounds. If the signal had not arrived yet
+// in the first round, the second round starts in the same attempt. Otherwise that round starts with a new message.
 func voteInEachRound(wf flowAPI) error {
 	var signals []handler.Signal
 	for _, name := range []string{signalName, vetoName} {

@@ -24,9 +24,9 @@ const (
 
 var outages = [...]string{"", ", and the claim cannot be written", ", and the claim's write gets no response", ", and no wake-up can be sent"}
 
-// request emits the results of Orchestrator.Signal. The first request may hit an outage, which does not count
-// towards maxFaults. A repeat with the same key also models the outbox relay, which delivers a signal the same
-// way.
+// request emits every state that a call of Orchestrator.Signal can lead to. The first call may hit an outage,
+// which does not count towards maxFaults. A repeated call with the same key also models the outbox relay, which
+// delivers a signal the same way.
 func (m *flowModel) request(s flowState) {
 	switch r := s.signal[0]; {
 	case r == committed || r == interrupted:
@@ -161,5 +161,5 @@ func (o signalOutbox) DeleteEntry(context.Context, execution.Entry) error {
 	return nil
 }
 
-// EndIdleTime changes nothing, because the model's execution has no idle time.
+// EndIdleTime only satisfies the interface. It does nothing in this model.
 func (o signalOutbox) EndIdleTime(context.Context, string) error { return nil }

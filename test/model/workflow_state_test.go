@@ -79,7 +79,7 @@ type flowMessage struct {
 	run              uint8
 	due              uint8 // the hour for which the message is scheduled; 0 once it is due
 	signals          uint8 // in a wake-up, the claim's signal count; 0 in other messages
-	sender           uint8 // distinguishes the ids of wake-ups
+	sender           uint8 // identifies who sent a wake-up, so that different wake-ups have different message ids
 	resent           bool  // the reconciler has sent this message
 	asserted, newKey bool
 	again            bool // a retry or redelivery; set only if that changes what the worker does
@@ -87,7 +87,7 @@ type flowMessage struct {
 	timer            bool // the message was scheduled for the end of a wait
 }
 
-// id returns the original id, which retries keep.
+// id returns the message's ID. A retry has the ID of the original message.
 func (m flowMessage) id() string {
 	switch {
 	case m.resent:
@@ -173,8 +173,8 @@ type claims struct {
 
 func (cs *claims) get(id claimID) *claim.Claim { return cs.list[id] }
 
-// id returns the number of a claim, after clearing its irrelevant fields and converting it to its stored form and
-// back.
+// id returns the number that stands for claim c in the model's states. It first clears the fields that the model
+// ignores, and converts the claim to its stored form and back.
 func (cs *claims) id(c claim.Claim) claimID {
 	if c.Waiting = c.WaitingFor(); c.Waiting != nil {
 		c.Waiting = &claim.Waiting{Reason: c.Waiting.Reason, Fence: min(c.Fence, 1)}
@@ -217,7 +217,8 @@ func (cs *claims) id(c claim.Claim) claimID {
 	return cs.ids[string(text)]
 }
 
-// disown returns a version as any process but its holder sees it.
+// disown returns a version of the claim without the details that matter only to the lease's holder. That is how
+// every other process sees it.
 func (cs *claims) disown(v version) version {
 	if _, known := cs.disowned[v.claim]; !known && v.claim != 0 {
 		c := *cs.get(v.claim)
@@ -229,7 +230,8 @@ func (cs *claims) disown(v version) version {
 	return version{claim: cs.disowned[v.claim], expired: v.expired}
 }
 
-// seenBy returns a version as worker w reads it. Every worker sees itself as holder 1.
+// seenBy returns version v of the claim as worker w reads it. If w holds the claim, the result has holder 1,
+// whichever worker w is.
 func (cs *claims) seenBy(v version, w int) version {
 	if int(v.holder) != w+1 {
 		return cs.disown(v)

@@ -76,7 +76,8 @@ func (m *flowModel) deliver(s flowState) {
 	}
 }
 
-// serve emits every response to the request of worker w, and the faults of its process.
+// serve emits a state for each possible response to worker w's pending request, and for each fault of that
+// worker's process.
 func (m *flowModel) serve(s flowState, w int) {
 	switch r := m.requests[s.worker[w].node]; r.kind {
 	case reads:
@@ -130,7 +131,7 @@ func (m *flowModel) serveWrite(s flowState, w int, r request) {
 		text   string
 	}{{unanswered, ":"}, {givenUp, ", and gives up:"}} {
 		m.fault(s, "writes, and the response is lost"+lost.text, w, func(t *flowState) { m.store(t, r.next); m.respond(t, w, response{result: lost.result}) })
-		// A late write need not land, so this also covers a lost request.
+		// A delayed write may never be applied, so this case also covers a lost request.
 		m.fault(s, "writes, and the request is late"+lost.text, w, func(t *flowState) { t.late = r.next; m.respond(t, w, response{result: lost.result}) })
 	}
 }

@@ -11,16 +11,16 @@ import (
 	"oneeffect/internal/claim"
 )
 
-// flowCase is one exploration of a workflow.
+// flowCase describes one workflow scenario whose reachable states the model checker explores.
 type flowCase struct {
 	description string
-	functions   []flowFunction // the versions that are deployed side by side
+	functions   []flowFunction // the versions of the workflow function that are deployed side by side
 	signals     int            // how many signals may be sent
-	spared      int            // how many faults fewer than -faults to allow, in a case with many states
+	spared      int            // subtracted from the -faults limit, for a case that would otherwise have too many states
 
 	// complete, if set, reports whether a COMPLETED claim has had the effects that it should.
 	complete   func(c *claim.Claim, e flowEffects) bool
-	compatible bool // the last function must be able to continue what any of the functions has recorded
+	compatible bool // the last version of the workflow function must be able to continue any version's journal
 	form       flowForm
 
 	requested bool // the signal is sent with Orchestrator.Signal
@@ -28,8 +28,8 @@ type flowCase struct {
 	outlived  bool // the reconciler may find a run past notAfter
 	existing  bool // the task is sent to an existing queue
 	twice     bool // the existing queue has the task twice, and may lose one of the messages
-	// resolves explores resolves that supply a value. A third run is then allowed, and a call can be rejected or
-	// lose its response without counting towards the limit of faults.
+	// resolves lets the operator resolve a failed step with a result value. A third run is then allowed, and a call
+	// can be rejected or lose its response without counting towards the limit of faults.
 	resolves bool
 }
 
@@ -114,8 +114,8 @@ func approval(wf flowAPI) error {
 	return wf.run(reserve)
 }
 
-// votesAndFails fails after two waits. It must leave a dead letter, although messages of both waits may still be
-// queued.
+// votesAndFails is a workflow that fails after two waits for a signal. It must leave a dead letter, although timer or
+// wake-up messages of both waits may still be queued.
 func votesAndFails(wf flowAPI) error {
 	return errors.Join(votes(wf), errors.New("not elected"))
 }
@@ -215,7 +215,7 @@ func branchOnValue(wf flowAPI) error {
 	return wf.run(ship)
 }
 
-// explore runs in virtual time, because the worker pauses between two tries of a write.
+// explore searches the model's states. It uses virtual time, because the worker sleeps before it retries a write.
 func (c flowCase) explore(t *testing.T, r flowRules, faults int, wanted violation) (f report) {
 	t.Helper()
 	start := time.Now()

@@ -21,11 +21,12 @@ import (
 // the responses so far, so the possible sequences of responses form a tree. To find the request at a new node, the
 // search runs Handle again and feeds it the responses on the path to that node.
 
-// node is an index into the tree of a worker's responses. 0 is an idle worker.
+// node identifies the sequence of responses that a worker has received so far, as an index into the tree of all such
+// sequences. 0 is an idle worker.
 type node int32
 
-// branch is the edge that leads to a node. For a root it has the delivered message. For any other
-// node it has the parent, and the response to the parent's request.
+// branch is the edge that leads to a node in the tree of a worker's possible requests. For a root it has the
+// delivered message. For any other node it has the parent, and the response to the parent's request.
 type branch struct {
 	parent   node
 	response response
@@ -38,7 +39,7 @@ type branch struct {
 // request is what a worker does next.
 type request struct {
 	kind     requestKind
-	repeated bool // the function has received one signal twice
+	repeated bool // the workflow function has received the same signal twice
 	waited   bool // the workflow function has reached a wait for a signal
 
 	condition, next version  // for a write: the expected and the new version; next.expired is not set
@@ -63,9 +64,9 @@ const (
 	settles
 )
 
-// response is the answer to a request.
+// response is what the model returns for one request of the worker, such as a claim write or a downstream call.
 type response struct {
-	version version // for a read: the claim, as claims.seenBy returns it
+	version version // for a read: the version of the claim that the worker sees
 	result  result
 	stalled bool // the worker froze during the request, and its lease has almost expired
 }
@@ -92,7 +93,8 @@ var (
 	}
 )
 
-// follow returns the node to which a branch leads.
+// follow returns the node for the worker's next request after branch b. It finds that request by rerunning the
+// delivery along the path to b, and caches the result.
 func (m *flowModel) follow(b branch) node {
 	if n, known := m.nodes[b]; known {
 		return n
@@ -119,15 +121,15 @@ func (m *flowModel) follow(b branch) node {
 type rerun struct {
 	model   *flowModel
 	root    branch
-	path    []branch // the branches whose responses the worker has yet to get
+	path    []branch // the prepared responses that the worker has yet to get
 	request request  // the worker's first request after the prepared responses have run out
 
-	written  []claim.Claim // each claim that the worker wrote, with the owner, fence and nonce that type version omits
+	written  []claim.Claim // each claim that the worker wrote, in full; the versions below omit the owner, fence and nonce
 	versions []version     // the claim versions that the worker has seen; their indexes serve as ETags
 	stalled  time.Duration
 	received []string // the signals that the function has seen
 	waited   bool     // the workflow function has reached a wait for a signal
-	waiting  bool     // that wait has not returned yet
+	waiting  bool     // the workflow function's wait for a signal has not returned yet
 	patch    bool     // Patched has returned true in some run of the function
 }
 
@@ -284,7 +286,7 @@ const (
 
 var flowSteps = [...]string{"charge", "reserve", "ship", "renew", "refund", "release"}
 
-// name returns the name that the function gives a step.
+// name returns the step's name in the workflow function. The step renew reuses the name "charge".
 func (s flowStep) name() string {
 	if s == renew {
 		s = charge
@@ -295,10 +297,9 @@ func (s flowStep) name() string {
 func (s flowStep) idempotent() bool { return s != reserve && s != release }
 func (s flowStep) undoes() bool     { return s >= refund }
 
-// flowFunction is a workflow function.
 type flowFunction func(flowAPI) error
 
-// flowAPI is the part of oneeffect.Workflow that the explored workflow functions use.
+// flowAPI is the part of oneeffect.Workflow that the model checker's workflow functions use.
 type flowAPI struct {
 	*rerun
 	ask       handler.Ask

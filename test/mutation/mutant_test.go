@@ -100,7 +100,8 @@ func TestFailed_IgnoresTimeoutAndBuildError(t *testing.T) {
 	}
 }
 
-// Each mutant must fail its own test, run alone. A build error or a missing test catches nothing.
+// Each mutant, a deliberate bug, must make the test that it names fail when that test runs alone. A build error or
+// a missing test does not count as a failure.
 func TestMutants_AreCaught(t *testing.T) {
 	if !*all {
 		t.Skip("each mutant needs its own build: make variants runs them")
@@ -144,7 +145,7 @@ func TestTable_TestsPassWithoutMutants(t *testing.T) {
 	}
 }
 
-// coveredPackages must have a mutant for each of their invariants.
+// coveredPackages lists the packages in which each documented invariant must have a mutant that breaks it.
 var coveredPackages = []string{"claim", "worker", "httpcall", "execution", "orchestrator", "deadletter", "api", "receipt", "projector", "outgoing", "demo/evidence", "../emulator/disk"}
 
 var invariantID = regexp.MustCompile(`(?m)^//\s{1,4}([A-Z][0-9]+)\s`)

@@ -1,7 +1,7 @@
 package mutation
 
-// recordedMutants break the invariants on the idempotency key that a step shows, and on the value that a resolve
-// stores.
+// recordedMutants break the invariants about which idempotency key is reported for a step, and which result an
+// operator may store when resolving a step.
 var recordedMutants = []mutant{
 	{
 		"C25", "a replaced key is shown as the step's", "claim/sent.go",

@@ -12,8 +12,8 @@ import (
 
 var since = flag.String("since", "", "with -variants: run only the mutants of packages changed since this git revision, and a rotating sample of the rest")
 
-// rotation sets the size of the sample that -since adds. Each commit gets another sample, so every mutant runs
-// within this many consecutive commits.
+// With -since, one in every rotation mutants of unchanged packages also runs. Each commit selects other ones, so
+// every mutant runs within this many consecutive commits.
 const rotation = 10
 
 // selected returns the mutants to run.

@@ -95,7 +95,8 @@ var furtherEdits = map[string][]mutant{
 	},
 }
 
-// writeAll is like write, but also applies the mutant's furtherEdits.
+// writeAll writes a Go build overlay with the mutant's own edit and its entries in furtherEdits. It returns the path
+// of the overlay file.
 func (m mutant) writeAll(dir string) (overlay string, err error) {
 	merged := map[string]string{}
 	for _, edit := range append([]mutant{m}, furtherEdits[m.description]...) {

@@ -86,7 +86,8 @@ var simulatedFromTable = []string{
 	"the message's id is in the key",
 }
 
-// simulationOnlyMutants break whole rules, which no single test covers.
+// simulationOnlyMutants are deliberate bugs that only the simulation is expected to catch. Each breaks a whole
+// invariant, which no single test covers.
 var simulationOnlyMutants = []mutant{
 	{
 		invariants: "D1", description: "messages are settled before their event is published", file: "worker/settle.go",
@@ -216,7 +217,7 @@ func simulatedMutants(t *testing.T) []mutant {
 	return all
 }
 
-// The simulation must catch mutants without a test written for them.
+// The simulation's general checks must catch each mutant, without the help of a test written for that mutant.
 func TestSimulation_CatchesMutants(t *testing.T) {
 	if !*simulated {
 		t.Skip("each mutant needs its own build: make sim-variants runs them")
@@ -330,7 +331,7 @@ func documented(t *testing.T) map[string]simResult {
 	return known
 }
 
-// minCaught is how many mutants the random simulations must catch.
+// minCaught is how many mutants (deliberate bugs) the random simulations must detect.
 const minCaught = 25
 
 // simulated.md must list every simulated mutant, and at least minCaught as caught. Each mutant must still apply to
@@ -353,7 +354,7 @@ func TestSimulation_ResultsMatchMutants(t *testing.T) {
 	}
 }
 
-// A panic catches a mutant just as a violated invariant does.
+// A simulation that panics has detected the mutant, just like one that reports a violated invariant.
 func TestFirstFailure_CountsPanic(t *testing.T) {
 	for _, c := range []struct {
 		output    string

@@ -14,8 +14,8 @@ import (
 	"strings"
 )
 
-// Apply returns source with its one occurrence of fragment replaced. Variables
-// that were renamed in the fragment are renamed in the replacement too.
+// Apply returns source with its one occurrence of fragment replaced. If source uses other names for the fragment's
+// variables, the replacement gets those names too.
 func Apply(source, fragment, replacement string) (string, error) {
 	if strings.Count(source, fragment) == 1 {
 		return strings.Replace(source, fragment, replacement, 1), nil
@@ -71,7 +71,8 @@ type match struct {
 	renamed    map[string]string
 }
 
-// find returns the matches that need the fewest renames.
+// find returns the places in source that equal fragment apart from renamed identifiers. It keeps only those with
+// the fewest renames.
 func find(source string, fragment []lexeme) (best []match, err error) {
 	set := token.NewFileSet()
 	file, err := parser.ParseFile(set, "", source, parser.SkipObjectResolution)

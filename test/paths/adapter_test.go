@@ -75,8 +75,8 @@ func (s *system) connection(id string) oneeffect.Config {
 // defaultTransport returns the transport of a worker that is not given one.
 func defaultTransport() *http.Transport { return httpcall.NewPool(0) }
 
-// newOrchestrator creates an orchestrator as its command does. It returns a function that runs it, and a transport
-// to its API.
+// newOrchestrator creates an orchestrator as cmd/orchestrator does. It returns a function that runs the
+// orchestrator, and an HTTP transport that calls its API.
 func (s *system) newOrchestrator(id, notifyTopic string) (run func(context.Context) error, api *inprocess.RoundTripper) {
 	cfg := orchestratorsvc.Defaults()
 	deps := s.reach(&cfg.Settings, id)
@@ -178,7 +178,7 @@ func (c taskctl) verdict(order string) (reason, verdict, why string, err error) 
 	return l.Reason, string(l.Verdict), l.Why, err
 }
 
-// act applies an action to the newest dead letter of an order, and then removes it.
+// act applies an action to the newest dead letter of an order, and then removes that dead letter.
 func (c taskctl) act(order string, action func(deadletter.Message) error) error {
 	l, err := c.letter(order)
 	if err != nil {

@@ -24,7 +24,7 @@ func resolveShipAndRejectMail(s *system, value string) {
 	s.resolves("a", resolution{ref: "parcel-7", value: value})
 }
 
-// whenScenarios check the conditions of YAML steps.
+// whenScenarios check the "when" field, which decides whether a YAML step runs.
 var whenScenarios = []scenario{
 	{
 		name: "payload decides", needs: needs(conditions), want: done("ship"),
@@ -89,8 +89,8 @@ var whenScenarios = []scenario{
 	},
 }
 
-// compensateScenarios check that a rejection undoes the earlier steps, and that nothing else does.
-// In Go, the steps run as a workflow.
+// compensateScenarios check that earlier steps are compensated if the downstream rejects a step, and in no other
+// case. A Go handler runs these steps as a workflow.
 var compensateScenarios = []scenario{
 	{
 		name: "rejection undoes in reverse", handler: steps(refundableCharge, recallableShip, mail),

@@ -160,7 +160,7 @@ func awaitSlowToken(s *system) {
 	s.awaitCalls("token", 1)
 }
 
-// withoutToken checks that a step waits while the token endpoint fails.
+// withoutToken checks that a step waits while the OAuth token endpoint fails.
 func withoutToken(s *system) {
 	replies("token", status(500), status(500), status(500), grantToken)(s)
 	s.await("a")

@@ -30,10 +30,10 @@ type step struct {
 
 	lookup, health bool
 	polls, oauth2  bool   // YAML only
-	when           string // YAML only
-	response       string // YAML only: the response conditions; a Go step uses send instead
+	when           string // YAML only: the jq condition under which the step runs
+	response       string // YAML only: the contents of the step's "response:" mapping; a Go step uses send
 	undo           *step  // the step's compensation; a Go handler that has one becomes a workflow
-	send           sender // Go only: replaces the single request
+	send           sender // Go only: the step's body, instead of the default that sends one request
 }
 
 // sender is the body of a Go step.

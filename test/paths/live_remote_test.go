@@ -28,8 +28,8 @@ const (
 	manageTimeout = 5 * time.Minute
 )
 
-// remote is the Service Bus namespace and Cosmos DB account of a live run. It deletes only resources that it
-// created.
+// remote is the external Service Bus namespace and Cosmos DB account against which a live test runs. It deletes
+// only resources that it created.
 type remote struct {
 	process.Settings // the name in Settings.Database is unique to the run, and prefixes every entity's name
 	credential       azcore.TokenCredential
@@ -129,8 +129,8 @@ func (r *remote) createQueue(e servicebus.Entity) error {
 		func(ctx context.Context) error { return r.manager.DeleteQueue(ctx, e.Name) })
 }
 
-// createEntities creates the queues and topics that the way of using oneeffect p needs. They are deleted when the
-// test ends.
+// createEntities creates the queues and topics that a scenario needs on path p, such as Go handlers on an
+// existing queue. They are deleted when the test ends.
 func (r *remote) createEntities(t *testing.T, prefix string, p path) (err error) {
 	// An error is ignored here, because r.remove tries again and reports it.
 	deleteLater := func(name string) { t.Cleanup(func() { _ = r.delete(name) }) }

@@ -14,8 +14,8 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// remoteEmulators points a live run at emulators on loopback. They already have other entities and a database, as a
-// namespace and account in use would.
+// remoteEmulators starts emulators on loopback that stand in for Azure in a live test run. They already have other
+// entities and a database, as a namespace and account in use would.
 func remoteEmulators(t *testing.T) (*remote, *fixture.Fixture) {
 	f := fixture.New(t, fixture.Options{ServiceBus: fixture.Deployed(t)})
 	r, err := newRemote(process.Environment{"SERVICEBUS_CONNECTION_STRING=" + f.ListenServiceBus(), "ONEEFFECT_TASKCTL_COSMOS_ENDPOINT=" + f.ListenHTTP(f.Cosmos)})

@@ -95,7 +95,7 @@ func (l *liveRun) run(t *testing.T, only *regexp.Regexp, lanes int) {
 	if len(cells) == 0 {
 		t.Fatal("no scenario can run: change ONLY or raise LIMIT")
 	}
-	// Start the longest scenarios first, so that the parallel lanes finish at about the same time.
+	// Start the longest scenarios first, so that the parallel runners finish at about the same time.
 	slices.SortStableFunc(cells, func(a, b *cell) int { return cmp.Compare(b.took, a.took) })
 	fmt.Printf("Running %d scenarios, %d at a time.\n", len(cells), lanes)
 	next := make(chan *cell, len(cells))

@@ -14,8 +14,8 @@ import (
 	"oneeffect/emulator/inprocess"
 )
 
-// operator has the actions that exist both with the orchestrator and on an existing queue. An order id names a
-// task.
+// operator has the actions that are available both with the orchestrator and on an existing queue. The parameter
+// "order" is the order id that identifies a task.
 type operator interface {
 	send(taskType, order string)
 	show(order string) report
@@ -59,7 +59,7 @@ func (o queueOperator) send(taskType, order string) {
 }
 
 func (o queueOperator) show(order string) report {
-	dead := o.s.deadLetters() // read before the claim, because a worker writes the claim first
+	dead := o.s.deadLetters() // Read the dead letters before the claim, because a worker writes the claim before it dead-letters the message.
 	r, err := o.claim(order)
 	o.s.must(err)
 	if r.status != completed && slices.ContainsFunc(dead, func(m *azservicebus.ReceivedMessage) bool { return orderOf(m.Body) == order }) {

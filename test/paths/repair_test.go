@@ -259,7 +259,8 @@ func (s *system) awaitFailure(route string, n int) {
 	s.require(s.await("a").status == failed, "the task did not fail")
 }
 
-// wantRepaired checks that the last of a route's n requests had another payload and another key.
+// wantRepaired checks that a route got n requests, and that the last had the repaired payload and a new idempotency
+// key.
 func (s *system) wantRepaired(route string, n int, text string) {
 	s.Helper()
 	calls := s.wantCalls(route, n)

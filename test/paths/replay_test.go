@@ -5,7 +5,7 @@ import "time"
 // replaySettle is how long after a failure an operator must wait to assert that nothing was applied.
 const replaySettle = 21 * time.Minute
 
-// replayScenarios check each verdict by following its advice, and by ignoring it.
+// replayScenarios test the advice on whether a failed task is safe to replay, by following it and by ignoring it.
 var replayScenarios = []scenario{
 	{
 		name: "none after the key window", handler: steps(charge), want: done("charge"),
@@ -149,8 +149,8 @@ var replayScenarios = []scenario{
 	},
 }
 
-// assertedAfter checks that a non-idempotent call is repeated only on an assertion, and only
-// once the first call can no longer arrive.
+// assertedAfter checks that a non-idempotent call is repeated only if an operator asserts that nothing was
+// applied, and only once the first call can no longer arrive.
 func assertedAfter(wait time.Duration) func(*system) {
 	return func(s *system) {
 		replies("ship", loseRequest, ok)(s)
@@ -163,8 +163,8 @@ func assertedAfter(wait time.Duration) func(*system) {
 	}
 }
 
-// interruptReplay replays the task "a" with a command whose result the operator misses. It waits until the new run
-// has failed and its call can no longer arrive, and returns a function that repeats the command.
+// interruptReplay replays task "a" as if the operator never saw the command's result. It waits until the new run
+// has failed and no call can still reach the downstream. The returned function repeats the replay command.
 func (s *system) interruptReplay(o replay) (repeat func() error) {
 	if s.path.queue {
 		s.must(s.operator.(queueOperator).interruptedReplay("a", o))

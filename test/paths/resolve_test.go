@@ -89,7 +89,7 @@ func (s *system) loseShipment() {
 	s.expect("a", lostShipment)
 }
 
-// wantRemaining resolves the task "a", and checks which steps the response names.
+// wantRemaining resolves the task "a", and checks which steps the response lists as still to run.
 func (s *system) wantRemaining(r resolution, want string) {
 	s.Helper()
 	remaining, err := s.resolve("a", r)

@@ -58,7 +58,7 @@ type system struct {
 	path path
 	api  *api
 
-	handler handler // the next worker's handler for orderType; if it is empty, that worker has none
+	handler handler // the orderType handler of the next worker to start; if zero, that worker has no such handler
 	notify  bool    // the orchestrator publishes notifications
 	worker  *service
 	started []*service
@@ -140,7 +140,7 @@ func (s *system) startWorker() {
 	cfg.HTTPTransport = transport
 	if s.path.queue {
 		cfg.Format, cfg.Key, cfg.EventsTopic = oneeffect.FormatJSON, ".body.order", ""
-		cfg.Consumer = existingQueue // the queue's name, as by default, but without a live run's prefix
+		cfg.Consumer = existingQueue // the queue's name, without the prefix that a run against Azure adds
 	}
 	handlers := map[string]handler{otherType: steps(step{name: otherType, idempotent: true})}
 	if len(s.handler.steps) > 0 || s.handler.workflow != nil {

@@ -57,7 +57,8 @@ var (
 	features = []*feature{cancelling, fanOut, notifications, pausing, deadlines, awaitingHandler, polling, accessTokens, conditions, workflows, signals, signalAPI, severalRequests}
 )
 
-// scenario is one test case, which runs with each way of using oneeffect that supports it.
+// scenario is one test case. It runs once for each way of using oneeffect, such as a Go or a YAML handler, that has
+// the features it needs.
 type scenario struct {
 	name    string
 	needs   []*feature // the scenario runs only where all these features are supported

@@ -38,7 +38,7 @@ var waitScenarios = []scenario{
 			s.api.script("ship", status(503))
 			s.api.script("ship/health", ok, status(503)) // the health check passes only once
 			s.stopWorker()
-			s.submit(append(orders("earlier", 11), "a")...) // three of these open the breaker
+			s.submit(append(orders("earlier", 11), "a")...) // the failures of three of these tasks open the circuit breaker
 			s.downtime(s.deadline() - time.Minute)
 			s.drain()
 			s.wantCalls("charge", 3)

@@ -14,7 +14,7 @@ func Fewer(all, some int) int {
 	return all
 }
 
-// Skip skips a test in which the race detector has nothing to find.
+// Skip skips the test if the race detector is on. Use it for a test in which the detector has nothing to find.
 func Skip(t *testing.T, reason string) {
 	t.Helper()
 	if Enabled {

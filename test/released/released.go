@@ -17,7 +17,7 @@ const (
 	Third  = "5082a43"
 )
 
-// commands lists what Build compiles of each release.
+// commands lists, for each release, the packages that Build compiles.
 var commands = map[string]string{
 	First:  services,
 	Second: services + " ./cmd/oneeffect ./examples/orders ./examples/balance",

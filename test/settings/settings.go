@@ -7,15 +7,16 @@ import (
 	"reflect"
 )
 
-// Differences describes each setting that is known in both a and b but has different
-// values. Tests use it to keep the copies of the defaults equal.
+// Differences describes each setting that is known in both a and b but has different values. Default values are
+// defined in several places, and tests use Differences to check that they agree.
 func Differences[T any](a, b T) []string {
 	var found []string
 	compare(reflect.ValueOf(a), reflect.ValueOf(b), &found)
 	return found
 }
 
-// compare recurses until it finds a Setting, the only struct with a Value field.
+// compare walks a and b together, and appends to found each Setting whose values differ. It recognises a Setting
+// as the only struct with a Value field.
 func compare(a, b reflect.Value, found *[]string) {
 	switch {
 	case a.Kind() == reflect.Slice:

@@ -284,7 +284,7 @@ func (pl *player) callAPI(method, path, body, etag string) int {
 	return status
 }
 
-// exchange is like callAPI, but also returns the response's body.
+// exchange sends a request to the orchestrator's API, and returns the response's status and body.
 func (pl *player) exchange(method, path, body, etag string) (status int, response []byte) {
 	header := http.Header{}
 	if etag != "" {

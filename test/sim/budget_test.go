@@ -57,7 +57,7 @@ func (w *world) spentSince(from uint64) map[string]int {
 	return spent
 }
 
-// differences describes each count that differs from the budget.
+// differences describes each operation whose actual count (spent) differs from its expected count (budget).
 func differences(spent, budget map[string]int) (found []string) {
 	all := maps.Clone(budget)
 	maps.Copy(all, spent)
@@ -89,7 +89,7 @@ func TestBudget_HappyPath(t *testing.T) {
 	}
 }
 
-// The budget check must report exactly the extra operations.
+// The check of how many Azure operations a task may cost must report exactly the operations that exceed the limit.
 func TestBudget_ReportsExtraOperations(t *testing.T) {
 	for name, test := range map[string]struct {
 		taskType            string

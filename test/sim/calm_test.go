@@ -29,9 +29,9 @@ func (s *simulation) firstEvent(from, until time.Time, selected func(*control.Ev
 // longestFault is the longest time for which a fault rule may delay a request.
 const longestFault = 5 * time.Minute
 
-// sharingWorks returns how far into a period the workers can reliably share a downstream outage of a task type. That
-// ends when a fault disconnects a worker, or hits the shared outage item in Cosmos DB, the type's claims or its
-// endpoint. It also ends when another feature takes that endpoint down.
+// sharingWorks returns the time, between from and until, up to which the workers can reliably tell each other that
+// a task type's downstream is down. They no longer can once a fault disconnects a worker, or hits the shared outage
+// item in Cosmos DB, the type's claims or the type's endpoint, or once another simulated outage hits that endpoint.
 func (s *simulation) sharingWorks(taskType string, from, until time.Time) time.Time {
 	if s.plan.claimsLag() {
 		return from
@@ -67,8 +67,8 @@ func (s *simulation) taskOfClaim(id string) string {
 	return id
 }
 
-// calm returns the first time in a period at which tasks of a type may be delayed by a fault of Azure, by another
-// feature's outage or by a pause. If nothing delays them, it returns the period's end.
+// calm returns the first time between from and until at which tasks of a type may be delayed: by an injected Azure
+// fault, an unrelated downstream outage or a pause of the type. If nothing delays them, it returns until.
 func (s *simulation) calm(taskType string, from, until time.Time) time.Time {
 	if slices.ContainsFunc(s.plan.Steps, func(st step) bool {
 		begun := s.start.Add(st.At).Before(until)
@@ -82,8 +82,8 @@ func (s *simulation) calm(taskType string, from, until time.Time) time.Time {
 	}))
 }
 
-// unhindered is like simulation.calm, but also counts as a delay that a worker is down or fully occupied by other
-// task types.
+// unhindered returns the first time in a period at which tasks of a type may be delayed, or else the period's end.
+// The causes are faults, outages, pauses, and a worker that is down or fully occupied by other task types.
 func (s *simulation) unhindered(taskType string, from, until time.Time) time.Time {
 	until = s.calm(taskType, from, until)
 	for _, slot := range s.plan.processes()[:s.plan.Workers] {

@@ -139,7 +139,7 @@ func TestDuplicate_RelayResendAfterDetectionWindowRunsOnce(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				w.orchestrator()
 				w.submit(k.request)
-				same := w.taskOf("82f3") // the relay reads the task before a worker has run it
+				same := w.taskOf("82f3") // the task as an outbox relay would read it now, to send it again later
 				w.worker("worker-1")
 				w.until("the transition", transitionOf("82f3"))
 				time.Sleep(window + time.Second)

@@ -271,7 +271,7 @@ func roleOf(process string) string {
 	return role
 }
 
-// crashPoint chooses an operation at which a process dies, before or after it is applied.
+// crashPoint chooses an operation at which a process dies, either before or after that operation is applied.
 func (c *choice) crashPoint(target string, late bool) *control.Rule {
 	places := crashPoints[roleOf(target)]
 	r := control.Rule{Match: places[c.IntN(len(places))], Do: "hold", Times: 1}

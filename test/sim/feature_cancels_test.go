@@ -75,8 +75,8 @@ func (s *simulation) cancelledAt(id string) time.Time {
 
 func (s *simulation) cancelledWith(id string) bool { return !s.cancelledAt(id).IsZero() }
 
-// checkCancelled checks that at most one call continues after a task is cancelled. While Azure is healthy, that
-// call must have started before the cancel. Otherwise a worker may start it until its lease expires.
+// checkCancelled checks that at most one call continues after a task is cancelled. If Azure has no faults, that call
+// must have started before the cancel. If Azure has faults, the call may start until the worker's lease expires.
 func (s *simulation) checkCancelled(task string) {
 	at, faults := s.cancelledAt(task), s.plan.causes(azureFails)
 	if at.IsZero() {

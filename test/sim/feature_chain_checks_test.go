@@ -38,7 +38,8 @@ type chainState struct {
 	entries map[string]bool   // the outbox entries that still exist
 }
 
-// chainState rebuilds the state from the recorded Cosmos DB writes. It decodes them without the product's types.
+// chainState rebuilds the content of the containers "orders" and "totals" from the recorded Cosmos DB writes. It
+// decodes them without the product's types.
 func (s *simulation) chainState() chainState {
 	state := chainState{map[string]string{}, map[string]int{}, map[string]bool{}}
 	s.h.mu.Lock()
@@ -67,7 +68,8 @@ func (s *simulation) chainState() chainState {
 	return state
 }
 
-// checkChain compares the messages with the batches that Cosmos DB committed.
+// checkChain checks that each outbox batch that Cosmos DB committed had its messages sent, and that no message of
+// an uncommitted batch was sent.
 func (s *simulation) checkChain() {
 	state, sent, totals := s.chainState(), s.sentByStage(), map[string]int{}
 	s.expect(checkEnds, len(state.entries) == 0, "%d outbox entries are left", len(state.entries))

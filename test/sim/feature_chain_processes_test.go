@@ -81,7 +81,7 @@ func (s *simulation) startOutbox(r *running, name string, ordered bool) runningP
 		stop()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		_ = bus.Close(ctx) // a killed process cannot close its connection
+		_ = bus.Close(ctx) // an error is expected if the simulation has killed the process
 	}
 	return runningProducer{box, life}
 }

@@ -63,7 +63,7 @@ func init() {
 		name: chain, chance: 0.12, steady: true, requires: []string{existingQueue}, causes: azureFails, stage: stageTasks,
 		checks: []string{checkDelivered, checkPhantom, checkTold}, counts: chainCounts,
 		generate: (*choice).chain,
-		// The queues have no duplicate detection, which would hide a repeated send.
+		// Duplicate detection is off, because it would hide a repeated send.
 		entities: func(_ *plan, c *brokeremulator.Config) {
 			c.Namespace.Queues = append(c.Namespace.Queues, engine.QueueConfig{Name: placed}, engine.QueueConfig{Name: counted})
 		},

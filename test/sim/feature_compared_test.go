@@ -21,7 +21,8 @@ func (c *choice) comparableMishap(behaviours []behaviour) mishap {
 	return m
 }
 
-// scriptCompared applies the same change to the scripted downstream responses of every task that has Compared set.
+// scriptCompared applies one change to the scripted downstream responses of all tasks whose results are compared
+// across equivalent handlers, so that those tasks still get the same responses.
 func (c *choice) scriptCompared(change func(vendorStep, []mishap) []mishap) {
 	var changed []mishap
 	c.eachTask(func(_ *choice, t *taskSpec) {

@@ -26,7 +26,7 @@ var rejections = []int{http.StatusBadRequest, http.StatusInternalServerError, ht
 
 type deploymentPlan struct {
 	Credits     int // the namespace's throttling credits per second
-	RejectForms int // the HTTP status with which Cosmos DB rejects advanced requests; see Fixture.RejectForms
+	RejectForms int // the HTTP status with which Cosmos DB rejects requests such as a conditional patch; see Fixture.RejectForms
 }
 
 func init() {

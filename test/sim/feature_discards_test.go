@@ -138,7 +138,8 @@ func (s *simulation) discardClaim(st step) {
 	}
 }
 
-// discardUnfinishedLetters removes the dead letters of unfinished tasks during the faults, and resends those tasks.
+// discardUnfinishedLetters discards the dead letters of unfinished tasks, and resends those tasks. It does so only
+// while the simulation is still injecting faults.
 func (s *simulation) discardUnfinishedLetters() (pending bool) {
 	if s.ctx.Err() != nil {
 		return false
@@ -148,7 +149,7 @@ func (s *simulation) discardUnfinishedLetters() (pending bool) {
 	op := s.taskOperator()
 	letters, _, _ := op.Page(ctx, deadletter.Filter{}, "", 100) // after an error, the next call tries again
 	for _, l := range letters {
-		// A resend has the original payload, which cannot continue a task that has an edited one.
+		// A resent message has the original payload, so it cannot continue a task whose payload was edited.
 		if l.Claim == nil || l.Claim.Status != claim.StatusInProgress || slices.Contains(stateOf[meddler](s).edited, l.CorrelationID) {
 			continue
 		}

@@ -85,11 +85,11 @@ func (s *simulation) repeatMessage(st step) {
 	case st.Kind == republishes:
 		s.republish(d, c)
 		return
-	// Skip a repaired task, because its new payload is not known here. Skip a forged message while the task has no
-	// claim, because that message would create the claim.
+	// Skip a repaired task, because its new payload is not known here. Send no forged message (the task's id with
+	// another payload) while the task has no claim, because that message would create the claim.
 	case d.Repairs != nil, st.Kind == forges && c == nil:
 		return
-	// A child that was created as cancelled has no message to repeat.
+	// A child execution that was already cancelled when it was created has no message to duplicate.
 	case d.Status == "CANCELLED" && !s.wasSent(d.ID):
 		return
 	case st.Kind == forges:

@@ -10,7 +10,7 @@ import (
 const fleetRate = "fleet-rate"
 
 const (
-	checkRate       = "RATE"       // a limit of n allows at most 1.2 n + 1 calls and polls in any period
+	checkRate       = "RATE"       // a rate limit of n per period allows at most 1.2 n + 1 calls and polls in any period
 	checkRateUsed   = "RATEUSED"   // with a backlog, workers use at least 80 % of the limit
 	checkRateWrites = "RATEWRITES" // a worker writes a type's rate-limit item at most once a second
 )

@@ -37,8 +37,8 @@ func init() {
 	})
 }
 
-// maxNights limits how many long sleeps the epilogue waits for. Each repair restarts a workflow, which sleeps
-// again.
+// maxNights limits how many long workflow sleeps the simulation waits for at its end. One is not enough, because
+// an operator's repair restarts a workflow, which then sleeps again.
 const maxNights = 5
 
 // sleepOneNight lets the time of one long sleep pass, so that the sleeping workflows wake up and finish. It first

@@ -8,7 +8,8 @@ import (
 	"oneeffect/internal/deadletter"
 )
 
-// Careless actions on a dead letter, which ignore its age and verdict. Both leave it in the dead-letter queue.
+// Careless operator actions, which ignore a dead letter's age and whether its replay is safe. Both leave the message
+// in the dead-letter queue.
 const (
 	replaysBlindly = "a dead letter is replayed or repaired at random"
 	resubmitsCopy  = "another tool resubmits a dead letter"

@@ -23,8 +23,9 @@ const (
 	rejectsForGood = "middleware: rejects the call"
 )
 
-// middlewareHabits lists the middleware's behaviours. Most cannot fail a task unless they hit it callAttempts times.
-// The last two can: waitsEarly leaves a slow call too little time, and rejectsForGood is a permanent error.
+// middlewareHabits lists the middleware's behaviours. Most fail a task only if they occur on all of its tries.
+// The last two can do so sooner: waitsEarly leaves a slow call too little time, and rejectsForGood is a
+// permanent error.
 var middlewareHabits = []string{postponesCall, failsEarly, exitsEarly, callsNextLate, blocksEarly, blocksLate, waitsEarly, rejectsForGood}
 
 const middleware = "middleware"
@@ -59,8 +60,8 @@ type habitMet struct {
 	at          time.Time
 }
 
-// choose picks a random entry of middlewareHabits for a call, or "" to leave the call alone. It also returns a
-// random duration that is shorter than the call's timeout.
+// choose picks at random how the middleware interferes with a call: an entry of middlewareHabits, or "" for not at
+// all. It also returns a random duration that is shorter than the call's timeout.
 func (m *unrulyMiddleware) choose(task, step string) (habit string, d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

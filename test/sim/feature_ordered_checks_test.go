@@ -6,14 +6,14 @@ import (
 )
 
 const (
-	checkOvertakes = "OVERTAKES" // the ordered messages of a session first reach the queue in commit order
+	checkOvertakes = "OVERTAKES" // checks that a session's ordered messages first reach the queue in commit order
 	resendsOrdered = "an ordered message is sent twice"
 )
 
 // orderedState is what the processes of the feature "ordered-outbox" have committed to Cosmos DB.
 type orderedState struct {
 	applied   map[string]bool // the ids of the batches that were committed
-	revisions map[string]int  // the projection's revision number, by draft
+	revisions map[string]int  // the revision number that the projection has stored, by partition key
 	unsent    map[string]bool // the ids of the outbox entries that are not sent yet
 }
 

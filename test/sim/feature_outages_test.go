@@ -16,7 +16,7 @@ const (
 	longOutage  = "long-outage" // an outage past the tasks' deadline or, on an existing queue, their key window
 )
 
-const checkDeadline = "DEADLINE" // a task that has waited out an outage until its deadline must not start then
+const checkDeadline = "DEADLINE" // checkDeadline names the check that a task does not start once an outage has delayed it until its deadline.
 
 // heldBackType is a task type that gets so many tasks during a long outage that its circuit breaker is sure to
 // open.

@@ -48,7 +48,8 @@ func init() {
 // waitsInPlace reports whether a waiting workflow keeps its message locked, which limits the wait to an hour.
 func (p *plan) waitsInPlace() bool { return p.has(sessions) || p.has(noRetryQueue) }
 
-// signalQueue does what taskctl signal does, and returns the result as the API would.
+// signalQueue signals a task of an existing queue, as "taskctl signal" does. It converts the result to the HTTP
+// status and error detail that the orchestrator's API would return.
 func (s *simulation) signalQueue(sent sentSignal, value string) (status int, detail string) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()

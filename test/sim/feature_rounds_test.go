@@ -90,8 +90,8 @@ func journalName(program []instruction, s vendorStep, n int) string {
 	return stepName(s, first)
 }
 
-// uniqueName converts a step's name in the journal, which rounds may share (see journalName), to a name that is
-// unique in the task. The round is identified by the index of its first instruction. An unknown name is returned
+// uniqueName converts a step's name in the journal, which several rounds of a workflow may reuse, to a name that
+// is unique in the task. start is the index of the round's first instruction. An unknown name is returned
 // unchanged.
 func uniqueName(program []instruction, start int, name string) string {
 	for n := start; start > 0 && n < len(program) && program[n].Op != opContinue; n++ {
@@ -104,8 +104,8 @@ func uniqueName(program []instruction, start int, name string) string {
 	return name
 }
 
-// readRound decodes the outcomes of earlier rounds from the payload of the claim's current round. It also renames
-// the claim's steps with uniqueName.
+// readRound decodes the outcomes of a workflow's earlier rounds from the payload of its current round. It also
+// gives the claim's steps names that are unique across all rounds.
 func (d *document) readRound(program []instruction) error {
 	var payload vendorRequest
 	if err := json.Unmarshal([]byte(d.Rounds.Payload), &payload); err != nil {

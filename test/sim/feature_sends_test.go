@@ -15,7 +15,8 @@ import (
 
 const sends = "sends"
 
-// outgoingQueue receives the messages of wf.Send. It has no duplicate detection, which would hide a repeat.
+// outgoingQueue receives the messages of wf.Send. Its duplicate detection is off, so that repeated sends are
+// visible.
 const outgoingQueue = "outgoing"
 
 // sendStep is a step that calls wf.Send. Each distinct MessageId that reaches outgoingQueue counts as one effect.

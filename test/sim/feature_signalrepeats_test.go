@@ -54,7 +54,7 @@ func (s *simulation) repeatSignal(n int, sent sentSignal) {
 	refusal := stateOf[signalSender](s).all()[n].refusal
 	// The repeat may fail without a rejection if Azure has faults, or if the worker that sends it is restarting.
 	unavailable := refusal == "" && (s.plan.causes(azureFails) || !s.recovered.Load())
-	// A lagging replica may still show a failure from before the signal.
+	// A lagging Cosmos DB replica may still show the claim as failed, as it was before the signal.
 	stale := s.plan.claimsLag() && !s.recovered.Load()
 	s.expect(checkRepeat, succeeded || unavailable || stale, "%s: %s of %s fails: %s", occasion, sent.Value, sent.Task, refusal)
 }

@@ -91,8 +91,8 @@ func init() {
 
 func (c *choice) await(t *taskSpec, n int) {
 	i := instruction{Op: opAwait, Optional: !c.oneIn(3), Signal: "reply", Wait: oneOf(c, 0, c.time(0, time.Minute), c.time(0, 3*time.Minute), c.time(0, 10*time.Minute))}
-	// The signal ends this long wait. The message that is scheduled for its timeout stays behind, and is delivered
-	// only if the simulation skips many hours.
+	// Sometimes make the timeout long, and plan a signal that ends the wait. The message that is scheduled for the
+	// timeout stays in the queue, and is delivered only if the simulation skips many hours.
 	if c.oneIn(3) {
 		i.Signal, i.Wait = fmt.Sprint("approval-", n), oneOf(c, endlessWait, c.time(4*time.Hour, 23*time.Hour))
 		if c.plan.waitsInPlace() {

@@ -11,7 +11,7 @@ import (
 
 const stocks = "an event about stock"
 
-// stockPlan is one stock event. Transport is its message id.
+// stockPlan describes one inventory event that the simulation will send. Transport is its Service Bus MessageId.
 type stockPlan struct {
 	Transport string
 	SKU       string

@@ -4,7 +4,7 @@ import "time"
 
 const gracefulStops = "graceful-stops"
 
-const checkStop = "STOP" // graceful stops alone fail no task
+const checkStop = "STOP" // no task fails only because processes were shut down gracefully
 
 func init() {
 	register(feature{

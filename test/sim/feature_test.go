@@ -30,7 +30,7 @@ const (
 	stagePrograms                // inserts instructions into workflows; no later stage may move them
 	stageScripts                 // chooses the downstream's response to each request
 	stageSteps                   // adds faults, and requests from clients and operators
-	stageFaults                  // adds faults whose timing depends on those requests
+	stageFaults                  // adds faults whose timing depends on the requests that stageSteps added
 )
 
 // trouble is a bit set of the ways in which a feature may disturb any task. Some checks are skipped or relaxed if an
@@ -46,8 +46,8 @@ const (
 // Every field but the name is optional. The function fields are hooks, which run only if the feature is enabled.
 type feature struct {
 	name     string
-	chance   float64 // the probability of being enabled; 0: whenever the required features are
-	steady   bool    // the probability is the same for every seed; see the variable densities
+	chance   float64 // the probability of being enabled; 0 means always, if the required features are enabled
+	steady   bool    // chance is the same for every seed, instead of being scaled by one of densities
 	requires []string
 	excludes []string // features that the product cannot combine with this one
 	causes   trouble
@@ -85,7 +85,7 @@ type feature struct {
 // features lists all registered features, in the order in which their generate hooks run.
 var features []*feature
 
-// register adds a feature. Call it from an init function.
+// register adds a feature to the simulation. Call it from an init function.
 func register(f feature) {
 	if slices.ContainsFunc(features, func(other *feature) bool { return other.name == f.name }) {
 		panic("two features are named " + f.name)

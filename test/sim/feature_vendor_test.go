@@ -75,8 +75,8 @@ func behaviourNames(all []behaviour) (names []string) {
 	return names
 }
 
-// misbehave plans random downstream failures for three tasks in four. How often each call of such a task fails is
-// picked at random from the given numbers.
+// misbehave plans random downstream failures for three tasks in four. For each call of such a task, the number of
+// failures is a random element of numbers.
 func (c *choice) misbehave(behaviours []behaviour, numbers ...int) {
 	c.eachTask(func(c *choice, t *taskSpec) {
 		if t.Fixed || t.Compared || t.Slow || c.oneIn(4) {

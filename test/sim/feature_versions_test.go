@@ -82,7 +82,7 @@ func originalName(step string) string {
 	return step
 }
 
-// originalNames is originalName for several steps.
+// originalNames returns the names that the steps have in the first version of their handler.
 func originalNames(steps []string) (names []string) {
 	for _, step := range steps {
 		names = append(names, originalName(step))

@@ -14,10 +14,12 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// workerSignals sends the signals of an existing queue with Worker.Signal, by business key, in place of taskctl.
+// workerSignals names the feature that signals the workflows of an existing queue with Worker.Signal, by business
+// key, instead of with taskctl.
 const workerSignals = "worker-signals"
 
-// checkReached checks that Worker.Signal succeeds only if a claim that waits for a wake-up has the signal (claim/C30).
+// checkReached names the check that, if Worker.Signal succeeds, the signal is stored in the claim of the workflow
+// that waits to be woken (claim/C30).
 const checkReached = "REACHED"
 
 const (
@@ -35,7 +37,9 @@ func init() {
 		name: workerSignals, chance: 0.6, steady: true, requires: []string{queueSignals}, stage: stageSteps, counts: []string{signalsByKey, signalsEarly, signalsOnRetry},
 		checks: []string{checkReached},
 		start: func(s *simulation) {
-			if s.plan.has(adoptsTypeFrom) { // a signal must find a former claim even if no worker has recorded its message type
+			// Keep workers from recording message types. A signal must still find a claim that was created before
+			// -type-from was set.
+			if s.plan.has(adoptsTypeFrom) {
 				s.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Key: "~scopes"}, Do: "answer", Status: http.StatusForbidden})
 			}
 		},
@@ -56,7 +60,8 @@ func init() {
 	})
 }
 
-// signalByKey calls Worker.Signal, and returns the result as the API would. The faults injected into worker-1 affect it too.
+// signalByKey calls Worker.Signal, and converts the result to the HTTP status and detail that the API would
+// return. Faults that are injected into worker-1 also affect this call.
 func (s *simulation) signalByKey(sent sentSignal, value string) (status int, detail string) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
@@ -94,8 +99,9 @@ func (s *simulation) signalByKey(sent sentSignal, value string) (status int, det
 	return http.StatusAccepted, ""
 }
 
-// stoppedUnindexed reports whether a task from before -type-from has stopped without ever waiting for a wake-up, and
-// its type cannot be guessed or a replica may lag. Worker.Signal then treats it as a task whose message is yet to arrive.
+// stoppedUnindexed reports whether Worker.Signal may fail to find a finished task, and so treat it as one whose
+// message has yet to arrive. That needs a task from before -type-from was set, which never waited for a wake-up.
+// In addition, either its former message type cannot be guessed, or a Cosmos DB replica may lag.
 func (s *simulation) stoppedUnindexed(task string) bool {
 	versions := s.claimsOf(task)
 	if !stateOf[typeFrom](s).adopted.Load() || len(versions) == 0 || slices.ContainsFunc(versions, func(v claimVersion) bool { return v.Workflow.Message.ID != "" }) {
@@ -131,7 +137,8 @@ func (s *simulation) addressOf(task string) (messageType, key string) {
 	return messageType, key
 }
 
-// awaitsMessage reports whether a claim has only the signals that have preceded its message.
+// awaitsMessage reports whether a claim was created only to store signals, and the task's message has not arrived
+// yet.
 func (d *document) awaitsMessage() bool {
 	return d != nil && d.Origin != nil && d.Fingerprint == "" && d.Fence == 0
 }

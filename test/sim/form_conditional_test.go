@@ -50,7 +50,8 @@ func (c *choice) conditional(steps []vendorStep) *taskType {
 	return t
 }
 
-// listIn returns a task type that only the current feature uses. form is goLists, yamlLists or conditionalLists.
+// listIn returns a task type with the given steps, for use only by the calling simulation feature. form selects how
+// the handler is written: goLists, yamlLists or conditionalLists.
 func (c *choice) listIn(form string, steps []vendorStep) *taskType {
 	t := &taskType{Form: form, Steps: steps}
 	if form == conditionalLists {

@@ -27,7 +27,8 @@ type vendorStep struct {
 	condition       string        // the "success" or "rejected" condition for a YAML handler's response
 }
 
-// Response conditions such as a user would write. An error from a gateway can satisfy them by accident.
+// Typical jq conditions with which a YAML handler classifies a response. They test only the body, so an error from
+// a gateway can satisfy them by accident.
 const (
 	succeedsWithoutError = `success: '.body.error == null'`
 	rejectedWithError    = `rejected: '.body.error != null'`

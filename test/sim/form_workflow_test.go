@@ -10,7 +10,8 @@ import (
 	"oneeffect"
 )
 
-// workflows is the feature that generates random lists of instructions, which one workflow function interprets.
+// workflows names the simulation feature that generates random workflows. Each workflow is a list of instructions,
+// which a shared workflow function interprets.
 const workflows = "workflows"
 
 const workflowType = "workflow"
@@ -71,7 +72,7 @@ func (c *choice) program(t *taskSpec) {
 	if c.oneIn(3) {
 		t.Program, t.MayFail = append(t.Program, instruction{Op: opFail, Branch: c.oneIn(2)}), true
 	}
-	// The request of this last call tells the checks the outcomes of all earlier instructions.
+	// Add a last call. Its request carries the outcomes of all earlier instructions, for the checks to read.
 	t.Program = append(t.Program, instruction{Step: shipStep})
 }
 

@@ -17,7 +17,7 @@ type taskType struct {
 	Form        string        // goLists, yamlLists, conditionalLists or workflows
 	Steps       []vendorStep  // nil for a workflow
 	Undo        []vendorStep  // for conditionalLists: each step's compensation, or a zero value for none
-	SkipsBefore int           // for conditionalLists: where to insert a step whose condition is false
+	SkipsBefore int           // for conditionalLists: the position at which to insert an extra step that is always skipped
 	Deadline    time.Duration // the deadline of a Go handler; 0: the default
 	FleetRate   rate          // the rate limit that all workers share; zero for none
 	Late        bool          // the handler is deployed only during the simulation
@@ -45,8 +45,8 @@ func (t *taskSpec) execution() (id string, first bool) {
 	return cmp.Or(t.Parent, t.ID), t.Parent == "" || t.ID == t.Parent+":0"
 }
 
-// taskForm has the functions that differ between the forms of handler: Go lists, YAML lists with and without
-// compensations, and workflows.
+// taskForm has the functions that differ between the forms of handler: a fixed list of steps in Go, a list of
+// steps in YAML with or without compensations, and a workflow.
 type taskForm struct {
 	draw        func(*choice, *taskSpec) // optional: generates the random details of a new task
 	effects     func(*plan, *taskSpec) []plannedEffect
@@ -90,7 +90,7 @@ func oneOf[T any](c *choice, all ...T) T { return all[c.IntN(len(all))] }
 // oneIn returns true with a probability of 1 in n.
 func (c *choice) oneIn(n int) bool { return c.IntN(n) == 0 }
 
-// eachTask calls f for every task, with a random stream that does not depend on the other tasks.
+// eachTask calls f for every task, with a random generator whose numbers do not depend on the other tasks.
 func (c *choice) eachTask(f func(*choice, *taskSpec)) {
 	for _, id := range slices.Sorted(maps.Keys(c.plan.Specs)) {
 		f(&choice{Rand: stream(c.plan.Seed, c.feature+" "+id), plan: c.plan, feature: c.feature}, c.plan.Specs[id])
@@ -108,7 +108,8 @@ func (p *plan) commonTypes() map[string][]string {
 	return byForm
 }
 
-// anyType chooses a random task type that any feature may use. Each form of handler is equally likely.
+// anyType chooses a random task type that any simulation feature may use. Each form of handler, such as a Go
+// workflow or a YAML list of steps, is equally likely.
 func (c *choice) anyType() string {
 	byForm := c.plan.commonTypes()
 	return oneOf(c, byForm[oneOf(c, slices.Sorted(maps.Keys(byForm))...)]...)
@@ -144,7 +145,8 @@ func (c *choice) addTask(id, taskType string, at time.Duration) *taskSpec {
 	return t
 }
 
-// shapes records that the current feature affects a task, for the statistics of feature pairs.
+// shapes records that the current feature affects a task, for the statistics of which features are tested
+// together.
 func (c *choice) shapes(t *taskSpec) { t.Features = append(t.Features, c.feature) }
 
 // script lets a callback edit the planned downstream responses for each effect of a task.

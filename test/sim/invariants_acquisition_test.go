@@ -29,8 +29,8 @@ func (i *inspection) used(id, by string) {
 	}
 }
 
-// claimRead records a read of a claim. If the reader has just acquired the claim, the read tells it that its write
-// succeeded.
+// claimRead records a read of a claim. A worker that reads the claim just after acquiring it learns from the read
+// that the acquisition succeeded.
 func (i *inspection) claimRead(e *control.Event) {
 	s := i.claims[e.Key]
 	if s == nil || s.acquisition == nil || s.acquisition.by != e.Client || s.acquisition.readBack {
@@ -109,7 +109,7 @@ func (i *inspection) playerAction(e *control.Event) {
 		i.disturbed(e.Key, "")
 	case signals:
 		if g := i.claimOfTask(e.Key).acquisition; g != nil && i.h.plan.has(workerSignals) {
-			g.excused = true // Worker.Signal reads the claim, which looks like the owner confirming its write
+			g.excused = true // Worker.Signal reads the claim. In the event log, that looks like the holder reading back its own write.
 		}
 	case "forged":
 		i.events.forged[e.Key] = true

@@ -105,7 +105,8 @@ func (i *inspection) checkIdempotentCall(c *call, s *claimSeen) {
 		key, hasRound = strings.CutSuffix(key, fmt.Sprint("/round/", d.Rounds.Ended+1))
 	}
 	id, step, _ := strings.Cut(key, "/")
-	// A renamed step has another key. The check for repeated effects covers changed handlers (claim/C11).
+	// A renamed step has another idempotency key, so skip the comparison of keys. The check for repeated effects
+	// covers changed handlers (claim/C11).
 	if strings.HasSuffix(step, renamed) {
 		step = s.keys[c.name()]
 	} else if _, known := s.keys[c.name()]; !known {
@@ -170,9 +171,9 @@ func (i *inspection) checkSchedule(c *call) {
 	}
 }
 
-// vendorResponded counts the downstream's responses to polls and lookups for the statistics. It checks nothing,
-// because a call that is repeated after them already fails the checks for at most one call (W1) and at most one
-// effect (ONE).
+// vendorResponded counts the downstream's responses to polls and lookups for the statistics. It checks nothing:
+// a call that is wrongly repeated after such a response already fails the checks for at most one call (W1) and at
+// most one effect (ONE).
 func (i *inspection) vendorResponded(e *control.Event) {
 	switch {
 	case strings.Contains(e.Path, "/operations/"):

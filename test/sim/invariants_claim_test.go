@@ -30,7 +30,7 @@ type claimSeen struct {
 	mustRun     int      // the run that a safe replay has started, which must make progress
 	acquiredIn  int      // the newest run in which the claim was acquired
 	calledIn    []int    // the runs in which a call was made
-	abandonedBy []string // clients that have abandoned a write since the newest version
+	abandonedBy []string // clients that have given up on a write to the claim since it last changed
 }
 
 func (i *inspection) claimOf(id string) *claimSeen {
@@ -154,8 +154,8 @@ const (
 // runsTasks reports whether a process may hold claims.
 func runsTasks(client string) bool { return isWorker(client) || roleOf(client) == approver }
 
-// signalCount returns how many signals the claim has ever stored. An increase identifies the write of a signal,
-// even if a worker's process has made it through Worker.Signal.
+// signalCount returns how many signals the claim has ever stored. An increase shows that a write stored a signal,
+// even if the writer was a worker process that called Worker.Signal.
 func (d *document) signalCount() int { return d.Rounds.Removed + len(d.Signals) }
 
 // rests reports whether the claim belongs to a workflow that is waiting or has failed.

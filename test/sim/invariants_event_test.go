@@ -16,7 +16,7 @@ type eventsSeen struct {
 	delivered   map[string]uint64            // position of the first delivery in the event log, by client and message
 	seen        map[string]time.Time         // time of the first delivery to any client, by entity and MessageId
 	lastSent    map[string]map[string]uint64 // position of the last send in the event log, by execution and client
-	failures    map[string]bool              // ids of TaskFailed events, including those that the reconciler need not send
+	failures    map[string]bool              // ids of the TaskFailed events that were sent, or were not needed because the reconciler failed the task
 	tasks       map[string]int               // number of messages in the task queue, by execution
 	sent        map[string]bool              // ids of the messages that were sent for immediate delivery
 	scheduled   map[string]bool
@@ -50,8 +50,8 @@ func isProjector(client string) bool    { return strings.HasPrefix(client, "proj
 // messageOnlyReasons are the dead-letter reasons that reject a message without failing its execution.
 var messageOnlyReasons = []string{"IdempotencyKeyReused", "TooOld", "InvalidMessage"}
 
-// queueOnlyReasons are further reasons that reject a message without failing its task, but only on an existing
-// queue.
+// queueOnlyReasons are the dead-letter reasons that, only on an existing queue, reject a message without failing
+// its task.
 var queueOnlyReasons = []string{"MessageExpired", "UnknownTaskType", "ClaimMissing", "RepairRejected"}
 
 // message checks one Service Bus event.
@@ -287,8 +287,9 @@ func (i *inspection) request(e *control.Event) {
 	}
 }
 
-// A running worker must not spend a delivery by abandoning a message (worker/W3), unless a release has failed.
-// Random simulations rarely reach that exception, because the message must arrive between two receive calls.
+// A running worker must not raise a message's delivery count by abandoning it (worker/W3), unless an AMQP release
+// of that message has failed. Random simulations rarely reach that exception, because the message must arrive
+// between two receive calls.
 func TestAbandon_IsAllowedOnlyAfterAFailedRelease(t *testing.T) {
 	for events, want := range map[string]int{
 		"delivered settled":                             1,

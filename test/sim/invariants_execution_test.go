@@ -149,7 +149,7 @@ func (i *inspection) redispatched(v version) {
 	}
 }
 
-// end checks the final state.
+// end checks the invariants that must hold when the simulation has finished.
 func (i *inspection) end() {
 	for _, id := range slices.Sorted(maps.Keys(i.runs)) {
 		i.ended(id, i.runs[id])

@@ -115,7 +115,7 @@ func (i *inspection) replayRan(task string, s *claimSeen) {
 // pauseSeen tracks the first time that an operator pauses a task type.
 type pauseSeen struct {
 	over  bool           // a resume was requested, and may take effect at any time
-	reads map[string]int // how many polls for pauses have succeeded in a row, by worker
+	reads map[string]int // by worker: its consecutive successful reads of the list of paused types
 }
 
 func (i *inspection) pauseChanged(e *control.Event) {

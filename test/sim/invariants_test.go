@@ -32,8 +32,8 @@ type jump struct {
 	by time.Duration
 }
 
-// inspection checks a simulation against the invariants in one pass. It knows the fields of documents and events,
-// and none of the code that writes them.
+// inspection checks a simulation against the invariants in one pass. It reads only the stored documents and the
+// events, and shares no code with the product that writes them.
 type inspection struct {
 	h          *history
 	exercised  map[string]int // how often each invariant was exercised
@@ -172,8 +172,8 @@ func (i *inspection) gone(process string) bool {
 	return stopped && seq <= i.now.seq
 }
 
-// jumped reports whether the emulators' clock has jumped within the given duration before now. The boolean selects
-// forward jumps (true) or backward jumps (false).
+// jumped reports whether the emulators' clock has jumped within the last period of length ago: forward if ahead is
+// true, and otherwise backward.
 func (i *inspection) jumped(ago time.Duration, ahead bool) bool {
 	return slices.ContainsFunc(i.jumps, func(j jump) bool {
 		return (j.by > 0) == ahead && i.now.at.Sub(j.at) <= ago

@@ -124,8 +124,8 @@ func TestOutage_NonIdempotentTaskFailsAtOnce(t *testing.T) {
 	})
 }
 
-// The worker is idle for longer than a token is valid (two hours). It must renew its tokens and
-// keep or replace its links.
+// The worker is idle for longer than a Service Bus access token is valid (two hours). It must renew its
+// tokens, and keep or replace its AMQP links.
 func TestWorker_IsReadyAfterIdleHours(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()

@@ -50,7 +50,8 @@ func (p *plan) stepOf(task string, e ledgerEntry) string {
 	return e.step
 }
 
-// lagHides reports whether replica lag can explain why a report lacks a step whose result the claim has.
+// lagHides reports whether a stale read of the claim can explain why a task's reported state lacks a step: replicas
+// lag in this simulation, and the stored claim does have the step's result.
 func (s *simulation) lagHides(task, step string) bool {
 	c := s.h.claim(s.claimID(task))
 	return s.plan.claimsLag() && c != nil && c.doc.hasResult(step)

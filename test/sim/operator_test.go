@@ -34,7 +34,8 @@ type taskReport struct {
 	ledger []ledgerEntry // the downstream's effects just before that request
 }
 
-// applied returns the steps that the product had applied before the report.
+// applied returns the steps whose effects existed before the report, except those that the operator applied by
+// hand.
 func (r taskReport) applied() (steps []string) {
 	for _, e := range r.ledger {
 		if !e.byHand {
@@ -76,7 +77,7 @@ func (r resolution) value() []byte {
 	return fmt.Appendf(nil, `{"id":%q}`, r.ref)
 }
 
-// console is the product as an operator sees it. Each method reports whether its request succeeded.
+// console holds the requests that the simulated operator can make. Each method reports whether its request succeeded.
 type console interface {
 	submit(id string) (ok bool)
 	get(id string) (r taskReport, ok bool)
@@ -149,7 +150,8 @@ func (o *advisedOperator) round() (unfinished bool) {
 	return unfinished
 }
 
-// attend looks at a task or fan-out, acts on it, and reports whether it is unfinished.
+// attend makes the simulated operator inspect a task or fan-out and take any action that it needs. It reports
+// whether the task or fan-out is unfinished.
 func (o *advisedOperator) attend(id string) (unfinished bool) {
 	r, ok := o.look(id)
 	delete(o.leaves, id)
@@ -173,8 +175,8 @@ func (o *advisedOperator) attend(id string) (unfinished bool) {
 	return !o.ended(r) && !o.dormant(r) && (r.status == "RUNNING" || !o.cancelledWith(id))
 }
 
-// resolving reports whether a resolve is still unconfirmed. A replay could then repeat what the operator did by
-// hand.
+// resolving reports whether the operator has decided to resolve a task, but that resolve has not succeeded yet. A
+// replay could then repeat an effect that the operator has applied by hand.
 func (o *advisedOperator) resolving() bool {
 	for _, f := range o.failures {
 		if f.decided != nil {
@@ -290,7 +292,7 @@ func (o *advisedOperator) resolve(r taskReport, f *failureSeen, found resolution
 	if f.decided = &found; ok {
 		f.decided, o.confirmed[r.id] = nil, found
 	} else if !found.all && found.step == "" {
-		// Name the step in the next try. The error advises that if the dead letter belongs to an earlier run.
+		// Name the failed step in the next resolve, as the error advises when the dead letter is from an earlier run.
 		f.decided.step = r.failedStep
 	}
 	o.did(action, r.id, ok)

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// actedOn records, for the statistics of feature pairs, that a feature has affected tasks. It ignores ids that are
-// not tasks. Two cases are recorded without a call: the step.Target of a feature's step, and a task that its fault
-// rule hits.
+// actedOn records that a simulation feature has affected tasks, for the statistics of which features meet in one
+// task. It ignores ids that are not tasks. A feature need not call actedOn for the Target of its step, or for a
+// task that its fault rule hits: both are recorded automatically.
 func (s *simulation) actedOn(feature string, tasks ...string) {
 	s.records.Lock()
 	defer s.records.Unlock()

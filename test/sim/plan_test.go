@@ -7,14 +7,14 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// How long faults occur, and how long the remaining work may take afterwards.
+// A simulation injects faults for faultPhase. The remaining work must then finish within drainTimeout.
 const (
 	faultPhase   = 15 * time.Minute
 	drainTimeout = 3 * time.Hour
 )
 
-// fastPace has shorter durations than diagramPace, so that more locks and leases expire during the fault phase.
-// The durations satisfy the same configuration constraints.
+// fastPace has shorter durations than the scripted tests use, so that more locks and leases expire while faults
+// are being injected. The durations still satisfy the configuration constraints.
 var fastPace = pace{
 	lock: time.Minute, lease: time.Minute, publish: 15 * time.Second, grace: 40 * time.Second,
 	reconcileAge: 3 * time.Minute, reconcilePeriod: time.Minute, relayAge: 25 * time.Second, relayPeriod: 30 * time.Second,

@@ -46,7 +46,7 @@ type player struct {
 	agenda       []due
 	armed        int
 	overstaying  atomic.Int32              // how many middleware calls are ignoring their cancelled context
-	overstayedAt atomic.Pointer[time.Time] // when such middleware last returned
+	overstayedAt atomic.Pointer[time.Time] // when a middleware call that ignored its cancelled context last returned
 	launch       func(*running)            // starts the process r.id, and sets r.stop
 }
 

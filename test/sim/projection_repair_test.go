@@ -116,8 +116,8 @@ func TestProjectRepair_AnotherEventTakesItsPlace(t *testing.T) {
 	})
 }
 
-// A repair is rejected once the producer's own correction is applied, so the event is applied once
-// (receipt/R13).
+// An operator's repair of an event is rejected after the producer's own correction has been applied, so the
+// event takes effect only once (receipt/R13).
 func TestProjectRepair_RefusedAfterTheProducersCorrection(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		w.project("worker-1", postings)

@@ -12,9 +12,9 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// An event is rejected twice. Its workers then get -type-from, which changes the event's key, but the two dead
-// letters keep the old key. Of the event, its duplicates and its repairs, only one is applied (receipt/R12,
-// receipt/R13).
+// A projection rejects an event twice. The workers then get -type-from, which changes the event's key, but the two
+// dead letters keep the old key. Of the event, its duplicates and its edited replays, only one is applied
+// (receipt/R12, receipt/R13).
 func TestTypeFrom_AppliesOneFormOfARejectedEvent(t *testing.T) {
 	overdraft, deposit := posting{For: "1", Account: "a", Cents: -5}, posting{For: "9", Account: "a", Cents: 20}
 	for name, edit := range map[string]posting{"in place": {For: "1", Account: "a", Cents: -4}, "moved": {For: "2", Account: "a", Cents: -4}} {
@@ -82,9 +82,9 @@ func TestTypeFrom_AppliesOneFormOfARejectedEvent(t *testing.T) {
 	}
 }
 
-// After -type-from, a worker derives the original event's new key from the repaired body. That key is wrong if the
-// repair changes the event's type.
-// Even so, only one of the event and its repair may be applied (receipt/R13).
+// An event is dead-lettered, and then -type-from is set, which changes the event's receipt key. A worker derives the
+// new key from the repaired body, so that key is wrong if the repair changes the event's type. Even so, the event
+// and its repair must not both be applied (receipt/R13).
 func TestTypeFrom_RepairWithAnotherTypeAppliesOneForm(t *testing.T) {
 	overdraft, deposit, edit := posting{For: "1", Account: "a", Cents: -5}, posting{For: "9", Account: "a", Cents: 20}, posting{For: "1", Account: "a", Cents: 4}
 	for name, test := range map[string]struct {

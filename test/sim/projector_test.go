@@ -153,7 +153,8 @@ func TestProjector_WaitsForOpeningCountDelayedByOutage(t *testing.T) {
 	})
 }
 
-// outage returns a rule that fails the batch of reserve(10, 3) with 503, for every try of one delivery.
+// outage returns a fault rule that fails the Cosmos DB batch for the stock event reserve(10, 3) with 503. It
+// fires often enough to fail every retry within one delivery.
 func outage(client string) control.Rule {
 	key := map[string]any{"/*/resourceBody/key": reserve(10, 3).EventKey}
 	return control.Rule{

@@ -9,7 +9,7 @@ import (
 	"oneeffect/client"
 )
 
-const checkAdvice = "ADVICE" // following the product's advice has the result that the advice states
+const checkAdvice = "ADVICE" // checks that an operator who follows oneeffect's advice gets the result that the advice states
 
 const (
 	typos          = "mistyped-resolves"
@@ -20,8 +20,8 @@ const (
 
 // adviceWatch is the state of checkAdvice. Only the operator's goroutine uses it.
 type adviceWatch struct {
-	mistyped map[string]resolution // for each task that was resolved with a wrong value, the correct resolve
-	stranded map[string]taskReport // for each task, the report since which it has been waiting for a matching handler
+	mistyped map[string]resolution // the correct result of each task that was resolved with a wrong value
+	stranded map[string]taskReport // stranded has, for each task, the first report of its current wait for a worker with a matching handler.
 	followed map[int]taskReport    // for each rejected signal, the failed run that the operator then replayed
 }
 
@@ -40,8 +40,8 @@ func init() {
 	})
 }
 
-// checkAccepted checks that the product has not rejected an action that its own report r advised. A rejection is
-// allowed if the task has changed since that report.
+// checkAccepted checks that oneeffect has not rejected an operator action that it advised in the task report r. A
+// rejection is allowed if the task has changed since that report.
 func (o *advisedOperator) checkAccepted(action string, r taskReport) (violated bool) {
 	detail := o.refusal
 	if detail != "" && !o.plan.has(replicaLag) && !o.clockJumped() && time.Since(o.doubted) > o.pace.replaySettle {
@@ -83,12 +83,12 @@ func (o *advisedOperator) correctValue(r taskReport) bool {
 	}
 	o.refusal = ""
 	ok := o.console.resolve(r, right)
-	if strings.Contains(o.refusal, "already resolved with this result") { // a correction that seemed to fail has taken effect
+	if strings.Contains(o.refusal, "already resolved with this result") { // an earlier resolve seemed to fail, but was applied
 		ok, o.refusal = true, ""
 	}
 	if ok {
 		o.confirmed[r.id] = right
-		delete(w.mistyped, r.id) // a later failure has another cause
+		delete(w.mistyped, r.id) // the value is corrected, so a later failure cannot be blamed on it
 	}
 	violated := o.checkAccepted(correctsValue, r)
 	o.did(correctsValue, r.id, ok)
@@ -135,7 +135,7 @@ func (o *advisedOperator) signalAgain(r taskReport) bool {
 func (s *simulation) observeStranded(r taskReport) {
 	t, w := s.plan.Specs[r.id], stateOf[adviceWatch](s)
 	if t == nil || !s.recovered.Load() || !slices.ContainsFunc(t.Program, func(i instruction) bool { return i.Patch }) || s.plan.typeOf(r.id).Versioned {
-		return // with taskType.Versioned, a step is renamed without Patched, so tasks may have to wait
+		return // Versioned task types are exempt: they rename a step without Patched, so their tasks may have to wait.
 	}
 	// The time limit below runs only while the task needs a different handler version. It does not apply to a
 	// workflow with nothing left to run: the operator replays that only once, possibly before all workers have the

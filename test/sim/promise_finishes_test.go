@@ -8,8 +8,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// checkFinishes checks that, once the faults stop, every task finishes, or is listed as overdue if its only
-// message was lost.
+// checkFinishes names the check that every task finishes once the faults stop. A task whose only message was lost
+// must instead be listed as overdue.
 const checkFinishes = "FINISHES"
 
 const resendsOverdue = "operator: has an overdue task sent again"

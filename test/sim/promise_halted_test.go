@@ -22,8 +22,8 @@ func init() {
 	})
 }
 
-// checkHalted checks that no step starts after the cancel at event seq. The worker that held the claim then may
-// still call one step, because that call may already have been authorised.
+// checkHalted checks that no step starts after the cancel at position seq of the event log. The worker that held
+// the claim at that moment may still call one step, because that call may already have been authorised.
 func (s *simulation) checkHalted(task string, seq uint64) {
 	versions := s.claimsOf(task)
 	then, allowed := claimAt(versions, seq), ""

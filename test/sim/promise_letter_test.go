@@ -10,21 +10,22 @@ import (
 
 const checkLetter = "LETTER" // every FAILED task that is not discarded has a dead letter with its current verdict
 
-// backlog is the feature in which the operator leaves some failed tasks alone until checkLetter has run for them.
+// backlog names the feature in which the operator ignores some failed tasks until the simulation has checked that
+// they have dead letters.
 const backlog = "dead-letter-backlog"
 
-// letterDelay is how long a failure may lack its dead letter while Azure is healthy.
+// letterDelay is the longest allowed time until a failed task has a dead letter, while Azure is healthy.
 const letterDelay = 8 * time.Minute
 
-// backlogPlan has, for each task, the run from which the operator leaves its failures alone.
+// backlogPlan holds, for each task, the first run whose failure the simulated operator ignores.
 type backlogPlan struct{ FromRun map[string]int }
 
 // letterWatch is the state of checkLetter. Only the operator's goroutine uses it.
 type letterWatch struct {
 	seen    map[string]taskReport // for each task, the first report of its latest failure after the faults ended
 	checked map[string]bool
-	// If Azure has no faults, a failed run must have its dead letter within seconds. prompt has, for each task, the
-	// latest run for which that was checked.
+	// prompt has, for each task, the latest failed run that was checked for a dead letter within seconds of the
+	// failure. That limit applies only if no faults are injected into Azure.
 	prompt map[string]int
 }
 

@@ -78,7 +78,8 @@ func (r taskReport) undidBlank() bool {
 	return slices.ContainsFunc(r.unverifiedSteps(), func(e client.WorkflowEntry) bool { return string(e.Value) == blankValue })
 }
 
-// checkResolvedSteps runs checkResolved for a task. It changes nothing, so it never reports the task as handled.
+// checkResolvedSteps checks how a failed task is reported after the compensation of a step that an operator had
+// resolved. It takes no action on the task, so it always returns false.
 func (o *advisedOperator) checkResolvedSteps(r taskReport) (handled bool) {
 	steps, previewed := r.unverifiedSteps(), stateOf[resolvedWatch](o.simulation).previewed
 	if len(steps) == 0 || r.status != "FAILED" || r.discarded || previewed[r.id] == r.run || o.cancelledWith(r.id) {

@@ -16,8 +16,8 @@ import (
 	"oneeffect/internal/servicebus"
 )
 
-// consume receives and settles messages until stop is called, in place of an operator, another
-// program or the broker.
+// consume receives and settles messages until stop is called. It simulates an operator, another program or Service
+// Bus itself settling them.
 func (w *world) consume(from servicebus.Receiver, as delivery.Settlement) (stop func()) {
 	from.Client, from.Slots, from.LockDuration, from.Log = w.bus, 1, lock, w.log("test")
 	ctx, cancel := context.WithCancel(context.Background())

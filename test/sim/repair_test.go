@@ -62,7 +62,8 @@ func TestRepair_ThatCompletesFirstRejectsAResolve(t *testing.T) {
 	})
 }
 
-// A repair requires that nothing was applied (claim/C20), so it excludes a concurrent resolve.
+// A repair requires that nothing was applied (claim/C20), and a resolve states that something was. If they race,
+// at most one may succeed.
 func TestRepair_AndAResolveNeverBothSucceed(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const tasks = 6

@@ -78,8 +78,8 @@ func TestTakeover_AfterCrashBeforeResultIsRecorded(t *testing.T) {
 	})
 }
 
-// The first worker's completion is in flight when it is cut off, and arrives after the takeover.
-// The write is rejected, and that worker changes nothing afterwards (claim/C4, claim/C9).
+// The first worker is cut off while its write that completes the claim is in flight. That write arrives after the
+// takeover and is rejected, and the worker changes nothing afterwards (claim/C4, claim/C9).
 func TestTakeover_RejectsLateWriteOfOldOwner(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.orchestrator()

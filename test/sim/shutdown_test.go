@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// slowHandlers allow calls that last long enough for a lease renewal.
+// slowHandlers is a handlers file whose timeouts are long enough for a lease to be renewed during a call.
 const slowHandlers = `
 - type: customer.create
   request: { method: POST, url: "http://crm.example/customers", timeout: 200s }

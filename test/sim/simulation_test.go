@@ -171,7 +171,7 @@ func (s *simulation) executions() (ids []string) {
 	return ids
 }
 
-// tasks returns the submitted tasks, without parents.
+// tasks returns the submitted tasks, except the parent executions of fan-outs.
 func (s *simulation) tasks() (all []*taskSpec) {
 	for _, id := range s.executions() {
 		if t := s.plan.Specs[id]; t != nil {

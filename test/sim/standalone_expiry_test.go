@@ -10,9 +10,8 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// The first call is throttled for twelve minutes, and the message lives for five.
-// The task does not start after that expiry, but a resend or a replay can still run it (worker/W9,
-// servicebus/S12).
+// The first call is throttled for twelve minutes, but the message's TTL is five minutes. The task must not run
+// after the message has expired, unless it is resent or replayed (worker/W9, servicebus/S12).
 func TestStandalone_ExpiredMessageYieldsToAResendOrReplay(t *testing.T) {
 	const ttl = 5 * time.Minute
 	for _, c := range []struct {

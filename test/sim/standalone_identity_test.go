@@ -29,8 +29,8 @@ func TestStandaloneResubmit_KeepsAKeyFromTheMessageID(t *testing.T) {
 	})
 }
 
-// Another tool resubmits a message that Service Bus itself dead-lettered, so the message does not name its claim. It
-// runs without an assertion only if its key does not depend on the MessageId (claim/C22).
+// Another tool resubmits a message that Service Bus itself dead-lettered, so the message does not name its claim.
+// If its key depends on the MessageId, it runs only once an operator asserts that nothing was applied (claim/C22).
 func TestStandaloneResubmit_OfAnUnmarkedDeadLetterNeedsAKnownKey(t *testing.T) {
 	for key, runs := range map[string]bool{".messageId": false, ".body.for": true} {
 		inStandaloneWorld(t, func(t *testing.T, w *world) {

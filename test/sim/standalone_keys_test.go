@@ -48,8 +48,8 @@ func TestTypeFrom_AdoptionRepeatsNoEffect(t *testing.T) {
 	})
 }
 
-// A claim from before -type-from is not continued once a resend has completed the task under its new id
-// (worker/W8).
+// A task has an old claim from before -type-from was set. Once a resent message has completed the task under its new
+// claim id, the old claim must not be continued (worker/W8).
 func TestTypeFrom_CorrectionRepeatsNoTaskThatAResendHasCompleted(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		_, stop := w.standaloneWorker("worker-1", ordersQueue, "-type=customer.create")
@@ -111,7 +111,8 @@ func (w *world) filteredSender(queue string) *azservicebus.Sender {
 	return sender
 }
 
-// Each message is retried once, so its key must also be the same in the scheduled retry.
+// A value of any AMQP type can be a message's key. Each message is retried once, to check that its
+// scheduled retry has the same key.
 func TestStandalone_EveryAMQPTypeIsAKey(t *testing.T) {
 	type sample struct {
 		value any

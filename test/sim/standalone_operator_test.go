@@ -88,7 +88,7 @@ func TestStandaloneResolve_RunsTheRemainingSteps(t *testing.T) {
 		w.resolveOrder(first, found)
 		w.resolveOrder(first, found) // an operator repeats an interrupted command
 		letters := w.inspectDead("orders")
-		w.wantLedger("/customers", 0, 0) // the next step needs the letter's value, which the resolve did not give
+		w.wantLedger("/customers", 0, 0) // The next step makes no call: it needs the value of the step "letter", which the resolve did not supply.
 		for _, l := range letters {
 			if _, err := l.PlanResolve(found); err == nil || !strings.Contains(err.Error(), "already resolved") {
 				t.Errorf("repeated resolve: %v", err)
@@ -144,7 +144,8 @@ func TestStandalone_ReplayMeetsAChangedHandler(t *testing.T) {
 	}
 }
 
-// A task waits for a worker with its original handler (claim/C11), but not for ever.
+// If a started task's handler changes, the task waits for a worker that has the old handler (claim/C11).
+// After claim.HandlerWait, it is dead-lettered.
 func TestStandalone_WaitForAChangedHandlerEnds(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		stop := w.ordersWorker("worker-1", customerHandler("title", 8))

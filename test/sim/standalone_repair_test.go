@@ -102,8 +102,9 @@ func TestStandaloneRepair_KeepsTheKey(t *testing.T) {
 	})
 }
 
-// Another tool repairs a task (claim/C20), and Service Bus dead-letters that message at the delivery limit. Unlike
-// a worker, Service Bus does not record the run, so the dead letter still names the run before the repair.
+// Another tool resubmits a task with a repaired payload (claim/C20), and Service Bus dead-letters that message at
+// MaxDeliveryCount. Unlike a worker, Service Bus does not update the message's run number, so the dead letter still
+// names the run before the repair.
 func TestStandaloneRepair_ByAnotherToolSurvivesTheDeliveryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorldAt(t, fastPace, fixture.Options{}, func(c *brokeremulator.Config) {

@@ -99,7 +99,7 @@ func sum(to, from map[string]int) {
 	}
 }
 
-// tallySection is one table of counts, with the names that must occur.
+// tallySection is one table of counts over all simulations. wanted lists the names whose count must not be zero.
 type tallySection struct {
 	what   string
 	counts map[string]int

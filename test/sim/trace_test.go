@@ -9,8 +9,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 )
 
-// One trace covers the request, the dispatch, a delivery that is lost with its worker, the
-// redelivery, its call and the transition.
+// One trace covers the HTTP request, the send of the task, a delivery whose worker crashes, the redelivery, the
+// downstream call and the update of the execution's status.
 func TestTrace_SpansCrashAndRedelivery(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		recorder := tracetest.NewSpanRecorder()

@@ -32,8 +32,8 @@ const (
 	unauthorised behaviour = "vendor: 401"
 )
 
-// A gateway in front of the downstream writes these responses, in JSON. All but the last occur before the
-// downstream looks up the idempotency key.
+// These are the JSON responses of a gateway in front of the downstream. With all but the last, the downstream has
+// not yet looked up the request's idempotency key.
 const (
 	gatewayFails       behaviour = "gateway: 502"
 	gatewayUnavailable behaviour = "gateway: 503"
@@ -55,7 +55,8 @@ const (
 	operationFails behaviour = "vendor: the operation fails"
 )
 
-// These behaviours are never scripted. They follow from the stored keys or from an outage.
+// A plan never chooses these responses. The fake downstream gives them when an idempotency key repeats, or during
+// an outage.
 const (
 	keyInUse behaviour = "vendor: 409 for a key in use"
 	repeats  behaviour = "vendor: repeats a stored response"
@@ -64,7 +65,7 @@ const (
 
 var gatewayBehaviours = []behaviour{breaksBefore, throttles, unavailable, forbids, unauthorised, gatewayFails, gatewayUnavailable, gatewayThrottles}
 
-// mishap is one scripted response of the downstream. Depending on the behaviour, Takes is the delay of the
+// mishap is one scripted response of the downstream. Depending on Does, the field Takes is the delay of the
 // response, the duration of the polled operation, or the Retry-After.
 type mishap struct {
 	Does  behaviour
@@ -130,7 +131,7 @@ type vendorResponse struct {
 	after   time.Duration
 	header  http.Header
 	body    vendorResult
-	gateway downstream.GatewayBody // if set, the gateway writes the response
+	gateway downstream.GatewayBody // if set, the response comes from a simulated API gateway
 }
 
 type storedResponse struct {
@@ -162,11 +163,11 @@ type vendor struct {
 	keys       map[string]storedResponse
 	operations []vendorOperation
 	ledger     map[string][]ledgerEntry // the applied effects, by task
-	arrivals   map[string][]arrival     // the requests for an effect, by task
+	arrivals   map[string][]arrival     // by task id: the received requests that asked the downstream to apply an effect
 	sent       map[string]bool          // the MessageIds of outgoingQueue, true once enqueued; nil without that queue
 	read       uint64                   // the last event that readOutgoing has seen
-	jumped     time.Duration            // the sum of the emulators' clock jumps up to that event
-	responded  map[string]time.Time     // by task: the last response to a call or poll
+	jumped     time.Duration            // the sum of the emulators' clock jumps that readOutgoing has seen
+	responded  map[string]time.Time     // for each task, when the last response to a call or poll was sent
 	visits     []visit
 }
 
@@ -443,7 +444,7 @@ func (v *vendor) apply(step vendorStep, request vendorRequest, m mishap) vendorR
 	return vendorResponse{status: http.StatusAccepted, header: http.Header{"Operation-Location": {fmt.Sprint("/operations/", len(v.operations)-1)}}}
 }
 
-// entries returns a task's effects, including those that are not visible yet.
+// entries returns a task's effects, including those that a search of the downstream would not find yet.
 func (v *vendor) entries(task string) []ledgerEntry {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -203,8 +203,8 @@ func (w *witness) committed(container string, versions []cosmosemulator.Version)
 					w.decodeErrors = append(w.decodeErrors, err.Error())
 				}
 			}
-			// Creating a second claim for a task does not change claimIDs, because it may be a killed worker's delayed
-			// write.
+			// If a second claim is created for a task, claimIDs still names the first. The create may be only a killed
+			// worker's delayed write.
 			if task := seen.doc.task(); w.claimIDs[task] == "" || w.created[v.ID] && !seen.doc.awaitsMessage() {
 				w.claimIDs[task] = v.ID
 			}
@@ -218,7 +218,8 @@ func (w *witness) committed(container string, versions []cosmosemulator.Version)
 	w.commits = append(w.commits, c)
 }
 
-// committedState records the new downstream outages in a write of the item "~paused". It ignores other items.
+// committedState records the new downstream outages in a write of "~paused", the Cosmos DB item through which
+// workers share outages. It ignores other items.
 func (w *witness) committedState(v cosmosemulator.Version) {
 	if v.ID != "~paused" || v.Text == nil {
 		return

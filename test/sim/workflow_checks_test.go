@@ -11,13 +11,13 @@ import (
 
 // The checks of workflows.
 const (
-	checkTrail    = "TRAIL"    // each rerun of a workflow function sees the same step outcomes, and they are true
-	checkRejected = "REJECTED" // RunStep returns an error only after a final rejection, with no call in doubt
+	checkTrail    = "TRAIL"    // each rerun of a workflow function sees the same step outcomes, which match what happened
+	checkRejected = "REJECTED" // RunStep returns an error only for a final rejection, when no call's outcome is unknown
 	checkUndo     = "UNDO"     // compensations undo what was applied, in reverse, and no step follows them
 	checkEffect   = "EFFECT"   // the effect that a finished run reports agrees with what the downstream applied
 	checkTimer    = "TIMER"    // no sleep or timeout ends early
 	checkSignal   = "SIGNAL"   // an accepted signal is stored once, and consumed at most once
-	checkOldest   = "OLDEST"   // a wait takes the oldest unconsumed signal that has one of its names
+	checkOldest   = "OLDEST"   // a wait consumes the oldest unconsumed signal among those that it waits for
 	checkWins     = "WINS"     // a wait does not time out if its signal was accepted well before the timeout
 )
 

@@ -35,7 +35,7 @@ type instruction struct {
 	Undo     vendorStep // the step's compensation; zero for none
 	Lookup   bool
 	Blank    bool // the operator resolves the step with an empty JSON object
-	Optional bool // the function continues after a rejection or a timeout
+	Optional bool // the workflow continues if this step is rejected or this wait times out
 	Branch   bool // the previous instruction's outcome decides whether this instruction runs
 	Added    bool // the equivalent handlers that checkForms compares lack this instruction
 	Patch    bool // only a later release has this instruction, guarded by wf.Patched
@@ -45,8 +45,9 @@ type instruction struct {
 	Wait     time.Duration
 }
 
-// trail lists the outcome of each instruction that a workflow function has run so far. The outcome of a read or a
-// signal is its value. Every downstream request carries the trail, so the checks need not rely on the journal.
+// trail lists the outcome of each instruction that a workflow function has run so far. The outcome of a
+// read-only step or a signal is its value. Every downstream request carries the trail, so the checks need not
+// rely on the journal.
 type trail []string
 
 // The outcomes of a workflow's instructions, other than the value of a read-only step or a signal.

@@ -173,7 +173,7 @@ func (w *world) workerWith(id, file string, slots int, drain time.Duration, chan
 	cfg := workersvc.Defaults()
 	deps := w.connect(&cfg.Settings, id)
 	cfg.HandlersYAML, cfg.Slots, cfg.MaxAttempts, cfg.Clock = []byte(file), slots, maxAttempts, w.clockOf(id)
-	cfg.PausePoll = 0 // polling through virtual days is slow; a test of pauses turns it on
+	cfg.PausePoll = 0 // Polling for pauses is slow over days of virtual time, so only the tests of pauses turn it on.
 	cfg.Timing = constraints.Timing{
 		Lock: w.pace.lock, Lease: w.pace.lease, PublishTimeout: w.pace.publish, KeyMargin: 15 * time.Minute,
 		Grace: drain + storeTimeout + settleTimeout + constraints.Closing,
@@ -184,7 +184,7 @@ func (w *world) workerWith(id, file string, slots int, drain time.Duration, chan
 	return w.run(workersvc.New(cfg, deps))
 }
 
-// orchestrator starts the orchestrator; its API is called directly.
+// orchestrator starts the orchestrator. Tests call its API directly, without a network.
 func (w *world) orchestrator() { w.orchestratorAs("orchestrator", true) }
 
 // orchestratorAs starts an orchestrator with the given id. The boolean decides whether it receives completion events.

@@ -2,7 +2,7 @@ package atom
 
 import "encoding/xml"
 
-// Queue describes a queue.
+// Queue is the XML description of a queue in the Service Bus management API.
 type Queue struct {
 	XMLName xml.Name `xml:"QueueDescription"`
 	spaces

@@ -141,7 +141,7 @@ func encode(document any) ([]byte, error) {
 	return append([]byte(`<?xml version="1.0" encoding="utf-8"?>`), encoded...), nil
 }
 
-// Decode parses the description in a client's entry, discarding read-only elements.
+// Decode parses the entity description in an Atom entry that a client has sent. It discards read-only elements.
 func Decode(document []byte, into Description) error {
 	d := xml.NewDecoder(bytes.NewReader(document))
 	for _, name := range []string{"entry", "content", into.element()} {
@@ -160,7 +160,7 @@ func Decode(document []byte, into Description) error {
 	return nil
 }
 
-// Kind returns the name of the description's element in an entry that a client has sent.
+// Kind returns the XML element name, such as QueueDescription, of the description in a client's Atom entry.
 func Kind(document []byte) (string, error) {
 	d := xml.NewDecoder(bytes.NewReader(document))
 	for _, name := range []string{"entry", "content", ""} {
@@ -200,7 +200,7 @@ func descend(d *xml.Decoder, name string) (xml.StartElement, error) {
 	}
 }
 
-// Time formats a timestamp. The zero time has a special representation.
+// Time formats a timestamp. The zero time becomes "0001-01-01T00:00:00", without a zone.
 func Time(t time.Time) string {
 	if t.IsZero() {
 		return "0001-01-01T00:00:00"
@@ -216,10 +216,11 @@ type spaces struct {
 
 func (s *spaces) declare() { s.Default, s.Instance = spaceService, spaceInstance }
 
-// Type is the type attribute of a polymorphic element. It is decoded with any prefix and encoded with Azure's.
+// Type is the XML type attribute of an element such as a filter. Decoding accepts any namespace prefix, and
+// encoding uses "i:", as Azure does.
 type Type string
 
-// MarshalXMLAttr encodes the attribute as i:type. Every description declares the prefix i.
+// MarshalXMLAttr encodes the attribute as i:type. Every entity description declares the XML namespace prefix i.
 func (t Type) MarshalXMLAttr(xml.Name) (xml.Attr, error) {
 	return xml.Attr{Name: xml.Name{Local: "i:type"}, Value: string(t)}, nil
 }

@@ -51,7 +51,7 @@ type Action struct {
 	Parameters         *Parameters
 }
 
-// Parameters are named values.
+// Parameters is a list of named values in a subscription rule, such as the parameters of its SQL expression.
 type Parameters struct {
 	List []Parameter `xml:"KeyValueOfstringanyType"`
 }

@@ -53,7 +53,7 @@ type QueueConfig struct {
 
 	AutoDelete time.Duration // idle time before the queue is deleted; 0 means never
 	Status     Status
-	MaxMessage int   // maximum bytes per message or batch; default MaxMessage
+	MaxMessage int   // maximum bytes per message or batch; defaults to the constant MaxMessage
 	MaxSize    int64 // maximum total bytes; default MaxEntity
 
 	// Description is opaque data that the protocol layer stores with the entity.

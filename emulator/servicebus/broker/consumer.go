@@ -31,7 +31,7 @@ type Consumer struct {
 	lost    chan struct{} // closed when the session lock expires
 
 	// The remaining fields are guarded by the queue's mutex.
-	credit int  // number of messages that may still be reserved
+	credit int  // how many more messages the queue may assign to this consumer
 	hungry bool // the consumer is in Queue.hungry, the list of those waiting for messages
 	closed bool
 	inbox  []*entry
@@ -79,9 +79,9 @@ func (c *Consumer) Collect(credit int) []Reservation {
 	return c.taken
 }
 
-// Close removes the consumer from the queue. Uncollected reservations are released immediately, and collected ones
-// on Begin or Cancel. Message locks remain valid, except that a session consumer releases its session lock and that
-// session's message locks.
+// Close removes the consumer from the queue. Messages that are reserved for the consumer are released: at once if
+// they are still in its inbox, otherwise on Begin or Cancel. Message locks remain valid, except that a session
+// consumer releases its session lock and that session's message locks.
 func (c *Consumer) Close() {
 	q := c.queue
 	now := q.begin()
@@ -199,8 +199,8 @@ func (r Reservation) Begin() *Delivery {
 	return q.deliver(e, c.client, c.mode, now)
 }
 
-// Cancel makes the message available again at its original position. Its credit is not restored until the next
-// Collect.
+// Cancel makes the reserved message available again at its original position. The consumer does not get its
+// credit back until it next calls Collect.
 func (r Reservation) Cancel() {
 	q := r.consumer.queue
 	now := q.begin()

@@ -87,7 +87,8 @@ func (h deadlines) put(i int, node dated) {
 // setDeadline sets or replaces the deadline of an entry or session. The zero time removes it.
 func (q *Queue) setDeadline(t timed, at time.Time) { q.deadlines.set(t, at) }
 
-// advance processes every deadline that has passed, then offers the newly available messages to consumers.
+// advance processes the queue's timed events that are due, such as lock expiries. It then offers the newly available
+// messages to consumers.
 func (q *Queue) advance(now time.Time) {
 	if len(q.deadlines) == 0 || q.deadlines[0].at.After(now) {
 		return

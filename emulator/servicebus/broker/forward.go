@@ -18,7 +18,7 @@ const TransferSuffix = "/$Transfer" + DeadLetterSuffix
 type passage struct {
 	client  string         // the client that sent the message; empty if the broker moved it
 	hops    int            // number of times it was forwarded
-	number  int64          // sequence number in the first entity; 0 if it was not forwarded
+	number  int64          // the message's sequence number before it was first forwarded; 0 if it was not forwarded
 	source  string         // the path it was dead-lettered from
 	changes map[string]any // application properties set since it was sent
 }

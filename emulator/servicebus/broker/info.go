@@ -118,8 +118,8 @@ func (n *Namespace) all() []Entity {
 	return entities
 }
 
-// page describes the entities that $skip and $top select. It does not describe the others, because counting
-// messages is expensive.
+// page returns the Info of the entities that the query parameters $skip and $top select. It calls describe only for
+// those entities, because counting messages is expensive.
 func page[T any](all []T, skip, top int, describe func(T) Info) []Info {
 	all = all[min(skip, len(all)):]
 	all = all[:min(top, len(all))]
@@ -138,8 +138,8 @@ func (t *Topic) info() Info {
 	return i
 }
 
-// info describes the queue and counts its messages. It first processes overdue deadlines, so that the
-// counts are current.
+// info describes the queue and counts its messages. It first processes the timed events that are due, such as lock
+// expiries, so that the counts are current.
 func (q *Queue) info(name string) Info {
 	q.look()
 	i := Info{
@@ -201,7 +201,7 @@ func (n *Namespace) Rule(topic, name, rule string) (Rule, error) {
 	return Rule{}, fmt.Errorf("rule %q of %s: %w", rule, s.queue.Path(), ErrNotFound)
 }
 
-// changeRules replaces a subscription's rules, from the next message on.
+// changeRules replaces a subscription's rules. The new rules apply only to messages that are sent afterwards.
 func (n *Namespace) changeRules(topic, name string, change func(s *subscription, rules []Rule) ([]Rule, error)) error {
 	n.changes.Lock()
 	defer n.changes.Unlock()

@@ -98,7 +98,7 @@ type Snapshot struct {
 type Contents struct {
 	SequenceNumber int64      // the last number assigned
 	Messages       []Stored   // by sequence number
-	History        []Sighting // in the order in which they became visible
+	History        []Sighting // the duplicate detection history, ordered by when each message became visible
 	Sessions       []SessionState
 }
 

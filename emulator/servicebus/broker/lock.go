@@ -106,7 +106,7 @@ func (q *Queue) giveBack(e *entry, now time.Time) {
 		return
 	}
 	if q.config.ForwardTo != "" && !q.isDeadLetter {
-		q.send(e) // forwarding was enabled after the message was taken
+		q.send(e) // forwarding was enabled while the message was out for delivery
 		return
 	}
 	q.setDeadline(e, expires)
@@ -159,7 +159,7 @@ func (q *Queue) Locked(t Token) *Message {
 // Disposition is how a consumer settles a message. Its value appears in events.
 type Disposition string
 
-// The dispositions.
+// The ways in which a consumer can settle a message.
 const (
 	Complete   Disposition = "completed"
 	Abandon    Disposition = "abandoned"

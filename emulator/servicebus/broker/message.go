@@ -92,7 +92,7 @@ type Delivery struct {
 	TimeToLive       time.Duration // the shorter of the message and entity TTLs; Forever if neither is set
 	Failures         uint32        // deliveries that have failed before this one
 	Token            Token         // locked deliveries only
-	LockedUntil      time.Time     // locked deliveries only
+	LockedUntil      time.Time     // set only for a peek-lock delivery
 	DeadLetterSource string        // the path it was dead-lettered from
 
 	// Changes are application properties that settlements and dead-lettering have set since the message was sent.
@@ -101,7 +101,7 @@ type Delivery struct {
 }
 
 // entry is a message in one queue. Its fields are guarded by the queue's mutex. A queue may hold a million
-// entries of which few are locked, so the lock fields are allocated separately.
+// entries of which few are locked, so the fields of a message lock are allocated separately.
 type entry struct {
 	message  *Message
 	seq      int64
@@ -113,8 +113,8 @@ type entry struct {
 	*custody // nil unless the state is Locked
 	session  *session
 	hops     int    // number of times it was forwarded
-	number   int64  // sequence number in the first entity, if it was forwarded
-	source   string // the path it was dead-lettered from
+	number   int64  // if the message was forwarded: its sequence number in the queue or topic to which it was first sent
+	source   string // the entity that dead-lettered the message
 	changes  map[string]any
 
 	deadline deadline // TTL expiry, lock expiry or scheduled enqueue time

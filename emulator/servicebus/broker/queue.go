@@ -19,11 +19,11 @@ type Queue struct {
 	namespace *Namespace
 	hub       *control.Hub
 	keeper    *timekeeper
-	config    QueueConfig // Name is the path
+	config    QueueConfig // config.Name is the entity's full path
 	entity    string      // the path in lower case, for rules and events
 	quota     *quota
 
-	source       *Queue                                     // parent of a dead-letter queue; topic input queue of a subscription
+	source       *Queue                                     // source is a dead-letter queue's parent queue. For a subscription, it is the topic's input queue.
 	deadLetters  *Queue                                     // nil for a dead-letter queue or a topic input queue
 	transferred  *Queue                                     // the transfer dead-letter queue (see TransferSuffix); nil if deadLetters is nil
 	isDeadLetter bool                                       // delivery counts are frozen and messages do not expire
@@ -118,7 +118,7 @@ func (q *Queue) begin() time.Time {
 	return now
 }
 
-// look is like q.begin, but does not count as activity for AutoDelete.
+// look starts an operation and locks the queue, as q.begin does, but does not reset the AutoDelete idle time.
 func (q *Queue) look() time.Time {
 	q.namespace.enter()
 	q.source.catchUp()
@@ -244,7 +244,8 @@ func (q *Queue) admit(size int, now time.Time) error {
 	return q.quota.take(int64(size), q.copies)
 }
 
-// accept enqueues or schedules an admitted message and returns its sequence number, or 0 for a duplicate.
+// accept enqueues or schedules a message whose size already counts towards the quota. It returns the message's
+// sequence number, or 0 for a duplicate.
 func (q *Queue) accept(p passage, m *Message, now time.Time) int64 {
 	if q.isDuplicate(m, now) {
 		q.drop(p.client, m)

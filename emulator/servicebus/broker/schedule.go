@@ -47,7 +47,7 @@ func (q *Queue) CancelScheduled(numbers ...int64) error {
 		}
 	}
 	for _, seq := range numbers {
-		if e := q.shelf.find(seq); e != nil && !q.hub.Off("servicebus.cancel-scheduled") { // a number may be given twice
+		if e := q.shelf.find(seq); e != nil && !q.hub.Off("servicebus.cancel-scheduled") { // e is nil if its sequence number was given twice
 			q.forget(e)
 		}
 	}

@@ -30,7 +30,7 @@ type session struct {
 	held        map[*entry]struct{} // messages locked under the session lock
 	expiry      deadline
 
-	dirty bool // the session is listed in Queue.dirty
+	dirty bool // the session has changed, and waits in Queue.dirty to be checked
 	ready bool // the session is listed in Queue.ready
 }
 
@@ -211,7 +211,7 @@ func (q *Queue) AwaitSession(client string, mode Mode, wake chan<- struct{}) (*A
 // Granted returns a channel that is closed when a session is assigned.
 func (a *Applicant) Granted() <-chan struct{} { return a.granted }
 
-// Withdraw stops waiting and returns the consumer if a session was already assigned.
+// Withdraw stops waiting for a session. If a session was already assigned, it returns that session's consumer.
 func (a *Applicant) Withdraw() *Consumer {
 	q := a.queue
 	q.begin()

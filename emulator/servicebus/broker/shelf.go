@@ -38,7 +38,7 @@ func (s *shelf) insert(e *entry) bool {
 // giveBack makes a taken entry available again at its original position.
 func (s *shelf) giveBack(e *entry) { s.returned.add(e) }
 
-// first takes the available entry with the lowest sequence number, or returns nil. If the argument is true,
+// first takes the available entry with the lowest sequence number, or returns nil. If behind is true,
 // entries that became available again come after all others. The caller must change the entry's state before the
 // next call.
 func (s *shelf) first(behind bool) *entry {

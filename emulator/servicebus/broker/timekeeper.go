@@ -15,7 +15,7 @@ type timekeeper struct {
 	hub  *control.Hub
 	mu   sync.Mutex
 	due  wakeups
-	wake chan struct{} // the earliest deadline has changed
+	wake chan struct{} // signalled when the earliest deadline changes
 	quit chan struct{}
 	ran  sync.WaitGroup
 	end  sync.Once
@@ -32,7 +32,7 @@ func (k *timekeeper) stop() {
 	k.ran.Wait()
 }
 
-// set schedules or reschedules a queue's wake-up. The caller holds the queue's mutex.
+// set schedules or reschedules the timer of a queue. The caller holds the queue's mutex.
 func (k *timekeeper) set(q *Queue, at time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -37,7 +37,7 @@ func (t *Topic) CancelScheduled(numbers ...int64) error {
 	return t.inlet.CancelScheduled(numbers...)
 }
 
-// Peek returns messages that are still scheduled; all others are in the subscriptions.
+// Peek returns the topic's scheduled messages. All other messages have already moved to the subscriptions.
 func (t *Topic) Peek(from int64, n int) []*Delivery { return t.inlet.Peek(from, n) }
 
 // MaxMessage returns the topic's size limit for a message or batch, in bytes.

@@ -157,7 +157,7 @@ func (j *Journal) News(c broker.Config) (broker.Config, error) {
 	return news, err
 }
 
-// Declared records that all entities in c have been configured. Call it once.
+// Declared stores a checksum of each entity's settings in c, to record that they have been applied. Call it once.
 func (j *Journal) Declared(c broker.Config) error {
 	sums, err := j.declarations(c)
 	if err != nil {

@@ -92,7 +92,7 @@ func (j *Journal) load(past *broker.Snapshot, c *broker.Contents, key, value []b
 
 var errKey = errors.New("unrecognised key")
 
-// loadDeclared reads the checksums that Declared stored.
+// loadDeclared reads the checksums of the entities' configurations, which Journal.Declared has stored.
 func (j *Journal) loadDeclared() error {
 	err := j.store.Load(func(bucket string, key, value []byte) error {
 		if bucket != bucketDeclared {

@@ -124,7 +124,8 @@ func (w *writer) historyKey(r *broker.Record) []byte {
 	return append(key, r.ID...)
 }
 
-// sighting decodes a key from historyKey whose first byte has been removed.
+// sighting decodes an entry of the duplicate detection history. key is a result of historyKey, without its first
+// byte.
 func sighting(key []byte) (s broker.Sighting, ok bool) {
 	const size = 12
 	if len(key) < size {

@@ -80,7 +80,8 @@ func (p *parser) statement() (statement, error) {
 	return statement{property, value}, p.value(value, at, "SET")
 }
 
-// Apply modifies c. After an error, c may be partly modified and must be discarded.
+// Apply runs the rule's action on c, a subscription's copy of a message. After an error, c may be partly
+// modified and must be discarded.
 func (a *Action) Apply(c Copy) error {
 	for _, s := range a.statements {
 		if err := s.apply(c); err != nil {

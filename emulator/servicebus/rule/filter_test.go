@@ -14,7 +14,7 @@ func TestSQLFilter_Match(t *testing.T) {
 	for expression, want := range map[string]bool{
 		"1=1": true, "1=0": false, "1 <> 2": true, "1 != 1": false, "TRUE = true": true, "true = FALSE": false,
 
-		// Property names are case-insensitive and values are case-sensitive. The default scope is user.
+		// Property names are case-insensitive and values are case-sensitive. A name without a prefix means user.NAME.
 		"color = 'blue'": true, "COLOR = 'blue'": true, "Color = 'Blue'": false, "user.color = 'blue'": true, "USER.Color = 'blue'": true,
 		"sys.Label = 'order'": true, "SYS.label = 'order'": true, "Label = 'order'": false, "[color] = 'blue'": true, `"color" = 'blue'`: true,
 		"[50% off] = 'yes'": true, "[a.b] = 'dotted'": true, "user.[a.b] = 'dotted'": true, "sys.CorrelationId = 'c''1'": true,
@@ -55,7 +55,7 @@ func TestSQLFilter_Match(t *testing.T) {
 		"'a!' LIKE 'a!!' ESCAPE '!'": true, "'a' LIKE 'a!' ESCAPE '!'": false, "'aXb' LIKE 'a!_b' ESCAPE '!'": false, "line LIKE 'one%two'": true, "'aab' LIKE '%ab'": true,
 		"'%' LIKE '%%' ESCAPE '%'": true, "'x' LIKE '%%' ESCAPE '%'": false, "'' LIKE '%'": true, "'ä' LIKE '_'": true,
 
-		// IN.
+		// The IN operator.
 		"color IN ('red', 'blue')": true, "color NOT IN ('red', 'blue')": false, "color IN ('red')": false, "color NOT IN ('red')": true, "quantity IN (1, 5+5)": true,
 		"color IN ('red', missing)": false, "color NOT IN ('red', missing)": false, "color IN ('blue', missing)": true, "color IN (1, @text)": true,
 

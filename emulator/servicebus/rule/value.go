@@ -33,7 +33,7 @@ func newGUID() GUID {
 	return g
 }
 
-// unknown is the value of a missing property, and the third truth value.
+// unknown is the value of a missing property. As in SQL, it is also a truth value besides true and false.
 type unknown struct{}
 
 // missing reports whether v is unknown or null.

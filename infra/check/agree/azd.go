@@ -30,8 +30,8 @@ func inputs() map[string]string {
 	return env
 }
 
-// replacements lists the azd settings that are left out of the environment above. Each would override a default
-// that Check has to compare.
+// replacements lists the azd settings that are deliberately left unset. Setting one would override a template default
+// that Check has to verify.
 var replacements = []string{"ONEEFFECT_COLLECTOR_IMAGE", "ONEEFFECT_OWN_IMAGE", "ONEEFFECT_MOUNT_HANDLERS", "ONEEFFECT_COSMOS_ID", "ONEEFFECT_DESTINATIONS"}
 
 // Deploy returns the resources of a deployment to Container Apps and of one to AKS, with every option enabled.

@@ -16,7 +16,7 @@ import (
 // Processes are the services that every target deploys.
 var Processes = []string{"worker", "orchestrator", "projector"}
 
-// Code holds what the built binaries report about the code.
+// Code holds the flag defaults and other facts that oneeffect's built binaries report about themselves.
 type Code struct {
 	Flags map[string]map[string]string // default values, by service and flag name
 	Facts Facts
@@ -40,7 +40,8 @@ type Facts struct {
 	Probes struct{ Topic, Subscription, Database, Lock string }
 }
 
-// Verdict is the result of checking settings with `facts -horizon`.
+// Verdict lists the configuration constraints that a deployment's settings violate, and those that could not be
+// checked, as `facts -horizon` reports them.
 type Verdict struct{ Violations, Unchecked []string }
 
 // Ask builds the services and infra/facts into bin, and runs them to get their flags and facts.

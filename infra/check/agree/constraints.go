@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// set is a named value, in the JSON form that internal/constraints decodes.
+// set is one setting's name and value, in the JSON form that internal/constraints decodes.
 type set struct {
 	Name  string
 	Value any

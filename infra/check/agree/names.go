@@ -17,8 +17,8 @@ var (
 	built     = regexp.MustCompile(`\./((?:cmd/)?[a-z]+)\b`)
 )
 
-// images checks that the targets use only images of this project that the Dockerfile builds,
-// each for the right service.
+// images checks that the Dockerfile builds every image of this project that a deployment uses, and that each
+// service uses the right image.
 func (w *world) images() error {
 	dockerfile := w.tree["Dockerfile"]
 	made := map[string]bool{}

@@ -23,7 +23,8 @@ func (w *world) ports() error {
 	return nil
 }
 
-// policies checks that a service's NetworkPolicy, Service and image all use the port that it listens on.
+// policies checks that a service's NetworkPolicy, Kubernetes Service and image all use the service's listening
+// port.
 func (w *world) policies(t *target, name, port string) {
 	objects := w.overlays[t.file]
 	if policy := named(objects, "NetworkPolicy", name+"-called"); policy != nil {
@@ -74,7 +75,7 @@ func (w *world) emulators() error {
 	return nil
 }
 
-// reachable checks that a URL whose host name has no dot matches a Service of the overlay.
+// reachable checks that a URL whose host name has no dot matches a Kubernetes Service in the Kustomize overlay.
 func (w *world) reachable(overlay, who, variable, value string, open map[string]bool) {
 	u, err := url.Parse(value)
 	if err != nil || u.Host == "" || strings.Contains(u.Hostname(), ".") {
@@ -106,8 +107,8 @@ func (w *world) egress(overlay string) {
 	}
 }
 
-// composed checks that the addresses in the Compose file match its own downstream, and Microsoft's emulators
-// in the file that it includes.
+// composed checks the addresses in the Compose file. They must match the downstream that it defines, and
+// Microsoft's emulators in emulator/compose.yaml, which it includes.
 func (w *world) composed() {
 	compose := w.tree[composeFile]
 	included := w.tree["emulator/compose.yaml"]

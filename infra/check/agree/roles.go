@@ -14,7 +14,7 @@ import (
 
 const rolesFile = "infra/roles.json"
 
-// builtInRoles maps Azure's role IDs to the verbs of roles.json.
+// builtInRoles maps the IDs of Azure's built-in roles to the permission names in infra/roles.json.
 var builtInRoles = map[string]string{
 	"69a216fc-b8fb-44d8-bc22-1f3c2cd27a39": "send",
 	"4f6d3b9b-027b-4f4c-9142-0e5a2a2247e0": "receive",
@@ -28,7 +28,7 @@ var builtInRoles = map[string]string{
 	"4d97b98b-1d4f-4787-a291-c67834d212e7": "manage-network",
 }
 
-// customRoles maps the data actions of a Cosmos DB role definition to the verbs of roles.json.
+// customRoles maps the data actions of a custom Cosmos DB role to the permission names in infra/roles.json.
 var customRoles = map[string]string{
 	"[readMetadata]": "discover",
 	strings.ReplaceAll("[*read *create *replace *upsert]", "*", "sqlDatabases/containers/items/"): "register",
@@ -67,7 +67,8 @@ func Grants(resources []arm.Resource) []string {
 	return all
 }
 
-// scopeName shortens PROVIDER/TYPE/NAME to the kind of resource, and a longer ID to its child names.
+// scopeName shortens the resource ID of a role's scope. PROVIDER/TYPE/NAME becomes the kind of resource, and a
+// longer ID becomes the names of its child resources.
 func scopeName(id string) string {
 	segments := strings.Split(id, "/")
 	if len(segments) == 3 {

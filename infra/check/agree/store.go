@@ -51,7 +51,7 @@ func (w *world) containers() error {
 	return nil
 }
 
-// accounts checks the account settings that claims rely on, and that keys are disabled.
+// accounts checks the Cosmos DB account settings that claims rely on, and that account keys are disabled.
 func (w *world) accounts() error {
 	for _, r := range OfType(w.resources, "databaseAccounts") {
 		p := at(r.Body, "properties")

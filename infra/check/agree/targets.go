@@ -34,7 +34,7 @@ type target struct {
 	processes map[string]*process
 }
 
-// process is the configuration of one container in a target.
+// process is the configuration of one container in a deployment target, such as Container Apps or Docker Compose.
 type process struct {
 	target      *target
 	name        string
@@ -163,8 +163,8 @@ func (w *world) compose() (*target, error) {
 	return t, nil
 }
 
-// setting returns a flag's effective value in a target, and its source for messages: an environment variable
-// or the flag's default.
+// setting returns the value that a flag has in a deployed process. For error messages, name identifies where the
+// value comes from: an environment variable, or the flag's default.
 func (w *world) setting(p *process, flag string) (value, name string) {
 	name = p.variable(flag)
 	if value, ok := p.environment[name]; ok {

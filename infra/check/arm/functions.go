@@ -164,7 +164,8 @@ func (s scope) merge(args []any, distinct bool) any {
 	return all
 }
 
-// resourceID interleaves a resource type with the names that follow it.
+// resourceID builds an ID from the resource type in args and the names that follow it. For example,
+// "Microsoft.ServiceBus/namespaces/queues", "n", "q" gives "Microsoft.ServiceBus/namespaces/n/queues/q".
 func resourceID(args []any) string {
 	at := max(0, slices.IndexFunc(args, func(v any) bool { return strings.HasPrefix(text(v), "Microsoft.") }))
 	types := strings.Split(text(args[at]), "/")

@@ -29,7 +29,7 @@ type Resource struct {
 
 const moduleType = "Microsoft.Resources/deployments"
 
-// Expand returns the resources and outputs of a template.
+// Expand evaluates an ARM template with the given parameters, and returns its resources and outputs.
 func Expand(template, parameters Object) ([]Resource, Object, error) {
 	var r result
 	outputs := r.expand("", template, parameters)
@@ -148,7 +148,7 @@ func (s scope) iterations(loop Object, name string) (all []scope) {
 	return all
 }
 
-// list evaluates a loop over a property or variable.
+// list evaluates an ARM template's "copy" loop for a property or variable, and returns the resulting array.
 func (s scope) list(loop Object) []any {
 	all := []any{}
 	for _, iteration := range s.iterations(loop, text(loop["name"])) {
@@ -157,7 +157,8 @@ func (s scope) list(loop Object) []any {
 	return all
 }
 
-// deploy records a resource, or expands a module once and returns its properties.
+// deploy records the resource d and returns nil. If d is a module, deploy instead expands its template, only once,
+// and returns the module's properties.
 func (s scope) deploy(d Object) any {
 	name := text(s.value(d["name"]))
 	if d["type"] != moduleType {
@@ -259,8 +260,8 @@ func as[T any](v any) T {
 	return t
 }
 
-// known returns v as a T, and records an error if v is not a T. Use it where the value decides what is deployed, so
-// that a placeholder for an unknown value is not acceptable.
+// known returns v as a T, and records an error if v is not a T. Use it for a value that decides what is deployed,
+// where a placeholder for an unknown value is not acceptable.
 func known[T any](s scope, v any) T {
 	t, ok := v.(T)
 	if !ok {

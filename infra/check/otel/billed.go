@@ -29,7 +29,7 @@ const (
 		"cae-0123456789abc" + "westeurope" + "ContainerAppConsoleLogs" + "stderr" + "Azure"
 )
 
-// Record is one billed row.
+// Record is one row of telemetry that Azure Monitor would bill.
 type Record struct {
 	Table     string // traces, requests, dependencies, exceptions, customMetrics or console
 	Role      string
@@ -41,7 +41,7 @@ type Record struct {
 	Events    float64 // the count of a histogram, or the value of a counter
 }
 
-// IsSpan reports whether the record exists only in a sampled trace.
+// IsSpan reports whether the record is a span. Spans are exported only for sampled traces.
 func (r Record) IsSpan() bool { return r.Table == "requests" || r.Table == "dependencies" }
 
 // Records returns the received telemetry in order of arrival.

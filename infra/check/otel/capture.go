@@ -24,7 +24,8 @@ type programs struct {
 	collector, config, local string
 }
 
-// capture runs the demo with telemetry enabled, and returns the envelopes that the collector exported.
+// capture runs the demo with telemetry enabled, and returns the Application Insights items that the OpenTelemetry
+// collector exported.
 func (p programs) capture(ctx context.Context, stdout, stderr io.Writer) ([]envelope, error) {
 	in := Ingestion{arrived: make(chan struct{}, 1)}
 	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
@@ -66,11 +67,11 @@ func (p programs) capture(ctx context.Context, stdout, stderr io.Writer) ([]enve
 	return in.all, in.err
 }
 
-// patience is how long to wait for envelopes after the demo has exited. The Azure Monitor exporter does not
-// wait for its last requests on shutdown, so the wait comes before the collector is stopped.
+// patience is how long to wait for telemetry after the demo has exited. The Azure Monitor exporter does not
+// wait for its last requests on shutdown, so this wait comes before the collector is stopped.
 const patience = 15 * time.Second
 
-// complete waits until all expected telemetry has arrived, or until the timeout above elapses.
+// complete waits until all expected telemetry has arrived, or the wait times out.
 func (in *Ingestion) complete(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

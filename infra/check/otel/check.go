@@ -25,7 +25,7 @@ const (
 
 // span describes a span that the task's trace must contain at least the given number of times.
 type span struct {
-	role, name, kind string // kind is the dependency type, or empty for a request
+	role, name, kind string // kind is the dependency type in Application Insights, or empty for a request
 	times            int
 }
 
@@ -88,7 +88,8 @@ func (f *findings) want(holds bool, format string, args ...any) {
 	}
 }
 
-// examine checks that the envelopes contain everything that docs/reference/tracing.md describes.
+// examine checks that the telemetry items (envelopes) sent to Application Insights contain everything that
+// docs/reference/tracing.md describes.
 func examine(all []envelope) findings {
 	f := findings{envelopes: len(all)}
 	i := slices.IndexFunc(all, func(e envelope) bool {
@@ -99,7 +100,7 @@ func examine(all []envelope) findings {
 		return f
 	}
 	root := all[i]
-	var inside []envelope // the spans of the operation
+	var inside []envelope // the spans in the same trace (Application Insights operation) as root
 	for _, e := range all {
 		if e.isSpan() && e.operation() == root.operation() {
 			inside = append(inside, e)
@@ -227,8 +228,8 @@ var happened = []struct{ counter, dimension, value string }{
 	{"oneeffect.orchestrator.events", "oneeffect.decision", "no-op"},
 }
 
-// sums checks that each counter in the list "happened" adds up to 1, as the alerts and the workbook compute it.
-// The exporter forwards values unchanged, so a cumulative counter would be counted again at every export.
+// sums checks that the exported values of each counter in the variable "happened" add up to 1. The alerts and the
+// workbook add up these values too, so a cumulative counter would be counted again at every export.
 func (f *findings) sums(all []envelope) {
 	for _, h := range happened {
 		sum := 0.0

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// sample returns the envelopes of one `make otel-check` run, as saved by `otelcheck -keep`.
+// sample returns the Application Insights envelopes (telemetry items) of one `make otel-check` run, as saved
+// by `otelcheck -keep`.
 func sample(t *testing.T) []envelope {
 	t.Helper()
 	all, err := readFile("testdata/envelopes.jsonl")

@@ -61,7 +61,7 @@ func (e envelope) parent() string    { return e.Tags["ai.operation.parentId"] }
 func (e envelope) role() string      { return e.Tags["ai.cloud.role"] }
 func (e envelope) instance() string  { return e.Tags["ai.cloud.roleInstance"] }
 
-// isSpan reports whether e is a request or a dependency.
+// isSpan reports whether e is a trace span, which Application Insights calls a request or a dependency.
 func (e envelope) isSpan() bool {
 	return e.Data.BaseType == "RequestData" || e.Data.BaseType == "RemoteDependencyData"
 }
@@ -82,7 +82,7 @@ type link struct {
 	ID        string `json:"id"`
 }
 
-// decode reads envelopes, one on each line.
+// decode reads Application Insights telemetry envelopes, one JSON object per line.
 func decode(from io.Reader) ([]envelope, error) {
 	var all []envelope
 	lines := bufio.NewScanner(from)
@@ -109,8 +109,8 @@ func readFile(name string) ([]envelope, error) {
 	return decode(file)
 }
 
-// keepFile saves envelopes as test data. It replaces the host name, and keeps only the first
-// row of each metric series.
+// keepFile saves Application Insights telemetry items as test data. It redacts the host name, and saves only the
+// first item of each metric series.
 func keepFile(name string, all []envelope) error {
 	host, err := os.Hostname()
 	if err != nil {

@@ -13,7 +13,8 @@ var tables = map[string]string{
 	"requests": "RequestData", "dependencies": "RemoteDependencyData", "exceptions": "ExceptionData", "traces": "MessageData", "customMetrics": "MetricData",
 }
 
-// columns maps a column name to a function that returns an envelope's value for it, or "" if it has none.
+// columns maps the name of an Application Insights column to a function that reads its value from an
+// envelope (a telemetry item). The function returns "" if the envelope has no such value.
 var columns = map[string]func(envelope) string{
 	"timestamp":          func(e envelope) string { return e.Time },
 	"operation_Id":       envelope.operation,
@@ -82,7 +83,7 @@ var workspaceNames = map[string]string{
 	"AppRoleName": "cloud_RoleName", "AppRoleInstance": "cloud_RoleInstance", "DurationMs": "duration", "Success": "success", "OperationId": "operation_Id",
 }
 
-// Missing lists the columns, dimensions and values that the queries use and no received envelope has.
+// Missing lists the columns, dimensions and values that the queries use, but that no received telemetry item has.
 func (in *Ingestion) Missing(queries []string) (missing []string) {
 	in.mu.Lock()
 	all, err := in.all, in.err
@@ -119,11 +120,12 @@ func (in *Ingestion) DeadLetters(reason string) (sum float64, final bool) {
 	return sum, exports > 4
 }
 
-// complaints lists the columns, dimensions and values that a query names and its tables lack.
+// complaints lists the columns, dimensions and values that a KQL query names, but that are missing from the telemetry
+// in the queried tables.
 func complaints(query string, all []envelope) (wrong []string) {
 	query = word.ReplaceAllStringFunc(strings.ReplaceAll(query, "'", `"`), func(w string) string { return cmp.Or(workspaceNames[w], w) })
 	words, metric := word.FindAllString(query, -1), only.FindStringSubmatch(query)
-	var asked []envelope // the envelopes in the tables that the query names
+	var asked []envelope // the telemetry records in the tables that the query names
 	for _, e := range all {
 		for table, base := range tables {
 			if e.Data.BaseType == base && slices.Contains(words, table) && (metric == nil || columns["name"](e) == metric[1]) {

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// bound is the timeout of the whole check. The demo has a shorter one, and the rest takes seconds.
+// bound is the timeout of the whole check. The demo that the check runs has a shorter timeout, and the other
+// steps take seconds.
 const bound = 2 * time.Minute
 
 // Run implements the command otelcheck.

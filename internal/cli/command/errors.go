@@ -41,10 +41,11 @@ func (e *Error) Unwrap() error { return e.Err }
 // Usage reports an invalid argument, variable or file.
 func Usage(err error, next string) error { return &Error{ExitUsage, err, next} }
 
-// Failed reports a failed check or a rejected request.
+// Failed returns the error for a failed check or a rejected request. next tells the operator what to do.
 func Failed(err error, next string) error { return &Error{ExitFailed, err, next} }
 
-// Unreachable reports an endpoint that did not respond, so that its state is unknown.
+// Unreachable returns the error for an endpoint that did not respond, and whose state is therefore unknown.
+// next tells the operator what to do.
 func Unreachable(err error, next string) error { return &Error{ExitUnreachable, err, next} }
 
 // WithSummary lists failures under the summary line of a check.

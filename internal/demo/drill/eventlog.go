@@ -64,8 +64,8 @@ func (l *eventLog) await(ctx context.Context, what string, match func(event) boo
 	}
 }
 
-// readMore reads new events, and waits if there are none. A gap is an error, because the
-// dropped events may include the awaited one.
+// readMore reads new events, and waits if there are none. A gap in the sequence numbers is an error, because the
+// events that the emulators have dropped may include the awaited one.
 func (l *eventLog) readMore(ctx context.Context, wait time.Duration) error {
 	events, err := l.after(ctx, wait)
 	if err != nil {
@@ -98,7 +98,7 @@ func (l *eventLog) after(ctx context.Context, wait time.Duration) (events []even
 	return events, lines.Err()
 }
 
-// request sends a JSON request to the control interface.
+// request sends a JSON request to the emulator's control API.
 func (l *eventLog) request(ctx context.Context, method, path string, body any) error {
 	text, err := json.Marshal(body)
 	if err == nil {

@@ -78,7 +78,7 @@ taskctl setup --cosmos-database NAME lists the missing containers.`,
 	return c
 }
 
-// runProbes runs the probes, then verifies their records as evidence verify would.
+// runProbes runs the probes, then verifies their records as "taskctl evidence verify" would.
 func (a *app) runProbes(ctx context.Context, target probeTarget, dir string) (err error) {
 	p, closeAll, err := a.openProbes(ctx, target)
 	if err != nil {

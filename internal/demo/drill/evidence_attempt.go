@@ -12,7 +12,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// evidenceAttempt returns the hidden command that the crash-window probe runs as its child process.
+// evidenceAttempt returns a hidden command that processes one delivery. "taskctl evidence run" starts it as a
+// child process, to test what happens when a consumer crashes.
 func (a *app) evidenceAttempt() *cobra.Command {
 	var target probeTarget
 	var o probe.Order

@@ -8,7 +8,7 @@ import (
 	"oneeffect/internal/demo/evidence/probe"
 )
 
-// FinishRun runs the last stage of evidence run and returns what taskctl would print.
+// FinishRun runs the last stage of "taskctl evidence run", and returns the exit code and the output.
 func FinishRun(results []probe.Result, report evidence.Report) (code int, stdout, stderr string) {
 	var out, errOut strings.Builder
 	a := &app{&command.App{Stdout: &out, Stderr: &errOut}}

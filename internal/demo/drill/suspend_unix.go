@@ -11,8 +11,8 @@ import (
 // signalContinue resumes a suspended process.
 const signalContinue = syscall.SIGCONT
 
-// suspend sends SIGSTOP to a child process and waits until it has stopped, because the signal
-// takes effect only when the child is next scheduled.
+// suspend sends SIGSTOP to a child process and waits until the child has stopped. The wait is needed because the
+// signal takes effect only when the child is next scheduled.
 func suspend(pid int) error {
 	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
 		return fmt.Errorf("suspend the worker: %w", err)

@@ -21,11 +21,11 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// zombieTimeout allows for a lease and the surrounding steps on a busy machine.
+// zombieTimeout limits the drill. It leaves time for a lease to expire and for the other steps, on a busy machine.
 const zombieTimeout = 3 * time.Minute
 
-// The drill's worker has a lease that is short enough to wait for. Its flags satisfy every
-// configuration constraint if the queue's lock is at least minLockDuration.
+// The drill's worker has a short lease, so that the drill can wait for it to expire. The worker's flags satisfy
+// every configuration constraint if the queue's lock duration is at least minLockDuration.
 const (
 	zombieLease     = 10 * time.Second
 	minLockDuration = 15 * time.Second
@@ -159,7 +159,7 @@ type zombieReport struct {
 	Claim   string       `json:"claim"`
 	Reason  string       `json:"reason,omitzero"` // the failure reason, if the claim is FAILED
 	Effects int          `json:"effects"`
-	Fenced  bool         `json:"fenced"` // Cosmos DB rejected the write, and the worker logged it
+	Fenced  bool         `json:"fenced"` // Cosmos DB rejected the frozen worker's late write, and the worker logged that
 }
 
 // zombieStep is one observation and its source.

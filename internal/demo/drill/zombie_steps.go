@@ -104,7 +104,7 @@ func (z *zombie) start(ctx context.Context) error {
 				once.Do(func() { close(ready) })
 			}
 		}
-		_, _ = io.Copy(io.Discard, stdout) // drain the pipe if the scanner stopped at too long a line
+		_, _ = io.Copy(io.Discard, stdout) // drain the pipe in case the scanner stopped at a line that was too long
 		z.exited <- z.cmd.Wait()
 	}()
 	select {
@@ -173,7 +173,7 @@ func (z *zombie) holdCall(ctx context.Context) error {
 func (z *zombie) submitUntilClaimed(ctx context.Context) (event, error) {
 	for n := range maxSubmissions {
 		id := fmt.Sprintf("%s-%d", z.id, n+1)
-		header, trace := command.NewTrace() // only its trace ID identifies a call that has no idempotency key
+		header, trace := command.NewTrace() // a call without an idempotency key can be recognised only by its trace ID
 		if err := z.submitTask(ctx, id, header); err != nil {
 			return event{}, err
 		}
@@ -255,8 +255,8 @@ func (z *zombie) awaitTakeover(ctx context.Context) error {
 	return err
 }
 
-// resume continues the worker, which still assumes that it holds the lease, and waits until it
-// has settled its message.
+// resume unfreezes the worker, which still assumes that it holds the lease, and waits until it has settled its
+// message.
 func (z *zombie) resume(ctx context.Context) error {
 	if err := z.cmd.Process.Signal(signalContinue); err != nil {
 		return err

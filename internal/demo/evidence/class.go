@@ -43,9 +43,9 @@ func classOfSubject(text []byte) Class {
 	return Unclassified
 }
 
-// classify derives a class from the event that was sent and from the stored state before and after each
-// delivery attempt. It shares no logic with the projector. If the projector reported a different class, the
-// result is Unclassified.
+// classify decides what happened to an event, such as Applied or Duplicate, from the stored state before and after
+// each delivery. It shares no logic with the projector. If the projector reported something else, the result is
+// Unclassified.
 func classify(f Fields) Class {
 	var sent *Sent
 	var states []State
@@ -63,7 +63,8 @@ func classify(f Fields) Class {
 	}
 	last := f.DeliveryAttempt[len(f.DeliveryAttempt)-1]
 	if torn(*sent, states) {
-		// A repeated effect is expected only of the faulty consumer, which is killed first and reports no class.
+		// Only the deliberately faulty consumer should repeat an effect. It is killed in its first delivery, and leaves
+		// Reported empty.
 		if last.Reported != "" || f.DeliveryAttempt[0].Ended != Killed {
 			return Unclassified
 		}

@@ -18,7 +18,7 @@ type Case struct {
 	After      int64    // stock after the last attempt
 }
 
-// The fixtures of the probes.
+// The test data that the demo's experiments (package probe) use.
 const (
 	SKU          = "sku-42"
 	Reservation  = "R-1001"
@@ -115,7 +115,8 @@ func Sources() []Source {
 // Part is one element of the system under test, as the report page describes it.
 type Part struct{ Name, What string }
 
-// Parts describes the system under test, from the producer to the residual risk.
+// Parts returns the report's description of the system under test: its components, its rules and its remaining
+// risk.
 func Parts() []Part {
 	return []Part{
 		{"Event producer", "taskctl, acting as the reservation service; for the webhook, a sender that signs each attempt"},
@@ -139,7 +140,8 @@ type Forbidden struct {
 	Because    string
 }
 
-// ForbiddenConclusions returns the incorrect conclusions that the report page lists.
+// ForbiddenConclusions returns the common misconceptions about message delivery that the evidence report lists,
+// each with the probes that refute it.
 func ForbiddenConclusions() []Forbidden {
 	return []Forbidden{
 		{"An event-driven architecture guarantees ordering or exactly-once side effects.", []string{StaleLower, CrashWindow},

@@ -97,16 +97,18 @@ func (r Report) shown(probe string) bool {
 	return found
 }
 
-// Parts makes the function Parts available to the template.
+// Parts returns the descriptions of the components under test, for the report's HTML template.
 func (v pageView) Parts() []Part { return Parts() }
 
-// Contradiction is an incorrect conclusion, and whether this run contradicts it.
+// Contradiction is an incorrect conclusion that a reader of the evidence report might draw. Shown is set if this
+// run's probes contradict it.
 type Contradiction struct {
 	Forbidden
 	Shown bool
 }
 
-// Contradictions returns each incorrect conclusion, and whether this run's probes contradict it.
+// Contradictions returns the misconceptions in ForbiddenConclusions, and whether this run's probes disprove each
+// one.
 func (v pageView) Contradictions() []Contradiction {
 	var all []Contradiction
 	for _, f := range ForbiddenConclusions() {
@@ -147,7 +149,7 @@ func (v pageView) Decision() []Statement {
 	return all
 }
 
-// Undecided returns what the run does not show, even if every probe passes.
+// Undecided lists the guarantees that the run does not prove, even if every probe passes.
 func (v pageView) Undecided() []string {
 	all := []string{
 		"Exactly-once delivery or processing by the broker, or across systems.",

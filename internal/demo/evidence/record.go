@@ -27,7 +27,7 @@ const (
 // Class is the result that a record's observations imply, such as Applied or Duplicate.
 type Class string
 
-// The classes. The first four are those of package receipt.
+// The values of Class. The first four equal the classes of package receipt.
 const (
 	Applied    = Class(receipt.Applied)
 	Duplicate  = Class(receipt.Duplicate)
@@ -65,7 +65,7 @@ type Record struct {
 	Hash string `json:"hash,omitzero"` // SHA-256 of the canonical JSON of all other fields
 }
 
-// Fields holds the ten required fields of an Idempotent Event Receipt Record.
+// Fields holds the ten required fields of a Record, which describe how one event was delivered and applied.
 type Fields struct {
 	EventKey          string    `json:"eventKey,omitzero"`
 	BusinessEntity    string    `json:"businessEntity,omitzero"`
@@ -105,8 +105,8 @@ type VendorFact struct {
 	ReviewBy Date   `json:"reviewBy"`
 }
 
-// Observation is something that the run observed. Saw describes it in text. Sent or State holds it as data if
-// the record's class depends on it.
+// Observation is one fact that a probe observed. Saw describes the fact in text. If the fact is needed to classify
+// the record, Sent or State also holds it as data.
 type Observation struct {
 	Source string `json:"source"` // where it was observed, such as producer, broker, store, process or http
 	Saw    string `json:"saw"`
@@ -191,7 +191,7 @@ type Verdict struct {
 	Holds    bool   `json:"holds"`
 }
 
-// About describes a run. It is stored in the run's first record.
+// About describes one run that collects evidence. It is stored in that run's first record.
 type About struct {
 	Purpose    string   `json:"purpose"`    // PurposeProbes, or any other text
 	Program    string   `json:"program"`    // the binary that wrote the records, with its revision
@@ -220,7 +220,7 @@ type Date string
 // Passed reports whether now, in UTC, is after the day d.
 func (d Date) Passed(now time.Time) bool { return now.UTC().Format(time.DateOnly) > string(d) }
 
-// Fact returns a statement that cites s.
+// Fact returns a VendorFact that states claim, and cites s as its source.
 func (s Source) Fact(claim string) VendorFact {
 	return VendorFact{Claim: claim, Source: s.Locator, Checked: s.Checked, ReviewBy: s.ReviewBy}
 }

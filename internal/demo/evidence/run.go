@@ -23,8 +23,7 @@ const (
 // ErrIncomplete reports that a record lacks one of the ten required fields (evidence/V1).
 var ErrIncomplete = errors.New(string(Incomplete))
 
-// Run is a run that is being recorded. Append and Close may be called from any
-// goroutine.
+// Run records the evidence of one run in a directory. Append and Close may be called from any goroutine.
 type Run struct {
 	dir, name string
 	schema    *schema
@@ -86,8 +85,8 @@ func NewRun(dir string, about About) (*Run, error) {
 // Dir returns the run's directory.
 func (r *Run) Dir() string { return r.dir }
 
-// Append validates a record and writes it. It sets the record's run, sequence number, hashes and observed
-// class (evidence/V2), and its time if that is zero.
+// Append validates a record and writes it. It sets the record's run, sequence number and hashes, and its time if
+// that is zero. It also computes Observed from the record's observations, ignoring the caller's value (evidence/V2).
 func (r *Run) Append(record Record) error {
 	if missing := record.missing(); len(missing) > 0 {
 		return fmt.Errorf("%w: the record lacks %s", ErrIncomplete, strings.Join(missing, ", "))

@@ -220,7 +220,7 @@ func (v *verification) link(text []byte, n int) {
 	v.previous, v.Head = hash, hash
 }
 
-// anchor compares the head of the chain with the expected head and with the manifest.
+// anchor compares the last record's hash, the head of the hash chain, with the expected hash and with the manifest.
 func (v *verification) anchor(manifest []byte, head string) {
 	if head != "" && head != v.Head {
 		v.problem(AspectChain, -1, "the head is %s, expected %s", v.Head, head)
@@ -294,8 +294,8 @@ func (c Case) differences(r Record) []string {
 		ids[i] = a.ID
 	}
 	compare("the transport ids", strings.Join(ids, " "), strings.Join(c.Deliveries, " "))
-	// Compute the class instead of trusting the recorded one. If it is as expected, the record has at least two
-	// observed states, so stocks is not empty.
+	// Classify the outcome from the observations, instead of trusting the recorded classification. If the result is
+	// the expected one, the record has at least two observed states, so stocks is not empty.
 	if r.Class() == c.Expected && c.Before > 0 {
 		var stocks []int64
 		for _, o := range r.Evidence.LocalObservations {
@@ -325,7 +325,7 @@ func (r Report) Invalid() []Verdict {
 	return broken
 }
 
-// Tally is a total (Of), and how many of those had the expected result.
+// Tally counts results: Of is the total, and AsExpected is how many of them were as expected.
 type Tally struct {
 	Of, AsExpected int
 }
@@ -341,7 +341,7 @@ func (r Report) Probes() Tally {
 		good[record.Probe.Name] = (before || !known) && record.asExpected() && !r.blamed(record.Sequence)
 	}
 	t := Tally{Of: len(good)}
-	for _, c := range Cases() { // a case without a record is not as expected
+	for _, c := range Cases() { // a probe fails if one of its cases has no record
 		if _, known := good[c.Name]; known && !slices.ContainsFunc(r.Records, func(record Record) bool {
 			return record.Probe != nil && record.Probe.Name == c.Name && record.Probe.Case == c.Case
 		}) {
@@ -386,7 +386,7 @@ func (r Report) Passes() bool {
 	return len(r.Problems) == 0
 }
 
-// Notices returns a message for each source whose review date has passed (evidence/V7).
+// Notices returns a warning for each cited documentation page that is overdue for rechecking (evidence/V7).
 func (r Report) Notices(now time.Time) []string {
 	var notices []string
 	for _, s := range r.About.Sources {

@@ -16,8 +16,8 @@ import (
 	"oneeffect/test/race"
 )
 
-// A run passes if its classes follow from its observations (evidence/V2), its hash chain is intact (V3) and it
-// has every probe (V6), even if a source is due for review (V7).
+// A run passes if each record's classification follows from its observations (evidence/V2), the hash chain is intact
+// (V3) and no probe is missing (V6). It passes even if a cited source is due for review (V7).
 func TestVerify_PassesCompleteRun(t *testing.T) {
 	dir, head := recorded(t, PurposeProbes, records(t))
 	report := verified(t, dir, head)
@@ -132,7 +132,7 @@ func TestVerify_DetectsRemovedAddedOrMovedRecord(t *testing.T) {
 			}
 		}
 	}
-	// A replacement with a valid hash of its own is detected only by the next record's link.
+	// A replaced record whose own hash is valid is detected only because the next record stores the original's hash.
 	var replaced Record
 	if err := json.Unmarshal([]byte(all[1]), &replaced); err != nil {
 		t.Fatal(err)
@@ -279,7 +279,7 @@ func TestVerify_RejectsMissingEmptyOrOversizedFile(t *testing.T) {
 	}
 }
 
-// A run that records an unexpected result has an intact chain, but does not pass.
+// An evidence run that records an unexpected result must fail verification, although its hash chain is intact.
 func TestVerify_FailsIntactRunWithUnexpectedResult(t *testing.T) {
 	all := records(t)
 	all[1].DeliveryAttempt[0].Reported = Applied // contradicts the stored state

@@ -12,7 +12,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Default entity names. The topic has no duplicate detection.
+// The demo's default Service Bus entity names. The topic has no duplicate detection.
 const (
 	Topic        = "reservations"
 	RetryQueue   = "inventory-retry" // deployed, but used only if the projector's -retry-queue names it

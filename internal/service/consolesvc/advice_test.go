@@ -12,7 +12,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// loseResponse sends a task to a new worker of a queue or subscription. The first of its two steps has an unknown outcome.
+// loseResponse starts a worker on a queue or subscription, and sends it a task with two steps. The response to the
+// first step's call is lost, so its outcome is unknown.
 func (c *console) loseResponse(entity string, source func(*workersvc.Config)) {
 	step := func(name string) handler.Step {
 		step := handler.Adapt(&c.carrier).Steps[0]

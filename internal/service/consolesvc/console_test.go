@@ -57,7 +57,8 @@ func (c *carrier) Call(_ context.Context, call message.Call) message.Outcome {
 	return message.Outcome{Effect: message.EffectNotApplied, Description: "no such address"}
 }
 
-// console serves every registered source. A worker runs carrier on the queue "orders".
+// console is a test fixture: the dashboard for all registered sources, and a worker that runs the fake handler
+// carrier on the queue "orders".
 type console struct {
 	*fixture.Fixture
 	carrier

@@ -40,7 +40,8 @@ type Queues struct {
 	warnedOfFleet sync.Once
 }
 
-// Sources returns the given sources, and then the other registered ones.
+// Sources returns the queues and subscriptions that q was configured with, followed by any others that workers have
+// registered.
 func (q *Queues) Sources(ctx context.Context) ([]dashboard.Source, error) {
 	fleet, err := q.Cosmos.Fleet(ctx)
 	// The registrations are in the claims container, which need not exist if the worker has only projections.

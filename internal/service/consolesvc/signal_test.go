@@ -18,7 +18,8 @@ import (
 
 var signalAddress = regexp.MustCompile(`action="(/find/signal[^"]*)"`)
 
-// awaitApproval starts a workflow on the queue "approvals", and returns its page and the address of its form.
+// awaitApproval starts a workflow on the queue "approvals". It returns the workflow's dashboard page, and the
+// URL of the form that sends it a signal.
 func (c *console) awaitApproval() (page, address string) {
 	approve := &handler.Handler{Type: "approve", StepTimeout: time.Second, Workflow: func(ask handler.Ask, _ handler.Call) (handler.Outcome, error) {
 		ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: "approval", Expects: shape.Example{JSON: `{"approved":false}`}}, Wait: 72 * time.Hour})

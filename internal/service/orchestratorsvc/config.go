@@ -47,7 +47,7 @@ type Config struct {
 
 	// These fields have no flags: tests use them.
 	Clock    claim.Clock // nil: the system clock
-	NoEvents bool        // do not receive completion events
+	NoEvents bool        // the orchestrator receives no completion events
 	NoList   bool        // do not follow the change feed, which lists need
 }
 

@@ -18,7 +18,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// onNamespace runs a test on a Standard namespace with the given credits per second and number of dead letters.
+// onNamespace runs a test on a Standard-tier Service Bus namespace, with the given number of throttling credits
+// per second and of dead letters.
 func onNamespace(t *testing.T, credits, deadLetters int, test func(*testing.T, *fixture.Fixture)) {
 	t.Helper()
 	o := fixture.Options{ServiceBus: fixture.Deployed(t), Standard: true}
@@ -29,7 +30,8 @@ func onNamespace(t *testing.T, credits, deadLetters int, test func(*testing.T, *
 	})
 }
 
-// startAPI starts an orchestrator that knows the namespace's credits, and waits for its startup checks.
+// startAPI starts an orchestrator that is configured with the namespace's Service Bus throttling credits,
+// and waits for its startup checks.
 func startAPI(f *fixture.Fixture, credits int, change ...func(*orchestratorsvc.Config)) *client.Client {
 	s, _ := services.StartOrchestrator(f, "orchestrator", func(c *orchestratorsvc.Config, _ *process.Deps) {
 		c.Credits = credits
@@ -207,7 +209,7 @@ func TestCredits_RequestsMeetTheirDeadlinesOnALongQueue(t *testing.T) {
 	})
 }
 
-// A bulk command has a longer timeout than a list request, so it survives this much throttling.
+// A bulk command has a longer timeout than a list request, so it survives half a minute of Service Bus throttling.
 func TestCredits_DiscardOutlastsHalfAMinuteOfThrottling(t *testing.T) {
 	onNamespace(t, 1000, 60, func(t *testing.T, f *fixture.Fixture) {
 		api := startAPI(f, 1000)

@@ -15,17 +15,17 @@ import (
 	"oneeffect/internal/api"
 )
 
-// evidenceServer serves the runs in an evidence directory, including those of the crash
-// matrix. It serves only evidenceFiles, and nothing outside the directory.
+// evidenceServer serves the reports that "taskctl evidence run" and the crash tests have written to a directory.
+// It serves only evidenceFiles, and nothing outside the directory.
 type evidenceServer struct {
 	runs  fs.FS
 	files http.Handler
 }
 
-// evidencePolicy allows a run's inline styles and nothing else.
+// evidencePolicy is the Content-Security-Policy of the served reports. It allows inline styles and nothing else.
 const evidencePolicy = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; sandbox allow-top-navigation-by-user-activation"
 
-// evidenceFiles are the files that a run writes.
+// evidenceFiles are the files that "taskctl evidence run" writes.
 var evidenceFiles = []string{"index.html", "records.jsonl", "manifest.json", "record.schema.json"}
 
 func openEvidence(dir string) (*evidenceServer, error) {
@@ -57,7 +57,7 @@ func (s *evidenceServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// page serves the report of one run.
+// page serves the HTML report of one run of the evidence probes.
 func (s *evidenceServer) page(w http.ResponseWriter, run string) {
 	text, err := fs.ReadFile(s.runs, path.Join(run, "index.html"))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -165,7 +165,7 @@ func TestHTTP_RejectsMalformedRequests(t *testing.T) {
 		name    string
 		request string
 		status  int
-		problem string // empty: net/http itself responds
+		problem string // the expected problem in the response; empty if net/http itself rejects the request
 	}{
 		{"a huge header", "GET /livez HTTP/1.1\r\nHost: localhost\r\nX-Huge: " + huge + "\r\n\r\n", 431, ""},
 		{"a huge path", get("/v1/executions/" + huge), 431, ""},

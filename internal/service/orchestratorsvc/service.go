@@ -26,7 +26,7 @@ import (
 	"oneeffect/internal/servicebus"
 )
 
-// apiConcurrency is the share of the Cosmos DB connection pool for API requests.
+// apiConcurrency is the number of concurrent API requests for which the Cosmos DB connection pool is sized.
 const apiConcurrency = 128
 
 // Service is an assembled orchestrator.
@@ -141,7 +141,7 @@ func (s *Service) newDashboard() (*dashboard.Server, error) {
 // authenticate: use Listen to serve a network.
 func (s *Service) Handler() http.Handler { return s.dashboard.Handler() }
 
-// Listen opens Config.Listen and returns its address. Run then serves it, with
+// Listen listens on Config.Listen and returns the bound address. Run then serves HTTP requests there, with
 // authentication.
 func (s *Service) Listen(ctx context.Context) (net.Addr, error) {
 	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", s.cfg.Listen)

@@ -77,7 +77,7 @@ func TestStall_ShowsInTheDashboardAndTheAPI(t *testing.T) {
 }
 
 // The API must report a Service Bus outage before taskctl times out and blames the orchestrator. taskctl waits
-// 30 seconds for a list of dead letters, and longer for their groups.
+// 30 seconds for a list of dead letters, and longer for a summary by group.
 func TestDeadLetters_NameAnUnavailableBrokerInTime(t *testing.T) {
 	for _, rule := range []control.Rule{{Do: "silence"}, {Do: "answer", Condition: "com.microsoft:server-busy"}, {Do: "detach", Condition: "amqp:internal-error"}} {
 		t.Run(rule.Do, func(t *testing.T) {

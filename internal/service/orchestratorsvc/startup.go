@@ -17,7 +17,7 @@ import (
 
 const startupRetry = 5 * time.Second
 
-// startupGrace is how long a new replica may take to attach before it lists itself as stalled.
+// startupGrace is how long a new replica may take to attach to Service Bus before it lists itself as stalled.
 const startupGrace = 10 * time.Second
 
 // checkStartup verifies the containers and the queue, and repeats until both pass, because
@@ -75,7 +75,7 @@ func (s *Service) checkQueue(ctx context.Context) (missing bool, err error) {
 	return false, err
 }
 
-// checkAll is the readiness check plus the state of the Service Bus receiver.
+// checkAll checks the database, as the readiness probe does, and also checks the Service Bus receiver.
 func (s *Service) checkAll(ctx context.Context) error {
 	_, err := s.checkDatabase(ctx)
 	if !s.cfg.NoEvents {

@@ -18,9 +18,9 @@ import (
 // Config configures a projector. Start from Defaults.
 type Config struct {
 	process.Settings
-	Listen              string // the command's address for Service.Handler
+	Listen              string // the address on which the command serves Service.Handler
 	Topic, Subscription string
-	RetryQueue          string // empty: dead letters cannot be replayed
+	RetryQueue          string // if empty, dead letters cannot be replayed
 	Slots               int
 
 	Lock, SettleTimeout, Grace time.Duration
@@ -116,7 +116,8 @@ func (c *Config) check() error {
 	return errors.Join(append(errs, constraints.Errors(violations))...)
 }
 
-// maxWebhookBody is the highest limit for a webhook's body. It leaves room for the other fields of its document.
+// maxWebhookBody is the largest configurable size limit for a webhook's body. It leaves room for the other fields of
+// the Cosmos DB document that stores the body.
 const maxWebhookBody = 1 << 20
 
 // constraints returns the settings that a projector can validate, named by their flags.
@@ -137,7 +138,7 @@ func (c *Config) constraints() constraints.Settings {
 	}
 }
 
-// secretVariable begins the names of the variables that hold webhook secrets.
+// secretVariable is the prefix of the environment variables that hold webhook secrets.
 const secretVariable = "WEBHOOK_SECRET_"
 
 // shortestSecret is the minimum length of a webhook secret, in bytes.
@@ -145,8 +146,9 @@ const shortestSecret = 16
 
 var sourceName = regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)*$`)
 
-// Secrets reads the webhook secrets: WEBHOOK_SECRET_BILLING_EU belongs to the source
-// billing-eu. Separate several secrets with spaces during a rotation.
+// Secrets reads the webhook secrets from the environment, by webhook source. For example,
+// WEBHOOK_SECRET_BILLING_EU belongs to the source billing-eu. During a rotation, a variable may hold several
+// secrets, separated by spaces.
 func Secrets(env process.Environment) (map[string][][]byte, error) {
 	var errs []error
 	found := map[string][][]byte{}

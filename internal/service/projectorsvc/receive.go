@@ -9,7 +9,7 @@ import (
 	"oneeffect/internal/registry"
 )
 
-// setup returns what the projector registers.
+// setup returns the settings that the projector records in its registration in Cosmos DB.
 func (s *Service) setup() registry.Setup {
 	setup := registry.Setup{
 		Service: registry.ServiceProjector, Topic: s.cfg.Topic, Subscription: s.cfg.Subscription, RetryQueue: s.cfg.RetryQueue, Format: "cloudevents",
@@ -19,8 +19,8 @@ func (s *Service) setup() registry.Setup {
 	return setup
 }
 
-// receive runs one receiver for the subscription and one for the retry queue. The latter handles one message at a
-// time, because a replayed event would be rejected as stale if a later version overtook it.
+// receive runs one receiver for the subscription and one for the retry queue. The retry queue's messages are
+// handled one at a time, because a replayed event would be rejected as stale if a later version overtook it.
 func (s *Service) receive(ctx context.Context) error {
 	if s.cfg.RetryQueue == "" {
 		return s.receiver.Run(ctx, s.projector.Handle)
@@ -34,7 +34,7 @@ func (s *Service) receive(ctx context.Context) error {
 	return group.Wait()
 }
 
-// checkReceivers reports the receivers that are not attached.
+// checkReceivers returns an error if any receiver has no attached link to Service Bus.
 func (s *Service) checkReceivers(ctx context.Context) error {
 	err := s.receiver.Attachment.Check(ctx)
 	if s.cfg.RetryQueue != "" {

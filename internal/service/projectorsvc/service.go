@@ -27,10 +27,11 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// webhookBudget limits the recording of one webhook. It is shorter than the HTTP server's write timeout.
+// webhookBudget is the timeout for applying one webhook and storing its receipt. It is shorter than the HTTP server's
+// write timeout.
 const webhookBudget = 30 * time.Second
 
-// Service is a projector with its connections. It runs once.
+// Service is a projector with its connections. It cannot be run a second time.
 type Service struct {
 	cfg       Config
 	deps      process.Deps
@@ -149,6 +150,6 @@ func (s *Service) Serve(ctx context.Context, listener net.Listener) error {
 		return s.receive(ctx)
 	})
 	err = group.Wait()
-	registerExit() // the webhooks have drained too
+	registerExit() // Record the exit in the registry only now, when the webhook requests have drained too.
 	return errors.Join(err, s.conns.Close(ctx, s.cfg.SettleTimeout))
 }

@@ -19,17 +19,17 @@ import (
 // Config configures a worker. Start from Defaults.
 type Config struct {
 	process.Settings
-	constraints.Timing // zero durations are derived; a zero Lock is discovered
+	constraints.Timing // Zero durations are derived from the others. A zero Lock is discovered from Service Bus.
 	Standalone
 
 	HandlersFile string               // path of handlers.yaml; empty: none
 	HandlersYAML []byte               // used instead of reading HandlersFile
-	Handlers     []*handler.Handler   // Go handlers that always run; New applies the defaults
+	Handlers     []*handler.Handler   // Go handlers that need no entry in the YAML; New applies their defaults
 	Middleware   []handler.Middleware // surrounds the requests of every handler
 	Optional     []message.Handler    // from cmd/worker/own.go; they run if the YAML lists them with "go: true"
 
 	Probes      string // address for /livez and /readyz; empty: no port is opened
-	SendTo      string // queues and topics whose sender role is checked, separated by commas
+	SendTo      string // comma-separated queues and topics; the worker checks that it may send to them
 	Slots       int
 	MaxAttempts int
 	MaxDelivery int // the queue's MaxDeliveryCount; zero: unknown
@@ -53,7 +53,7 @@ type Config struct {
 // Defaults returns the default configuration, with no handlers and no probe address.
 func Defaults() Config {
 	c := Config{Settings: process.Defaults("worker"), Slots: 8, MaxAttempts: 8, MaxDelivery: 10, PausePoll: admission.DefaultPoll}
-	c.StoreLimit = 0 // zero means that it is derived from the other durations
+	c.StoreLimit = 0 // zero derives the Cosmos DB timeout from the lease's renewal interval
 	return c
 }
 

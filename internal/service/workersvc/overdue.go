@@ -26,8 +26,8 @@ const (
 	overdueTimeout  = 4 * time.Minute
 )
 
-// watchOverdue exports the number of overdue claims until stop is called. One worker of each
-// consumer searches and reports them, and the others report nothing.
+// watchOverdue exports the number of overdue claims as a metric until stop is called. Among the workers with the same
+// consumer name, only one searches for those claims and reports the metric.
 func (s *Service) watchOverdue(ctx context.Context) (stop func(), err error) {
 	if s.consumer == nil || len(s.handlers) == 0 {
 		return func() {}, nil

@@ -35,7 +35,7 @@ type shop struct {
 	readers []*sdkmetric.ManualReader
 	stops   []func()
 
-	open             atomic.Bool     // shipping succeeds
+	open             atomic.Bool     // true if the shipping step succeeds
 	answer           handler.Outcome // the outcome of shipping while open is false
 	charged, shipped atomic.Int32
 	ignorePauses     bool
@@ -137,7 +137,8 @@ func (s *shop) operator() *standalone.Operator {
 	return &standalone.Operator{Source: s.source, Name: "ada", Bus: c.ServiceBus, Claims: c.Cosmos.Claims(), Records: c.Cosmos.Finder(), Timeout: time.Minute}
 }
 
-// expect checks the values that the workers export after d, and the keys that an operator sees.
+// expect waits for d. It then checks the workers' gauge of overdue tasks, the overdue keys that an operator sees,
+// and the numbers of charges and shipments.
 func (s *shop) expect(d time.Duration, want string) {
 	s.t.Helper()
 	time.Sleep(d)
@@ -293,7 +294,8 @@ func TestOverdue_NotBehindABreakerWithoutPausePoll(t *testing.T) {
 	})
 }
 
-// The expected states of a failed and of a lost order. The gauge is empty, because no worker is running.
+// What shop.expect should find for a failed order, and for an order whose message was lost. The gauge of overdue
+// tasks is empty, because no worker is running.
 const (
 	failedOrder = "gauge [] keys [] charged 1 shipped 0"
 	lostOrder   = "gauge [] keys [7] charged 1 shipped 0"

@@ -10,7 +10,7 @@ import (
 	"oneeffect/internal/registry"
 )
 
-// peersRefresh is how long the registrations are cached.
+// peersRefresh is how long the other workers' registrations are cached.
 const peersRefresh = 2 * time.Second
 
 // peers knows the task types of the other workers of a source. It reads their registrations only
@@ -39,7 +39,8 @@ func (p *peers) count(ctx context.Context, taskType string) (having, live int) {
 	return fleet.CountLive(p.source, taskType), fleet.CountLive(p.source, "")
 }
 
-// lookUp is like count, but includes a worker that may be restarting. It is for a task that this worker cannot run.
+// lookUp returns how many live workers of this source have a handler for taskType, and how many are live in total.
+// Unlike count, it includes a worker that may be restarting. It is for a task that this worker cannot run.
 func (p *peers) lookUp(ctx context.Context, taskType string, since time.Time) (having, live int, err error) {
 	fleet, err := p.readSince(ctx, since)
 	having, live = fleet.CountLive(p.source, taskType), fleet.CountLive(p.source, "")

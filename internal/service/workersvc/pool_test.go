@@ -16,7 +16,7 @@ func TestNew_PoolsOneDownstreamConnectionPerConcurrentCall(t *testing.T) {
 	const concurrency = 300 // more than any default pool size
 	var arrived atomic.Int64
 	waves := []chan struct{}{make(chan struct{}), make(chan struct{}), make(chan struct{})}
-	// No call gets its response until its whole wave is in progress.
+	// The server responds in waves: it holds the responses until "concurrency" calls are in progress.
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		n := arrived.Add(1)
 		full := waves[(n-1)/concurrency]

@@ -11,7 +11,8 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// setup returns what the worker registers. It contains no secret.
+// setup returns the configuration that the worker stores in the worker registry, such as its queue and task types.
+// It contains no secret.
 func (s *Service) setup() registry.Setup { return s.cfg.setup(s.handlers, s.consumer != nil) }
 
 func (c *Config) setup(handlers map[string]*handler.Handler, existingQueue bool) registry.Setup {

@@ -24,7 +24,7 @@ import (
 // the lease at the start of the next. That is the worst case for Cosmos DB's clock, which has whole seconds.
 const packing = 10 * time.Millisecond
 
-// slowShip has a short step, and one that runs until it is cancelled.
+// slowShip returns a handler with two steps: a short one, and one that runs until it is cancelled.
 func slowShip(started, ended chan<- time.Time) *handler.Handler {
 	step := func(name string, call func(context.Context) error) handler.Step {
 		return handler.Step{Name: name, Idempotent: true, KeyWindow: 24 * time.Hour, Timeout: 10 * time.Minute,
@@ -72,8 +72,8 @@ func (s source) send(f *fixture.Fixture) {
 	f.Must(sender.SendMessage(f.Context(), &azservicebus.Message{MessageID: &m.ID, SessionID: new("s"), Body: m.Body}, nil))
 }
 
-// resumeAfterCrash returns the time from a crash during a call until the next call. The first
-// worker is only isolated, so it must also have cancelled its call by then.
+// resumeAfterCrash returns the time from a crash during a call until the next call. The crash is simulated by cutting
+// the first worker off from the emulators. That worker keeps running, so it must have cancelled its call by then.
 func (s source) resumeAfterCrash(t *testing.T, lock, crashAfter time.Duration) (took time.Duration) {
 	o := fixture.Options{ServiceBus: fixture.Deployed(t)}
 	n := &o.ServiceBus.Namespace
@@ -149,7 +149,7 @@ func callSurvives(t *testing.T, lock, lease, outage time.Duration, fault control
 	return survived, log
 }
 
-// The figures are those of docs/reference/configuration.md.
+// A call survives a Cosmos DB outage for as long as docs/reference/configuration.md states for each lease duration.
 func TestLease_SurvivesTheDocumentedOutage(t *testing.T) {
 	for _, fault := range []control.Rule{{Do: "silence"}, {Do: "answer", Status: http.StatusServiceUnavailable}} {
 		for _, c := range []struct{ lock, lease, outage time.Duration }{

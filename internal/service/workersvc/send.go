@@ -29,7 +29,7 @@ func (s *Service) beforeSend(entity string) {
 	}
 }
 
-// wireOutboxes gives an outbox to each container that has a projection which sends.
+// wireOutboxes creates an outbox dispatcher for each container that has a projection which sends messages.
 func (s *Service) wireOutboxes() error {
 	s.outboxes = map[string]*outgoing.Dispatcher{}
 	for _, p := range s.cfg.Projections {
@@ -72,15 +72,15 @@ func (s *Service) outboxOf(p standalone.Projection, box *outgoing.Dispatcher) co
 			defer turn.End()
 			if committed {
 				impatient, cancel := context.WithCancel(ctx)
-				cancel() // Dispatch then sends in the background, so the entity's next event need not wait
+				cancel() // With a cancelled context, Dispatch sends in the background, so the entity's next event need not wait.
 				box.Dispatch(impatient, entries, turn)
 			}
 		}}, nil
 	}
 }
 
-// startRelays runs the relay of each outbox until stop is called. Call that after the receivers
-// have drained: it waits for the sends of their last events.
+// startRelays runs the relay of each outbox until stop is called. Call stop after the receivers have drained,
+// because it waits until the messages that their last events produced have been sent.
 func (s *Service) startRelays(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var relays sync.WaitGroup

@@ -19,8 +19,8 @@ import (
 
 const (
 	maxDestinations = 64
-	// sendCheckTimeout limits attaching the sender links, and separately closing their connection. The worker
-	// renews its registration only after both.
+	// sendCheckTimeout applies to the check that the worker can reach its -send-to entities: once to attaching the
+	// sender links, and again to closing their connection. The worker renews its registration only after both.
 	sendCheckTimeout = 7 * time.Second
 	maxCauseBytes    = 300
 )
@@ -30,8 +30,8 @@ var (
 	kindPrefix = regexp.MustCompile(`(?i)^(queues|topics)/`)
 )
 
-// destinations returns the sorted names of -send-to. It also accepts the spelling of the
-// templates: queues/NAME or topics/NAME, with ~ for a / within a name.
+// destinations returns the queues and topics that -send-to lists, sorted. A name may also be written as in the
+// deployment templates: queues/NAME or topics/NAME, with ~ for a / within the name.
 func (c *Config) destinations() (names []string) {
 	for name := range strings.SplitSeq(c.SendTo, ",") {
 		if name = strings.TrimSpace(name); name != "" {
@@ -61,7 +61,7 @@ type sendChecker struct {
 	broker servicebus.Options
 	names  []string
 	log    *slog.Logger
-	warned map[string]bool // the destinations that were warned about; a successful attach clears one
+	warned map[string]bool // the destinations that were warned about; an entry is removed once a link to it attaches
 }
 
 func (s *Service) wireSendCheck() (err error) {

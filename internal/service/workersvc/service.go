@@ -31,7 +31,7 @@ import (
 	"oneeffect/internal/yamlhandler"
 )
 
-// Service is a worker with its connections. It runs once.
+// Service is a worker with its connections. It can be run only once.
 type Service struct {
 	standaloneParts
 	peers     *peers

@@ -14,7 +14,7 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// signalTimeout limits each request of a signal to Cosmos DB, unless -store-timeout is set.
+// signalTimeout limits each Cosmos DB request made while sending a signal, unless -store-timeout is set.
 const signalTimeout = 10 * time.Second
 
 var errTaskQueue = standalone.SignalError{Err: errors.New("this worker runs the orchestrator's tasks: signal them with package client, or set Format to read an existing queue")}
@@ -27,9 +27,9 @@ func (s *Service) Signal(ctx context.Context, to standalone.Address, r standalon
 	return s.cfg.operator(s.conns).SignalKey(ctx, s.setup(), to, r)
 }
 
-// Signal is like Service.Signal, but for a process that runs no worker, and may have no handlers. It connects for this call.
-// Such a process receives no messages that would reveal wrong settings, so Signal checks its settings against those
-// that the workers have registered.
+// Signal sends a signal to a workflow from a process that runs no worker and may have no handlers. It opens
+// connections for this call only. Such a process receives no messages that would reveal wrong settings, so Signal
+// checks cfg against the settings that the workers have registered.
 func Signal(ctx context.Context, cfg Config, deps process.Deps, to standalone.Address, r standalone.SignalRequest) (none wire.SignalReceipt, _ error) {
 	if !cfg.Enabled() {
 		return none, errTaskQueue
@@ -42,7 +42,7 @@ func Signal(ctx context.Context, cfg Config, deps process.Deps, to standalone.Ad
 	if err != nil {
 		return none, err
 	}
-	defer func() { _ = conns.Close(ctx, signalTimeout) }() // the signal's result does not depend on it
+	defer func() { _ = conns.Close(ctx, signalTimeout) }() // a failure to close does not affect the signal's result
 	handlers := map[string]*handler.Handler{}
 	for _, h := range cfg.Handlers {
 		handlers[h.Type] = h

@@ -54,7 +54,7 @@ func TestRegistration_ShowsAStallAndItsCause(t *testing.T) {
 					t.Errorf("%s: %q, want %s: %q", w.State, w.Cause, c.state, c.cause)
 				}
 				f.Disarm(rule)
-				if c.fault.Match.Operation == "complete" { // the redelivery is a duplicate, which finishes no work
+				if c.fault.Match.Operation == "complete" { // Wait longer in this case: the redelivery is only a duplicate, so it does not count as progress.
 					time.Sleep(5 * time.Minute)
 				}
 				time.Sleep(7 * time.Minute)

@@ -75,11 +75,12 @@ type standaloneParts struct {
 	outboxes   map[string]*outgoing.Dispatcher // by container, if a projection sends
 }
 
-// keepReceipts is the retention of a versioned projection's receipts. After it, the
-// version rule alone rejects a duplicate.
+// keepReceipts is the retention of a versioned projection's receipts. After a receipt expires, a duplicate is still
+// rejected, because its version is not newer than the stored version.
 const keepReceipts = 60 * 24 * time.Hour
 
-// wireStandalone adapts the receiver, and creates the projectors.
+// wireStandalone configures the receiver for an existing queue or subscription, and creates the projectors. For a
+// worker on the task queue, it only warns of long names.
 func (s *Service) wireStandalone() error {
 	if s.consumer == nil {
 		s.warnOfLongNames()
@@ -121,7 +122,7 @@ func (s *Service) warnOfLongNames() {
 // ProjectionStore returns the store of a configured projection's container.
 func (s *Service) ProjectionStore(container string) receipt.Store { return s.stores[container] }
 
-// receive runs the receiver, and a second one for the retry queue.
+// receive runs a receiver for the source, and a second one for the retry queue, if there is one.
 func (s *Service) receive(ctx context.Context) error {
 	if err := s.awaitContainers(ctx); err != nil {
 		return err

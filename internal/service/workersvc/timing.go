@@ -14,8 +14,8 @@ import (
 	"oneeffect/internal/handler"
 )
 
-// timing derives and validates the durations for a lock duration. It returns warnings for
-// settings that are safe but wasteful, and an error for unsafe ones.
+// timing derives the worker's timing settings from the Service Bus lock duration, and validates them. It returns
+// warnings for settings that are safe but wasteful, and an error for unsafe ones.
 func (c *Config) timing(lock time.Duration, handlers []constraints.Handler) (constraints.Timing, []constraints.Violation, error) {
 	t := c.Timing
 	t.Lock, t.StoreTimeout = lock, cmp.Or(t.StoreTimeout, c.StoreLimit)
@@ -55,8 +55,8 @@ func (c *Config) checkTiming(t constraints.Timing, handlers []constraints.Handle
 	return warnings, errors.Join(append(errs, constraints.Errors(unsafe))...)
 }
 
-// suggest returns an error that lists one complete set of valid values, or nil if no
-// change of durations helps.
+// suggest returns advice, as an error, that lists valid values for all timing flags and, if necessary, another
+// lock duration. It returns nil if it finds no valid values.
 func (c *Config) suggest(lock time.Duration, handlers []constraints.Handler) error {
 	for _, candidate := range []time.Duration{lock, constraints.MaxLock, time.Minute, constraints.ShortLock} {
 		t := constraints.Timing{Lock: candidate}.Derive(handlers)
@@ -87,7 +87,8 @@ func (c *Config) constraints(t constraints.Timing, handlers []constraints.Handle
 	return s
 }
 
-// declarations returns the handlers' durations and counts, sorted by task type.
+// declarations returns the handler settings that package constraints validates, such as timeouts and retry limits,
+// sorted by task type.
 func declarations(handlers map[string]*handler.Handler) (all []constraints.Handler) {
 	for _, taskType := range slices.Sorted(maps.Keys(handlers)) {
 		h := handlers[taskType]

@@ -20,11 +20,11 @@ const (
 	wait     = 72 * time.Hour
 
 	firstChecks = 30 * time.Minute // by then the reconciler has checked every waiting execution
-	sample      = 20 * time.Minute // how much of the remaining wait is measured
-	emptyPage   = 2.3              // the emulator's charge for a query that examines nothing
+	sample      = 20 * time.Minute // the length of the measured period, after firstChecks
+	emptyPage   = 2.3              // the RU that the emulator charges for a query that examines no item
 )
 
-// measureSleepers counts what waiting executions add to the background work of a deployment.
+// measureSleepers measures the extra background work that sleeping workflows and scheduled tasks cause.
 func measureSleepers(t *testing.T, table *measure.Table) {
 	for _, orchestrators := range []int{1, 3} {
 		for _, kind := range []string{"a sleeping workflow", "a scheduled task"} {

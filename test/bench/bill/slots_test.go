@@ -43,8 +43,8 @@ func measureThroughput(t *testing.T, table *measure.Table) {
 	table.Row("200 ms calls, init project: time", "ms per task", measure.Goal{}, "").Add(1000 / raised)
 }
 
-// measureOutage counts the non-idempotent tasks that the first minute of an outage dead-letters. The
-// downstream takes its usual time to respond with 503.
+// measureOutage counts the non-idempotent tasks that are dead-lettered in the first minute of an outage.
+// The downstream responds with 503, after its usual latency.
 func measureOutage(t *testing.T, table *measure.Table) {
 	for _, load := range []struct {
 		name     string

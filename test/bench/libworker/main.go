@@ -1,4 +1,5 @@
-// Command libworker does the work of sdkloop with the library. It accepts the worker's flags.
+// Command libworker is a benchmark worker built with the oneeffect library. It does the same work as ../sdkloop,
+// which uses only the Azure SDKs. It accepts the worker's flags.
 package main
 
 import (

@@ -72,7 +72,7 @@ func kill() {
 	if err != nil {
 		panic(fmt.Sprint("this process cannot kill itself: ", err))
 	}
-	select {} // wait for the signal
+	select {} // block until the kill signal arrives
 }
 
 func tell(to io.Writer, a evidence.Attempt) error {
@@ -163,7 +163,7 @@ func (p *Probes) window(ctx context.Context, c evidence.Case, broken bool) (evid
 		func() error {
 			look := p.look
 			if broken {
-				look = p.lookChanged // the faulty consumer's redelivery also ran in a child process
+				look = p.lookChanged // a child process handled the redelivery, so poll until its write is visible
 			}
 			return look(ctx, f, p.Inventory, "after redelivery")
 		},

@@ -24,7 +24,7 @@ const keep = 24 * time.Hour
 // settleTimeout is the timeout for settling one message.
 const settleTimeout = 10 * time.Second
 
-// event returns the reservation that case c sends.
+// event returns the stock reservation that the test case c sends.
 func event(c evidence.Case) inventory.Reservation {
 	id := evidence.Reservation
 	if c.EventKey == evidence.LateKey {

@@ -16,8 +16,8 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// findings collects the observations of one case. The case's record is derived from them, not from the
-// expected result.
+// findings collects what a probe observes in one test case. The evidence.Record is built from these observations,
+// not from the expected result.
 type findings struct {
 	c        evidence.Case
 	keys     []string // the event keys whose receipts are read
@@ -58,8 +58,8 @@ func (p *Probes) look(ctx context.Context, f *findings, store receipt.Store, whe
 // again is the polling interval of lookChanged.
 const again = 200 * time.Millisecond
 
-// lookChanged is like look, for use after a child process has written. This process lacks the child's Cosmos
-// DB session token, so a read may reach a replica that does not have the write yet. lookChanged therefore
+// lookChanged reads and records the stored state after a child process has written. This process lacks the child's
+// Cosmos DB session token, so a read may reach a replica that does not have the write yet. lookChanged therefore
 // polls until the state changes or p.Timeout expires.
 func (p *Probes) lookChanged(ctx context.Context, f *findings, store receipt.Store, when string) error {
 	before := f.states[len(f.states)-1]
@@ -210,7 +210,8 @@ func (f *findings) duplicateDecision(before, after evidence.State) string {
 	return "the receipt for this key was changed, or belongs to another event"
 }
 
-// orderingDecision compares the event's version with the one that the last attempt found.
+// orderingDecision describes whether the event was in order or stale, by comparing its version with the
+// version that was stored before the last attempt.
 func (f *findings) orderingDecision(before, after evidence.State) string {
 	last := f.attempts[len(f.attempts)-1]
 	switch {
@@ -224,7 +225,8 @@ func (f *findings) orderingDecision(before, after evidence.State) string {
 	return fmt.Sprintf("stale: version %d is not greater than %d, and the version stays %d", f.event.Version, before.Version, after.Version)
 }
 
-// subjectRecord returns the record of a case that tests the validation of records. subject is the record under test.
+// subjectRecord returns the evidence for a test case that checks another record, subject, for missing required
+// fields.
 func subjectRecord(c evidence.Case, subject evidence.Fields) ([]evidence.Record, error) {
 	text, err := json.Marshal(subject)
 	if err != nil {

@@ -38,7 +38,7 @@ const (
 	Lock         = 5 * time.Second // the subscription's lock duration: how long a killed process keeps its message
 )
 
-// Probes runs the six probes. Package drill sets its fields.
+// Probes runs the experiments whose results package evidence records. Package drill sets its fields.
 type Probes struct {
 	Bus                 *servicebus.Client
 	Topic, Subscription string
@@ -134,7 +134,8 @@ func inTurn(steps ...func() error) error {
 	return nil
 }
 
-// withoutRisk tests a copy of the baseline probe's record from which the residual risk has been removed.
+// withoutRisk tests an incomplete evidence record: a copy of the first probe's record without its ResidualRisk
+// field.
 func withoutRisk(c evidence.Case, plausible *evidence.Record) ([]evidence.Record, error) {
 	if plausible == nil {
 		return nil, errors.New("cannot test a record without its residual risk: the first probe produced no record")

@@ -21,8 +21,8 @@ type said struct {
 	inference, risk []string
 }
 
-// words returns the fixed text for case c. The inferences hold only if the case has its expected result;
-// otherwise findings.record replaces them.
+// words returns the fixed explanatory texts for the evidence record of case c. Their conclusions are true only if
+// the case has its expected result; otherwise findings.record replaces them.
 func words(c evidence.Case) said {
 	if c.Name == evidence.CrashWindow {
 		return windowWords(c)
