@@ -59,7 +59,7 @@ type Outgoing struct {
 	ID     string // the MessageId; empty: derived from the receipt
 	AMQP   []byte
 
-	Session string // Ordered sends the message after the messages of earlier events. All messages of one event have the same value.
+	Session string // the SessionId, if any
 	Ordered bool   // send it after the messages of earlier events; equal for all messages of one event
 }
 

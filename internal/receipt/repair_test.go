@@ -79,8 +79,8 @@ func TestRepair_ExcludesTheOriginalAndOtherRepairsForever(t *testing.T) {
 }
 
 // The test delays each transactional batch of a repair in turn, including those that only read the primary
-// replica. Meanwhile, the original event or a second repair is processed. Invariant receipt/R13: of a rejected
-// event and its repairs (edited replays), at most one is applied.
+// replica. Meanwhile, the original event or a second repair is processed.
+// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
 func TestRepair_RaceHasOneWinner(t *testing.T) {
 	for rival, amount := range map[string]int64{"original": 1, "repair": 100} {
 		winners := map[string]bool{}

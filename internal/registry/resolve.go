@@ -45,7 +45,7 @@ func (f Fleet) EventsTopic(source string) string {
 }
 
 // agreed returns the value that the source's current workers have registered for a command-line flag, or an error
-// if they have different values.
+// if they have different values. It ignores workers that have not set the flag.
 func (f Fleet) agreed(source, flag string, of func(Setup) string) (string, error) {
 	var values, users []string
 	for _, r := range f.Current(source) {

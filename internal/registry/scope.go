@@ -4,7 +4,7 @@ package registry
 // the scopes that they see, so that tools can compute those ids from a key instead of scanning.
 type Scope struct {
 	Consumer  string `json:"consumer"`
-	Type      string `json:"type,omitzero"`      // a CloudEvent's source or an Event Grid topic, followed by a space
+	Type      string `json:"type,omitzero"`      // the message's type, not its handler's name
 	KeyPrefix string `json:"keyPrefix,omitzero"` // the CloudEvent's source or the Event Grid topic, followed by a space
 }
 

@@ -62,9 +62,12 @@ func (r *receiveLoop) reaccept(ctx context.Context, s *session) (*sdkSession, er
 	return link, translate("accept a session again", err)
 }
 
-// handOver passes the newly accepted link of s to holder, which is the same session in another goroutine of this
-// receiver. It does so only if holder is trying to accept the session again. Service Bus grants a released session
-// to an accept call that is already waiting, so holder's own call may not get it.
+// handOver gives a newly accepted link to the goroutine that is already processing the same session ID, and reports
+// whether that goroutine took it. s is the caller's state for that ID, and holder is the other goroutine's.
+//
+// When a lock renewal fails, reaccept releases the Service Bus session and requests it again. Service Bus may grant it
+// to the caller instead, whose accept call was already waiting. handOver offers the link only while the other
+// goroutine's renewal is in progress or has failed.
 func (s *session) handOver(holder *session) bool {
 	for start := time.Now(); holder.unconfirmed.Load() && time.Since(start) < sessionFirst; {
 		select {

@@ -39,6 +39,7 @@ func (d *lockedMessage) Encode() ([]byte, error) {
 }
 
 // SendStored sends a copy of a message that Encode has serialised, and sets the given oneeffect properties on it.
+// It sends with [Client.Resubmit], and so handles throttling and cancellation in the same way.
 func (c *Client) SendStored(ctx context.Context, queue string, encoded []byte, properties map[string]string) error {
 	d, err := c.ReadStored(encoded)
 	if err != nil {

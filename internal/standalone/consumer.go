@@ -303,7 +303,7 @@ func (c *Consumer) read(ctx context.Context, d delivery.Delivery) (parsed, error
 	return m, err
 }
 
-// classify sets the message's type, and the name of the handler that it is routed to.
+// classify sets the message's type, and the name of the handler or projection that it is routed to.
 func (c *Consumer) classify(ctx context.Context, m parsed) (parsed, error) {
 	types, err := c.typesOf(ctx, m.d, m)
 	if err != nil {

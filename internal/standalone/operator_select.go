@@ -45,7 +45,7 @@ type Unselected interface {
 	Problem() string // the error's text without "so nothing was changed", for read-only commands
 }
 
-// nothingChanged is the suffix of a SelectionError's message.
+// nothingChanged is the suffix of the messages of SelectionError and AmbiguousError.
 const nothingChanged = ", so nothing was changed"
 
 func (e SelectionError) Error() string { return e.Problem() + nothingChanged }

@@ -57,7 +57,7 @@ func (c *Consumer) leavesProjection(d delivery.Delivery, p *Projection) bool {
 	}
 	// A dead letter that another tool resubmits to a topic also reaches other subscriptions, without any edit.
 	// So a message that is not marked as a repair counts as edited only if this consumer would route the dead letter's
-	// recorded type to the container of the first receipt.
+	// recorded type to the container of the projection that rejected it.
 	formerType := d.Text(delivery.PropertyType)
 	former := c.routes[c.route([]string{formerType})]
 	return d.Text(delivery.PropertyRepair) != "" || formerType != "" && former != nil && former.Container == refs[0].Container

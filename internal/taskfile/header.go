@@ -107,7 +107,7 @@ func (s sheet) headerAdvice() string {
 
 // doubtHeader returns an error if the header may be a title, or the first task of a file without a header.
 func (s sheet) doubtHeader(sample []record) error {
-	if s.KeyColumn != "" || len(s.Columns) > 0 || s.Accept.has(s.header.line) { // with any of these flags, the user has confirmed that the row is the header
+	if s.KeyColumn != "" || len(s.Columns) > 0 || s.Accept.has(s.header.line) { // with any of these flags, the user has confirmed the header or supplied the column names
 		return nil
 	}
 	if err := doubtJSON(s.text); err != nil && s.width == 1 {

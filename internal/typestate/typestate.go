@@ -50,7 +50,7 @@ type Report struct {
 	ExpiresAt time.Time            `json:"expiresAt"`   // after this time, the worker is assumed gone and the report is ignored
 	At        time.Time            `json:"at,omitzero"` // when the report was stored, by the clock of Cosmos DB; zero if written by release 0.3.0 or earlier
 
-	Adopted bool `json:"-"` // set by States.Breakers if another worker opened the circuit breaker
+	Adopted bool `json:"-"` // set by States.Breakers if another worker opened the breaker, and this worker's own calls have not failed
 }
 
 // States is the state of all task types that are, or were, held back, for example by a pause or a circuit breaker.

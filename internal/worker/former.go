@@ -47,8 +47,8 @@ func (a *attempt) findFormer(ctx context.Context) error {
 }
 
 // chooseID decides whether the task runs under the claim id that the current worker settings give it, or under an id
-// from earlier settings, and updates a.task. It returns false if the chosen claim belongs to a message with another
-// payload. Acquiring that claim will report a reused key.
+// from an earlier release or configuration, and updates a.task. It returns false if the chosen claim belongs to a
+// message with another payload. Acquiring that claim will report a reused key.
 func (a *attempt) chooseID(ctx context.Context, read func(context.Context, string) (*claim.Claim, error)) (own bool, _ error) {
 	t := &a.task
 	former, stored, err := FormerClaim(ctx, read, t.Formers)
@@ -102,7 +102,7 @@ func (w *Worker) formerClaim(ctx context.Context, formers []Former) (Former, *cl
 	return FormerClaim(ctx, w.Claims.ReadPrimary, formers)
 }
 
-// FormerClaim looks for a task's claim under the ids that earlier worker settings gave the task (formers). It returns
+// FormerClaim looks for a task's claim under the ids that an earlier release or configuration gave it. It returns
 // the first Former whose claim has a matching payload, and that claim. Failing that, it returns the first Former
 // that has SameKey set and any claim. read must return nil if an id has no claim.
 func FormerClaim(ctx context.Context, read func(ctx context.Context, id string) (*claim.Claim, error), formers []Former) (found Former, c *claim.Claim, err error) {
