@@ -48,7 +48,7 @@ var errRewound = fmt.Errorf("%w: Cosmos DB may have lost writes in a failover or
 type feedStart struct {
 	etag  string
 	since time.Time
-	token string // optional Cosmos DB session token
+	token string // if set, the session token that the replica must have reached
 }
 
 // setHeaders sets the start position on a change feed request. It writes the date with GMT, as HTTP requires; the

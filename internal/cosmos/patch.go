@@ -25,12 +25,10 @@ type conditionalPatch struct {
 	holds   func(guarded) bool
 	ifMatch *azcore.ETag // if set, the document must also have this ETag
 
-	item string // the ID of the document to patch; empty for the execution itself
-	form form   // the kind of request, for withFallback; derived if it is empty or batch is set
-	// form is the kind of request, which withFallback replaces with simpler requests if Cosmos DB does not support it.
-	// It is derived from the other fields if it is empty or batch is set.
-	batch func(*azcosmos.TransactionalBatch)
-	read  func(azcosmos.ItemResponse) error // if set, receives the patched document; cannot be combined with batch
+	item  string                             // the ID of the document to patch; empty for the execution itself
+	form  form                               // the kind of request, for withFallback; derived if it is empty or batch is set
+	batch func(*azcosmos.TransactionalBatch) // adds writes to the same transaction, or nil
+	read  func(azcosmos.ItemResponse) error  // if set, receives the patched document; cannot be combined with batch
 }
 
 // guarded has every field that a patch condition reads, from executions, child groups and outbox entries.

@@ -30,7 +30,7 @@ type executionDocument struct {
 	Numbers []string `json:"payloadNumbers,omitzero"` // the original text of each inline payload's numbers
 	TTL     int64    `json:"ttl,omitzero"`            // TTL is set if the execution must be retained longer, because it is scheduled or its workflow waits.
 
-	// Extended is set once the reconciler has raised notAfter or set IdleUntil for a waiting workflow. The reconciler
+	// Extended is set once the reconciler has stored an execution.Extension, even an empty one. The reconciler
 	// skips the execution until IdleUntil, which is in Unix seconds so that a query can compare it.
 	Extended  bool  `json:"extended,omitzero"`
 	IdleUntil int64 `json:"idleUntil,omitzero"`

@@ -76,7 +76,7 @@ func nonEmpty[T any](all []T, err error) error {
 	return err
 }
 
-// forEachSession runs test in virtual time, once for each store that retains Cosmos DB session tokens.
+// forEachSession runs test in virtual time, once for each kind of read in sessionKinds.
 func forEachSession(t *testing.T, test func(t *testing.T, w *world, open func(*cosmos.Database, string) session)) {
 	t.Helper()
 	for name, open := range sessionKinds {

@@ -13,9 +13,9 @@ import (
 	"oneeffect/infra"
 )
 
-// initIn runs "oneeffect init" for dir. The generated Bicep templates are not compiled here: infra/check compiles
-// them, and expands them with their parameters.
+// These tests do not compile the generated Bicep templates. infra/check does, and expands them with their parameters.
 
+// initIn runs "oneeffect init" for dir.
 func initIn(t *testing.T, dir, flags string) error {
 	t.Helper()
 	return run(t.Context(), append([]string{"init", dir, "-tidy=false", "-source=git.example/r.git@v1.0.0"}, strings.Fields(flags)...), nil, io.Discard)

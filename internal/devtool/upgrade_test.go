@@ -13,8 +13,9 @@ import (
 	"oneeffect/internal/process"
 )
 
-// newRelease is the flag that selects a made-up release to upgrade to.
+// The upgrade of a real project of release 0.3.0 is tested in test/compat.
 
+// newRelease is the flag that selects a made-up release to upgrade to.
 const newRelease = "-source=git.example/r.git@v2.0.0"
 
 func must(t *testing.T, err error) {

@@ -44,7 +44,7 @@ type Lane int
 
 // The values of Lane. Each groups the outbox entries that need the same service.
 const (
-	LaneTasks         Lane = iota // entries that are sent to the task queue
+	LaneTasks         Lane = iota // outbox entries of tasks and signals, which need the task queue
 	LaneCancels                   // outbox entries of cancels, which need only Cosmos DB
 	LaneNotifications             // needs the notification topic
 	Lanes                         // the number of lanes

@@ -14,7 +14,7 @@ type ETag = wire.ETag
 type Stored struct {
 	Execution Execution
 	ETag      ETag
-	At        time.Time // the reconciler has applied an Extension, because a workflow waits for a long time
+	At        time.Time // the time of the response, by the clock of Cosmos DB; zero without a Date header
 
 	Extended  bool      // the reconciler has stored an Extension, as it does when a workflow waits for a long time
 	IdleUntil time.Time // the reconciler skips the execution until then; zero after a signal or a replay

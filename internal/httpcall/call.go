@@ -155,7 +155,7 @@ func (r *record) finish(got result, health bool) {
 }
 
 // bodyFailed records that the handler could not read the response's body, and so may repeat a request that the
-// downstream has applied.
+// downstream may have applied.
 func (r *record) bodyFailed() {
 	r.call.mu.Lock()
 	defer r.call.mu.Unlock()

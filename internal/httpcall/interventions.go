@@ -33,7 +33,7 @@ func (i *Interventions) noteOverruled() {
 	}
 }
 
-// noteCancelled records that a request which may have an effect was cancelled. If the call had already
+// noteCancelled is called when a request that may have an effect is cancelled. If the call had already
 // ended, it reports the request as abandoned. c may be nil.
 func (c *Call) noteCancelled() {
 	if c == nil || c.report == nil {

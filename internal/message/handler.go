@@ -224,7 +224,7 @@ type Outcome struct {
 	Ref         string
 	Value       jsontext.Value
 	Omitted     string
-	Retry       bool // if Retry is set: the failure does not count towards the handler's retry limit
+	Retry       bool // another call with the same idempotency key may succeed
 	Free        bool // with Retry: the failure does not count against the task's limit of tries
 	After       time.Duration
 	Description string // logged and traced, so it must not quote the payload

@@ -18,7 +18,7 @@ type Task struct {
 	Run           int            `json:"run"`           // 1, plus one for each replay
 	Type          string         `json:"type"`          // chooses the handler
 	Payload       jsontext.Value `json:"payload"`       // opaque to the worker
-	ExecutionETag string         `json:"executionEtag"` // the worker copies this ETag to its completion event, which usually saves the orchestrator a read
+	ExecutionETag string         `json:"executionEtag"` // the worker copies this ETag to its Completed or Failed event, which usually saves the orchestrator a read
 	Deadline      time.Time      `json:"deadline"`      // until then, waiting for a downstream spends no tries
 	NotAfter      time.Time      `json:"notAfter"`      // no worker runs the task after this time
 	Asserted      bool           `json:"asserted,omitzero"`

@@ -97,7 +97,7 @@ func stampLocally(change *execution.Change) {
 }
 
 // change writes a change to the execution if its ETag still matches. It serves the operator commands that send no
-// message, such as discard.
+// task: cancel and discard.
 func (o *Orchestrator) change(ctx context.Context, current execution.Stored, change *execution.Change) (execution.ETag, error) {
 	return o.Store.Change(ctx, current.Execution.ExecutionID, *change, current.ETag)
 }

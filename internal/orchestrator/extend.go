@@ -38,7 +38,7 @@ func (r *reconciler) extendWorkflow(ctx context.Context, current execution.Store
 	if until := c.SuspendedUntil(); until.After(current.At) {
 		x.IdleUntil = until.Add(r.ReconcileAge)
 	}
-	// Always store the first extension of the execution's retention. It records that the workflow has a claim, so
+	// Always store the first Extension, even if it is empty. It records that the workflow has a claim, so
 	// that a later check can detect a lost claim.
 	return r.extend(ctx, current, x, !current.Extended && (c.Workflow.Wait != nil || c.Round() > 1))
 }

@@ -22,7 +22,7 @@ type Orchestrator struct {
 	Store execution.Store
 	Send  func(ctx context.Context, m message.Message) error // sends to the task queue
 
-	SendTimeout time.Duration // the timeout of one send to the task queue; T_send in package constraints
+	SendTimeout time.Duration // the timeout of one dispatch, including its Cosmos DB requests; T_send in package constraints
 	RelayAge    time.Duration // the age at which the relay sends an outbox entry that its creator has not sent
 	RelayPeriod time.Duration
 	MaxMessage  int // the largest task message that the queue accepts, in bytes
