@@ -27,7 +27,7 @@ type (
 	ReceiverSettleMode uint8
 )
 
-// The AMQP sender settle modes: whether a link's sender settles its deliveries before it sends them.
+// The AMQP settle modes, which specify when a link's sender and its receiver settle a delivery.
 const (
 	SendUnsettled SenderSettleMode = 0
 	SendSettled   SenderSettleMode = 1

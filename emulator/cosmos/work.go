@@ -16,7 +16,7 @@ type work struct {
 }
 
 const (
-	maxSteps = 1 << 24 // evaluation steps that a query may use, plus an allowance per examined item
+	maxSteps = 1 << 24 // evaluation steps that one page of a query may use, plus an allowance per examined item
 	maxRows  = 1 << 20 // initial row budget; work.item adds to it
 )
 
@@ -38,8 +38,8 @@ func (w *work) spend(steps int) bool {
 // evaluation steps. It reports whether the budget was enough.
 func (w *work) spendText(bytes int) bool { return w.spend(bytes / 16) }
 
-// weigh deducts the cost of traversing v from the evaluation steps that the query may still use. It reports
-// whether the query is still within that limit.
+// weigh deducts the cost of traversing v from the evaluation steps that this page of the query may still use. It
+// reports whether the page is still within that limit.
 func (w *work) weigh(v value) bool {
 	switch v := v.(type) {
 	case string:

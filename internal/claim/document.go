@@ -25,7 +25,7 @@ type Document struct {
 	// Fence is the fencing token. It grows whenever the claim gets a new Owner, so that the writes of
 	// earlier owners are rejected. It is 0 if the claim has never had an owner.
 	Fence int64 `json:"fence"`
-	// Owner identifies the attempt that last acquired the claim, as POD/PROCESS/ATTEMPT. The last two parts are
+	// Owner identifies who last acquired or took over the claim, as POD/PROCESS/ATTEMPT. The last two parts are
 	// random ids. Owner stays set after the claim is released.
 	Owner string `json:"owner"`
 	// Nonce is a random id of the owner's last write. After a lost response, it shows whether that write

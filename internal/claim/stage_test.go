@@ -76,8 +76,8 @@ func TestStage_SurvivesARenewalInFlight(t *testing.T) {
 	})
 }
 
-// A journal entry that is staged, but not yet confirmed as written, is not lost if a lagging replica returns an
-// older claim (claim/C16).
+// No staged journal entry, whether or not it is already saved, is lost if a lagging replica returns an older
+// claim (claim/C16).
 func TestStage_SurvivesAReadBackFromALaggingReplica(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		var acquired claim.Stored

@@ -41,8 +41,8 @@ func (a *app) keyOrID(key, id string) string {
 	return plain(cmp.Or(key, id))
 }
 
-// keysFirst puts the tasks' business keys in the first column of a table, and moves their ids from the first
-// column to the last. If all keys are empty, it returns the table unchanged.
+// keysFirst puts the executions' idempotency keys in the first column of a table, and moves their ids from the
+// first column to the last. If all keys are empty, it returns the table unchanged.
 func (a *app) keysFirst(keys, header []string, rows [][]string) ([]string, [][]string) {
 	if cmp.Or(keys...) == "" {
 		return header, rows

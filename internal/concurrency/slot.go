@@ -45,7 +45,7 @@ func (s *Slot) LockExpired() bool {
 	return s.SessionLost == nil && (l.lost.Load() || time.Since(l.Since) >= time.Duration(l.extended.Load())+l.Duration)
 }
 
-// Enter blocks until the concurrency limit allows one more handler, and counts the caller as running.
+// Enter blocks until the Limiter's Semaphore has room for one more handler, and counts the caller as running.
 func (s *Slot) Enter() { s.Limiter.running <- struct{}{} }
 
 // Exit frees the capacity that Enter acquired, so that another handler may run. It does nothing after Release.
@@ -72,8 +72,8 @@ func (s *Slot) Wait(ctx context.Context, delay time.Duration) bool {
 	}
 }
 
-// Park waits for delay while a message stays locked and its handler is not running. It returns false early if ctx
-// is cancelled, the receiver stops or the lock is lost.
+// Park frees the slot of a locked message whose handler is not running, and waits for delay. It returns false
+// early if ctx is cancelled, the receiver stops or the lock is lost.
 func (s *Slot) Park(ctx context.Context, delay time.Duration) bool {
 	return s.ParkUntil(ctx, delay, nil)
 }
