@@ -24,9 +24,12 @@ var ErrSignalTimeout = errors.New("no signal arrived before the timeout")
 
 // WaitForSignal returns the value of the oldest signal with this name that the workflow has not
 // consumed, which may have arrived earlier. It waits like [Workflow.Sleep], and returns
-// [ErrSignalTimeout] after timeout, or at once if that is not positive. A signal that does not
-// decode into S is recorded as ignored, and so is an empty one, unless S can be nil. Use
-// struct{} to accept any value. On an existing queue, it requires database format 4.
+// [ErrSignalTimeout] after timeout, or at once if timeout is not positive. On an existing queue,
+// WaitForSignal requires database format 4.
+//
+// If S is struct{}, every signal with this name is accepted, with or without a value. Otherwise a
+// signal that does not decode into S is recorded as ignored, and the wait continues. An empty or null
+// value can decode only into a pointer, slice, map or interface, or a type with a MarshalJSON method.
 //
 // A workflow may wait for the same name again. The journal records whether the signal or the
 // timeout won, and a signal that reaches the claim after the timeout stays for a later wait.
@@ -47,8 +50,8 @@ type SignalCase struct {
 	err    error
 }
 
-// OnSignal names one of the signals that [WaitForAny] waits for. If that signal ends the wait, its value is
-// decoded into value, as by [WaitForSignal]. Pass &struct{}{} to accept any value.
+// OnSignal names one of the signals that [Workflow.WaitForAny] waits for. If that signal ends the wait, its value
+// is decoded into value, as by [WaitForSignal]. Pass &struct{}{} to accept any value.
 func OnSignal[S any](name string, value *S) SignalCase {
 	c := SignalCase{signal: handler.Signal{Name: name, Expects: shape.Of[S](), Read: intoSignal(value)}}
 	if value == nil {

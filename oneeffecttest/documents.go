@@ -25,7 +25,7 @@ type documents struct {
 
 	mu       sync.Mutex
 	claims   []claim.Claim     // as last written, even if they have expired since
-	lastWait time.Time         // describes the first workflow function that deviated from its recorded steps
+	lastWait time.Time         // the latest time at which any workflow's wait ends
 	diverged error             // describes the first workflow function that did not match its journal
 	items    map[string]string // projection states, by resource ID
 	entries  map[string]bool   // the outbox entries that exist, by ID

@@ -81,7 +81,7 @@ type downstream struct {
 	calls       []Call
 	requests    []request
 	serving     int    // requests that the downstream is handling
-	lost        string // the request whose connection was dropped; its repeat gets breakage.repeatStatus
+	lost        string // the request whose response was dropped; its repeat gets breakage.repeatStatus
 	outsideStep error  // describes the first request that a workflow function sent outside a step
 }
 

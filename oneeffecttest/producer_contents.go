@@ -13,8 +13,8 @@ import (
 	"oneeffect/internal/outgoing"
 )
 
-// contents summarises the documents that a producer has stored, without their ids, which may be random. It maps a
-// field, such as orders/lines/item, to the sorted values of that field in all documents.
+// contents summarises the documents that a producer has stored, without depending on their ids, which may be random.
+// It maps a field, such as orders/lines/item, to the sorted values of that field in all documents.
 type contents map[string][]string
 
 // readContents reads the producer's containers, apart from outbox entries.

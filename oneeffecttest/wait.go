@@ -31,8 +31,8 @@ const (
 	maxRounds = 200
 )
 
-// Advance lets the system run for d of virtual time. While every task sleeps or waits for a signal, that takes no
-// real time. time.Sleep is slower, because the services keep polling during it.
+// Advance lets the system run for d. In virtual time, that takes no real time while every task sleeps or waits for
+// a signal. time.Sleep is slower, because the services keep polling during it.
 func (s *System) Advance(d time.Duration) {
 	s.t.Helper()
 	s.alarm = s.hub.Now().Add(d)

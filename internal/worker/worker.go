@@ -105,7 +105,8 @@ type Task struct {
 	// Formers lists the ids and payloads that an earlier release or configuration derived from this message. A claim
 	// may already exist under one of those ids.
 	Formers []Former
-	// Repair is set if an operator has edited the payload, which may then replace that of a failed claim (claim/C20).
+	// Repair is set if an operator or another tool has edited the payload, which may then replace that of a failed
+	// claim (claim/C20).
 	Repair *claim.Repair
 	// NeedsClaim is set if the message continues a failed run, so it must not create the claim.
 	NeedsClaim bool

@@ -26,7 +26,7 @@ type flow struct {
 	waited   bool           // the workflow was suspended for a wait, and this call of its function has finished that wait
 
 	at            int             // how many journal entries this run of the workflow function has gone through
-	requests      int             // the number of steps and waits so far, which journal.MaxSteps limits
+	requests      int             // the number of steps, waits and patches so far, which journal.MaxSteps limits
 	names         map[string]bool // the names that steps and compensations have used
 	patches       map[string]bool
 	newest        handler.Step // the step that was requested last

@@ -12,7 +12,7 @@ import (
 
 // match compares the workflow function's next operation, such as a step or a sleep, with the journal, by
 // position and name. If they differ, no call may be made (claim/C16). match returns the operation's journal
-// entry, if it has one. An empty name means that the function has returned.
+// entry, if it has one. An empty name means that the function has returned or called Continue.
 func (f *flow) match(name string, kind journal.Kind) (e journal.Entry, recorded bool, d journal.Decision) {
 	current := f.lease.Claim()
 	entries := current.Workflow.Entries

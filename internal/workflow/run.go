@@ -45,7 +45,7 @@ type Run struct {
 
 	// Set by the function's goroutine.
 	goroutine string
-	skipped   string // the name of a step that a deferred function requested during a panic, and that did not run
+	skipped   string // the name of a request, such as a step or wait, that a deferred function made during a panic
 }
 
 // Start runs the workflow function f until it first requests something, such as a step or a wait, or ends. The wait

@@ -142,7 +142,7 @@ func (s *oauth2Source) lock(ctx context.Context) (startBy time.Time, err error) 
 
 func (s *oauth2Source) unlock() { <-s.refreshing }
 
-// idle reports whether no downstream call is using the OAuth access token.
+// idle reports whether no non-idempotent call has reserved the OAuth access token.
 func (s *oauth2Source) idle() bool {
 	idle := s.calls.TryAcquire(allCalls)
 	if idle {

@@ -23,7 +23,7 @@ const (
 	rejectsForGood = "middleware: rejects the call"
 )
 
-// middlewareHabits lists the middleware's behaviours. Most fail a task only if they occur on all of its tries.
+// middlewareHabits lists the middleware's behaviours. Most fail a task only if they hit it callAttempts times.
 // The last two can do so sooner: waitsEarly leaves a slow call too little time, and rejectsForGood is a
 // permanent error.
 var middlewareHabits = []string{postponesCall, failsEarly, exitsEarly, callsNextLate, blocksEarly, blocksLate, waitsEarly, rejectsForGood}

@@ -19,8 +19,10 @@ func init() {
 	})
 }
 
-// checkStaysUnapplied checks every finished version of a claim that reports the effect "none", including versions
-// that the operator never saw. The downstream must apply nothing before the claim is written again.
+// checkStaysUnapplied checks that a finished claim is right when it reports that nothing was applied (effect "none").
+// The downstream must have no effect for the task until the claim's next write, for example by a replay. Effects that
+// the operator applied by hand do not count. Every stored version of the claim is checked, even one that the operator
+// never read.
 func (s *simulation) checkStaysUnapplied(task string) {
 	versions := s.claimsOf(task)
 	for n, v := range versions {
