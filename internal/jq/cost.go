@@ -16,70 +16,74 @@ func (c cost) plus(d cost) cost {
 	return cost{min(c.memory+d.memory, tooMuch), min(c.steps+d.steps, tooMuch)}
 }
 
-// estimator estimates the memory and work that a jq builtin or operator needs. v is its input, and args are its
-// arguments or operands.
-type estimator func(v Value, args []Value) cost
+// estimator returns the cost of a native function. An operator's operands are args.
+type estimator func(p *program, v Value, args []Value) cost
 
-// operation is a jq operator, a format such as @csv, or a builtin that takes values and has one output.
-type operation struct {
-	arities  []int
-	estimate estimator
-	nested   bool // it may allocate the result's elements or fields too, not only the result
+// estimators maps the names of gojq's native functions to their estimates. Other public builtins use copyCost.
+var estimators = map[string]estimator{
+	"type has error _break _allocator _alternative _required utf8bytelength": func(*program, Value, []Value) cost { return cost{} },
+
+	"length":              lengthCost,
+	"startswith endswith": func(_ *program, _ Value, args []Value) cost { return scan(args[0]) },
+	"_add _modulo":        func(_ *program, _ Value, args []Value) cost { return copied(args[0]).plus(copied(args[1])) },
+	"_subtract":           subtractCost,
+	"_multiply":           multiplyCost,
+	"_divide":             func(p *program, _ Value, args []Value) cost { return p.splitCost(args[0], args[1]) },
+	"split":               func(p *program, v Value, args []Value) cost { return p.splitCost(v, args[0]) },
+	"add join":            joinCost,
+	"keys":                iterationCost,
+	"flatten":             flattenCost,
+	"transpose":           transposeCost,
+	"explode":             func(_ *program, v Value, _ []Value) cost { return cost{memory: times(length(v), 24)} },
+	"fromjson":            parseCost,
+	"tonumber":            toNumberCost,
+	"tostring":            toStringCost,
+	"tojson":              formatCost(2),
+	"_range":              rangeCost,
+	"jn yn":               func(_ *program, _ Value, args []Value) cost { return cost{steps: magnitude(args[0])} },
+	"_match":              (*program).matchCost,
+	"_splits":             (*program).splitsCost,
+	"strftime":            timeCost,
+
+	"_plus _negate _captures":                   copyCost,
+	"_tobase64 _tobase64d _tourid":              formatCost(4),
+	"format _tohtml _touri _tocsv _totsv _tosh": formatCost(8),
+
+	"_equal _notequal _greater _less _greatereq _lesseq": compareCost,
+	"sort unique _sort_by _group_by _unique_by":          sortCost,
+	"min max _min_by _max_by":                            func(_ *program, v Value, args []Value) cost { return read(sortKeys(v, args)) },
+	"bsearch":                                            func(_ *program, _ Value, args []Value) cost { return cost{steps: times(expand(args[0]).steps, 32)} },
+	"contains":                                           func(_ *program, v Value, args []Value) cost { return containsCost(v, args[0]) },
+	"inside":                                             func(_ *program, v Value, args []Value) cost { return containsCost(args[0], v) },
+	"indices index rindex":                               func(_ *program, v Value, args []Value) cost { return searchCost(v, args[0]) },
+
+	"ltrimstr rtrimstr trimstr ltrim rtrim trim": func(p *program, v Value, _ []Value) cost { return p.sliceCost(v) },
+	"_slice":             func(p *program, _ Value, args []Value) cost { return p.sliceCost(args[0]) },
+	"_index":             func(p *program, _ Value, args []Value) cost { return p.indexCost(args[0], args[1]) },
+	"getpath":            (*program).getPathCost,
+	"setpath _setpath":   setPathCost,
+	"delpaths _delpaths": deletePathsCost,
 }
 
-// operations lists, by name, every operation whose cost depends on its operands.
-var operations = func() map[string]operation {
-	const flat, nested = false, true
-	all := map[string]operation{}
-	add := func(names string, arity int, nested bool, estimate estimator) {
-		for name := range strings.FieldsSeq(names) {
-			all[name] = operation{append(all[name].arities, arity), estimate, nested}
+// estimatorOf returns nil for an unknown internal function, which a newer gojq may use in any builtin.
+func estimatorOf(name string) estimator {
+	for names, estimate := range estimators {
+		if strings.Contains(" "+names+" ", " "+name+" ") {
+			return estimate
 		}
 	}
-	add("+ %", 2, flat, func(_ Value, args []Value) cost { return copied(args[0]).plus(copied(args[1])) })
-	add("-", 2, flat, subtractCost)
-	add("*", 2, nested, multiplyCost)
-	add("/", 2, nested, func(_ Value, args []Value) cost { return splitCost(args[0], args[1]) })
-	add("== != < <= > >=", 2, flat, compareCost)
-	add("jn yn", 2, flat, func(_ Value, args []Value) cost { return cost{steps: magnitude(args[0])} })
-
-	add("abs reverse implode ascii_downcase ascii_upcase frexp modf gmtime todate todateiso8601 fromdate fromdateiso8601", 0, flat, copyCost)
-	add("strptime", 1, flat, copyCost)
-	add("strftime", 1, flat, timeCost)
-	add("length ltrim rtrim trim", 0, flat, lengthCost)
-	add("startswith endswith ltrimstr rtrimstr trimstr", 1, flat, func(_ Value, args []Value) cost { return scan(args[0]) })
-	add("split", 1, nested, func(v Value, args []Value) cost { return splitCost(v, args[0]) })
-	add("explode", 0, nested, func(v Value, _ []Value) cost { return cost{memory: times(length(v), 24)} })
-	add("fromjson", 0, nested, parseCost)
-	add("tonumber", 0, flat, toNumberCost)
-	add("tostring @text", 0, flat, toStringCost)
-	add("tojson @json", 0, flat, formatCost(2))
-	add("@base64 @base64d @urid", 0, flat, formatCost(4))
-	add("@html @uri @csv @tsv @sh", 0, flat, formatCost(8))
-	add("format", 1, flat, formatCost(8))
-
-	add("add", 0, flat, joinCost)
-	add("join", 1, flat, joinCost)
-	add("keys", 0, nested, iterationCost)
-	add("to_entries", 0, nested, entriesCost)
-	add("from_entries", 0, flat, entriesCost)
-	add("flatten", 0, flat, flattenCost)
-	add("flatten", 1, flat, flattenCost)
-	add("transpose", 0, nested, transposeCost)
-	add("sort unique", 0, flat, sortCost)
-	add("min max", 0, flat, func(v Value, _ []Value) cost { return read(v) })
-	add("bsearch", 1, flat, func(_ Value, args []Value) cost { return cost{steps: times(expand(args[0]).steps, 32)} })
-	add("contains", 1, flat, func(v Value, args []Value) cost { return containsCost(v, args[0]) })
-	add("inside", 1, flat, func(v Value, args []Value) cost { return containsCost(args[0], v) })
-	add("indices index rindex", 1, nested, func(v Value, args []Value) cost { return searchCost(v, args[0]) })
-	add("setpath", 2, nested, setPathCost)
-	add("delpaths", 1, nested, deletePathsCost)
-	return all
-}()
+	if strings.HasPrefix(name, "_") {
+		return nil
+	}
+	return copyCost
+}
 
 // copyCost estimates the cost of a jq builtin that makes at most a shallow copy of its operands.
-func copyCost(v Value, args []Value) cost {
+func copyCost(_ *program, v Value, args []Value) cost {
 	c := copied(v)
+	if len(args) > 1 { // as in pow(a; b), which ignores its input
+		c = cost{}
+	}
 	for _, argument := range args {
 		c = c.plus(copied(argument))
 	}
@@ -125,10 +129,10 @@ func magnitude(v Value) int {
 	return max(n, -n)
 }
 
-func lengthCost(v Value, _ []Value) cost { return scan(v).plus(cost{memory: digits(v)}) }
+func lengthCost(_ *program, v Value, _ []Value) cost { return scan(v).plus(cost{memory: digits(v)}) }
 
 // iterationCost is the cost of .[], for which gojq lists all elements before it yields the first.
-func iterationCost(v Value, _ []Value) cost {
+func iterationCost(_ *program, v Value, _ []Value) cost {
 	n := length(v)
 	if _, sorted := v.(map[string]Value); sorted {
 		return cost{n * 3 * slotBytes, n * bits.Len(uint(n))}
@@ -136,12 +140,12 @@ func iterationCost(v Value, _ []Value) cost {
 	return cost{memory: n * (2*slotBytes + 8)}
 }
 
-func subtractCost(_ Value, args []Value) cost {
+func subtractCost(_ *program, _ Value, args []Value) cost {
 	c := copied(args[0]).plus(copied(args[1]))
 	return c.plus(cost{steps: times(length(args[0]), expand(args[1]).steps/2)})
 }
 
-func multiplyCost(_ Value, args []Value) cost {
+func multiplyCost(_ *program, _ Value, args []Value) cost {
 	for i, operand := range args {
 		if text, ok := operand.(string); ok {
 			if n, _ := gojq.ToInt(args[1-i]); n > 0 {
@@ -150,9 +154,7 @@ func multiplyCost(_ Value, args []Value) cost {
 			return cost{}
 		}
 	}
-	// Check the cost of reading the value first. For a deeply nested value that cost is tooMuch, so mergeCost never
-	// recurses too deeply.
-	if c := read(args[1]); c.steps < tooMuch {
+	if c := read(args[1]); c.steps < tooMuch { // this also limits the recursion below
 		return c.plus(mergeCost(args[0], args[1]))
 	}
 	return cost{memory: tooMuch}
@@ -170,17 +172,17 @@ func mergeCost(left, right Value) cost {
 	return c
 }
 
-func splitCost(v, separator Value) cost {
+func (p *program) splitCost(v, separator Value) cost {
 	text, isText := v.(string)
 	by, _ := separator.(string)
 	if !isText {
 		return copied(v).plus(copied(separator))
 	}
-	return scan(v).plus(cost{memory: times(strings.Count(text, by)+1, 3*slotBytes)})
+	return p.sliceCost(v).plus(cost{memory: times(strings.Count(text, by)+1, 3*slotBytes)})
 }
 
 // joinCost is the cost of jq's add and join. It counts the result twice, because the result grows by reallocation.
-func joinCost(v Value, separator []Value) cost {
+func joinCost(_ *program, v Value, separator []Value) cost {
 	c := cost{steps: length(v)}
 	switch v := v.(type) {
 	case []Value:
@@ -198,11 +200,11 @@ func joinCost(v Value, separator []Value) cost {
 	return c.plus(c)
 }
 
-func flattenCost(v Value, _ []Value) cost {
+func flattenCost(_ *program, v Value, _ []Value) cost {
 	return cost{memory: times(expand(v).values, 2*slotBytes)}
 }
 
-func transposeCost(v Value, _ []Value) cost {
+func transposeCost(_ *program, v Value, _ []Value) cost {
 	rows, _ := v.([]Value)
 	columns := 0
 	for _, row := range rows {
@@ -211,7 +213,7 @@ func transposeCost(v Value, _ []Value) cost {
 	return cost{times(columns, arrayBytes+len(rows)*slotBytes), len(rows)}
 }
 
-func parseCost(v Value, _ []Value) cost {
+func parseCost(_ *program, v Value, _ []Value) cost {
 	text, _ := v.(string)
 	values := strings.Count(text, ",") + 2*strings.Count(text, "[")
 	return cost{times(len(text), 3), len(text)}.
@@ -220,42 +222,42 @@ func parseCost(v Value, _ []Value) cost {
 }
 
 // toNumberCost estimates the cost of jq's tonumber. Parsing a long integer takes time quadratic in its length.
-func toNumberCost(v Value, _ []Value) cost {
+func toNumberCost(p *program, v Value, _ []Value) cost {
 	n := length(v) / 32
-	return copyCost(v, nil).plus(cost{steps: times(n, n)})
+	return copyCost(p, v, nil).plus(cost{steps: times(n, n)})
 }
 
-func toStringCost(v Value, _ []Value) cost {
+func toStringCost(p *program, v Value, _ []Value) cost {
 	if _, unchanged := v.(string); unchanged {
 		return cost{}
 	}
-	return formatCost(2)(v, nil)
+	return formatCost(2)(p, v, nil)
 }
 
 // formatCost returns the cost estimator of a jq builtin that allocates up to factor times its input's size as JSON.
 func formatCost(factor int) estimator {
-	return func(v Value, args []Value) cost {
+	return func(p *program, v Value, args []Value) cost {
 		e := expand(v)
-		return cost{times(e.bytes, factor), e.steps}.plus(copyCost(nil, args))
+		return cost{times(e.bytes, factor), e.steps}.plus(copyCost(p, nil, args))
 	}
 }
 
 // rangeCost estimates the cost of jq's range. It rejects a start or increment of more than 128 digits, because the
 // size of the numbers that range outputs is not counted against the memory limit.
-func rangeCost(_ Value, args []Value) cost {
-	if max(digits(args[0]), digits(args[2])) > 128 {
+func rangeCost(_ *program, _ Value, args []Value) cost {
+	if max(digits(args[0]), digits(args[2])) > 2*instructionBytes {
 		return cost{memory: tooMuch}
 	}
 	return scan(args[1])
 }
 
-func timeCost(_ Value, args []Value) cost {
-	const widest = 1024 // the most bytes that one strftime directive, such as %Y, produces
+func timeCost(_ *program, _ Value, args []Value) cost {
+	const widest = 1024 // of one directive
 	format, _ := args[0].(string)
 	return cost{memory: len(format) + times(strings.Count(format, "%"), widest)}
 }
 
-func compareCost(_ Value, args []Value) cost {
+func compareCost(_ *program, _ Value, args []Value) cost {
 	left, right := args[0], args[1]
 	switch kind := TypeOf(left); {
 	case kind != TypeOf(right) || kind == "number":
@@ -271,45 +273,16 @@ func compareCost(_ Value, args []Value) cost {
 	return read(right)
 }
 
-func sortCost(v Value, _ []Value) cost {
+func sortKeys(v Value, args []Value) Value {
+	if len(args) > 0 {
+		return args[0]
+	}
+	return v
+}
+
+func sortCost(_ *program, v Value, args []Value) cost {
 	n := length(v)
-	return cost{n * 6 * slotBytes, times(expand(v).steps, bits.Len(uint(n)))}
-}
-
-// keysCost is the cost of the lists of keys that a builtin such as min_by or sort_by allocates.
-// args[0] is true if the builtin sorts.
-func keysCost(v Value, args []Value) cost {
-	if args[0] == true {
-		return cost{memory: times(length(v), arrayBytes+6*slotBytes)}
-	}
-	return cost{memory: times(length(v), arrayBytes+2*slotBytes)}
-}
-
-func entriesCost(v Value, _ []Value) cost {
-	return iterationCost(v, nil).plus(cost{memory: times(length(v), objectBytes)})
-}
-
-// combinationsCost estimates the cost of the jq builtin combinations, whose input is an array of arrays (rows).
-// The builtin iterates over all rows at once, and holds a partial result for each row.
-func combinationsCost(v Value, _ []Value) (c cost) {
-	rows, _ := v.([]Value)
-	for i, row := range rows {
-		c = c.plus(iterationCost(row, nil)).plus(cost{memory: frameBytes + i*slotBytes})
-	}
-	return c
-}
-
-// repeatedCombinationsCost estimates the memory and evaluation steps of jq's combinations(n), which combines n copies
-// of the array v. args[0] lists the values of the expression n.
-func repeatedCombinationsCost(v Value, args []Value) cost {
-	rows := 0
-	for _, n := range args[0].([]Value) {
-		if gojq.Compare(n, 0) > 0 {
-			rows = min(rows+magnitude(n)+1, tooMuch)
-		}
-	}
-	row := iterationCost(v, nil).plus(cost{memory: frameBytes + times(rows, slotBytes/2)})
-	return cost{times(rows, row.memory), times(rows, row.steps)}
+	return cost{n * 6 * slotBytes, times(expand(sortKeys(v, args)).steps, bits.Len(uint(n)))}
 }
 
 func containsCost(whole, part Value) cost {
@@ -325,12 +298,20 @@ func searchCost(v, part Value) cost {
 	return cost{times(length(v)+length(part), 2*slotBytes), times(length(v), expand(part).steps)}
 }
 
-func (m *meter) indexCost(v, key Value) cost {
+// sliceCost is for a function whose result may share the memory of v.
+func (p *program) sliceCost(v Value) cost {
+	if b := blockOf(v); b.size > 4*instructionBytes || b.size > 0 && TypeOf(v) == "array" {
+		p.meter.sliced = append(p.meter.sliced, b)
+	}
+	return scan(v).plus(cost{memory: instructionBytes})
+}
+
+func (p *program) indexCost(v, key Value) cost {
 	switch key.(type) {
 	case []Value:
 		return searchCost(v, key)
 	case map[string]Value:
-		m.slicing(v)
+		return p.sliceCost(v)
 	}
 	return scan(v).plus(scan(key))
 }
@@ -353,66 +334,65 @@ func child(v, key Value) Value {
 	return nil
 }
 
-func (m *meter) getPathCost(v, keys Value) cost {
-	path, _ := keys.([]Value)
-	c := cost{steps: 2 * len(path)}
+func (p *program) getPathCost(v Value, args []Value) cost {
+	path, _ := args[0].([]Value)
+	c := cost{memory: len(path) * 2 * slotBytes}
 	for _, key := range path {
-		c, v = c.plus(m.indexCost(v, key)), child(v, key)
+		c, v = c.plus(p.indexCost(v, key)), child(v, key)
 	}
 	return c
 }
 
-// updateCost is the cost of copying the arrays and objects along a path. If an assignment has several
-// paths, gojq copies each array or object only once, so the part shared with the previous path is free.
-func updateCost(v Value, path, previous []Value, assigned Value) (c cost) {
+// updateCost is that of copying the arrays and objects along a path, except for the
+// first skip of them, and for those that the assignment owns and changes in place.
+func updateCost(v Value, path []Value, skip int, allocator Value) (c cost) {
 	if len(path) > maxDepth {
 		return cost{memory: tooMuch}
 	}
-	shared := true
 	for i, key := range path {
-		shared = shared && i < len(previous) && (i == 0 || gojq.Compare(path[i-1], previous[i-1]) == 0)
 		array, _ := v.([]Value)
-		size := len(array)
-		if _, isSlice := key.(map[string]Value); isSlice {
-			c = c.plus(copied(v)).plus(copied(assigned))
-		} else if shared {
-			index, _ := gojq.ToInt(previous[i])
-			size = max(size, index)
-		} else {
-			c = c.plus(cost{memory: max(ownSize(v), arrayBytes)})
-		}
-		if index, ok := gojq.ToInt(key); ok && index >= size {
-			c = c.plus(cost{memory: times(slotBytes, min(index-size, tooMuch)+1)})
-		} else if name, ok := key.(string); ok && child(v, key) == nil { // a new field
-			if c = c.plus(cost{memory: len(name)}); shared {
-				c.memory += fieldBytes
-			} else if length(v) == 0 {
-				c.memory += objectBytes
-			}
+		_, isSlice := key.(map[string]Value)
+		inPlace := i < skip || !isSlice && allocator != nil && length(v) > 0 && TypeOf(v) != "string" && owns(allocator, v)
+		if index, ok := gojq.ToInt(key); ok && index >= cap(array) {
+			c = c.plus(cost{memory: times(slotBytes, max(min(index, tooMuch)+1, 2*cap(array)))})
+		} else if !inPlace {
+			c = c.plus(copied(v)).plus(cost{memory: objectBytes + (cap(array)-len(array))*slotBytes})
 		}
 		c, v = c.plus(scan(key)).plus(cost{steps: 4}), child(v, key)
 	}
 	return c
 }
 
-func setPathCost(v Value, args []Value) cost {
+func setPathCost(_ *program, v Value, args []Value) cost {
+	var allocator Value
+	if len(args) > 2 {
+		allocator = args[2]
+	}
 	path, _ := args[0].([]Value)
-	return updateCost(v, path, nil, args[1])
+	c := updateCost(v, path, 0, allocator)
+	if len(path) > 0 && TypeOf(path[len(path)-1]) == "object" { // the new elements replace a slice
+		c = c.plus(copied(args[1]))
+	}
+	return c
 }
 
-func deletePathsCost(v Value, args []Value) cost {
+func deletePathsCost(_ *program, v Value, args []Value) cost {
 	paths, _ := args[0].([]Value)
 	if len(paths) == 0 {
 		return cost{}
 	}
-	c := read(v).plus(sortCost(paths, nil))
+	c := read(v).plus(sortCost(nil, paths, nil))
 	var previous []Value
 	for _, path := range paths {
 		if c.steps >= tooMuch {
 			break
 		}
 		path, _ := path.([]Value)
-		c, previous = c.plus(updateCost(v, existing(v, path), previous, nil)), path
+		shared := 0 // containers that the previous path has copied
+		for shared < min(len(path), len(previous)) && (shared == 0 || gojq.Compare(path[shared-1], previous[shared-1]) == 0) {
+			shared++
+		}
+		c, previous = c.plus(updateCost(v, existing(v, path), shared, nil)), path
 	}
 	return c
 }
@@ -423,9 +403,6 @@ func existing(v Value, path []Value) []Value {
 	for i, key := range path {
 		if index, ok := gojq.ToInt(key); ok && index >= length(v) {
 			return path[:i]
-		}
-		if _, isSlice := key.(map[string]Value); isSlice && i == len(path)-1 {
-			return append(path[:i:i], 0) // deleting a slice copies no more than deleting an element
 		}
 		v = child(v, key)
 	}

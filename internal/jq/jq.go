@@ -17,12 +17,9 @@
 // That is enough to filter or map a 4 MiB list of up to 300,000 objects or a million numbers.
 // On a long text, split("\n") | join("<br>") is far faster than gsub.
 //
-// Memory is an estimate. Intermediate values count until the enclosing loop moves on.
-//
-// gojq has no limits of its own, and only its public API is used to add them. rewrite.go and
-// builtins.jq make the parsed query report to a meter, cost.go estimates each operation before
-// it runs, and regions.go releases garbage. cut.go and recursion.go keep long loops small.
-// need.go finds the parts of a large input that must be decoded at all.
+// gojq has no limits of its own. program.go makes it report each operation to a meter, cost.go estimates
+// the operation before it runs, and heap.go measures what is still in use. That relies on gojq's internals, so
+// fallback.go tests them first. need.go finds the parts of a large input that must be decoded at all.
 package jq
 
 import (
@@ -39,7 +36,6 @@ import (
 type Expr struct {
 	source   string
 	query    *gojq.Query
-	limited  *gojq.Query // the query, rewritten to enforce the limits on memory and steps
 	reads    *need
 	programs sync.Pool // of *program
 }
@@ -74,16 +70,10 @@ func compile(source string, requires func(path *gojq.Query) bool) (_ *Expr, err 
 		return nil, fmt.Errorf("invalid jq expression: %w", err)
 	}
 	e := &Expr{source: source, query: query, reads: needOf(query)}
-	e.limited, _ = gojq.Parse(source) // addLimits modifies the syntax tree, so it needs its own copy
 	if requires != nil {
 		requirePaths(query, requires)
-		requirePaths(e.limited, requires)
 	}
-	if _, err := gojq.Compile(query, withRequired); err != nil {
-		return nil, fmt.Errorf("invalid jq expression: %w", err)
-	}
-	addLimits(e.limited)
-	p, err := newProgram(e.limited)
+	p, err := newProgram(query, selfTest())
 	if err != nil {
 		return nil, err
 	}
@@ -113,19 +103,27 @@ func (e *Expr) String() string { return e.source }
 func (e *Expr) Eval(ctx context.Context, input Value) (output Value, err error) {
 	p, pooled := e.programs.Get().(*program)
 	if !pooled {
-		if p, err = newProgram(e.limited); err != nil {
+		if p, err = newProgram(e.query, selfTest()); err != nil {
 			return nil, err
 		}
 	}
+	output, err = p.eval(ctx, input, e.reads)
+	if p.patterns.reusable() {
+		e.programs.Put(p)
+	}
+	return output, err
+}
+
+func (p *program) eval(ctx context.Context, input Value, reads *need) (output Value, err error) {
 	err = metered(ctx, func(m *meter) (err error) {
-		if m.input, err = m.resolve(input, e.reads); err == nil {
+		if m.input, err = m.resolve(input, reads); err == nil {
 			m.limit = min(m.limit, m.fixed+MaxMemory+m.values*memoryPerValue)
 			output, err = p.run(m)
 		}
 		return err
 	})
-	if p.patterns.reusable() {
-		e.programs.Put(p)
+	if p.fallback != nil && errors.Is(err, errMemory) { // the fallback's limit is lower, which is not the input's fault
+		return nil, p.fallback
 	}
 	return output, err
 }
@@ -136,6 +134,9 @@ func (p *program) run(m *meter) (output Value, err error) {
 	defer func() { p.meter = nil }()
 	defer recoverInternal(&err)
 	outputs := p.code.RunWithContext(m, m.input)
+	if p.fallback == nil {
+		m.machine = outputs
+	}
 	for n := 0; ; n++ {
 		next, ok := outputs.Next()
 		if m.err != nil { // check for an exceeded limit first: a jq "try" may have caught that error

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
+
+	"github.com/itchyny/gojq"
 )
 
 // Limits of one evaluation.
@@ -65,7 +68,7 @@ func metered(ctx context.Context, evaluate func(*meter) error) (err error) {
 		func() {
 			defer func() { <-lane.running }()
 			if err = interrupted(ctx); err == nil {
-				m := &meter{Context: ctx, limit: lane.memory, stepsLeft: lane.steps, regions: make([]region, 1, 4)}
+				m := &meter{Context: ctx, limit: lane.memory, stepsLeft: lane.steps}
 				if err = evaluate(m); m.fixed > MaxMemory/2 {
 					runtime.GC() // frees this large input before the next evaluation decodes another
 				}
@@ -92,33 +95,31 @@ type meter struct {
 	instructions int
 	stepsLeft    int
 
-	limit   int // the memory limit, in bytes
-	fixed   int // bytes in use for the whole evaluation: the input and regular expressions
-	used    int // the bytes currently counted in all elements of regions
-	regions []region
-	holders []int // the indexes of the regions whose memory use includes jq values, in ascending order
-	trial   trial
-	roots   []root
-	older   olderValues
-	sliced  bool // some value may be a slice of a larger string or array
+	limit     int // the memory limit, in bytes
+	fixed     int // bytes in use until the end: the input and regular expressions
+	live      int // other bytes in use at the last measurement
+	allocated int // the estimated bytes that were allocated since that measurement
 
-	input  Value
-	values int // the number of JSON values that were decoded for input
-	text   strings.Builder
+	input     Value
+	values    int       // the number of JSON values that were decoded for input
+	inputHeap heap      // the memory of input, which measurements skip because the field fixed counts it
+	machine   gojq.Iter // the running program; nil in the fallback
+	sliced    []block   // the strings and arrays of which a slice may exist
+	text      strings.Builder
 }
 
-// rewriteFactor is how many executed instructions count as one towards the instruction limit. A jq query is
-// rewritten to call the meter, and those added calls must not use up the limit.
-const rewriteFactor = 5
+// instructionBytes is an allowance for the stack frames, variables and literals that
+// instructions allocate.
+const instructionBytes = 64
 
 // Done counts instructions: gojq calls it before each one.
 func (m *meter) Done() <-chan struct{} {
 	const batch = 64
 	switch m.instructions++; {
 	case m.err != nil || m.instructions%batch != 0:
-	case m.instructions/rewriteFactor >= MaxInstructions+m.values*instructionsPerValue:
+	case m.instructions >= MaxInstructions+m.values*instructionsPerValue:
 		m.err = errInstructions
-	default:
+	case m.charge(cost{memory: batch * instructionBytes}):
 		m.err = interrupted(m.Context)
 	}
 	if m.err == nil {
@@ -131,40 +132,43 @@ func (m *meter) Done() <-chan struct{} {
 
 func (m *meter) Err() error { return m.err }
 
-// allow reports whether an operation of cost c stays within the evaluation's limits on memory and on steps
-// (units of work). It subtracts the operation's steps from m.stepsLeft.
-func (m *meter) allow(c cost) bool {
-	switch m.stepsLeft -= c.steps + c.memory/stepBytes; {
-	case m.err != nil:
-	case m.fixed+m.used+c.memory > m.limit:
-		m.err = errMemory
-	case m.stepsLeft < 0:
+// charge reports whether an operation may run. Most of what an expression allocates is
+// garbage at once, so reaching the limit only triggers a measurement.
+func (m *meter) charge(c cost) bool {
+	m.allocated += c.memory
+	if m.allocated > max(m.limit-m.fixed-m.live, m.limit/8) {
+		if m.machine == nil { // nothing can be measured, so everything that was allocated counts as in use
+			m.live += m.allocated - c.memory
+		} else if c.memory <= m.limit {
+			m.measure()
+		}
+		if m.allocated = c.memory; m.fixed+m.live+c.memory > m.limit {
+			m.err = errMemory
+		}
+	}
+	if m.stepsLeft -= c.steps + c.memory/stepBytes; m.stepsLeft < 0 && m.err == nil {
 		m.err = errSteps
 	}
 	return m.err == nil
 }
 
-// charge reports whether an operation with cost c stays within the expression's step and memory limits. If so, it
-// adds the operation's memory to the use of region r.
-func (m *meter) charge(r int, c cost) bool {
-	if m.allow(c) {
-		m.add(r, c.memory, 0)
+func (m *meter) measure() {
+	if m.inputHeap.steps == 0 {
+		m.inputHeap.add(m.input)
 	}
-	return m.err == nil
+	h := heap{counted: &m.inputHeap, sliced: outermost(m.sliced)}
+	h.addMachine(m.machine)
+	m.sliced = slices.DeleteFunc(h.sliced, func(b block) bool { return !b.used })
+	m.live, m.text = h.bytes, strings.Builder{}
+	m.stepsLeft -= h.steps
 }
 
-// concatenate returns left + right, or nil if the evaluation exceeds a resource limit. If left is the result of the
-// previous call, it appends in place, so that building a string in a loop does not take quadratic time.
+// concatenate returns left + right, or nil beyond a limit. It appends in place if left
+// is its previous result, so that folding a list into a text is not quadratic.
 func (m *meter) concatenate(left, right string) Value {
 	size := len(left) + len(right)
-	if len(left) <= 1<<10 {
-		if !m.charge(m.top(), cost{memory: scalarBytes + size}) {
-			return nil
-		}
-		return left + right
-	}
 	if size > m.text.Cap() || m.text.String() != left {
-		if size += size / 4; !m.charge(m.top(), cost{memory: size}) {
+		if size += size / 4; !m.charge(cost{memory: size}) {
 			return nil
 		}
 		m.text = strings.Builder{}

@@ -19,7 +19,7 @@ type pattern struct {
 	*regexp.Regexp
 	states    int
 	groups    int
-	chargedTo int // chargedTo is the number of the last evaluation that counted this pattern against its memory limit.
+	chargedTo int // the number of the last evaluation that counted this pattern against its memory limit
 }
 
 // stateBytes is the memory for one state of a compiled pattern. It covers three copies of the
@@ -34,9 +34,6 @@ func (c *patterns) reusable() bool { return c.bytes < 1<<20 }
 // splits and sub. args holds the pattern, the flags, and whether the builtin is test, which builds no match
 // objects.
 func (p *program) matchCost(v Value, args []Value) cost {
-	if pair, ok := args[0].([]Value); ok { // as in test([pattern, flags])
-		args = []Value{child(pair, 0), child(pair, 1), args[2]}
-	}
 	text, _ := v.(string)
 	source, _ := args[0].(string)
 	flags, _ := args[1].(string)
@@ -49,10 +46,9 @@ func (p *program) matchCost(v Value, args []Value) cost {
 		return cost{memory: len(source) * stateBytes}
 	}
 	c := cost{steps: times(len(text)/4+1, re.states)}
-	if args[2] == true || !p.meter.allow(c) {
+	if args[2] == true || !p.meter.charge(c) {
 		return c
 	}
-	p.meter.slicing(v)
 	groups, matches := re.NumSubexp()+1, 1
 	each := groups * (objectBytes + 2*arrayBytes)
 	if strings.Contains(flags, "g") {
@@ -60,7 +56,12 @@ func (p *program) matchCost(v Value, args []Value) cost {
 	}
 	// The estimate allows for two things that gojq does: it counts the characters before every capture group, and it
 	// may add an empty match after each match.
-	return c.plus(scan(v)).plus(cost{times(matches, each), times(matches*groups, len(text)/stepBytes)})
+	return c.plus(p.sliceCost(v)).plus(cost{times(matches, each), times(matches*groups, len(text)/stepBytes)})
+}
+
+// splitsCost estimates the cost of _splits, with which gojq 0.12.21 implements splits and sub.
+func (p *program) splitsCost(v Value, args []Value) cost {
+	return p.matchCost(v, []Value{args[0], args[1], false})
 }
 
 // pattern returns a compiled regular expression, or nil if it is invalid or too large. The pattern counts once
@@ -83,7 +84,7 @@ func (p *program) pattern(source, flags string) *pattern {
 	}
 	size := times(re.states, stateBytes+re.groups*16) // each regexp state may hold the start and end of every capture group
 	if m := p.meter; re.chargedTo != p.runs {
-		if !m.allow(cost{memory: size}) {
+		if !m.charge(cost{memory: size}) {
 			return nil
 		}
 		re.chargedTo, m.fixed = p.runs, m.fixed+size

@@ -48,7 +48,7 @@ func (p *program) searching(name string, search func(text, part string) Value, g
 			matches := min(times(strings.Count(text, part), len(part)), len(text))
 			c = c.plus(cost{times(matches, 2*slotBytes), times(matches, len(part)/stepBytes)})
 		}
-		if !p.meter.charge(p.meter.top(), c) {
+		if !p.meter.charge(c) {
 			return p.meter.err
 		}
 		return search(text, part)

@@ -3,7 +3,6 @@ package jq
 import (
 	"encoding/json"
 	"math/big"
-	"strings"
 )
 
 // Approximate bytes that Go uses for values on a 64-bit machine.
@@ -22,71 +21,6 @@ func objectSize(fields int) int {
 	return objectBytes + max(fields-8, 0)*fieldBytes
 }
 
-// ownSize is the memory of a value without its elements and fields.
-func ownSize(v Value) int {
-	switch v := v.(type) {
-	case string:
-		return scalarBytes + len(v)
-	case []Value:
-		return arrayBytes + cap(v)*slotBytes
-	case map[string]Value:
-		return objectSize(len(v))
-	case int, float64:
-		return scalarBytes / 2
-	}
-	return digits(v)
-}
-
-// treeSize returns an upper bound on the bytes that clone(v, except) allocates. If v exceeds "most" bytes or is
-// nested deeper than "depth" levels, it gives up and returns "most".
-func treeSize(v Value, except valueSet, most, depth int) int {
-	if except.has(v) {
-		return 0
-	}
-	size := ownSize(v)
-	switch v := v.(type) {
-	case []Value:
-		for _, element := range v {
-			if size >= most || depth == 0 {
-				return most
-			}
-			size += treeSize(element, except, most-size, depth-1)
-		}
-	case map[string]Value:
-		for name, field := range v {
-			if size += len(name); size >= most || depth == 0 {
-				return most
-			}
-			size += treeSize(field, except, most-size, depth-1)
-		}
-	}
-	return min(size, most)
-}
-
-// clone returns a copy that shares no string, array or object with v, other than those in except.
-func clone(v Value, except valueSet) Value {
-	if except.has(v) {
-		return v
-	}
-	switch v := v.(type) {
-	case string:
-		return strings.Clone(v)
-	case []Value:
-		array := make([]Value, len(v))
-		for i, element := range v {
-			array[i] = clone(element, except)
-		}
-		return array
-	case map[string]Value:
-		object := make(map[string]Value, len(v))
-		for name, field := range v {
-			object[strings.Clone(name)] = clone(field, except)
-		}
-		return object
-	}
-	return v
-}
-
 // tooMuch exceeds every limit on a jq expression's cost. Estimates are capped at it, so that they cannot overflow.
 const tooMuch = 1 << 29
 
@@ -100,7 +34,7 @@ func times(a, b int) int {
 // extent is the size of a value when it is written out in full: a part that is referenced twice counts twice.
 type extent struct {
 	values int
-	bytes  int // the cost of reading the whole value, in evaluation steps
+	bytes  int // an upper limit of its length as JSON
 	steps  int // the cost of reading the whole value, in evaluation steps
 }
 
