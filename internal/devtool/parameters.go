@@ -95,12 +95,15 @@ func parameterValue[T any](text []byte, name string) (value T) {
 	return value
 }
 
-// readProject returns the name, entities and containers of an existing project. If the parameters file is
-// missing or names no source, the project is treated as if it had been created with -format task.
+// readProject returns the name, entities and containers of an existing project. If it has no parameters
+// files, or they name no source, the project is treated as if it had been created with -format task.
 func readProject(dir string) (*project, error) {
 	content, err := os.ReadFile(filepath.Join(dir, mainParameters))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
+	}
+	if _, statErr := os.Stat(filepath.Join(dir, workerParameters)); err != nil && statErr == nil {
+		return nil, fmt.Errorf("%s is missing, and it names the deployment's database: restore it, and check that git does not ignore it", mainParameters)
 	}
 	text := []byte(plainText(content))
 	p := &project{Name: parameterValue[string](text, "name")}

@@ -202,3 +202,13 @@ func TestIsNewer_OrdersReleases(t *testing.T) {
 		}
 	}
 }
+
+func TestUpgrade_RejectsADeploymentWithoutItsParameters(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "go.mod", "module mine\nrequire "+libraryModule+" v0.0.0\n")
+	write(t, dir, workerParameters, "{}")
+	err := upgradeIn(t, dir, newRelease)
+	if got := readTree(t, dir); err == nil || !strings.Contains(err.Error(), mainParameters+" is missing") || len(got) != 2 || strings.Contains(got["go.mod"], "v2") {
+		t.Errorf("error %v, and the files %q", err, got)
+	}
+}
