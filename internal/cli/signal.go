@@ -77,17 +77,22 @@ func (t *target) signalTask(ctx context.Context, to standalone.Address, request 
 		id = s.Claim.ID
 		return nil
 	})
-	switch e, _ := errors.AsType[*command.Error](err); {
-	case errors.Is(err, errNoClaim) && !early:
-		return command.Failed(e.Err, e.Next+"; to store the signal until its message arrives, pass --early")
-	case err != nil && !errors.Is(err, errNoClaim):
+	if err != nil && !errors.Is(err, errNoClaim) {
 		return err
 	}
+	noClaim, _ := errors.AsType[*command.Error](err)
 	op, done, err := t.open(ctx)
 	if err != nil {
 		return err
 	}
 	defer done()
+	if noClaim != nil && !early { // a task from before -type-from has its claim under another message type
+		if started, err := op.HasStarted(ctx, to); err != nil {
+			return t.explain(err)
+		} else if !started {
+			return command.Failed(noClaim.Err, noClaim.Next+"; to store the signal until its message arrives, pass --early")
+		}
+	}
 	var r client.SignalReceipt
 	if id != "" {
 		r, err = op.Signal(ctx, id, request)

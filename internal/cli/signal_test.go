@@ -113,3 +113,23 @@ func TestSignal_FinishesAnApprovalOnAnExistingQueue(t *testing.T) {
 	key = "8"
 	await("status COMPLETED")
 }
+
+func TestSignal_FindsAFormerTaskByItsPresentType(t *testing.T) {
+	t.Parallel()
+	s := startExisting(t)
+	approval := &handler.Handler{Type: "order", StepTimeout: time.Second, Workflow: func(ask handler.Ask, _ handler.Call) (handler.Outcome, error) {
+		ask(handler.Request{Kind: handler.AskSignal, Wait: 72 * time.Hour, Step: handler.Step{Name: "approval"}})
+		return handler.Outcome{Kind: handler.Applied}, nil
+	}}
+	deploy := func(typeFrom string) func(*workersvc.Config) {
+		return func(c *workersvc.Config) {
+			c.Queue, c.Type, c.TypeFrom, c.Handlers = "orders", "order", typeFrom, append(c.Handlers, approval)
+		}
+	}
+	stop := startShipping(t, s, "w1", &countedShip{}, deploy(""))
+	s.expect(t, `smoke --queue=orders --subject=old --message={"id":7,"kind":"new"}`, command.ExitOK, "up to a wait")
+	stop()
+	startShipping(t, s, "w2", &countedShip{}, deploy(".body.kind"))
+	s.expect(t, "signal 7 approval --queue=orders --message-type=other", command.ExitFailed, "pass --early")
+	s.expect(t, "signal 7 approval --queue=orders --message-type=new", command.ExitOK, "result accepted")
+}

@@ -25,10 +25,7 @@ type Address struct {
 // SignalKey sends a signal to the workflow whose message has the given key and type. If the task has no claim yet,
 // the signal is stored until the message arrives (claim/C29). setup describes how the workers read messages.
 func (o *Operator) SignalKey(ctx context.Context, setup registry.Setup, to Address, r SignalRequest) (wire.SignalReceipt, error) {
-	l := locator{Operator: o, setup: setup, to: to, messageType: to.MessageType}
-	if l.setup.Projections = nil; setup.TypeFrom == NoType {
-		l.messageType = ""
-	}
+	l := o.locate(setup, to)
 	return o.signal(ctx, r, to.Key, func() (claim.Stored, error) { return l.find(ctx) })
 }
 
@@ -39,6 +36,16 @@ func (o *Operator) SignalRegistered(ctx context.Context, to Address, r SignalReq
 		return wire.SignalReceipt{}, cannotSignal(storable(to.Key), fmt.Errorf("no worker of consumer %q has registered a workflow: check the source, or start its worker", o.ConsumerName()))
 	}
 	return o.SignalKey(ctx, setup, to, r)
+}
+
+// HasStarted reports whether the workers have -type-from, and SignalRegistered would find a started task at an address.
+func (o *Operator) HasStarted(ctx context.Context, to Address) (bool, error) {
+	setup, _ := o.WorkflowSetup()
+	if setup.TypeFrom == "" {
+		return false, nil
+	}
+	tasks, err := o.locate(setup, to).startedTasks(ctx)
+	return len(tasks) > 0, err
 }
 
 // WorkflowSetup returns the newest setup that a worker of the source has registered, extended with the handlers of
@@ -99,6 +106,14 @@ func (l *locator) find(ctx context.Context) (claim.Stored, error) {
 		return present, nil
 	}
 	return l.newClaim(ctx)
+}
+
+func (o *Operator) locate(setup registry.Setup, to Address) *locator {
+	l := &locator{Operator: o, setup: setup, to: to, messageType: to.MessageType}
+	if l.setup.Projections = nil; setup.TypeFrom == NoType {
+		l.messageType = ""
+	}
+	return l
 }
 
 func (l *locator) presentID(key string) string { return ClaimID(l.ConsumerName(), l.messageType, key) }
