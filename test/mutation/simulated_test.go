@@ -100,8 +100,8 @@ var simulationOnlyMutants = []mutant{
 	},
 	{
 		invariants: "C4", description: "claims are replaced unconditionally", file: "cosmos/claim.go",
-		original:    `&azcosmos.ItemOptions{IfMatchEtag: condition})`,
-		replacement: `&azcosmos.ItemOptions{IfMatchEtag: map[bool]*azcore.ETag{true: condition}[false]})`,
+		original:    `document, &azcosmos.ItemOptions{IfMatchEtag: condition})`,
+		replacement: `document, &azcosmos.ItemOptions{IfMatchEtag: map[bool]*azcore.ETag{true: condition}[false]})`,
 	},
 	{
 		invariants: "C6", description: "a lease expires by the challenger's own clock", file: "claim/manager.go",
