@@ -133,7 +133,7 @@ var adviceByKind = map[api.Problem]string{
 	api.NotPermitted:    "ask your administrator for the named role: read, submit or operate",
 	api.Misdirected:     "use a loopback address: --orchestrator-url http://127.0.0.1:8080",
 
-	api.NoSuchResource:  "taskctl list shows the existing executions; taskctl find also searches existing queues",
+	api.NoSuchResource:  "taskctl list shows the existing executions",
 	api.NotPossible:     "taskctl timeline shows its history",
 	api.UpgradeRequired: "replace all processes of the previous release, then run taskctl upgrade",
 	api.Changed:         "taskctl get shows the current state",

@@ -131,5 +131,5 @@ func TestSignal_FindsAFormerTaskByItsPresentType(t *testing.T) {
 	stop()
 	startShipping(t, s, "w2", &countedShip{}, deploy(".body.kind"))
 	s.expect(t, "signal 7 approval --queue=orders --message-type=other", command.ExitFailed, "pass --early")
-	s.expect(t, "signal 7 approval --queue=orders --message-type=new", command.ExitOK, "result accepted")
+	s.expect(t, "signal 7 approval --queue=orders --message-type=new", command.ExitOK, "result  accepted")
 }
