@@ -54,9 +54,9 @@ var probes = []probe{
 
 // selfTest returns an error if the meter does not work with this build's version of gojq.
 var selfTest = sync.OnceValue(func() error {
-	for _, p := range probes {
+	for i, p := range probes {
 		if !p.passes() {
-			return fmt.Errorf("%w: its self-test failed for %s", ErrInternal, p.source)
+			return fmt.Errorf("%w: self-test %d failed, so only simple expressions run, and not on long lists", ErrInternal, i+1)
 		}
 	}
 	return nil
@@ -86,6 +86,9 @@ var simpleBuiltins = strings.Fields(requiredFunc + ` length type not has empty e
 // amplifyingOperators can repeat or split a string, or compare every pair of elements of two arrays.
 var amplifyingOperators = []gojq.Operator{gojq.OpMul, gojq.OpDiv, gojq.OpSub, gojq.OpUpdateMul, gojq.OpUpdateDiv, gojq.OpUpdateSub}
 
+// maxSimpleLiteral limits a string literal, in bytes, because map could repeat it for each element.
+const maxSimpleLiteral = 128
+
 // isSimple reports whether the cost of a query is proportional to the size of its input, whatever that contains.
 func isSimple(query *gojq.Query) bool {
 	simple, root := true, reflect.ValueOf(query)
@@ -98,7 +101,16 @@ func isSimple(query *gojq.Query) bool {
 	visit(root, func(t *gojq.Term) {
 		simple = simple && t.Reduce == nil && t.Foreach == nil && t.Type != gojq.TermTypeRecurse
 	})
-	visit(root, func(i *gojq.Index) { // an assignment to a computed index could grow an array
+	visit(root, func(s *gojq.String) { simple = simple && len(s.Str) <= maxSimpleLiteral })
+	visit(root, func(q *gojq.Query) {
+		if slices.Contains(assignments, q.Op) { // an assignment to an index could grow an array
+			visit(reflect.ValueOf(q.Left), func(i *gojq.Index) {
+				_, named := constantName(i)
+				simple = simple && named
+			})
+		}
+	})
+	visit(root, func(i *gojq.Index) {
 		_, named := constantName(i)
 		simple = simple && (named || arrayIndex(i) != "")
 	})

@@ -2,6 +2,7 @@ package jq
 
 import (
 	"errors"
+	"strings"
 	"testing"
 )
 
@@ -37,6 +38,7 @@ func TestFallback_RunsASimpleExpressionWithinALimit(t *testing.T) {
 func TestFallback_RejectsAnExpressionThatAnInputCouldAmplify(t *testing.T) {
 	for _, source := range []string{
 		`"x" * .n`, `.s *= .n`, `.s / ""`, `.a[.n] = 1`, `[.a[] + .s]`, `.s as $s | .a | map({$s}) | tojson`, `[..] | tojson`,
+		`map(.[1000] = 1)`, `map("` + strings.Repeat("x", 5000) + `") | tojson`,
 		`[range(.n)]`, `.a | join(.[0])`, `def map(f): . + . | map(f); map(.)`, `reduce (1, 2) as $i (.; . + .)`,
 	} {
 		if _, err := newProgram(mustCompile(t, source).query, ErrInternal); !errors.Is(err, ErrInternal) {
