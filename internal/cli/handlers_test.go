@@ -151,8 +151,8 @@ func TestHandlers_AdviceFitsTheCause(t *testing.T) {
 	}{
 		{t.Context(), `.payload + 1`, "correct the payload"},
 		{interrupted, `[.payload]`, "run it again"},
-		// Redefining __open, an internal function of package jq, provokes an internal error.
-		{t.Context(), `def __open: null; [.payload]`, "expressions in the report"},
+		// Misusing _required, an internal function of package jq, provokes an internal error.
+		{t.Context(), `[.payload] | _required(0; 0)`, "expressions in the report"},
 	} {
 		text := `[{type: t, request: {url: "http://127.0.0.1", json: '` + c.expression + `'}, idempotency: {honoured: true}}]`
 		if err := os.WriteFile("handlers.yaml", []byte(text), 0o600); err != nil {

@@ -143,7 +143,7 @@ func (e MissingError) Error() string {
 // required returns the value at a path of field names and indexes, such as .items[0].id, or an error if there is
 // none. args[0] is the path as text, and args[1] lists its field names and indexes.
 func required(v Value, args []Value) Value {
-	steps, _ := args[1].([]Value)
+	steps := args[1].([]Value) // requirePaths writes the call, so any other type is an internal error
 	for _, step := range steps {
 		found := false
 		switch parent := v.(type) {

@@ -13,9 +13,9 @@ import (
 )
 
 // faultIf returns a jq expression that makes package jq panic if the given jq condition is true. It does so by
-// redefining one of that package's internal functions.
+// misusing one of that package's internal functions.
 func faultIf(condition string) string {
-	return `def __open: null; if ` + condition + ` then [.body] else "Placed" end`
+	return `if ` + condition + ` then [.body] | _required(0; 0) else "Placed" end`
 }
 
 func TestKey_EvaluatorFaultIsRetriedUntilTooOld(t *testing.T) {

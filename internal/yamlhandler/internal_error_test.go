@@ -9,8 +9,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// breaksEvaluator is a jq expression that makes package jq panic, by redefining its internal function __open.
-const breaksEvaluator = `def __open: null; [.payload]`
+// breaksEvaluator is a jq expression that makes package jq panic, by misusing its internal function _required.
+const breaksEvaluator = `[.payload] | _required(0; 0)`
 
 func TestCall_InternalErrorIsNotBlamedOnTheData(t *testing.T) {
 	for declaration, want := range map[string]string{
