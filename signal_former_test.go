@@ -2,6 +2,7 @@ package oneeffect_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -15,11 +16,13 @@ import (
 
 // startUnrecorded starts a task whose message has the Subject "order 7". It prevents workers from recording that
 // message type, so a signal's sender cannot compute the claim's id from it.
-func (r *renewals) startUnrecorded(body string) {
+func (r *renewals) startUnrecorded(body string) { r.startWithSubject("order 7", body) }
+
+func (r *renewals) startWithSubject(subject, body string) {
 	r.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Key: "~scopes"}, Do: "answer", Status: 403})
 	sender, err := r.bus.NewSender("in", nil)
 	r.Must(err)
-	r.Must(sender.SendMessage(r.Context(), &azservicebus.Message{MessageID: new("7"), Subject: new("order 7"), Body: []byte(body)}, nil))
+	r.Must(sender.SendMessage(r.Context(), &azservicebus.Message{MessageID: new("7"), Subject: &subject, Body: []byte(body)}, nil))
 	time.Sleep(10 * time.Second)
 }
 
@@ -83,5 +86,78 @@ func TestSignal_IsNotCopiedToTheFormerClaimOfAnotherMessage(t *testing.T) {
 		if c := r.claim("order 7"); len(c.Signals) > 0 {
 			r.t.Errorf("the task of type other got %v", c.Signals)
 		}
+	})
+}
+
+// startTwins starts two tasks with one key and different, unrecorded Subjects. Each sleeps for the given time, and then
+// waits for a signal for an hour.
+func (r *renewals) startTwins(first, second time.Duration) {
+	r.workflow = func(wf *oneeffect.Workflow[renewal]) (string, error) {
+		wf.Sleep("trial", time.Duration(wf.Payload.Month)*time.Minute)
+		if wf.Payload.Month == 1 {
+			return "no wait", nil
+		}
+		reason, _ := oneeffect.WaitForSignal[string](wf, "cancel", time.Hour)
+		return reason, nil
+	}
+	r.deploy("t", "")
+	r.startWithSubject("order 7", fmt.Sprintf(`{"month":%d}`, first/time.Minute))
+	r.startWithSubject("order 7 again", fmt.Sprintf(`{"month":%d}`, second/time.Minute))
+}
+
+func TestSignal_FinishedFormerTaskDoesNotHideASleepingOne(t *testing.T) {
+	for _, typeFrom := range []string{"none", `"t"`} {
+		withRenewals(t, func(r *renewals) {
+			r.startTwins(time.Minute, 10*time.Minute)
+			w := r.deploy("t", typeFrom)
+			time.Sleep(2 * time.Minute)
+			r.expect("order 7", " = no wait")
+			r.Must(w.Signal(r.Context(), signalOf("cancel", "e1")))
+			time.Sleep(10 * time.Minute)
+			r.expect("order 7 again", " = too dear")
+			if err := w.Signal(r.Context(), signalOf("cancel", "e2")); !errors.Is(err, oneeffect.ErrSignalRejected) {
+				r.t.Errorf("a new signal after both tasks have finished: %v", err)
+			}
+		})
+	}
+}
+
+func TestSignal_RepeatReachesNoSecondTaskWithTheKey(t *testing.T) {
+	for _, typeFrom := range []string{"none", `"t"`} {
+		withRenewals(t, func(r *renewals) {
+			r.startTwins(0, 0)
+			w := r.deploy("t", typeFrom)
+			signals := func() int { return len(r.claim("order 7").Signals) + len(r.claim("order 7 again").Signals) }
+			for i, event := range []string{"e1", "e1", "e2", "e1", "e2"} {
+				r.Must(w.Signal(r.Context(), signalOf("cancel", event)))
+				if time.Sleep(10 * time.Second); signals() != min(1+i/2, 2) {
+					r.t.Errorf("after request %d, the tasks have %d signals", i+1, signals())
+				}
+			}
+			r.expect("order 7", " = too dear")
+			r.expect("order 7 again", " = too dear")
+
+			r.startWithSubject("order 7 later", `{"month":0}`) // starts a task with the present id
+			r.Must(w.Signal(r.Context(), signalOf("cancel", "e1")))
+			r.expect(map[string]string{`"t"`: "t"}[typeFrom], "")
+
+			setup := registry.Setup{Consumer: "in", TypeFrom: typeFrom}
+			if found, err := standalone.Find(r.Context(), r.OpenCosmos("taskctl").Finder(), []registry.Setup{setup}, "7", "t"); err != nil || len(found) != 3 {
+				r.t.Errorf("a search for the key finds %d of 3 tasks: %v", len(found), err)
+			}
+		})
+	}
+}
+
+func TestSignal_ByClaimIDDoesNotOvertakeOneByKey(t *testing.T) {
+	withRenewals(t, func(r *renewals) {
+		r.startTwins(10*time.Minute, 20*time.Minute)
+		r.Must(r.deploy("t", `"t"`).Signal(r.Context(), signalOf("cancel", "e1")))
+		time.Sleep(2 * time.Second)
+		operator := &standalone.Operator{Source: standalone.Source{Queue: "in"}, Claims: r.OpenCosmos("taskctl").Claims(), Timeout: time.Minute}
+		_, err := operator.Signal(r.Context(), r.claim("order 7").ID, standalone.SignalRequest{Name: "cancel", Value: []byte(`"later"`)})
+		r.Must(err)
+		time.Sleep(10 * time.Minute)
+		r.expect("order 7", " = too dear")
 	})
 }

@@ -52,6 +52,7 @@ type Claim struct {
 	NotAfter        time.Time   // overrides the message's notAfter if later; read it through LastsUntil
 	Carrier         Carrier     // the message that continues a workflow on an existing queue after a signal
 	CancelRequested bool        // no further call is authorised
+	MovingTo        string      // in a placeholder: the id of the only claim that may get its signals
 
 	// What the task has done.
 

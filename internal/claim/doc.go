@@ -95,5 +95,7 @@
 //	     the key. The key index lists the claims of each key. A worker adds its claim to the index before
 //	     it waits for a wake-up, and before it copies the signals that are stored under the new id. A
 //	     sender that has stored a signal under the new id reads the index again. So the worker finds the
-//	     signal, or the sender finds the claim. Once they are copied, the signals under the new id are deleted.
+//	     signal, or the sender finds the claim. Several tasks may have the key, and only one gets each
+//	     signal: the placeholder names that task before the signals are copied. A signal leaves the
+//	     placeholder only after that task has it.
 package claim

@@ -149,6 +149,9 @@ type Document struct {
 	// Rounds summarises the rounds that a workflow has ended with Continue (claim/C28). It requires
 	// database format 4.
 	Rounds journal.Rounds `json:"rounds,omitzero"`
+	// MovingTo is set only in a claim that holds signals and has no message. It is the id of the claim to which those
+	// signals are being moved, so that no other task gets them (claim/C30). It requires database format 4.
+	MovingTo string `json:"movingTo,omitzero"`
 
 	// Unknown has the fields that this release does not know. Every write preserves them.
 	Unknown jsontext.Value `json:",embed"`
@@ -161,7 +164,7 @@ func (c *Claim) document() Document {
 		Owner: c.Owner, Fence: c.Fence, Nonce: c.Nonce, HolderWrite: c.HolderWrite, LeaseSeconds: c.LeaseSeconds, Starts: c.Starts, Released: c.Released,
 		NotBefore: c.NotBefore, Waiting: c.Waiting, Deadline: c.Deadline, NotAfter: c.NotAfter, Carrier: c.Carrier, CancelRequested: c.CancelRequested,
 		Result: c.Result, Attempts: c.Attempts, Warning: c.Warning, KeySeconds: c.KeySeconds, CallSeconds: c.CallSeconds,
-		Repairs: c.Repairs, ProvenRun: c.ProvenRun, TTL: c.TTL, Version: c.Version, Unknown: c.Unknown,
+		MovingTo: c.MovingTo, Repairs: c.Repairs, ProvenRun: c.ProvenRun, TTL: c.TTL, Version: c.Version, Unknown: c.Unknown,
 
 		Steps: c.Steps, Failure: c.Failure, Resolutions: c.Resolutions, KeyRun: c.KeyRun, Workflow: c.Workflow, Signals: c.Signals, SignalsFrom: c.SignalsFrom, Rounds: c.Rounds,
 		Plan: c.Plan.Steps, Keyed: c.Plan.Idempotent, KeylessStep: c.Plan.NonIdempotent,
@@ -185,7 +188,7 @@ func (d Document) Claim() Claim {
 		Owner: d.Owner, Fence: d.Fence, Nonce: d.Nonce, HolderWrite: d.HolderWrite, LeaseSeconds: d.LeaseSeconds, Starts: d.Starts, Released: d.Released,
 		NotBefore: d.NotBefore, Waiting: d.Waiting, Deadline: d.Deadline, NotAfter: d.NotAfter, Carrier: d.Carrier, CancelRequested: d.CancelRequested,
 		Result: d.Result, Attempts: d.Attempts, Warning: d.Warning, KeySeconds: d.KeySeconds, CallSeconds: d.CallSeconds,
-		Repairs: d.Repairs, ProvenRun: d.ProvenRun, TTL: d.TTL, Version: d.Version, Unknown: d.Unknown,
+		MovingTo: d.MovingTo, Repairs: d.Repairs, ProvenRun: d.ProvenRun, TTL: d.TTL, Version: d.Version, Unknown: d.Unknown,
 
 		Journal: journal.Journal{
 			Steps: d.Steps, Failure: d.Failure, Resolutions: d.Resolutions, KeyRun: d.KeyRun, Workflow: d.Workflow, Signals: d.Signals, SignalsFrom: d.SignalsFrom, Rounds: d.Rounds,

@@ -9,3 +9,8 @@ type KeyEntry struct {
 	TaskID  string `json:"task"`  // the id that a worker derived from the message, with that worker's settings
 	ClaimID string `json:"claim"` // the id of the claim that runs the task: TaskID, or an id derived with earlier settings
 }
+
+// IsFormerOf reports whether the entry lists a task that has the given present id, but runs under another.
+func (e KeyEntry) IsFormerOf(presentID string) bool {
+	return e.TaskID == presentID && e.ClaimID != presentID
+}

@@ -1,6 +1,7 @@
 package claim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -151,6 +152,13 @@ func (a *acquirer) run(ctx context.Context) (State, error) {
 			return State{Kind: Acquired, Claim: current.Claim}, nil // our own write, whose response was lost
 		}
 		old, age := current.claim()
+		if old != nil && old.MovingTo != "" { // the signals in this placeholder belong to another task
+			if last = a.manager.finishMove(ctx, current); errors.Is(last, message.ErrRefused) {
+				return State{}, fmt.Errorf("move the signals of claim %s: %w", a.req.ID, last)
+			}
+			last = cmp.Or(last, message.ErrConflict)
+			continue
+		}
 		next, state, write := Acquire(old, age, a.req, a.owner, a.manager.Policy)
 		if err := a.manager.permitsRepair(ctx, old, &next); errors.Is(err, message.ErrUpgradeRequired) {
 			// The database format does not allow repairs yet. Decide again without the repair, which rejects the new payload

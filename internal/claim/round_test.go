@@ -73,7 +73,7 @@ func TestContinue_RemembersTheLastSignalsInALimitedSize(t *testing.T) {
 	}
 	var early claim.Claim
 	early.Signals = []journal.Signal{signal("skip", 400), {ID: "new", At: requested}} // as old as the consumed signals
-	if next, _ := claim.CopySignals(c, claim.Execution{}, &early, policy); len(next.Signals) != len(c.Signals)+1 || next.FindSignal("new") == nil {
+	if next, _ := claim.CopySignals(c, &early, policy); len(next.Signals) != len(c.Signals)+1 || next.FindSignal("new") == nil {
 		t.Errorf("after a consumed and a new signal were copied from another id: %v", next.Signals)
 	}
 }
@@ -125,20 +125,20 @@ func TestCopySignals_KeepsTheOrderOfArrival(t *testing.T) {
 	task := claim.Execution{Origin: &claim.Origin{Key: "7"}, Run: 1}
 	former, _ := claim.Signal(nil, task, journal.Signal{ID: "older"}, policy)
 	present, _ := claim.Signal(nil, task, journal.Signal{ID: "newer"}, policy)
-	next, write := claim.CopySignals(&present, task, &former, policy)
+	next, write := claim.CopySignals(&present, &former, policy)
 	if !write || len(next.Signals) != 2 || next.Signals[0].ID != "older" {
 		t.Errorf("write %t, signals %v", write, next.Signals)
 	}
-	if _, write := claim.CopySignals(&next, task, &former, policy); write {
+	if _, write := claim.CopySignals(&next, &former, policy); write {
 		t.Error("a repeat writes again")
 	}
 	repeated, _ := claim.Signal(&present, task, former.Signals[0], policy)
-	if next, write := claim.CopySignals(&repeated, task, &former, policy); !write || len(next.Signals) != 2 || next.Signals[0].ID != "older" {
+	if next, write := claim.CopySignals(&repeated, &former, policy); !write || len(next.Signals) != 2 || next.Signals[0].ID != "older" {
 		t.Errorf("after a repeated request: write %t, signals %v", write, next.Signals)
 	}
 	started := heldWorkflow()
 	started.Signals = former.Signals
-	if next, _ := claim.CopySignals(started, task, &present, policy); len(next.Signals) != 2 || next.Signals[0].ID != "older" {
+	if next, _ := claim.CopySignals(started, &present, policy); len(next.Signals) != 2 || next.Signals[0].ID != "older" {
 		t.Errorf("a task that has started has the signals %v", next.Signals)
 	}
 }
@@ -180,30 +180,5 @@ func TestAcceptsSignal_UnreadSignalsDoNotExcludeTheAwaitedOne(t *testing.T) {
 	}
 	if next, write := claim.Signal(c, e, cancel, policy); !write || next.AcceptsSignal(e, cancel) == nil {
 		t.Errorf("write %t, or a second one is accepted", write)
-	}
-}
-
-// A claim that only holds signals is deleted once they are copied, unless it has got another signal (claim/C30).
-func TestMoveSignals_DeletesOnlyWhatItCopied(t *testing.T) {
-	for _, newer := range []bool{false, true} {
-		withEnv(t, func(t *testing.T, w *env) {
-			m, present := w.manager("a"), claim.Execution{ID: "present", Origin: &claim.Origin{Key: "7"}, Run: 1}
-			w.acquire(m, task()).Close()
-			_, err := m.Signal(t.Context(), present, journal.Signal{ID: "1", Name: "go"})
-			w.Must(err)
-			early, err := m.StoredOnPrimary(t.Context(), present.ID)
-			w.Must(err)
-			if newer {
-				_, err = m.Signal(t.Context(), present, journal.Signal{ID: "2", Name: "go"})
-				w.Must(err)
-			}
-			err = m.MoveSignals(t.Context(), claim.Execution{ID: task().ID, Run: 1}, early)
-			w.Must(err)
-
-			left, err := m.ReadPrimary(t.Context(), present.ID)
-			if copied := w.stored().Claim.Signals; err != nil || len(copied) != 1 || (left != nil) != newer {
-				t.Errorf("newer signal %t: copied %v, left %v, error %v", newer, copied, left, err)
-			}
-		})
 	}
 }

@@ -74,7 +74,7 @@ func afterTimeout(c *Claim, name string) string {
 // the signal is stored. c may be nil.
 func (c *Claim) SignalWarning(s journal.Signal) string {
 	if c.AwaitsMessage() {
-		return fmt.Sprintf("no worker has received a message with this type and key: the signal waits for one for %d days", earlyRetention/(24*time.Hour))
+		return fmt.Sprintf("no worker has received a message with this type and key: the signal waits for one for %d days", EarlyRetention/(24*time.Hour))
 	}
 	if c == nil || c.Workflow == nil {
 		return ""
@@ -133,16 +133,16 @@ func Signal(current *Claim, e Execution, s journal.Signal, p Policy) (next Claim
 	// Until the task's message arrives, the claim only stores signals. Set NotBefore in the future, so that the
 	// indexed search for overdue claims skips it.
 	if next.AwaitsMessage() {
-		next.TTL, next.NotBefore = seconds(earlyRetention), s.At.Add(earlyRetention)
+		next.TTL, next.NotBefore = seconds(EarlyRetention), s.At.Add(EarlyRetention)
 		next.Waiting = &Waiting{Reason: WaitMessage, Description: "a signal has arrived, and no worker has received a message with this type and key"}
 	}
 	return next, true
 }
 
-// earlyRetention is how long a signal is retained if it arrives before its task's message. It exceeds a
+// EarlyRetention is how long a signal is retained if it arrives before its task's message. It exceeds a
 // workflow's longest sleep, because the task may already be sleeping under a different claim id, derived with
 // earlier worker settings. Its next message then arrives only when the sleep ends (C30).
-const earlyRetention = journal.MaxDuration + message.TaskLifetime
+const EarlyRetention = journal.MaxDuration + message.TaskLifetime
 
 // AwaitsMessage reports whether the claim is only a placeholder for signals, because no worker has received the
 // task's message from the existing queue yet (C29). Like a missing claim, it proves nothing about the task. c
@@ -173,56 +173,6 @@ func (m *Manager) Signal(ctx context.Context, e Execution, s journal.Signal) (*C
 		return nil, fmt.Errorf("store signal %q in claim %s: %w", s.Name, e.ID, err)
 	}
 	return &current, nil
-}
-
-// CopySignals adds the signals in early to the task's own claim, current, which may be nil. early is a
-// placeholder: a claim that only stores signals that arrived before the task's message. It has a different id for
-// the same task, because a change of worker settings can change the id (claim/C29).
-//
-// If both claims are placeholders, early has the former id. Its signals are then older, and are placed first.
-func CopySignals(current *Claim, e Execution, early *Claim, p Policy) (next Claim, write bool) {
-	for _, s := range early.Signals {
-		var added bool
-		next, added = Signal(current, e, s, p)
-		current, write = &next, write || added
-	}
-	// Put the copied signals first. A repeated request may already have stored one of them, behind newer signals.
-	if next.AwaitsMessage() {
-		newer := slices.DeleteFunc(slices.Clone(next.Signals), func(s journal.Signal) bool { return early.FindSignal(s.ID) != nil })
-		ordered := slices.Concat(early.Signals, newer)
-		write = write || !slices.EqualFunc(ordered, next.Signals, func(a, b journal.Signal) bool { return a.ID == b.ID })
-		next.Signals = ordered
-	}
-	return next, write
-}
-
-// MoveSignals stores the result of CopySignals, and then deletes the placeholder claim (early). Otherwise
-// another task with the same key could receive those signals again. Repeating it is harmless.
-func (m *Manager) MoveSignals(ctx context.Context, e Execution, early *Stored) error {
-	if early.Claim.ID == e.ID {
-		return nil
-	}
-	_, err := m.update(ctx, e.ID, func(current *Claim, _ time.Duration, _ string) (Claim, bool, error) {
-		next, write := CopySignals(current, e, &early.Claim, m.Policy)
-		return next, write, nil
-	})
-	if err == nil {
-		err = m.deletePlaceholder(ctx, early)
-	}
-	if err != nil {
-		return fmt.Errorf("move the signals of claim %s to claim %s: %w", early.Claim.ID, e.ID, err)
-	}
-	return nil
-}
-
-func (m *Manager) deletePlaceholder(ctx context.Context, early *Stored) error {
-	ctx, cancel := context.WithTimeout(ctx, m.Timeout)
-	defer cancel()
-	err := m.Store.Record(early.Claim.ID).Delete(ctx, early.ETag)
-	if errors.Is(err, message.ErrNotFound) || errors.Is(err, message.ErrConflict) {
-		return nil // another process has deleted it, or has added a signal and will move that itself
-	}
-	return err
 }
 
 // FindSignal returns the stored signal with the given id, or nil. c may be nil.

@@ -94,7 +94,8 @@ func (t *target) signalTask(ctx context.Context, to standalone.Address, request 
 		}
 	}
 	var r client.SignalReceipt
-	if id != "" {
+	// With -type-from none, the key is the task's whole address, which a task from before that flag may share.
+	if setup, _ := op.WorkflowSetup(); id == to.Key || id != "" && setup.TypeFrom != standalone.NoType {
 		r, err = op.Signal(ctx, id, request)
 	} else {
 		r, err = op.SignalRegistered(ctx, to, request)

@@ -20,26 +20,31 @@ const (
 	// queryWaiting selects the claims that wait for a signal. With the indexes that Table lists, Cosmos DB loads only
 	// the claims that are not due or have no notBefore. Storing the awaited signal removes notBefore.
 	queryWaiting = queryPeriod + " AND (c.notBefore > @due OR NOT IS_DEFINED(c.notBefore)) AND c.origin.consumer = @consumer AND c.waiting.reason = '" + claim.WaitSignal + "'"
-	queryPeriod  = queryWritten + " AND c.status = @status"
-	queryAny     = queryWritten + " AND c.origin.consumer = @consumer"
-	queryWritten = "SELECT * FROM c WHERE c._ts <= @newest AND c._ts > @oldest"
+	// queryUnfinished selects the running and failed claims with a key. The key is not indexed, so Cosmos DB loads every
+	// claim with one of these statuses.
+	queryUnfinished = queryAny + " AND (c.status = @status OR c.status = '" + string(claim.StatusFailed) + "') AND c.origin.key = @key"
+	queryPeriod     = queryWritten + " AND c.status = @status"
+	queryAny        = queryWritten + " AND c.origin.consumer = @consumer"
+	queryWritten    = "SELECT * FROM c WHERE c._ts <= @newest AND c._ts > @oldest"
 
 	searchesID = "~overdue" // ID of the item that records when each consumer's claims were last searched
 
 	// A search requests no further page once it has spent this many request units, or found this many claims.
 	maxSearchUnits = 1000
 	maxLateClaims  = 1000
+
+	forever = 100 * 365 * 24 * time.Hour
 )
 
 // lateAges divide the search for overdue claims into periods, by the age of a claim's last write. The newest
 // period comes first, so that even a search that stops at its limit finds the retries that have just become
 // overdue.
-var lateAges = []time.Duration{claim.OverdueAfter, claim.OverdueAfter + 10*time.Minute, 2 * time.Hour, 12 * time.Hour, 72 * time.Hour, 100 * 365 * 24 * time.Hour}
+var lateAges = []time.Duration{claim.OverdueAfter, claim.OverdueAfter + 10*time.Minute, 2 * time.Hour, 12 * time.Hour, 72 * time.Hour, forever}
 
 // Late searches a consumer's claims with the given status for tasks that are long overdue, and whose messages may
 // therefore be lost.
 func (f Finder) Late(ctx context.Context, consumer string, status claim.Status) (claim.Candidates, error) {
-	found, err := f.search(ctx, claimSearch{"search for overdue claims", queryLate, consumer, status, lateAges, maxLateClaims})
+	found, err := f.search(ctx, claimSearch{"search for overdue claims", queryLate, consumer, "", status, lateAges, maxLateClaims})
 	if err == nil && len(found.Claims) > 0 {
 		found.Types, err = f.d.Types().States(ctx)
 	}
@@ -50,14 +55,20 @@ func (f Finder) Late(ctx context.Context, consumer string, status claim.Status) 
 // page once it has found limit claims.
 func (f Finder) Waiting(ctx context.Context, consumer string, limit int) (claim.Candidates, error) {
 	ages := slices.Concat([]time.Duration{0}, lateAges)
-	return f.search(ctx, claimSearch{"search for tasks that wait for a signal", queryWaiting, consumer, claim.StatusInProgress, ages, limit})
+	return f.search(ctx, claimSearch{"search for tasks that wait for a signal", queryWaiting, consumer, "", claim.StatusInProgress, ages, limit})
+}
+
+// Unfinished searches a consumer's claims for the running and failed tasks with a key, whatever their message type.
+func (f Finder) Unfinished(ctx context.Context, consumer, key string) (claim.Candidates, error) {
+	ages := []time.Duration{-forever, forever} // with several periods, a write could move a claim into one that was already searched
+	return f.search(ctx, claimSearch{"search for unfinished tasks with a key", queryUnfinished, consumer, key, claim.StatusInProgress, ages, maxListEntries})
 }
 
 // HasClaims reports whether it finds any claim of the consumer. The search is limited, so false does not prove
 // that none exists.
 func (f Finder) HasClaims(ctx context.Context, consumer string) (bool, error) {
 	ages := slices.Concat([]time.Duration{0}, lateAges)
-	found, err := f.search(ctx, claimSearch{"search for a claim of the consumer", queryAny, consumer, "", ages, 1})
+	found, err := f.search(ctx, claimSearch{"search for a claim of the consumer", queryAny, consumer, "", "", ages, 1})
 	return len(found.Claims) > 0, err
 }
 
@@ -65,10 +76,10 @@ func (f Finder) HasClaims(ctx context.Context, consumer string) (bool, error) {
 // last write. The slice ages has the boundaries of the ranges. The query parameter @due is the current time
 // minus ages[0].
 type claimSearch struct {
-	name, query, consumer string
-	status                claim.Status
-	ages                  []time.Duration
-	limit                 int // the number of claims after which no further page is requested
+	name, query, consumer, key string
+	status                     claim.Status
+	ages                       []time.Duration
+	limit                      int // the number of claims after which no further page is requested
 }
 
 func (f Finder) search(ctx context.Context, s claimSearch) (found claim.Candidates, err error) {
@@ -87,7 +98,7 @@ func (f Finder) search(ctx context.Context, s claimSearch) (found claim.Candidat
 		options := &azcosmos.QueryOptions{PageSizeHint: pageSize, QueryParameters: []azcosmos.QueryParameter{
 			{Name: "@newest", Value: newest.Unix()}, {Name: "@oldest", Value: found.Now.Add(-s.ages[i]).Unix()},
 			{Name: "@due", Value: found.Now.Add(-s.ages[0]).UTC().Format(time.RFC3339)}, {Name: "@consumer", Value: s.consumer},
-			{Name: "@status", Value: string(s.status)},
+			{Name: "@status", Value: string(s.status)}, {Name: "@key", Value: s.key},
 		}}
 		for more := true; more; more = options.ContinuationToken != nil {
 			if units >= maxSearchUnits || len(found.Claims) >= s.limit {

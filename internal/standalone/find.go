@@ -42,23 +42,27 @@ type Found struct {
 // Find returns the claims and receipts that standalone workers have stored under a message key, however old they are.
 // It scans no container, but computes the possible ids. An id also depends on the message type, so Find tries
 // messageTypes, the handlers' names, and the types and key prefixes that workers have recorded (registry.Scope).
-// Failing that, it reads the key index. If a read fails, Find returns the error together with
-// what the other reads found.
+// If that finds no task, or the workers have -type-from, it also reads the key index. If a read fails, Find
+// returns the error together with what the other reads found.
 func Find(ctx context.Context, store FindStore, setups []registry.Setup, key string, messageTypes ...string) ([]Found, error) {
 	recorded, err := store.Scopes(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var claims []Found
-	consumers := map[string]bool{}            // those that may have claims
+	consumers := map[string]bool{}            // those that may have claims; true if -type-from has changed their ids
 	receipts := map[string]map[string]Found{} // by container and receipt key
 	for _, setup := range setups {
 		if !setup.Standalone() {
 			continue
 		}
+		hasHandlers := len(setup.Types) > 0 || len(setup.Projections) == 0
+		if hasHandlers {
+			consumers[setup.Consumer] = consumers[setup.Consumer] || setup.TypeFrom != ""
+		}
 		for _, candidate := range candidates(setup, recorded, key, messageTypes) {
-			if hasHandlers := len(setup.Types) > 0 || len(setup.Projections) == 0; hasHandlers && !slices.Contains(claims, candidate) {
-				claims, consumers[setup.Consumer] = append(claims, candidate), true
+			if hasHandlers && !slices.Contains(claims, candidate) {
+				claims = append(claims, candidate)
 			}
 			for _, p := range setup.Projections {
 				if receipts[p.Container] == nil {
@@ -81,8 +85,11 @@ func Find(ctx context.Context, store FindStore, setups []registry.Setup, key str
 	})
 	found := slices.DeleteFunc(claims, func(f Found) bool { return f.Claim == nil })
 	for _, consumer := range slices.Sorted(maps.Keys(consumers)) {
-		found, err = appendIndexed(ctx, store, found, consumer, key)
-		errs = append(errs, err)
+		started := slices.ContainsFunc(found, func(f Found) bool { return f.Consumer == consumer && !f.Claim.Claim.AwaitsMessage() })
+		if !started || consumers[consumer] {
+			found, err = appendIndexed(ctx, store, found, consumer, key)
+			errs = append(errs, err)
+		}
 	}
 	for _, container := range slices.Sorted(maps.Keys(receipts)) {
 		more, err := findReceipts(ctx, store, container, receipts[container])
@@ -91,11 +98,8 @@ func Find(ctx context.Context, store FindStore, setups []registry.Setup, key str
 	return found, cmp.Or(errs...)
 }
 
-// appendIndexed appends the claims that the key index lists, if no started task of the consumer has been found.
+// appendIndexed appends the claims that the key index lists, unless they have been found already.
 func appendIndexed(ctx context.Context, store FindStore, found []Found, consumer, key string) ([]Found, error) {
-	if slices.ContainsFunc(found, func(f Found) bool { return f.Consumer == consumer && !f.Claim.Claim.AwaitsMessage() }) {
-		return found, nil
-	}
 	entries, err := store.KeyEntries(ctx, consumer, key)
 	for _, e := range entries {
 		if slices.ContainsFunc(found, func(f Found) bool { return f.Claim.Claim.ID == e.ClaimID }) {

@@ -93,9 +93,9 @@ func TestFind_ClaimsAndReceiptsOfEverySourceWithoutAScan(t *testing.T) {
 				requests, units = requests+1, units+e.Charge
 			}
 		}
-		// The expected requests read the recorded message types, nine possible claim ids and the container's settings,
-		// and query each partition.
-		if t.Logf("%d requests, %.1f RU", requests, units); requests > 13 || units > 16 {
+		// The expected requests read the recorded message types, nine possible claim ids, the key index of the consumer
+		// with -type-from and the container's settings, and query each partition.
+		if t.Logf("%d requests, %.1f RU", requests, units); requests != 14 || units > 17 {
 			t.Errorf("the search took %d requests and %.1f RU", requests, units)
 		}
 	})

@@ -64,6 +64,8 @@ type Claims interface {
 	Message(ctx context.Context, id string) ([]byte, error)
 	// KeyEntries reads the index entries that map a message's key to its claims, from the primary replica.
 	KeyEntries(ctx context.Context, consumer, key string) ([]claim.KeyEntry, error)
+	// IndexKey adds an entry to that index, which retains it for at least the given time.
+	IndexKey(ctx context.Context, consumer, key string, entry claim.KeyEntry, retention time.Duration) error
 	// RequireFormat returns an error that names the feature if the database's format version is below required.
 	RequireFormat(ctx context.Context, required int, feature string) error
 }
@@ -78,6 +80,8 @@ type Records interface {
 	Late(ctx context.Context, consumer string, status claim.Status) (claim.Candidates, error)
 	// Waiting searches for a consumer's claims whose workflows are still waiting for a signal. limit is approximate.
 	Waiting(ctx context.Context, consumer string, limit int) (claim.Candidates, error)
+	// Unfinished searches for a consumer's running and failed tasks that have a key.
+	Unfinished(ctx context.Context, consumer, key string) (claim.Candidates, error)
 }
 
 // QueueError is a failure to read the dead letters of an entity, or to send to it.

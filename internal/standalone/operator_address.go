@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
-	"oneeffect/internal/delivery"
 	"oneeffect/internal/message"
 	"oneeffect/internal/registry"
 	"oneeffect/internal/wire"
@@ -25,8 +24,16 @@ type Address struct {
 // SignalKey sends a signal to the workflow whose message has the given key and type. If the task has no claim yet,
 // the signal is stored until the message arrives (claim/C29). setup describes how the workers read messages.
 func (o *Operator) SignalKey(ctx context.Context, setup registry.Setup, to Address, r SignalRequest) (wire.SignalReceipt, error) {
-	l := o.locate(setup, to)
-	return o.signal(ctx, r, to.Key, func() (claim.Stored, error) { return l.find(ctx) })
+	return o.locate(setup, to).signal(ctx, r)
+}
+
+// signal sends a signal to the task at the address.
+func (l *locator) signal(ctx context.Context, r SignalRequest) (wire.SignalReceipt, error) {
+	receipt, err := l.Operator.signal(ctx, r, l)
+	if e, _ := errors.AsType[SignalError](err); e.overtaken { // another task may have the same address
+		return l.Operator.signal(ctx, r, l)
+	}
+	return receipt, err
 }
 
 // SignalRegistered signals the workflow at an address, using the settings that the source's workers have registered.
@@ -44,8 +51,15 @@ func (o *Operator) HasStarted(ctx context.Context, to Address) (bool, error) {
 	if setup.TypeFrom == "" {
 		return false, nil
 	}
-	tasks, err := o.locate(setup, to).startedTasks(ctx)
-	return len(tasks) > 0, err
+	l := o.locate(setup, to)
+	if _, err := l.receiver(ctx, ""); err != nil {
+		return false, err
+	}
+	found, err := l.withKey(ctx)
+	if err == nil {
+		found, _, err = l.identify(ctx, found)
+	}
+	return len(found) > 0, err
 }
 
 // WorkflowSetup returns the newest setup that a worker of the source has registered, extended with the handlers of
@@ -72,40 +86,10 @@ type locator struct {
 	setup       registry.Setup
 	to          Address
 	messageType string // the message type from which the workers' current settings derive the claim id
-}
+	presentID   string
 
-// find returns the task's claim. It tries the present id first, and then former ids. If no claim exists, it
-// returns a new claim that is not stored yet.
-func (l *locator) find(ctx context.Context) (claim.Stored, error) {
-	if strings.TrimSpace(l.to.Key) == "" {
-		return claim.Stored{}, l.reject("the key is empty: pass the key of the task's message")
-	}
-	present, err := l.Claim(ctx, l.messageType, l.to.Key)
-	if !errors.Is(err, message.ErrNotFound) && !present.Claim.AwaitsMessage() {
-		return present, err
-	}
-	if l.messageType == "" && l.setup.TypeFrom != NoType {
-		return present, l.reject("its message type is required: pass it or, if the messages have none, run the workers with -type-from none")
-	}
-	tasks, err := l.startedTasks(ctx)
-	if err != nil {
-		return present, err
-	}
-	if i := slices.IndexFunc(tasks, func(f Found) bool { return f.Type == l.to.MessageType && f.Key == l.to.Key }); i >= 0 {
-		tasks = tasks[i : i+1]
-	}
-	if unfinished := slices.DeleteFunc(slices.Clone(tasks), func(f Found) bool { return f.Claim.Claim.Status == claim.StatusCompleted }); len(unfinished) > 0 {
-		tasks = unfinished
-	}
-	switch {
-	case len(tasks) > 1:
-		return present, l.reject("%d tasks have this key: pass the message type and the full key of one, which taskctl find shows", len(tasks))
-	case len(tasks) == 1:
-		return l.moveSignals(ctx, l.presentID(tasks[0].Key), tasks[0].Claim.Claim.ID) // so that the new signal cannot overtake earlier ones
-	case present.Claim.AwaitsMessage():
-		return present, nil
-	}
-	return l.newClaim(ctx)
+	present *claim.Stored    // the claim with presentID when it was last read, or nil
+	entries []claim.KeyEntry // the key index when it was last read
 }
 
 func (o *Operator) locate(setup registry.Setup, to Address) *locator {
@@ -113,81 +97,138 @@ func (o *Operator) locate(setup registry.Setup, to Address) *locator {
 	if l.setup.Projections = nil; setup.TypeFrom == NoType {
 		l.messageType = ""
 	}
+	l.presentID = ClaimID(o.ConsumerName(), l.messageType, to.Key)
 	return l
 }
 
-func (l *locator) presentID(key string) string { return ClaimID(l.ConsumerName(), l.messageType, key) }
-
-// startedTasks returns the claims of started tasks that have the key and message type to which a signal is sent.
-// It combines two searches. The index of business keys lists the claims under former ids, which would miss a signal
-// stored under the present id. Find adds finished tasks, and events whose key the caller gave without the event's
-// source as a prefix.
-func (l *locator) startedTasks(ctx context.Context) (tasks []Found, _ error) {
-	entries, err := l.Claims.KeyEntries(ctx, l.ConsumerName(), l.to.Key)
+// find returns the claim that gets the signal with the given id. In order of precedence, that is:
+//
+//  1. the started task that already has the signal,
+//  2. the started task with the present id,
+//  3. a task with a former id,
+//  4. a placeholder, which may not be stored yet.
+func (l *locator) find(ctx context.Context, signalID string) (none claim.Stored, _ error) {
+	if strings.TrimSpace(l.to.Key) == "" {
+		return none, l.reject("the key is empty: pass the key of the task's message")
+	}
+	switch receiver, err := l.receiver(ctx, signalID); {
+	case err != nil:
+		return none, err
+	case receiver != nil:
+		return *receiver, nil
+	case l.presentStarted():
+		return *l.present, nil
+	case l.present == nil && l.messageType == "" && l.setup.TypeFrom != NoType:
+		return none, l.reject("its message type is required: pass it or, if the messages have none, run the workers with -type-from none")
+	}
+	found, err := l.withKey(ctx)
 	if err != nil {
-		return nil, err
+		return none, err
 	}
-	found, err := Find(ctx, l.Records, []registry.Setup{l.setup}, l.to.Key, append(l.handlersOf(l.messageType), l.to.MessageType)...)
-	if err != nil {
-		return nil, err
+	switch key, err := l.fullKey(ctx, found); {
+	case err != nil:
+		return none, err
+	case key != l.to.Key:
+		*l = *l.locate(l.setup, Address{Key: key, MessageType: l.to.MessageType})
+		return l.find(ctx, signalID)
 	}
-	for _, e := range entries {
-		stored, err := l.manager().StoredOnPrimary(ctx, e.ClaimID)
-		if err != nil {
-			return nil, err
-		}
-		found = slices.DeleteFunc(found, func(f Found) bool { return f.Claim.Claim.ID == e.ClaimID }) // Find may have read a lagging replica
-		if stored != nil {
-			found = append(found, Found{Type: stored.Claim.Origin.Type, Key: l.to.Key, Claim: stored})
-		}
+	switch task, err := l.formerTask(ctx, slices.DeleteFunc(found, func(f Found) bool { return f.Key != l.to.Key })); {
+	case err != nil:
+		return none, err
+	case task != nil:
+		return l.prepare(ctx, &task.Claim, signalID)
+	case l.present != nil:
+		return *l.present, nil
 	}
-	for _, f := range found {
-		if is, err := l.isTask(ctx, f, entries); err != nil {
-			return nil, err
-		} else if is {
-			tasks = append(tasks, f)
-		}
-	}
-	return tasks, nil
+	return l.newClaim(ctx)
 }
 
-// isTask reports whether f, a claim with the requested key, also has the requested message type. Comparing the types
-// is not enough: a claim that was created before -type-from was set records the type as it was derived then.
-func (l *locator) isTask(ctx context.Context, f Found, entries []claim.KeyEntry) (bool, error) {
-	c := &f.Claim.Claim
+// receiver reads the claim with the present id and the key index. It returns the started task at the address that
+// already has the signal with the given id, or nil.
+func (l *locator) receiver(ctx context.Context, signalID string) (_ *claim.Stored, err error) {
+	present, err := l.Claims.Record(l.presentID).Read(ctx)
+	if l.present = &present; errors.Is(err, message.ErrNotFound) || err == nil && !l.presentStarted() {
+		l.present, err = l.manager().StoredOnPrimary(ctx, l.presentID)
+	}
 	switch {
-	case c.AwaitsMessage():
-		return false, nil
-	case f.Type == l.messageType, l.setup.TypeFrom == NoType, slices.Contains(entries, claim.KeyEntry{TaskID: l.presentID(f.Key), ClaimID: c.ID}):
-		return true, nil
-	case l.setup.TypeFrom == "" && f.Type == "" && c.Workflow != nil && !c.Stopped():
-		return false, fmt.Errorf("cannot signal task %q: the workflow with this key has no message type: omit the type, and use the workers' -type-from", storable(l.to.Key))
-	case l.setup.TypeFrom == "":
-		return false, nil
+	case err != nil:
+		return nil, err
+	case l.presentStarted() && l.present.Claim.FindSignal(signalID) != nil:
+		return l.present, nil
+	case l.presentStarted() && l.setup.TypeFrom == "":
+		return nil, nil
 	}
-	if messageType, err := l.typeOfStored(ctx, c); !errors.Is(err, message.ErrNotFound) {
-		return messageType == l.messageType, err
+	// Read the index second: a task is listed there before a signal leaves the placeholder for it.
+	if l.entries, err = l.Claims.KeyEntries(ctx, l.ConsumerName(), l.to.Key); err != nil {
+		return nil, err
 	}
-	if c.Status == claim.StatusInProgress {
-		return false, nil // it needs no wake-up: if the signal is meant for it, its next delivery fetches the signal
+	for _, e := range l.entries {
+		if !e.IsFormerOf(l.presentID) {
+			continue
+		}
+		switch task, err := l.manager().StoredOnPrimary(ctx, e.ClaimID); {
+		case err != nil:
+			return nil, err
+		case task == nil || task.Claim.FindSignal(signalID) == nil:
+		case l.present != nil && l.present.Claim.FindSignal(signalID) != nil:
+			return task, l.manager().WithdrawSignal(ctx, l.presentID, signalID) // so that no other task gets it too
+		default:
+			return task, nil
+		}
 	}
-	// The handler identifies a stopped task, unless one handler runs every type.
-	return slices.Contains(l.handlersOf(l.messageType), c.TaskType) && (f.Type == "" || l.setup.Type == ""), nil
+	return nil, nil
 }
 
-// typeOfStored returns the type that -type-from gives the message that a workflow stored for its last wait, or "".
-// The error is message.ErrNotFound if no message is stored.
-func (l *locator) typeOfStored(ctx context.Context, c *claim.Claim) (string, error) {
-	stored, err := l.lastStoredMessage(ctx, c)
-	if err != nil {
-		return "", err
+func (l *locator) presentStarted() bool { return l.present != nil && !l.present.Claim.AwaitsMessage() }
+
+// indexed reports whether the key index lists a claim under the address.
+func (l *locator) indexed(claimID string) bool {
+	return slices.Contains(l.entries, claim.KeyEntry{TaskID: l.presentID, ClaimID: claimID})
+}
+
+// fullKey returns the key of the tasks at the address. It is longer than the address's key if the caller has named an
+// event without its source. found has the claims with that key.
+func (l *locator) fullKey(ctx context.Context, found []Found) (string, error) {
+	if !slices.ContainsFunc(found, func(f Found) bool { return f.Key != l.to.Key }) {
+		return l.to.Key, nil
 	}
-	reader, err := readerOf(l.setup, []string{c.TaskType})
-	if err != nil {
-		return "", err
+	tasks, _, err := l.identify(ctx, found)
+	if unfinished := slices.DeleteFunc(slices.Clone(tasks), func(f Found) bool { return f.Claim.Claim.Status == claim.StatusCompleted }); len(unfinished) > 0 {
+		tasks = unfinished
 	}
-	m, err := reader.read(ctx, delivery.Delivery{Metadata: stored.Metadata, CorrelationID: stored.CorrelationID, Body: stored.Body}) // m is zero if the message has no type
-	return m.messageType, faultOnly(err)
+	switch {
+	case err != nil || len(tasks) == 0 || slices.ContainsFunc(tasks, func(f Found) bool { return f.Key == l.to.Key }):
+		return l.to.Key, err
+	case slices.ContainsFunc(tasks, func(f Found) bool { return f.Key != tasks[0].Key }):
+		return "", l.reject("%d tasks have this key: pass the full key of one, which taskctl find shows", len(tasks))
+	}
+	return tasks[0].Key, nil
+}
+
+// currentClaim reads a claim from the primary replica, or returns message.ErrNotFound.
+func (o *Operator) currentClaim(ctx context.Context, id string) (claim.Stored, error) {
+	switch stored, err := o.manager().StoredOnPrimary(ctx, id); {
+	case err != nil:
+		return claim.Stored{}, err
+	case stored == nil:
+		return claim.Stored{}, fmt.Errorf("read claim %s: %w", id, message.ErrNotFound)
+	default:
+		return *stored, nil
+	}
+}
+
+// forward is called after a signal was stored in a placeholder, and returns the claim that has the signal now. A worker
+// may have just continued the task under a former id, and missed the signal. That worker has written the key index first.
+func (l *locator) forward(ctx context.Context, placeholder *claim.Claim, signalID string) (*claim.Claim, error) {
+	entries, err := l.Claims.KeyEntries(ctx, l.ConsumerName(), l.to.Key)
+	if !slices.ContainsFunc(entries, func(e claim.KeyEntry) bool { return e.IsFormerOf(l.presentID) }) {
+		return placeholder, err
+	}
+	task, err := l.find(ctx, signalID)
+	if err == nil && task.Claim.FindSignal(signalID) == nil {
+		err = errors.New("the task has just finished, or has no room for it")
+	}
+	return &task.Claim, err
 }
 
 // handlersOf returns the names under which a handler for messageType may be registered, in order of precedence.
@@ -218,7 +259,7 @@ func (l *locator) newClaim(ctx context.Context) (none claim.Stored, _ error) {
 		}
 	}
 	origin := &claim.Origin{Consumer: l.ConsumerName(), Type: storable(l.messageType), Key: storable(l.to.Key)}
-	c := claim.Claim{ID: l.presentID(l.to.Key), TaskType: storable(name), Origin: origin, Status: claim.StatusInProgress, Run: 1}
+	c := claim.Claim{ID: l.presentID, TaskType: storable(name), Origin: origin, Status: claim.StatusInProgress, Run: 1}
 	return claim.Stored{Claim: c, WrittenAt: time.Now().UTC().Truncate(time.Second)}, nil
 }
 

@@ -1,7 +1,6 @@
 package standalone
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,6 +36,8 @@ type SignalError struct {
 	Temporary  bool   // the task may accept the signal after a replay, or after Workflow.Continue has made room
 	Incomplete bool   // the signal may still take effect; repeat the request with the same key
 	State      string // set if the signal was stored but its wake-up was not sent: the text of Err without the underlying cause
+
+	overtaken bool // the task finished, or ran out of room, after it was chosen
 }
 
 func (e SignalError) Error() string { return e.Err.Error() }
@@ -46,18 +47,49 @@ func (e SignalError) Unwrap() error { return e.Err }
 // (claim/C17). The result has Repeated set if the claim already had a signal with the same name and idempotency key,
 // even if the task has finished since.
 func (o *Operator) Signal(ctx context.Context, claimID string, r SignalRequest) (wire.SignalReceipt, error) {
-	return o.signal(ctx, r, "", func() (claim.Stored, error) {
-		read, err := o.Claims.Record(claimID).Read(ctx)
-		if origin := read.Claim.Origin; errors.Is(err, message.ErrNotFound) || err == nil && (origin == nil || origin.Consumer != o.ConsumerName()) {
-			return read, cannotSignal(claimID, fmt.Errorf("consumer %q has no such claim: check the source, and that the message has run", o.ConsumerName()))
-		}
-		return read, err
-	})
+	return o.signal(ctx, r, &claimAddress{Operator: o, id: claimID})
 }
 
-// signal sends a signal to the claim that find returns, which need not be stored yet.
-// key is the task's business key, or "" for the one that the claim records.
-func (o *Operator) signal(ctx context.Context, r SignalRequest, key string, find func() (claim.Stored, error)) (wire.SignalReceipt, error) {
+// recipient finds the claim that gets a signal.
+type recipient interface {
+	// find returns the claim for the signal with the given id. A placeholder need not be stored yet.
+	find(ctx context.Context, signalID string) (claim.Stored, error)
+	// forward is called after the signal was stored in a placeholder, and returns the claim that has it now.
+	forward(ctx context.Context, placeholder *claim.Claim, signalID string) (*claim.Claim, error)
+}
+
+// claimAddress is the recipient that a claim id names.
+type claimAddress struct {
+	*Operator
+	id string
+}
+
+func (a *claimAddress) find(ctx context.Context, signalID string) (claim.Stored, error) {
+	read, err := a.Claims.Record(a.id).Read(ctx)
+	if origin := read.Claim.Origin; errors.Is(err, message.ErrNotFound) || err == nil && (origin == nil || origin.Consumer != a.ConsumerName()) {
+		return read, cannotSignal(a.id, fmt.Errorf("consumer %q has no such claim: check the source, and that the message has run", a.ConsumerName()))
+	}
+	if read.Claim.AwaitsMessage() {
+		return a.locatorOf(&read.Claim).find(ctx, signalID)
+	}
+	return read, err
+}
+
+func (a *claimAddress) forward(ctx context.Context, placeholder *claim.Claim, signalID string) (*claim.Claim, error) {
+	return a.locatorOf(placeholder).forward(ctx, placeholder, signalID)
+}
+
+// locatorOf returns a locator for the address at which a placeholder has received its signals.
+func (o *Operator) locatorOf(placeholder *claim.Claim) *locator {
+	setup, _ := o.WorkflowSetup()
+	setup.Consumer = o.ConsumerName()
+	l := o.locate(setup, Address{Key: placeholder.Origin.Key, MessageType: placeholder.Origin.Type})
+	l.presentID = placeholder.ID
+	return l
+}
+
+// signal stores a signal in its recipient's claim, and sends a wake-up if the workflow needs one.
+func (o *Operator) signal(ctx context.Context, r SignalRequest, to recipient) (wire.SignalReceipt, error) {
 	s, err := journal.NewSignal(r.Name, r.Value, r.Key, o.Name)
 	if err != nil {
 		return wire.SignalReceipt{}, SignalError{Err: err}
@@ -65,7 +97,7 @@ func (o *Operator) signal(ctx context.Context, r SignalRequest, key string, find
 	if err := o.Claims.RequireFormat(ctx, claim.SignalFormat, claim.SignalFeature); err != nil {
 		return wire.SignalReceipt{}, err
 	}
-	read, err := find()
+	read, err := to.find(ctx, s.ID)
 	if err != nil {
 		return wire.SignalReceipt{}, err
 	}
@@ -82,7 +114,7 @@ func (o *Operator) signal(ctx context.Context, r SignalRequest, key string, find
 		}
 	}
 	if c.AwaitsMessage() {
-		if c, err = o.forward(ctx, c, cmp.Or(key, c.Origin.Key), s); err != nil {
+		if c, err = to.forward(ctx, c, s.ID); err != nil {
 			return wire.SignalReceipt{}, SignalError{Err: fmt.Errorf("the signal may not have reached its task: %w", err), Incomplete: true}
 		}
 		warning = c.SignalWarning(s)
@@ -161,7 +193,9 @@ func (o *Operator) storeSignal(ctx context.Context, c *claim.Claim, s journal.Si
 	case err != nil:
 		return nil, SignalError{Err: fmt.Errorf("the signal may still take effect: %w", err), Incomplete: true}
 	case next.FindSignal(s.ID) == nil: // the task has just finished, or has no room for another signal
-		return nil, refusedBy(next, next.AcceptsSignal(task, s))
+		e := refusedBy(next, next.AcceptsSignal(task, s))
+		e.overtaken = true
+		return nil, e
 	}
 	return next, nil
 }
@@ -171,7 +205,7 @@ func (o *Operator) manager() *claim.Manager {
 }
 
 // refusedBy returns the error for a signal that claim c cannot accept in its current state.
-func refusedBy(c *claim.Claim, why error) error {
+func refusedBy(c *claim.Claim, why error) SignalError {
 	e := cannotSignal(c.Origin.Key, why)
 	e.Temporary = !c.Stopped() && (c.AwaitsMessage() || c.Workflow != nil && c.Workflow.Undoing == "" && !c.FunctionFailed())
 	return e

@@ -20,26 +20,22 @@ type Former struct {
 }
 
 // findFormer switches the task to an id that an earlier release or configuration derived from its message, if a
-// claim exists under that id. Signals that are stored under the task's other ids are then copied to the chosen
+// claim exists under that id. Signals that are stored under the task's other ids are then moved to the chosen
 // claim (claim/C29, claim/C30).
 func (a *attempt) findFormer(ctx context.Context) error {
-	var early []*claim.Stored
+	var early []string
 	own, err := a.chooseID(ctx, func(ctx context.Context, id string) (*claim.Claim, error) {
-		stored, err := a.Claims.StoredOnPrimary(ctx, id)
-		if stored == nil {
-			return nil, err
+		c, err := a.Claims.ReadPrimary(ctx, id)
+		if c.AwaitsMessage() {
+			early = append(early, id)
 		}
-		if stored.Claim.AwaitsMessage() {
-			early = append(early, stored)
-		}
-		return &stored.Claim, nil
+		return c, err
 	})
 	if err != nil || !own {
 		return err
 	}
-	task := claim.Execution{ID: a.task.ExecutionID, TaskType: a.task.Type, Origin: a.task.Origin, Run: 1}
-	for _, c := range early {
-		if err := a.Claims.MoveSignals(ctx, task, c); err != nil {
+	for _, id := range early {
+		if err := a.Claims.MoveSignals(ctx, id, a.task.ExecutionID); err != nil {
 			return err
 		}
 	}
@@ -62,7 +58,7 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 		// Write the index entry before the read below. In the other order, a signal that is stored between the read and the
 		// write would be missed.
 		if own && a.handler != nil && a.handler.Workflow != nil {
-			if err := a.indexKey(ctx, former.ID, message.TaskLifetime); err != nil {
+			if err := a.indexKey(ctx, former.ID, claim.EarlyRetention); err != nil {
 				return false, err
 			}
 		}

@@ -148,8 +148,11 @@
 // Setting -type-from changes the ids of claims. A claim that already exists keeps its former id.
 // This search runs worker.Worker.Handle and standalone.Operator.SignalKey, and tries every order of their
 // requests. A workflow has started before -type-from was set, and is sleeping or waiting. Two signals are
-// sent, one after the other. No message type is recorded. With -deep, the worker may crash before any request.
+// sent, one after the other. No message type is recorded. The worker may crash before any request.
+// Without -deep, a sleeping workflow gets the first signal before the search starts.
 // In the end the claim has both signals in order, and the workflow has read them or has a wake-up (claim/C30).
+// A second search starts with both signals in a placeholder. Two workers then continue or start two tasks with
+// that address, and one of them may crash. Exactly one task gets the signals, even if they are sent again.
 //
 // `make model` explores more than `go test` does.
 package model

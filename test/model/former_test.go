@@ -28,13 +28,27 @@ var formerSetup = registry.Setup{
 
 var formerMessage = delivery.Dead{Metadata: delivery.Metadata{Subject: "order 7"}, Body: []byte(`{"id":"7","kind":"order"}`)}
 
+var formerSignals = []string{"first", "second"}
+
+const twinSubject, resendSubject = "order 7 again", "order 7 later"
+
 // formerCase configures one search in which a workflow's claim has a former id: the id from before -type-from was set.
 type formerCase struct {
 	sleeps bool // the workflow sleeps before it waits, and its timer is due
 
+	// early is how many of the two signals are sent before the search starts.
+	early int
+	// If rival is set, the worker competes with another one instead of with the sender. That worker handles a duplicate
+	// of the message with this Subject. With twinSubject, its task has also started before -type-from was set.
+	rival string
+	// crashes lets the first worker crash before any request.
+	crashes bool
+
 	// The key index maps a message's key to its claims. Each of these mutants skips one access to it: a write by the
 	// worker, or the second read by the signal's sender.
 	noIndexOnWait, noIndexOnDelivery, noSecondRead bool
+
+	noMovingTo bool // this mutant does not store the target of a move in the placeholder
 }
 
 // formerWorld is the stored state that the worker and the sender of the signals share.
@@ -107,8 +121,8 @@ func (p *formerProcess) KeyEntries(context.Context, string, string) (entries []c
 	return entries, err
 }
 
-func (p *formerProcess) indexKey(_ context.Context, _, _ string, e claim.KeyEntry, retention time.Duration) error {
-	if onDelivery := retention == message.TaskLifetime; onDelivery && p.noIndexOnDelivery || !onDelivery && p.noIndexOnWait || slices.Contains(p.entries, e) {
+func (p *formerProcess) IndexKey(_ context.Context, _, _ string, e claim.KeyEntry, retention time.Duration) error {
+	if onDelivery := retention == claim.EarlyRetention; onDelivery && p.noIndexOnDelivery || !onDelivery && p.noIndexOnWait || slices.Contains(p.entries, e) {
 		return nil
 	}
 	return p.request(func() string {
@@ -146,7 +160,7 @@ func (r formerRecord) Delete(_ context.Context, unchanged claim.ETag) (conflict 
 }
 
 func (r formerRecord) Exists(ctx context.Context) (bool, error) {
-	if r.claims[r.id].Claim.Fence > 0 { // a started claim is never deleted, so the order of this request does not matter
+	if r.claims[r.id].ETag != "" { // a read follows, so this request needs no turn of its own
 		return true, nil
 	}
 	_, err := r.Read(ctx)
@@ -165,6 +179,9 @@ func (r formerRecord) Replace(_ context.Context, c claim.Claim, unchanged claim.
 }
 
 func (r formerRecord) write(c claim.Claim, unchanged claim.ETag, conflict error) (etag claim.ETag, err error) {
+	if r.noMovingTo {
+		c.MovingTo = ""
+	}
 	err = r.request(func() string {
 		if r.claims[r.id].ETag == unchanged {
 			etag = unchanged + claim.ETag(strconv.Itoa(len(c.Signals)))
@@ -188,6 +205,9 @@ func (noRecords) Scopes(context.Context) ([]registry.Scope, error) { return nil,
 func (noRecords) KeyEntries(context.Context, string, string) ([]claim.KeyEntry, error) {
 	return nil, nil
 }
+func (noRecords) Unfinished(context.Context, string, string) (claim.Candidates, error) {
+	return claim.Candidates{}, nil
+}
 func (noRecords) Claim(context.Context, string) (claim.Stored, error) {
 	return claim.Stored{}, message.ErrNotFound
 }
@@ -196,13 +216,13 @@ func (w *formerWorld) function(ask handler.Ask, _ handler.Call) (handler.Outcome
 	if w.sleeps {
 		ask(handler.Request{Kind: handler.AskSleep, Step: handler.Step{Name: "pause"}, Wait: time.Hour})
 	}
-	for _, name := range []string{"first", "second"} {
+	for _, name := range formerSignals {
 		ask(handler.Request{Kind: handler.AskSignal, Step: handler.Step{Name: name}, Wait: 24 * time.Hour, Read: func(message.StepResult) error { return nil }})
 	}
 	return outcomes[succeeded], nil
 }
 
-func (p *formerProcess) deliver(typeFrom string) {
+func (p *formerProcess) deliver(subject, typeFrom string) {
 	s := formerSetup
 	consumer, err := standalone.NewConsumer(standalone.Options{Format: s.Format, Key: s.Key, Type: s.Type, TypeFrom: typeFrom, Consumer: s.Consumer}, []string{s.Type})
 	if err != nil {
@@ -213,82 +233,118 @@ func (p *formerProcess) deliver(typeFrom string) {
 		Decode: consumer.Decode, Claims: &claim.Manager{Store: p, Timeout: time.Minute, Policy: flowPolicy},
 		Handlers:  map[string]*handler.Handler{s.Type: {Workflow: p.function, Retry: handler.RetryPolicy{Attempts: 3, BackoffMax: time.Second}}},
 		KeyMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
-		StoreMessage: func(context.Context, string, []byte, time.Duration) error { return nil }, IndexKey: p.indexKey,
+		StoreMessage: func(context.Context, string, []byte, time.Duration) error { return nil }, IndexKey: p.IndexKey,
 	}
 	d := delivery.Delivery{Metadata: formerMessage.Metadata, Body: formerMessage.Body, Count: 2, Message: p, LockedAt: time.Now(), Received: time.Now()}
-	d.OriginalEnqueuedAt = time.Now()
+	d.Subject, d.OriginalEnqueuedAt = subject, time.Now()
 	w.Handle(p.t.Context(), d)
 }
 
-func (p *formerProcess) sendSignals() {
+func (p *formerProcess) sendSignals(names []string) {
 	o := &standalone.Operator{Source: standalone.Source{Queue: "q"}, Bus: p, Claims: p, Records: noRecords{}, Timeout: time.Minute}
-	for _, name := range []string{"first", "second"} {
-		p.indexReads = 0
+	for _, name := range names {
+		p.indexReads, p.responses = 0, name // what the sender has observed for the first signal does not affect the second
 		if _, err := o.SignalKey(p.t.Context(), formerSetup, standalone.Address{Key: "7", MessageType: "order"}, standalone.SignalRequest{Name: name, Key: name}); err != nil {
 			p.t.Error(err)
 		}
 	}
 }
 
-// formerMove is an event that the test can make happen next: a request by the worker or by the signal's sender, or
+// formerMove is an event that the test can make happen next: a request by the worker or by the other process, or
 // the worker's crash.
 type formerMove int
 
 const (
 	workerRequests formerMove = iota
-	senderRequests
+	otherRequests
 	workerCrashes
 )
 
-// play runs the worker and the sender of signals until both finish, and returns the violated rule or "". At each
-// step, choose picks which of the possible moves happens next.
+// play runs the worker and another process until both finish, and returns the violated rule or "". The other process
+// is the sender of the signals, or the rival's worker. At each step, choose picks which of the possible moves happens next.
 func (c formerCase) play(t *testing.T, choose func(state string, moves []formerMove) formerMove) string {
 	w := &formerWorld{formerCase: c, t: t, claims: map[string]claim.Stored{}}
-	alone := &formerProcess{formerWorld: w}
-	alone.deliver("")
+	alone, compete := &formerProcess{formerWorld: w}, func(p *formerProcess) { p.sendSignals(formerSignals[c.early:]) }
+	alone.deliver(formerMessage.Subject, "")
+	if c.rival == twinSubject {
+		alone.deliver(twinSubject, "")
+	}
 	time.Sleep(time.Hour + time.Minute)
+	alone.sendSignals(formerSignals[:c.early])
+	if c.rival != "" {
+		compete = func(p *formerProcess) { p.deliver(c.rival, formerSetup.TypeFrom) }
+	}
 
 	receiver := w.start(func(p *formerProcess) {
 		if c.sleeps {
-			p.deliver(formerSetup.TypeFrom)
+			p.deliver(formerMessage.Subject, formerSetup.TypeFrom)
 		}
 	})
-	sender := w.start((*formerProcess).sendSignals)
-	for !receiver.done || !sender.done {
+	other := w.start(compete)
+	for !receiver.done || !other.done {
 		var moves []formerMove
-		if !sender.done {
-			moves = append(moves, senderRequests)
+		if !other.done {
+			moves = append(moves, otherRequests)
 		}
 		if !receiver.done {
 			moves = append(moves, workerRequests)
 		}
-		if !receiver.done && *deep {
+		if !receiver.done && c.crashes {
 			moves = append(moves, workerCrashes)
 		}
-		move, p := choose(fmt.Sprint(receiver.responses, receiver.crashed, sender.responses), moves), receiver
-		if move == senderRequests {
-			p = sender
+		move, p := choose(fmt.Sprint(w.state(), receiver.responses, receiver.crashed, other.responses, other.done), moves), receiver
+		if move == otherRequests {
+			p = other
 		}
 		p.proceed <- move != workerCrashes
 		<-p.paused
 	}
 	if receiver.crashed { // Service Bus delivers the message again
 		time.Sleep(time.Hour)
-		alone.deliver(formerSetup.TypeFrom)
+		alone.deliver(formerMessage.Subject, formerSetup.TypeFrom)
 	}
+	if c.rival != "" {
+		alone.sendSignals(formerSignals) // repeats must change nothing
+	}
+	return w.violation()
+}
 
-	switch stored := w.claims[standalone.ClaimID("q", formerMessage.Subject, "7")].Claim; {
-	case len(stored.Signals) != 2 || stored.Signals[0].Name != "first":
-		return fmt.Sprintf("the claim has the signals %v", stored.Signals)
-	case len(w.claims) > 1:
-		return "the signals also remain under the present id"
-	case stored.Status != claim.StatusCompleted && !w.woken:
+// state summarises what is stored.
+func (w *formerWorld) state() string {
+	claims := map[string]string{} // fmt prints a map in the order of its keys
+	for id, stored := range w.claims {
+		c := &stored.Claim
+		claims[id] = fmt.Sprint(stored.ETag, c.Status, c.Released, c.MovingTo)
+		for _, s := range c.Signals {
+			claims[id] += s.Name
+		}
+	}
+	return fmt.Sprint(claims, w.entries, w.woken)
+}
+
+// violation returns the rule that the final state breaks, or "".
+func (w *formerWorld) violation() string {
+	var receivers []claim.Claim
+	for _, stored := range w.claims {
+		if stored.Claim.AwaitsMessage() {
+			return "the signals remain in a placeholder"
+		}
+		if len(stored.Claim.Signals) > 0 {
+			receivers = append(receivers, stored.Claim)
+		}
+	}
+	switch {
+	case len(receivers) != 1:
+		return fmt.Sprintf("%d tasks have signals", len(receivers))
+	case len(receivers[0].Signals) != 2 || receivers[0].Signals[0].Name != "first":
+		return fmt.Sprintf("the claim has the signals %v", receivers[0].Signals)
+	case receivers[0].Status != claim.StatusCompleted && !w.woken && receivers[0].ID != standalone.ClaimID("q", "order", "7"): // a new task sleeps first
 		return "the workflow has no wake-up"
 	}
 	return ""
 }
 
-// search tries every order of the worker's and the signal sender's requests, and stops at the first violation.
+// search tries every order of the two processes' requests, and stops at the first violation.
 func (c formerCase) search(t *testing.T) (states int, violation string) {
 	seen := map[string]bool{}
 	for queue := [][]formerMove{nil}; len(queue) > 0 && violation == "" && !t.Failed(); queue = queue[1:] {
@@ -316,7 +372,11 @@ func (c formerCase) search(t *testing.T) (states int, violation string) {
 
 // A signal reaches a workflow whose claim still has its id from before -type-from was set (claim/C30).
 func TestFormerID_SignalsReachTheWorkflowInOrder(t *testing.T) {
-	for _, c := range []formerCase{{}, {sleeps: true}} {
+	cases := []formerCase{{}, {sleeps: true, early: 1, crashes: *deep}}
+	if *deep {
+		cases = append(cases, formerCase{sleeps: true, crashes: true})
+	}
+	for _, c := range cases {
 		states, violation := c.search(t)
 		if t.Logf("%+v: %d states", c, states); violation != "" {
 			t.Errorf("%+v: %s", c, violation)
@@ -324,8 +384,21 @@ func TestFormerID_SignalsReachTheWorkflowInOrder(t *testing.T) {
 	}
 }
 
+// If two tasks have one address, exactly one of them gets the signals that were stored during their sleep (claim/C30).
+func TestFormerID_OneOfTwoTasksGetsTheSignals(t *testing.T) {
+	for _, rival := range []string{twinSubject, resendSubject} {
+		states, violation := formerCase{sleeps: true, early: 2, rival: rival, crashes: *deep || rival == resendSubject}.search(t)
+		if t.Logf("%s: %d states", rival, states); violation != "" {
+			t.Errorf("%s: %s", rival, violation)
+		}
+	}
+}
+
 func TestFormerID_SearchCatchesMutants(t *testing.T) {
-	for _, c := range []formerCase{{noIndexOnWait: true}, {sleeps: true, noIndexOnDelivery: true}, {sleeps: true, noSecondRead: true}} {
+	for _, c := range []formerCase{
+		{noIndexOnWait: true}, {sleeps: true, early: 1, noIndexOnDelivery: true}, {sleeps: true, early: 1, noSecondRead: true},
+		{sleeps: true, early: 2, rival: twinSubject, noMovingTo: true}, {sleeps: true, early: 2, rival: resendSubject, noMovingTo: true},
+	} {
 		if _, violation := c.search(t); violation == "" {
 			t.Errorf("%+v: no violation", c)
 		}

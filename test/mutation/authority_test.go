@@ -24,9 +24,19 @@ var authorityMutants = []mutant{
 		"claim.TestContinue_EarlierEffectIsNeverNoneOrCompensated",
 	},
 	{
-		"C30", "copied signals outlast their task", "claim/signal.go",
-		`err = m.deletePlaceholder(ctx, early)`, ``,
-		"claim.TestMoveSignals_DeletesOnlyWhatItCopied",
+		"C30", "copied signals outlast their task", "claim/placeholder.go",
+		`return target.FindSignal(s.ID) != nil })`, `return false })`,
+		"claim.TestMoveSignals_RemovesOnlyWhatTheTargetHas",
+	},
+	{
+		"C30", "a finished task swallows the signals of another", "claim/placeholder.go",
+		`return target.FindSignal(s.ID) != nil })`, `return true })`,
+		"claim.TestMoveSignals_RemovesOnlyWhatTheTargetHas",
+	},
+	{
+		"C30", "a new task gets signals that are being moved to another", "claim/manager.go",
+		`if old != nil && old.MovingTo != "" {`, `if false {`,
+		"claim.TestMoveSignals_InterruptedMoveKeepsItsTarget",
 	},
 	{
 		"C29", "a message drops the signals that preceded it", "claim/acquire.go",

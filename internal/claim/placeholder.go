@@ -1,0 +1,152 @@
+package claim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
+)
+
+// A placeholder is a claim that only stores signals (see AwaitsMessage). A change of worker settings can give its
+// task another id, and the signals must then be moved to the claim with that id (C30). Cosmos DB has no transaction
+// across two claims, so a move is three conditional writes:
+//
+//  1. The placeholder names the target in MovingTo. From then on, no other task gets its signals.
+//  2. The target gets a copy of the signals.
+//  3. The placeholder loses the signals that the target has, and is deleted if none remain.
+//
+// Any process that finds MovingTo set finishes the move.
+
+// MoveSignals moves the signals of the placeholder with the id from to the claim with the id to. If a move to another
+// claim has already started, it finishes that move first. Signals that the target cannot store stay in the
+// placeholder. Repeating the call is harmless.
+func (m *Manager) MoveSignals(ctx context.Context, from, to string) error {
+	if from == to {
+		return nil
+	}
+	err := m.changePlaceholder(ctx, from, func(early *Stored) (done bool, _ error) {
+		if early.Claim.MovingTo == "" {
+			next := early.Claim
+			next.MovingTo = to
+			etag, err := m.write(ctx, m.Store.Record(from), early, next)
+			if err != nil {
+				return false, err
+			}
+			early = &Stored{Claim: next, ETag: etag}
+		}
+		return early.Claim.MovingTo == to, m.finishMove(ctx, early)
+	})
+	if err != nil {
+		return fmt.Errorf("move the signals of claim %s to claim %s: %w", from, to, err)
+	}
+	return nil
+}
+
+// finishMove copies the signals of a placeholder to the claim that it names, and then removes them from it.
+func (m *Manager) finishMove(ctx context.Context, early *Stored) error {
+	target, err := m.update(ctx, early.Claim.MovingTo, func(current *Claim, _ time.Duration, _ string) (Claim, bool, error) {
+		next, write := CopySignals(current, &early.Claim, m.Policy)
+		return next, write, nil
+	})
+	if err != nil {
+		return err
+	}
+	next := early.Claim
+	// A full target stays named. It may make room, and then get the signals from a slower process.
+	if target.Status == StatusCompleted || target.Status == StatusCancelled {
+		next.MovingTo = ""
+	}
+	return m.removeSignals(ctx, early, next, func(s journal.Signal) bool { return target.FindSignal(s.ID) != nil })
+}
+
+// WithdrawSignal removes a signal from a placeholder, because the task that it was meant for has finished. It reports
+// no error if the placeholder lacks the signal.
+func (m *Manager) WithdrawSignal(ctx context.Context, from, signalID string) error {
+	err := m.changePlaceholder(ctx, from, func(early *Stored) (done bool, _ error) {
+		if early.Claim.MovingTo != "" {
+			return false, m.finishMove(ctx, early)
+		}
+		return true, m.removeSignals(ctx, early, early.Claim, func(s journal.Signal) bool { return s.ID == signalID })
+	})
+	if err != nil {
+		return fmt.Errorf("remove a signal from claim %s: %w", from, err)
+	}
+	return nil
+}
+
+// changePlaceholder reads a placeholder and calls change, until that is done or the placeholder no longer exists.
+func (m *Manager) changePlaceholder(ctx context.Context, id string, change func(*Stored) (done bool, _ error)) error {
+	last := message.ErrConflict
+	for round := range maxRounds {
+		early, err := m.readPrimary(ctx, m.Store.Record(id))
+		if current, _ := early.claim(); err != nil || !current.AwaitsMessage() {
+			return err
+		}
+		switch done, err := change(early); {
+		case errors.Is(err, message.ErrConflict), errors.Is(err, message.ErrNotFound):
+			if last = err; pause(ctx, round+1) != nil {
+				return errors.Join(last, context.Cause(ctx))
+			}
+		case done || err != nil:
+			return err
+		}
+	}
+	return fmt.Errorf("gave up after %d attempts: %w", maxRounds, last)
+}
+
+// removeSignals replaces the placeholder early by next without the selected signals, or deletes it if none remain.
+func (m *Manager) removeSignals(ctx context.Context, early *Stored, next Claim, selected func(journal.Signal) bool) error {
+	record := m.Store.Record(next.ID)
+	switch next.Signals = slices.DeleteFunc(slices.Clone(next.Signals), selected); {
+	case len(next.Signals) == 0:
+		ctx, cancel := context.WithTimeout(ctx, m.Timeout)
+		defer cancel()
+		return record.Delete(ctx, early.ETag)
+	case len(next.Signals) == len(early.Claim.Signals) && next.MovingTo == early.Claim.MovingTo:
+		return nil
+	}
+	_, err := m.write(ctx, record, early, next)
+	return err
+}
+
+// CopySignals adds the signals of the placeholder early to the claim that it names, current. If that is nil, the
+// result is another placeholder.
+func CopySignals(current, early *Claim, p Policy) (next Claim, write bool) {
+	e := Execution{ID: early.MovingTo, TaskType: early.TaskType, Origin: early.Origin, Run: 1}
+	for _, s := range early.Signals {
+		if current != nil { // the signal was accepted after the last repair, because a worker moves signals before it repairs
+			s.Run = max(s.Run, current.Run)
+		}
+		var added bool
+		if next, added = Signal(current, e, s, p); added {
+			next.sortLastSignal()
+		}
+		current, write = &next, write || added
+	}
+	// If both claims are placeholders, early has the former id, so its signals are the older ones. A repeated request
+	// may already have stored one of them in the target, behind newer signals.
+	if next.AwaitsMessage() {
+		older := slices.DeleteFunc(slices.Clone(early.Signals), func(s journal.Signal) bool { return next.FindSignal(s.ID) == nil })
+		newer := slices.DeleteFunc(slices.Clone(next.Signals), func(s journal.Signal) bool { return early.FindSignal(s.ID) != nil })
+		ordered := slices.Concat(older, newer)
+		write = write || !slices.EqualFunc(ordered, next.Signals, func(a, b journal.Signal) bool { return a.ID == b.ID })
+		next.Signals = ordered
+	}
+	return next, write
+}
+
+// sortLastSignal places a signal that was just copied before the unconsumed signals that were accepted after it, such
+// as those sent by claim id. It leaves a held claim alone, because the holder may have consumed one of those already.
+func (c *Claim) sortLastSignal() {
+	if c.held() {
+		return
+	}
+	unconsumed := c.Unconsumed()
+	for i := len(c.Signals) - 1; i > 0 && c.Signals[i-1].At.After(c.Signals[i].At) && slices.Contains(unconsumed, c.Signals[i-1]); i-- {
+		c.Signals[i-1], c.Signals[i] = c.Signals[i], c.Signals[i-1]
+	}
+}
