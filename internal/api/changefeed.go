@@ -119,7 +119,8 @@ func (srv *Server) resumeBackfill(ctx context.Context, f *follower) {
 }
 
 func (srv *Server) reportReload() {
-	srv.olderRows.set("", 0, nil) // clear the cached rows that are older than the index, whose range may have changed
+	// olderRows caches executions from before the period that the in-memory index covers. A reload may change that period.
+	srv.olderRows.set("", 0, nil)
 	if srv.Changed != nil {
 		srv.Changed(nil)
 	}

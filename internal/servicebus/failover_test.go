@@ -42,8 +42,8 @@ func TestFailover_ReceiverResumesWithinAMinute(t *testing.T) {
 						defer load.run(w, client, moved)()
 						time.Sleep(time.Until(moved))
 						failOver(rules...)
-						// Send two messages. Additional goroutines that accept sessions may find the first. They have stopped before the
-						// second is sent, so the receive loop must find that one itself.
+						// Send two messages. Under load, a session receiver starts extra goroutines, which may find the first message.
+						// They exit once the load has ended, so the receiver's main loop must find the second one.
 						for _, at := range []time.Duration{0, 55 * time.Second} {
 							time.Sleep(time.Until(moved.Add(at)))
 							load.send(w, w.client, "new", at.String())

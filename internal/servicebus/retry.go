@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// sendPause is how long no retry is scheduled after scheduling one has failed. Messages stay locked and wait in
-	// this process instead, so that they do not each block a concurrency slot for a send timeout.
+	// After a failure to schedule a retry message, the worker stops scheduling them for sendPause. Messages stay locked
+	// and wait in this process instead, so that they do not each block a concurrency slot for a send timeout.
 	sendPause    = 30 * time.Second
 	maxSendPause = 8 * time.Minute
 )

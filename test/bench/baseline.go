@@ -70,8 +70,8 @@ func (b *bench) compareRemote(ctx context.Context, concurrency, tasks int) error
 }
 
 // sampleRemote measures one benchmark round with network latency. It starts a new worker process, so that earlier
-// rounds do not affect the peak memory. The process runs alone and is never paused, because network delays would
-// elapse during a pause.
+// rounds do not affect the peak memory. Other benchmarks compare processes by pausing each in turn. This process
+// runs without pauses, because its simulated network delays would elapse while it is paused.
 func (b *bench) sampleRemote(ctx context.Context, s setup, concurrency, tasks int) (err error) {
 	s.remote = true
 	c, err := s.start(ctx, b, s.environment(nil, 0), min(tasks, 2*concurrency), fmt.Sprint("-slots=", concurrency))

@@ -132,7 +132,7 @@ func (s *simulation) checkLedger(task string) {
 // checkMessages limits how many messages of a task wait in the queue at once. The limit grows by one for each run,
 // each send by the producer or operator, each fault and each wake-up of a workflow. It also allows for a message
 // that the reconciler has resent and that acquires the claim before the original message does. That happens only
-// with a backlog, or with a restart after the deadline.
+// with a backlog, or if the simulation stops all processes for hours (plan.Morning and taskSpec.Dormant).
 func (s *simulation) checkMessages(task string) {
 	limit, peak, queued := 1, 0, 0
 	if s.plan.has(orchestrated) {

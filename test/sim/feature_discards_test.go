@@ -64,7 +64,8 @@ func init() {
 			})
 		},
 		actions: map[string]func(*simulation, step){discardsClaim: inBackground((*simulation).discardClaim)},
-		// Resend the discarded tasks: they are not listed as overdue, so the operator would not notice a lost message.
+		// The simulation expects every task to finish, but a discarded task may have no message left, and is never
+		// listed as overdue. So send its message again after the faults.
 		resume: func(s *simulation) {
 			for _, t := range s.tasks() {
 				if c := s.h.claim(s.claimID(t.ID)); c != nil && c.doc.Waiting.Reason == "discarded" {
