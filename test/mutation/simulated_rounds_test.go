@@ -34,4 +34,12 @@ var roundHistoryMutants = []promiseMutant{
 		invariants: only + "REACHED", description: "a waiting claim is not in the key index", file: "worker/workflow_wakeup.go",
 		original: `return a.indexKey(ctx, a.task.ExecutionID, retention)`, replacement: `return nil`,
 	}, "worker-signals,type-from,envelopes,signal-streams"},
+	{mutant{
+		invariants: only + "TWINS", description: "a finished task hides a sleeping one with its key", file: "standalone/operator_former.go",
+		original: `if unknown && !isReceptive(best) {`, replacement: `if false {`,
+	}, "twins"},
+	{mutant{
+		invariants: only + "TWINS", description: "a repeated signal reaches a second task with its key", file: "standalone/operator_address.go",
+		original: `case task == nil || task.Claim.FindSignal(signalID) == nil:`, replacement: `case true:`,
+	}, "twins"},
 }

@@ -36,7 +36,10 @@ var envelopeFormats = []string{standalone.FormatCloudEvents, standalone.FormatEv
 type sourcePlan struct{ Format string }
 
 // typeFrom records whether newly started workers get the flag -type-from.
-type typeFrom struct{ adopted atomic.Bool }
+type typeFrom struct {
+	adopted atomic.Bool
+	since   atomic.Pointer[time.Time]
+}
 
 func init() {
 	onQueue := []string{existingQueue}
@@ -81,6 +84,7 @@ func (s *simulation) adoptTypeFromIn(slots []string, flag *typeFrom, st step) {
 		s.mu.Unlock()
 		s.endProcess(r, r.generation, kills, second)
 	}
+	flag.since.Store(new(time.Now()))
 	flag.adopted.Store(true)
 	s.count(st.Kind)
 }
@@ -95,7 +99,7 @@ func (s *simulation) consumeSource(w *workerSetup) {
 		}
 	}
 	if stateOf[typeFrom](s).adopted.Load() {
-		c.TypeFrom = `.subject + "/"`
+		c.TypeFrom = `(.subject | split("!")[0]) + "/"` // see twinSubjects
 	}
 }
 

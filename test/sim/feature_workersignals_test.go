@@ -11,6 +11,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/control"
+	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 )
 
@@ -65,19 +66,12 @@ func init() {
 func (s *simulation) signalByKey(sent sentSignal, value string) (status int, detail string) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
-	if s.stoppedUnindexed(sent.Task) {
-		return s.signalQueue(sent, value)
-	}
 	signal := oneeffect.Signal{Name: sent.Name, Value: json.RawMessage(value), IdempotencyKey: sent.Value}
 	s.mu.Lock()
 	signal.MessageType, signal.Key = s.addressOf(sent.Task)
-	worker := stateOf[signallingWorker](s).running
-	if r := s.slots["worker-1"]; r.down || r.paused {
-		worker = nil
-	} else if (len(sent.Value)+sent.requests)%3 == 0 || s.h.lives[r.id].types[s.plan.Tasks[sent.Task]] == nil {
-		worker = stateOf[signallingWorker](s).idle
-	}
+	life := s.h.lives[s.slots["worker-1"].id]
 	s.mu.Unlock()
+	worker := s.signaller((len(sent.Value)+sent.requests)%3 == 0 || life == nil || life.types[s.plan.Tasks[sent.Task]] == nil)
 	if worker == nil {
 		return http.StatusServiceUnavailable, "the process is not running"
 	}
@@ -87,6 +81,11 @@ func (s *simulation) signalByKey(sent sentSignal, value string) (status int, det
 		return http.StatusConflict, err.Error()
 	case err != nil:
 		return http.StatusServiceUnavailable, err.Error()
+	}
+	if s.lacksPresentType(sent) {
+		present := s.h.claim(standalone.ClaimID(message.Tasks, signal.MessageType, signal.Key))
+		s.expect(checkReached, present != nil && present.doc != nil && claimVersion{document: present.doc}.copiesOf(sent) > 0, "Worker.Signal has accepted %s, but no claim has it", sent.Value)
+		return http.StatusServiceUnavailable, "the signal is an early one" // a replay of the task may still read it
 	}
 	s.count(signalsByKey)
 	s.checkReached(sent)
@@ -99,16 +98,30 @@ func (s *simulation) signalByKey(sent sentSignal, value string) (status int, det
 	return http.StatusAccepted, ""
 }
 
-// stoppedUnindexed reports whether Worker.Signal may fail to find a finished task, and so treat it as one whose
-// message has yet to arrive. That needs a task from before -type-from was set, which never waited for a wake-up.
-// In addition, either its former message type cannot be guessed, or a Cosmos DB replica may lag.
-func (s *simulation) stoppedUnindexed(task string) bool {
-	versions := s.claimsOf(task)
-	if !stateOf[typeFrom](s).adopted.Load() || len(versions) == 0 || slices.ContainsFunc(versions, func(v claimVersion) bool { return v.Workflow.Message.ID != "" }) {
+// lacksPresentType reports whether a signal has missed a task that stopped before -type-from was set. The manual allows
+// that only if nothing shows the task's present type. The task never waited for a wake-up, and a sender cannot find its
+// claim, because it cannot guess the former type or because a Cosmos DB replica lags.
+func (s *simulation) lacksPresentType(sent sentSignal) bool {
+	adopted, versions := stateOf[typeFrom](s).since.Load(), s.claimsOf(sent.Task)
+	if adopted == nil || len(versions) == 0 || slices.ContainsFunc(versions, func(v claimVersion) bool { return v.Workflow.Message.ID != "" || v.copiesOf(sent) > 0 }) {
 		return false
 	}
 	last := versions[len(versions)-1]
-	return last.Status != "IN_PROGRESS" && (strings.HasPrefix(last.Origin.Type, "urn:message:") || s.plan.claimsLag())
+	ranSince := slices.ContainsFunc(versions, func(v claimVersion) bool { return v.held() && v.at.After(adopted.Add(time.Minute)) })
+	return last.Status != "IN_PROGRESS" && !ranSince && (strings.HasPrefix(last.Origin.Type, "urn:message:") || s.plan.claimsLag())
+}
+
+// signaller returns the running or the idle worker of signallingWorker, or nil while worker-1 does not run.
+func (s *simulation) signaller(idle bool) *oneeffect.Worker {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch r := s.slots["worker-1"]; {
+	case r.down || r.paused:
+		return nil
+	case idle:
+		return stateOf[signallingWorker](s).idle
+	}
+	return stateOf[signallingWorker](s).running
 }
 
 func (s *simulation) checkReached(sent sentSignal) {
@@ -124,17 +137,26 @@ func (s *simulation) checkReached(sent sentSignal) {
 
 // addressOf returns the type and key that the workers derive from a task's message.
 func (s *simulation) addressOf(task string) (messageType, key string) {
-	messageType, key = s.plan.Tasks[task], task
-	switch s.plan.format() {
-	case standalone.FormatCloudEvents, standalone.FormatEventGrid:
-		key = "/shop " + task
-	case standalone.FormatMassTransit:
-		messageType = "urn:message:" + messageType
-	}
 	if stateOf[typeFrom](s).adopted.Load() {
-		messageType = s.plan.Tasks[task] + "/"
+		return s.plan.Tasks[task] + "/", s.plan.keyOf(task)
 	}
-	return messageType, key
+	return s.plan.typeOfSubject(s.plan.Tasks[task]), s.plan.keyOf(task)
+}
+
+// typeOfSubject returns the type that workers without -type-from derive from a message with the given Subject.
+func (p *plan) typeOfSubject(subject string) string {
+	if p.format() == standalone.FormatMassTransit {
+		return "urn:message:" + subject
+	}
+	return subject
+}
+
+// keyOf returns the key that workers derive from a task's message.
+func (p *plan) keyOf(task string) string {
+	if p.format() == standalone.FormatCloudEvents || p.format() == standalone.FormatEventGrid {
+		return "/shop " + task
+	}
+	return task
 }
 
 // awaitsMessage reports whether a claim was created only to store signals, and the task's message has not arrived

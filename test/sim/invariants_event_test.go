@@ -57,6 +57,9 @@ var queueOnlyReasons = []string{"MessageExpired", "UnknownTaskType", "ClaimMissi
 // message checks one Service Bus event.
 func (i *inspection) message(e *control.Event) {
 	id := e.CorrelationID
+	if id == twinType { // the event does not show which twin the message belongs to
+		return
+	}
 	switch e.Kind {
 	case "delivered":
 		i.deliveredAgain(e, id)

@@ -287,9 +287,9 @@ func (w *witness) called(c call) (ended, refused func()) {
 }
 
 // task returns the id of the claim's task. In standalone mode, a simulated task's id is its message's key. For any
-// other claim it is the claim's own id.
+// other claim it is the claim's own id. That includes twins, which share a key.
 func (d *document) task() string {
-	if d.Origin == nil || d.Origin.Consumer != message.Tasks {
+	if d.Origin == nil || d.Origin.Consumer != message.Tasks || d.TaskType == twinType {
 		return d.ID
 	}
 	// The key of a CloudEvents or Event Grid message is "<source> <id>".

@@ -1,0 +1,186 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"oneeffect"
+	"oneeffect/internal/message"
+	"oneeffect/internal/standalone"
+)
+
+// twins names the feature that sends one message several times, with different Subjects. Before -type-from is set,
+// each copy starts a task of its own. Afterwards, those tasks share one type and key, and so one address for signals.
+const twins = "twins"
+
+// checkTwins names the check that exactly one of the tasks with an address gets each signal (claim/C30).
+const checkTwins = "TWINS"
+
+const (
+	sendsTwin   = "a message comes again with another Subject"
+	signalsTwin = "a signal is sent to several tasks with one key"
+)
+
+// twinType is the handler of twins. twinSubjects all select it, and -type-from gives them the same type.
+const twinType = "twin"
+
+var twinSubjects = []string{"twin!", "twin!!", "twin!!!"}
+
+// twinProgram is what one twin does: it sleeps, and then waits for a number of signals.
+type twinProgram struct {
+	Sleep time.Duration
+	Waits int
+}
+
+// twinsPlan has the programs of the tasks with a former id, by that id.
+type twinsPlan struct{ Programs map[string]twinProgram }
+
+// twinRequest is one call of Worker.Signal.
+type twinRequest struct {
+	key, value string
+	from, to   time.Time
+	err        error
+}
+
+type twinRequests struct {
+	mu  sync.Mutex
+	all []twinRequest
+}
+
+func init() {
+	register(feature{
+		// A twin that waited in place would keep other tasks from running.
+		name: twins, chance: 0.7, steady: true, requires: []string{workerSignals, adoptsTypeFrom}, excludes: []string{sessions, noRetryQueue},
+		taskless: true, stage: stageFaults, checks: []string{checkTwins}, counts: []string{sendsTwin, signalsTwin},
+		generate: (*choice).planTwins,
+		worker: func(s *simulation, w *workerSetup) {
+			w.register = append(w.register, func(worker *oneeffect.Worker) { oneeffect.HandleWorkflow(worker, twinType, s.runTwin) })
+		},
+		actions: map[string]func(*simulation, step){
+			sendsTwin: inBackground(func(s *simulation, st step) {
+				m := foreign(s.plan.format(), twinSubjects[st.N], st.Target)
+				if m.CorrelationID = new(twinType); s.tryProduce(s.plan.sourceName(), m) {
+					s.count(st.Kind)
+				}
+			}),
+			signalsTwin: inBackground((*simulation).signalTwins),
+		},
+		check: (*simulation).checkTwins,
+	})
+}
+
+func (c *choice) planTwins() {
+	adopted := c.plan.Steps[slices.IndexFunc(c.plan.Steps, func(st step) bool { return st.Kind == adoptsTypeFrom })].At
+	later := func() time.Duration { return adopted + c.time(0, 4*time.Minute) }
+	programs := map[string]twinProgram{}
+	for n := range 3 {
+		name, together := fmt.Sprint("twins", n), later()
+		for i, subject := range twinSubjects[:2] {
+			// Two twins that wake at the same time compete for the signals that were stored during their sleep.
+			programs[standalone.ClaimID(message.Tasks, c.plan.typeOfSubject(subject), c.plan.keyOf(name))] = twinProgram{oneOf(c, 0, together, together, later()), c.IntN(3)}
+			c.add(step{Kind: sendsTwin, Target: name, N: i})
+		}
+		if c.oneIn(3) {
+			c.add(step{At: oneOf(c, together, later()), Kind: sendsTwin, Target: name, N: 2})
+		}
+		for i := range 4 {
+			at := later()
+			c.add(step{At: at, Kind: signalsTwin, Target: name, N: i})
+			c.add(step{At: at + c.time(30*second, time.Minute), Kind: signalsTwin, Target: name, N: i})
+		}
+	}
+	planning[twinsPlan](c).Programs = programs
+}
+
+func (s *simulation) runTwin(wf *oneeffect.Workflow[struct{ For string }]) (int, error) {
+	program, former := planned[twinsPlan](s.plan).Programs[wf.ID]
+	if !former {
+		program.Waits = 1
+	}
+	wf.Sleep("first", program.Sleep)
+	for range program.Waits {
+		if _, err := oneeffect.WaitForSignal[string](wf, "go", 2*time.Minute); err != nil && !errors.Is(err, oneeffect.ErrSignalTimeout) {
+			return 0, err
+		}
+	}
+	return 0, nil
+}
+
+func (s *simulation) signalTwins(st step) {
+	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
+	defer cancel()
+	worker := s.signaller(st.N%2 == 0)
+	if worker == nil || !stateOf[typeFrom](s).adopted.Load() {
+		return
+	}
+	r := twinRequest{key: s.plan.keyOf(st.Target), value: fmt.Sprint(st.Target, "-", st.N), from: time.Now()}
+	r.err = worker.Signal(ctx, oneeffect.Signal{Key: r.key, MessageType: twinType + "/", Name: "go", Value: r.value, IdempotencyKey: r.value})
+	r.to = time.Now()
+	s.note(st.Kind, st.Target, fmt.Sprint(r.value, " ", r.err), 0)
+	s.count(st.Kind)
+	requests := stateOf[twinRequests](s)
+	requests.mu.Lock()
+	defer requests.mu.Unlock()
+	requests.all = append(requests.all, r)
+}
+
+// twinState is what the stored claims with a request's key show about the request.
+type twinState struct {
+	receivers []string // the started claims that have ever had the signal
+	kept      bool     // a placeholder still has the signal at the end
+	ranLater  bool     // a worker acquired one of the claims after the request
+	running   bool     // one of the tasks that the address names was in progress throughout the request
+}
+
+func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
+	present := standalone.ClaimID(message.Tasks, twinType+"/", r.key)
+	last, running := map[string]*document{}, map[string]bool{}
+	for _, c := range s.h.commits {
+		for _, v := range c.versions {
+			old := last[v.id]
+			if v.doc == nil {
+				delete(last, v.id)
+			}
+			if v.doc == nil || v.doc.Origin == nil || v.doc.Origin.Key != r.key {
+				continue
+			}
+			if last[v.id] = v.doc; v.doc.awaitsMessage() {
+				continue
+			}
+			if v.doc.hasSignal(r.value) && !slices.Contains(state.receivers, v.id) {
+				state.receivers = append(state.receivers, v.id)
+			}
+			state.ranLater = state.ranLater || c.at.After(r.to) && old != nil && v.doc.held() && v.doc.Fence > old.Fence
+			if !c.at.After(r.to) {
+				running[v.id] = v.doc.Status == "IN_PROGRESS" && (running[v.id] || c.at.Before(r.from))
+			}
+		}
+	}
+	_, replaced := running[present] // a task with the present id replaces the former ones
+	for id, is := range running {
+		state.running = state.running || is && (id == present || !replaced)
+	}
+	state.kept = last[present].awaitsMessage() && last[present].hasSignal(r.value)
+	return state
+}
+
+func (d *document) hasSignal(value string) bool {
+	return slices.ContainsFunc(d.Signals, func(s struct{ Value string }) bool { return s.Value == strconv.Quote(value) })
+}
+
+func (s *simulation) checkTwins() {
+	for _, r := range stateOf[twinRequests](s).all {
+		state := s.twinStateOf(r)
+		s.expect(checkTwins, len(state.receivers) <= 1, "%s has reached the tasks %v", r.value, state.receivers)
+		if r.err == nil {
+			s.expect(checkTwins, len(state.receivers) > 0 || state.kept && !state.ranLater, "%s was accepted, but has reached no task", r.value)
+		} else if errors.Is(r.err, oneeffect.ErrSignalRejected) {
+			s.expect(checkTwins, !state.running, "%s was rejected, although a task with its key was running: %v", r.value, r.err)
+		}
+	}
+}
