@@ -84,19 +84,6 @@ func arrayIndex(i *gojq.Index) string {
 	return sign + t.Number
 }
 
-// pathLiteral returns a result of plainPath as a JSON array, such as ["a",0].
-func pathLiteral(path []*gojq.Index) string {
-	var steps []string
-	for _, i := range path {
-		if name, named := constantName(i); named {
-			steps = append(steps, string(Encode(name)))
-		} else {
-			steps = append(steps, arrayIndex(i))
-		}
-	}
-	return "[" + strings.Join(steps, ",") + "]"
-}
-
 // requirePaths rewrites query so that a missing path such as .a.b is an error instead of null. It rewrites a path
 // if selected returns true for it, and it is the whole expression, an object's value or part of a string.
 func requirePaths(query *gojq.Query, selected func(*gojq.Query) bool) {
@@ -106,14 +93,15 @@ func requirePaths(query *gojq.Query, selected func(*gojq.Query) bool) {
 			return otherwise
 		}
 		var text string
+		var steps []string
 		for _, i := range p {
 			if name, named := constantName(i); named {
-				text += Selector(name)
+				text, steps = text+Selector(name), append(steps, string(Encode(name)))
 			} else {
-				text += "[" + arrayIndex(i) + "]"
+				text, steps = text+"["+arrayIndex(i)+"]", append(steps, arrayIndex(i))
 			}
 		}
-		call, _ := gojq.Parse(fmt.Sprintf("%s(%s; %s)", requiredFunc, Encode(text), pathLiteral(p))) // cannot fail: the arguments are valid JSON
+		call, _ := gojq.Parse(fmt.Sprintf("%s(%s; [%s])", requiredFunc, Encode(text), strings.Join(steps, ","))) // cannot fail: the arguments are valid JSON
 		return call
 	}
 	visit(reflect.ValueOf(query), func(field *gojq.ObjectKeyVal) {
