@@ -2,6 +2,7 @@ package jq
 
 import (
 	"errors"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -61,7 +62,30 @@ func TestProgram_SyntaxMatchesGojq(t *testing.T) {
 	}
 }
 
-// This test fails if a newer gojq implements a builtin with an internal function that has no cost estimate.
+// copyingBuiltins are the public native functions for which copyCost, the default estimate, is known to be enough.
+var copyingBuiltins = strings.Fields(`
+	acos acosh ascii_downcase ascii_upcase asin asinh atan atan2 atanh builtins cbrt ceil copysign cos cosh drem erf
+	erfc exp exp10 exp2 expm1 fabs fdim floor fma fmax fmin fmod frexp gamma gmtime hypot implode infinite isfinite
+	isinfinite isnan isnormal j0 j1 ldexp lgamma log log10 log1p log2 logb mktime modf modulemeta nan nearbyint
+	nextafter nexttoward pow remainder reverse rint round scalb scalbln significand sin sinh sqrt strptime tan tanh
+	tgamma toboolean trunc y0 y1`)
+
+// nativeFunctions returns the names of the Go functions that an expression's code calls.
+func nativeFunctions(t *testing.T, source string) (names []string) {
+	t.Helper()
+	p, err := plainProgram(mustCompile(t, source).query)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, code := range field(reflect.ValueOf(p.code), "codes").Seq2() {
+		if f, ok := field(code, "v").Interface().([3]any); ok && opName(field(code, "op")) == "call" {
+			names = append(names, f[2].(string))
+		}
+	}
+	return names
+}
+
+// This test fails if a newer gojq adds a native function, public or internal, that has no cost estimate.
 func TestBuiltins_AreLimitedAndMatchGojq(t *testing.T) {
 	all, err := mustCompile(t, `builtins`).Eval(t.Context(), nil)
 	if err != nil {
@@ -74,11 +98,21 @@ func TestBuiltins_AreLimitedAndMatchGojq(t *testing.T) {
 		{`(0, 1; 4, 5; 2, 3)`, `("a", "."; "x", "y"; "i", "g")`, `({"k": 1}; .[]; .key)`},
 		{`({"k": 1}; .[]; .key; reverse)`},
 	}
+	known := slices.Clone(copyingBuiltins)
+	for names := range estimators {
+		known = append(known, strings.Fields(names)...)
+	}
 	for _, builtin := range all.([]Value) {
 		name, digit, _ := strings.Cut(builtin.(string), "/")
 		arity, _ := strconv.Atoi(digit)
 		if slices.Contains(impure, name) || slices.Contains([]string{"debug", "input", "inputs", "halt", "halt_error"}, name) {
 			continue
+		}
+		for _, native := range nativeFunctions(t, name+arguments[arity][0]) {
+			if !slices.Contains(known, native) {
+				t.Errorf("%s has no cost estimate: add it to estimators, or to copyingBuiltins if it at most copies its operands", native)
+				known = append(known, native)
+			}
 		}
 		for _, args := range arguments[arity] {
 			assertMatchesGojq(t, name+args)
