@@ -49,6 +49,7 @@ doctor checks a Service Bus emulator configuration file instead.`,
 				if err := a.CheckEndpoints(); err != nil {
 					return err
 				}
+				source.forced = source.forced || c.Flags().Changed("queue") && a.namesExistingQueue(ctx)
 				switch workers, err := a.standaloneWorkers(ctx, source); {
 				case err != nil:
 					return err
@@ -78,6 +79,24 @@ doctor checks a Service Bus emulator configuration file instead.`,
 	c.Flags().StringVar(&config, "config", "", "path of a Config.json for Microsoft's Service Bus emulator, such as emulator/config.json")
 	source.add(c)
 	return c
+}
+
+// namesExistingQueue reports whether --queue names an existing queue, although no worker has registered on it. The
+// flag may also name a renamed task queue. So the queue must be unfit for that use, and the default task queue must
+// exist. The events must have their default names too, or that task queue may belong to another deployment.
+func (a *app) namesExistingQueue(ctx context.Context) bool {
+	manager, err := a.openManager()
+	if err != nil || strings.EqualFold(a.QueueName(), message.Tasks) || a.EventsTopicName() != message.TaskEvents || a.EventsSubscriptionName() != message.Orchestrator {
+		return false
+	}
+	if queue, err := manager.Queue(ctx, a.Queue); err != nil || queue.DetectsDuplicates && !queue.RequiresSession {
+		return false
+	}
+	if _, err := manager.Queue(ctx, message.Tasks); err != nil {
+		return false
+	}
+	survey := a.Survey(ctx)
+	return survey.FleetErr == nil && len(survey.Fleet.Current(a.Queue)) == 0
 }
 
 // deployment is the configuration that doctor has read.
@@ -342,7 +361,11 @@ func (a *app) printFindings(d deployment) error {
 			findings = append(findings, violated(v))
 		}
 	}
-	return a.printChecks(findings, fmt.Sprintf("doctor: %d checks of %d entities and containers", len(findings), len(d.checked)), doctorAdvice)
+	next := doctorAdvice
+	if d.namedQueue != "" {
+		next += orStandalone
+	}
+	return a.printChecks(findings, fmt.Sprintf("doctor: %d checks of %d entities and containers", len(findings), len(d.checked)), next)
 }
 
 const doctorAdvice = "correct the listed settings; docs/reference/configuration.md lists the constraints"

@@ -70,6 +70,26 @@ func TestDoctor_NeverAdvisesRecreatingANamedQueue(t *testing.T) {
 	s.expect(t, "doctor --queue orders --standalone", command.ExitOK, "0 broken")
 }
 
+func TestDoctor_UnregisteredQueueBesideTheTaskQueue(t *testing.T) {
+	s := startSystem(t, func(c *broker.Config) {
+		renamed, short := c.Queues[0], c.Queues[0]
+		renamed.Name, short.Name, short.MaxDelivery = "renamed", "short", 2
+		c.Queues = append(c.Queues, renamed, short, broker.QueueConfig{Name: "orders"})
+	}, "")
+	s.setUp(t)
+	const existing, asTaskQueue = "no worker is registered", "use a task queue with RequiresDuplicateDetection on"
+	s.expect(t, "doctor --queue orders", command.ExitOK, existing, "of 2 entities and containers, 0 broken")
+
+	// Each of these may be a renamed task queue.
+	s.expectOnly(t, "doctor --queue renamed", command.ExitOK, "task-events", existing)
+	s.expectOnly(t, "doctor --queue short", command.ExitFailed, "lists the constraints"+orStandalone, existing)
+	s.expectOnly(t, "doctor --queue orders --events-topic other", command.ExitFailed, asTaskQueue, existing)
+	s.expectOnly(t, "doctor --queue orders --events-subscription other", command.ExitFailed, asTaskQueue, existing)
+	runCases(t, append(s.env, "ONEEFFECT_TASKCTL_QUEUE=orders"), []commandCase{{"doctor", command.ExitFailed, asTaskQueue}})
+	s.register("w1", registry.Setup{Service: registry.ServiceWorker, Queue: "orders", Format: registry.FormatTask})
+	s.expectOnly(t, "doctor --queue orders", command.ExitFailed, asTaskQueue, existing)
+}
+
 func TestDoctor_StandaloneDatabaseWithEveryContainer(t *testing.T) {
 	s := startExisting(t)
 	s.setUp(t)
