@@ -16,6 +16,7 @@ type heap struct {
 	blocks       map[uintptr]int // sizes by last address, which all suffixes of a block share
 	pending      []Value         // a stack, because values can be nested very deeply
 	sliced       []block         // sorted, and without overlaps
+	allocators   []reflect.Value // gojq's sets of the copies that assignments have made, if they keep those alive
 }
 
 // block is the memory of a string or array. A slice of it keeps all of it in use.
@@ -128,8 +129,13 @@ func (h *heap) visit(v Value) {
 			h.pending = append(h.pending, v)
 		}
 	default:
-		if internal := reflect.ValueOf(v); internal.Kind() == reflect.Slice { // the rest of an iteration
+		switch internal := reflect.ValueOf(v); {
+		case internal.Kind() == reflect.Slice: // the rest of an iteration
 			h.addInternal(internal)
+		case internal.Kind() == reflect.Map && internal.Type().Key().Kind() == reflect.UnsafePointer:
+			if h.claim(internal.Pointer(), 1) > 0 {
+				h.allocators = append(h.allocators, internal)
+			}
 		}
 	}
 }

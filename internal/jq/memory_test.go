@@ -105,6 +105,28 @@ func TestEval_KeepsTheLiveHeapWithinTheLimit(t *testing.T) {
 	}
 }
 
+// Each assignment copies 1 MiB 150 times, and overwrites each copy. Since gojq 0.12.21, its allocator
+// would keep them all alive.
+func TestEval_FreesTheOverwrittenCopiesOfAnAssignment(t *testing.T) {
+	if testing.Short() {
+		t.Skip("measures the heap many times")
+	}
+	const prefix = `([0] | until(length > 50000; . + .)) as $l | {} | `
+	for _, source := range []string{
+		`(range(150) as $i | .a, .a[0]) = $l`,
+		`.a = $l | (range(150) as $i | .a[:0]) = [1]`,
+	} {
+		e, probe := mustCompile(t, prefix+source+" | length"), &heapProbe{Context: t.Context()}
+		before := liveHeap()
+		if got, err := e.Eval(probe, nil); got != 1 || err != nil {
+			t.Errorf("%s = %v, %v; want 1", source, got, err)
+		}
+		if probe.peak > before+MaxMemory*5/4 {
+			t.Errorf("%s: %d MiB were in use", source, (probe.peak-before)>>20)
+		}
+	}
+}
+
 // Values that are no longer in use do not count towards the memory limit. An assignment counts only the
 // copies that gojq really makes.
 func TestEval_AcceptsOrdinaryWorkOnLargeInputs(t *testing.T) {

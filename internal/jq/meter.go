@@ -158,6 +158,7 @@ func (m *meter) measure() {
 	}
 	h := heap{counted: &m.inputHeap, sliced: outermost(m.sliced)}
 	h.addMachine(m.machine)
+	h.releaseCopies()
 	m.sliced = slices.DeleteFunc(h.sliced, func(b block) bool { return !b.used })
 	m.live, m.text = h.bytes, strings.Builder{}
 	m.stepsLeft -= h.steps

@@ -135,6 +135,25 @@ func owns(allocator, v Value) bool {
 	return set.MapIndex(address).IsValid()
 }
 
+// releaseCopies removes from the allocators every array and object that h has not counted. Since gojq 0.12.21, an
+// allocator keeps each copy alive until its assignment ends, even if the copy has been overwritten.
+func (h *heap) releaseCopies() {
+	if len(h.allocators) == 0 {
+		return
+	}
+	inUse := make(map[uintptr]bool, len(h.blocks))
+	for last, size := range h.blocks {
+		inUse[last+1-uintptr(size)] = true
+	}
+	for _, set := range h.allocators {
+		for address := range set.Seq() {
+			if !inUse[address.Pointer()] {
+				set.SetMapIndex(address, reflect.Value{})
+			}
+		}
+	}
+}
+
 // addMachine counts the stacks and variables of a running program.
 func (h *heap) addMachine(machine gojq.Iter) {
 	for _, name := range machineState {

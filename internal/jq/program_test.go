@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"unsafe"
 
 	"github.com/itchyny/gojq"
 )
@@ -117,6 +118,21 @@ func TestBuiltins_AreLimitedAndMatchGojq(t *testing.T) {
 		for _, args := range arguments[arity] {
 			assertMatchesGojq(t, name+args)
 		}
+	}
+}
+
+// The allocator has the type of gojq 0.12.21, so that this test also runs with an earlier version.
+func TestReleaseCopies_KeepsOnlyTheCopiesInUse(t *testing.T) {
+	array, object, overwritten := make([]Value, 2, 5), map[string]Value{"a": 1}, []Value{1}
+	allocator := map[unsafe.Pointer]struct{}{}
+	for _, v := range []Value{array, object, overwritten} {
+		allocator[reflect.ValueOf(v).UnsafePointer()] = struct{}{}
+	}
+	var h heap
+	h.add([]Value{allocator, array[1:], array, object})
+	h.releaseCopies()
+	if !owns(allocator, array) || !owns(allocator, object) || owns(allocator, overwritten) {
+		t.Errorf("owns the array: %v, the object: %v, the overwritten copy: %v", owns(allocator, array), owns(allocator, object), owns(allocator, overwritten))
 	}
 }
 
