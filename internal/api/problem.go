@@ -139,15 +139,15 @@ func (srv *Server) problemFor(ctx context.Context, path string, err error) probl
 	if errors.Is(err, message.ErrUpgradeRequired) {
 		return problem{UpgradeRequired, err.Error()}
 	}
-	srv.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "request failed", slog.String("path", path), slog.Any("err", err))
-	if errors.Is(err, delivery.ErrDeadLettersForwarded) {
-		return problem{StoreRefused, "cannot read the task queue's dead letters: " + delivery.ErrDeadLettersForwarded.Error()}
-	}
 	service := "Cosmos DB"
 	if _, ok := errors.AsType[orchestrator.BrokerError](err); ok {
 		service = "Service Bus"
-	} else if errors.Is(err, message.ErrNotFound) {
+	} else if errors.Is(err, message.ErrNotFound) { // not logged, because taskctl tries every key as an id
 		return problem{NoSuchResource, "no execution has this id"}
+	}
+	srv.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "request failed", slog.String("path", path), slog.Any("err", err))
+	if errors.Is(err, delivery.ErrDeadLettersForwarded) {
+		return problem{StoreRefused, "cannot read the task queue's dead letters: " + delivery.ErrDeadLettersForwarded.Error()}
 	}
 	if errors.Is(err, message.ErrNotFound) || errors.Is(err, message.ErrRefused) && !errors.Is(err, message.ErrUnknown) {
 		return problem{StoreRefused, service + " rejected the operation, and a retry will not help: the orchestrator's log names the cause"}

@@ -2,10 +2,12 @@ package cli
 
 import (
 	"errors"
+	"log/slog"
 	"net/http"
 	"strings"
 	"testing"
 
+	"oneeffect/emulator/control"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/demo/inventory"
@@ -78,5 +80,22 @@ func TestFind_AdviceWithoutAnOrchestratorURL(t *testing.T) {
 	}
 	if err := withoutOrchestrator(of(registry.Setup{Queue: "orders", Format: "json", Consumer: "orders"})); err != nil {
 		t.Errorf("with only an existing queue: %v", err)
+	}
+}
+
+func TestFind_UnknownKeyIsNoFailureOfTheOrchestrator(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `ship {"id":"7"}`)
+	o, env := startOrchestrator(t)
+	o.Log = o.Fixture.Log.Logger(slog.LevelWarn)
+	s.env = append(s.env, env...)
+	s.expectOnly(t, "find 7", command.ExitOK, "FAILED", "not searched")
+	if log := o.Fixture.Log.String(); log != "" {
+		t.Errorf("the orchestrator logged %s", log)
+	}
+	o.Fixture.Arm(control.Rule{Match: control.Match{Service: "cosmos", Entity: "executions"}, Do: "answer", Status: http.StatusForbidden})
+	s.expectOnly(t, "get 7", command.ExitFailed, "the orchestrator's log names the cause")
+	if log := o.Fixture.Log.String(); !strings.Contains(log, "request failed") {
+		t.Errorf("after a rejected read, the orchestrator logged %q", log)
 	}
 }
