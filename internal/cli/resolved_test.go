@@ -136,3 +136,16 @@ func TestDiscard_SkipsTheFailedCompensationOfAResolvedStep(t *testing.T) {
 	s := startShopWith(t, j)
 	s.expectOnly(t, "dead-letters discard --queue=shop --reason=r --all", command.ExitOK, "because a discard would abandon their remaining compensations", "discarded")
 }
+
+func TestGet_ShowsTheReasonOfAResolveOnAnExistingQueue(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `ship {"id":"7"}`)
+	s.expectOnly(t, "resolve 7 --queue=shop --result-ref=r --reason=at-the-carrier", command.ExitOK, "resolved")
+	s.expectOnly(t, "get 7 --queue=shop", command.ExitOK, "resolved at-the-carrier")
+
+	// A handler's own result is not an operator's reason.
+	result, err := claim.NewResult("r", []byte(`{"resolved":"yes"}`), "")
+	s.Must(err)
+	s.putShopClaim(t, "8", claim.Claim{Status: claim.StatusCompleted, Result: &result, Attempts: []claim.Attempt{{Fence: 1, End: claim.EndCompleted}}})
+	s.expectOnly(t, "get 8 --queue=shop", command.ExitOK, "COMPLETED", "resolved")
+}

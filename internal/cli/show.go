@@ -15,6 +15,7 @@ import (
 	"oneeffect/internal/api"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/diagram"
 	"oneeffect/internal/execution"
 	"oneeffect/internal/journal"
@@ -109,6 +110,9 @@ notAfter, when it can no longer be run or replayed.`,
 			facts := factRows(task.Sent, task.Expected)
 			if task.Key != "" {
 				facts = slices.Insert(facts, 0, []string{"key", plain(task.Key)})
+			}
+			if reason := deadletter.ResolveReason(&s.Claim); reason != "" {
+				facts = append(facts, []string{"resolved", plain(reason)})
 			}
 			if o := task.Offers; o.Verdict != "" {
 				facts = append(facts, []string{"replay", plain(o.Verdict + detail(o.Why))})

@@ -204,3 +204,12 @@ func (m Message) Resolve(ctx context.Context, claims claim.Store, timeout time.D
 	out.OriginalEnqueuedAt = resolved.At // count the age from the resolve, which renewed the claim's retention
 	return &out, nil
 }
+
+// ResolveReason returns the operator's reason that Message.Resolve stored as the result of a task, or "".
+func ResolveReason(c *claim.Claim) string {
+	var value map[string]string
+	if n := len(c.Attempts); n == 0 || c.Attempts[n-1].End != claim.EndResolved || c.Result == nil || json.Unmarshal(c.Result.Value, &value) != nil {
+		return ""
+	}
+	return value["resolved"]
+}
