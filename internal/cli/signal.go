@@ -145,7 +145,7 @@ func (a *app) sendSignal(ctx context.Context, name string, s client.Signal, forc
 	}
 	r, err := byIDOrKey(ctx, a, name, func(id string) (client.SignalReceipt, error) { return send(ctx, id, s) })
 	if err != nil {
-		return adviseSignal(a.apiError(err), s.IdempotencyKey)
+		return a.suggestSources(ctx, adviseSignal(a.apiError(err), s.IdempotencyKey))
 	}
 	return a.printSignal("execution", r)
 }

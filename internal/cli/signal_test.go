@@ -11,6 +11,7 @@ import (
 	"oneeffect/internal/handler"
 	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
+	"oneeffect/internal/registry"
 	"oneeffect/internal/service/workersvc"
 	"oneeffect/internal/shape"
 	"oneeffect/test/fixture/apitest"
@@ -57,6 +58,18 @@ func TestSignal_RejectsAnUnexpectedValueWithoutTheRoleRead(t *testing.T) {
 			t.Errorf("with the role %s, %d signals are stored", role, n)
 		}
 	}
+}
+
+func TestSignal_SuggestsTheQueueIfNoExecutionMatches(t *testing.T) {
+	t.Parallel()
+	s := startExisting(t)
+	s.register("w1", registry.Setup{Queue: "orders", Format: "json"})
+	_, env := startOrchestrator(t, "failed", message.DownstreamRejected)
+	s.env = append(s.env, env...)
+	const advice = "next: for a task on an existing queue, add --queue orders; "
+	s.expectOnly(t, "signal 9 approval", command.ExitFailed, advice)
+	s.expectOnly(t, "signal eve@example.com approval", command.ExitFailed, advice) // a key that is not a valid id
+	s.expectOnly(t, "signal failed approval", command.ExitFailed, "FAILED", "--queue")
 }
 
 func TestForce_HelpStatesTheCheckThatItSkips(t *testing.T) {

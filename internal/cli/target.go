@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"oneeffect/client"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/cosmos"
 	"oneeffect/internal/deadletter"
@@ -143,6 +144,20 @@ func (a *app) nameSources(ctx context.Context, err error) error {
 		return err
 	}
 	return &command.Error{Code: e.Code, Err: err, Next: "for an existing queue, add " + strings.Join(choices, ", or ") + "; for the orchestrator, " + e.Next}
+}
+
+// suggestSources adds advice to err if the orchestrator has no such task: the flags that select each existing queue
+// with a registered worker.
+func (a *app) suggestSources(ctx context.Context, err error) error {
+	e, ok := errors.AsType[*command.Error](err)
+	if !ok || !errors.Is(err, client.ErrNotFound) && !errors.Is(err, errNoSuchKey) {
+		return err
+	}
+	choices := sourceChoices(a.registrations(ctx))
+	if len(choices) == 0 {
+		return err
+	}
+	return &command.Error{Code: e.Code, Err: err, Next: "for a task on an existing queue, add " + strings.Join(choices, ", or ") + "; " + e.Next}
 }
 
 // sourceChoices returns, for each existing queue or subscription with a registered worker, the command-line flags
