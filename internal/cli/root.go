@@ -90,7 +90,7 @@ see "taskctl help connection" for any other.
 	root.PersistentFlags().VarP(&a.Output, "output", "o", "output format: table or json")
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 
-	drills := drill.Commands(&a.App)
+	drills := append(drill.Commands(&a.App, a.runPreflight), a.preflight())
 	for _, group := range []struct {
 		title    string
 		commands []*cobra.Command

@@ -1,16 +1,17 @@
 // Package drill implements the taskctl commands that test a deployment instead of
-// operating it: preflight, evidence and the zombie drill.
+// operating it: evidence and the zombie drill.
 package drill
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"runtime"
 	"time"
 
 	"oneeffect/internal/cli/command"
-	"oneeffect/internal/cosmos"
 	"oneeffect/internal/demo/evidence"
+	"oneeffect/internal/preflight"
 
 	"github.com/spf13/cobra"
 )
@@ -18,25 +19,21 @@ import (
 // waitDelay is how long the pipes of a child process may stay open after it exits.
 const waitDelay = 5 * time.Second
 
-type app struct{ *command.App }
+// PreflightFunc runs the probes of "taskctl preflight" in an existing database.
+type PreflightFunc func(ctx context.Context, database string, o preflight.Options) ([]preflight.Verdict, error)
+
+type app struct {
+	*command.App
+	runPreflight PreflightFunc
+}
 
 // Commands returns the top-level commands of this package.
-func Commands(shared *command.App) []*cobra.Command {
-	a := &app{shared}
+func Commands(shared *command.App, runPreflight PreflightFunc) []*cobra.Command {
+	a := &app{shared, runPreflight}
 	return []*cobra.Command{
 		command.Group("drill", "Run a failure drill against a running system", a.zombie()),
 		command.Group("evidence", "Test the receipt guarantees and verify the recorded results", a.evidenceRun(), a.evidenceVerify(), a.evidenceAttempt()),
-		a.preflight(),
 	}
-}
-
-func (a *app) storeOptions(database string) (cosmos.Options, error) {
-	o, err := a.StoreOptions()
-	if err != nil {
-		return o, command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, or COSMOS_KEY")
-	}
-	o.Database = database
-	return o, nil
 }
 
 // newRun creates a directory for the evidence of a test run, and records which namespace and database it tests.

@@ -174,10 +174,11 @@ func (a *app) openProbes(ctx context.Context, target probeTarget) (_ *probe.Prob
 			err = errors.Join(err, closeAll())
 		}
 	}()
-	o, err := a.storeOptions(target.database)
+	o, err := a.StoreOptions()
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, or COSMOS_KEY")
 	}
+	o.Database = target.database
 	db, err := cosmos.Open(o)
 	if err != nil {
 		return nil, nil, command.Usage(err, "correct --cosmos-endpoint, --evidence-database or COSMOS_KEY")

@@ -1,4 +1,4 @@
-package drill
+package cli
 
 import (
 	"cmp"
@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"oneeffect/internal/cli/command"
-	"oneeffect/internal/demo/evidence"
+	"oneeffect/internal/demo/drill"
 	"oneeffect/internal/message"
 	"oneeffect/internal/preflight"
 	"oneeffect/internal/registry"
@@ -48,7 +48,7 @@ reported as not checked, and does not fail the command.`,
 			if err != nil {
 				return err
 			}
-			saved, err := a.savePreflight(dir, verdicts)
+			saved, err := drill.SavePreflight(&a.App, dir, verdicts)
 			if err != nil {
 				return err
 			}
@@ -69,10 +69,11 @@ func (a *app) runPreflight(ctx context.Context, database string, o preflight.Opt
 	if o.Queue != "" && slices.ContainsFunc(a.Survey(ctx).Fleet.Registrations, reads) {
 		return nil, command.Usage(fmt.Errorf("a worker reads queue %s, and the probes would send and receive there", o.Queue), useDedicatedQueue)
 	}
-	store, err := a.storeOptions(database)
+	store, err := a.StoreOptions()
 	if err != nil {
-		return nil, err
+		return nil, command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, or COSMOS_KEY")
 	}
+	store.Database = database
 	broker, err := a.BrokerOptions()
 	if err != nil {
 		return nil, command.Usage(err, "set AZURE_TOKEN_CREDENTIALS, or SERVICEBUS_CONNECTION_STRING")
@@ -86,40 +87,6 @@ func (a *app) runPreflight(ctx context.Context, database string, o preflight.Opt
 		return nil, command.Usage(err, "correct the addresses and keys of the endpoints")
 	}
 	return verdicts, nil
-}
-
-// preflightRecords converts the results of preflight checks to evidence records. A failed check invalidates the
-// evidence.
-func preflightRecords(verdicts []preflight.Verdict) []evidence.Record {
-	verdicts = slices.DeleteFunc(slices.Clone(verdicts), func(v preflight.Verdict) bool { return v.Optional })
-	records := make([]evidence.Record, len(verdicts))
-	for i, v := range verdicts {
-		records[i] = evidence.Record{Kind: evidence.KindPreflight, Expected: evidence.Held, Preflight: &evidence.Verdict{
-			Reliance: v.Probe + ": " + v.Reliance, Expected: v.Expected, Seen: "sent " + v.Sent + "; observed: " + v.Seen, Holds: v.Holds,
-		}}
-	}
-	return records
-}
-
-// savePreflight writes the results as an evidence run under dir, and returns its location. It does nothing if dir
-// is empty.
-func (a *app) savePreflight(dir string, verdicts []preflight.Verdict) (saved string, err error) {
-	if dir == "" {
-		return "", nil
-	}
-	run, err := a.newRun(dir, "preflight", a.BrokerHost(), a.Database)
-	if err != nil {
-		return "", command.FileError(err)
-	}
-	var errs []error
-	for _, r := range preflightRecords(verdicts) {
-		errs = append(errs, run.Append(r))
-	}
-	head, err := run.Close()
-	if err := errors.Join(append(errs, err)...); err != nil {
-		return "", command.FileError(err)
-	}
-	return run.Dir() + " (head " + head + ")", nil
 }
 
 // printPreflight prints the verdicts, and fails if a probe failed.

@@ -1,4 +1,4 @@
-package drill
+package cli
 
 import (
 	"errors"
@@ -14,12 +14,9 @@ func TestPreflight_PassesWithAFallbackAndWithoutTopics(t *testing.T) {
 		{Probe: "ttl", Holds: true}, {Probe: "change-feed", Holds: true, Fallback: true}, {Probe: "sessions", NotChecked: true, Optional: true},
 	}
 	var out strings.Builder
-	err := (&app{&command.App{Stdout: &out}}).printPreflight(verdicts, "")
+	err := (&app{App: command.App{Stdout: &out}}).printPreflight(verdicts, "")
 	if err != nil || !strings.Contains(out.String(), "change-feed  fallback") || !strings.HasSuffix(out.String(), "\npreflight: 3 probes, 2 hold (1 with a fallback), 1 not checked\n") {
 		t.Errorf("error %v after:\n%s", err, &out)
-	}
-	if records := preflightRecords(verdicts); len(records) != 2 || !records[0].Preflight.Holds || !records[1].Preflight.Holds {
-		t.Errorf("the evidence is %+v, want two checks that hold", records)
 	}
 }
 
@@ -34,7 +31,7 @@ func TestPreflight_AdvisesAgainstDeployingOnlyIfAProbeIsBroken(t *testing.T) {
 		{[]preflight.Verdict{broken, unknown}, "do not deploy"},
 	} {
 		var out strings.Builder
-		err := (&app{&command.App{Stdout: &out}}).printPreflight(c.verdicts, "")
+		err := (&app{App: command.App{Stdout: &out}}).printPreflight(c.verdicts, "")
 		if e, ok := errors.AsType[*command.Error](err); !ok || e.Code != command.ExitFailed || !strings.HasPrefix(e.Next, c.next) {
 			t.Errorf("%+v: error %#v, want the advice %q", c.verdicts, err, c.next)
 		}
