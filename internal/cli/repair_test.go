@@ -11,7 +11,10 @@ import (
 	"testing"
 
 	"oneeffect/internal/api"
+	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
 )
 
 func TestReplay_SendsAPayloadOnlyToAFailedRun(t *testing.T) {
@@ -65,5 +68,23 @@ func TestReplay_SendsAPayloadOnlyToAFailedRun(t *testing.T) {
 	}
 	if got := <-posted; strings.ReplaceAll(got, ": ", ":") != `"1" {"reason":"r","payload":{"zip":1.50}}` {
 		t.Errorf("posted %s", got)
+	}
+}
+
+// A rejected repair names a command, and that command prints the next step.
+func TestReplay_RejectedRepairNamesTheNextStep(t *testing.T) {
+	t.Parallel()
+	j := journal.Journal{Plan: journal.Plan{Idempotent: true, Steps: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}}}}
+	j.Finish("charge", message.StepResult{Ref: "ch-1"})
+	j.Fail(journal.Failure{Reason: message.DownstreamRejected, Outcome: journal.EffectPartial})
+	s := startShopWith(t, j)
+	o, env := startOrchestrator(t)
+	o.CreateRunning("o1", 1)
+	o.Deliver(message.Event{Failed: &message.Failed{ExecutionID: "o1", Run: 1, Fence: 1, Reason: j.Failure.Reason, Outcome: j.Failure.Outcome}}, 1)
+	o.PutClaim("o1", func(c *claim.Claim) { c.Status, c.Journal = claim.StatusFailed, j })
+	s.env = append(s.env, env...)
+	for _, task := range []string{"o1", "rejected --queue shop"} {
+		s.expectOnly(t, `dead-letters replay --reason=r --payload={"id":"rejected","zip":1} `+task, command.ExitFailed, "; taskctl find prints the next step")
+		s.expectOnly(t, "find "+task, command.ExitOK, "taskctl resolve "+task)
 	}
 }

@@ -132,7 +132,7 @@ func (m Message) repair(o ReplayOptions) (delivery.Dead, error) {
 		return delivery.Dead{}, errors.New("another payload needs proof that nothing was applied, and an assertion is none: omit --assert-not-applied")
 	}
 	if err := m.Repairable(); err != nil {
-		return delivery.Dead{}, fmt.Errorf("its payload cannot be replaced: %w; taskctl dead-letters show prints the next step", err)
+		return delivery.Dead{}, fmt.Errorf("its payload cannot be replaced: %w; taskctl find prints the next step", err)
 	}
 	out := m.Resubmission(o.Reason)
 	out.OriginalEnqueuedAt = m.since

@@ -33,7 +33,7 @@ func (o *Orchestrator) decideRepair(r deadletter.Record, by execution.Operator, 
 		return execution.Change{}, execution.Refusal, errors.New("another payload needs proof that nothing was applied, and an assertion is none: omit assertNothingApplied")
 	default:
 		if err := r.Repairable(); err != nil {
-			return execution.Change{}, execution.Refusal, fmt.Errorf("its payload cannot be replaced: %w; taskctl get prints the next step", err)
+			return execution.Change{}, execution.Refusal, fmt.Errorf("its payload cannot be replaced: %w; taskctl find prints the next step", err)
 		}
 	}
 	change, decision, err := decideReplay(r, by, req)
