@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"oneeffect/internal/process"
 )
@@ -23,6 +24,8 @@ type Tool struct {
 	Env            process.Environment
 	Stdout, Stderr io.Writer
 	InstalledFrom  string // the checkout in which "make install" ran, if any
+
+	sendTimeout time.Duration // replaces the constant sendTimeout in tests
 }
 
 // Run runs the subcommand that args name.

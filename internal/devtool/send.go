@@ -66,7 +66,7 @@ func (t Tool) send(ctx context.Context, args []string) error {
 			MessageID: new(cmp.Or(*id, rand.Text())), Subject: optional(*subject), SessionID: optional(*session),
 			ContentType: optional(contentType(body)), Body: body,
 		}
-		limited, cancel := context.WithTimeout(ctx, sendTimeout)
+		limited, cancel := context.WithTimeout(ctx, cmp.Or(t.sendTimeout, sendTimeout))
 		err := sender.SendMessage(limited, m)
 		cancel()
 		switch {

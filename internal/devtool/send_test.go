@@ -5,8 +5,12 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
+	"oneeffect/emulator/control"
+	"oneeffect/internal/process"
 	"oneeffect/internal/servicebus"
+	"oneeffect/test/fixture"
 )
 
 func TestSend_FillsAQueueOfDev(t *testing.T) {
@@ -46,6 +50,21 @@ func TestSend_FillsAQueueOfDev(t *testing.T) {
 	}
 	if n, err := manager.Active(t.Context(), "orders"); err != nil || n != 2 {
 		t.Errorf("the queue has %d messages, want 2 (%v)", n, err)
+	}
+}
+
+func TestSend_GivesEachMessageItsOwnTimeout(t *testing.T) {
+	const timeout = 3 * time.Second
+	f := fixture.New(t, fixture.Options{ServiceBus: fixture.Deployed(t), NoDatabase: true})
+	// The first five sends together take longer than the timeout. The sixth gets no response.
+	send := control.Match{Service: "servicebus", Operation: "send"}
+	f.Arm(control.Rule{Match: send, Do: "delay", Delay: control.Duration(timeout / 4), Times: 5})
+	f.Arm(control.Rule{Match: send, Do: "hold", Nth: 6})
+	var out strings.Builder
+	tool := Tool{Env: process.Environment{"SERVICEBUS_CONNECTION_STRING=" + f.ListenServiceBus()}, Stdout: &out, Stderr: io.Discard, sendTimeout: timeout}
+	err := tool.Run(t.Context(), strings.Fields("send tasks 1 2 3 4 5 6 7"))
+	if err == nil || !strings.HasPrefix(err.Error(), "stopped at message 6 of 7: ") || strings.Count(out.String(), "sent ") != 5 {
+		t.Errorf("error %v after:\n%s", err, &out)
 	}
 }
 
