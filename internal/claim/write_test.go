@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -185,22 +186,37 @@ func TestWrite_WaitsForRenewal(t *testing.T) {
 	})
 }
 
-// All of a holder's concurrent writes succeed, even if requests and responses are lost. Afterwards the holder
-// knows the stored version of the claim (claim/C4, C9).
+// A holder sends its concurrent writes one at a time. All of them succeed, even if requests and responses are lost.
+// Afterwards the holder knows the stored version of the claim (claim/C4, C9).
 func TestWrite_IsSerialised(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task(withoutKey))
-		w.arm(control.Rule{Match: match(nil), When: "after", Do: "drop", Probability: 0.3, Seed: 7})
-		w.arm(control.Rule{Match: match(nil), Do: "drop", Probability: 0.3, Seed: 11})
-		var results []func() error
-		for range 20 {
-			results = append(results, background(func() error { return lease.WithdrawCall(t.Context()) }))
-		}
-		for _, result := range results {
-			if err := result(); err != nil {
-				t.Error(err)
+		const count, delay = 20, 10 * time.Millisecond
+		writeAll := func() {
+			var results []func() error
+			for range count {
+				results = append(results, background(func() error { return lease.WithdrawCall(t.Context()) }))
+			}
+			for _, result := range results {
+				if err := result(); err != nil {
+					t.Error(err)
+				}
 			}
 		}
+
+		// Writes that overlapped would carry the same ETag, and all but one would get 412.
+		w.arm(control.Rule{Match: match(nil), Do: "delay", Delay: control.Duration(delay), Times: count})
+		w.resetRequests()
+		start := time.Now()
+		writeAll()
+		w.wantRequests("worker-1", slices.Repeat([]string{"replace 200"}, count)...)
+		if took := time.Since(start); took < count*delay {
+			t.Errorf("%d writes of %v each took %v", count, delay, took)
+		}
+
+		w.arm(control.Rule{Match: match(nil), When: "after", Do: "drop", Probability: 0.3, Seed: 7})
+		w.arm(control.Rule{Match: match(nil), Do: "drop", Probability: 0.3, Seed: 11})
+		writeAll()
 		if c := w.stored().Claim; c.Nonce != lease.Claim().Nonce || c.Fence != 1 || c.Starts != 1 {
 			t.Errorf("it left %+v\nthe lease holds %+v", c, lease.Claim())
 		}

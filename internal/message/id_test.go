@@ -122,10 +122,12 @@ func TestMessageID_NeverCollides(t *testing.T) {
 	}
 }
 
-// TaskMessageID returns the same id whenever it is called for the same run. No other message has that id
-// (message/M4).
+// A run has the same MessageID in every process and release, so that duplicate detection can drop a repeated send.
+// Each run has its own (message/M4).
 func TestMessageID_IsStableForRun(t *testing.T) {
-	if a, b := message.TaskMessageID("82f3", 3), message.TaskMessageID("82f3", 3); a != b {
-		t.Errorf("%s, then %s", a, b)
+	for run, want := range map[int]string{1: "82f3", 2: "82f3/run/2", 3: "82f3/run/3", 10: "82f3/run/10"} {
+		if a, b := message.TaskMessageID("82f3", run), message.TaskMessageID("82f3", run); a != want || b != want {
+			t.Errorf("run %d: %s, then %s; want %s", run, a, b, want)
+		}
 	}
 }
