@@ -53,7 +53,7 @@ type Options struct {
 	MaxDelivery    uint64 // largest incoming message, even on links without a limit; default 100 MiB
 	MaxQueued      int    // bytes queued for writing before Send returns ErrNoCredit; default 1 MiB
 
-	IdleTimeout  time.Duration // close after this much silence; the peer is told half the value; default none
+	IdleTimeout  time.Duration // close after this much silence; half the value is advertised to the peer; default none
 	WriteTimeout time.Duration // timeout for one write, after which the connection is dropped; default 1 minute
 	CloseTimeout time.Duration // timeout for the close handshake; default 1 second
 	OpenTimeout  time.Duration // timeout from connecting until the peer's open frame; default 1 minute

@@ -190,7 +190,7 @@ func TestFollow_ReportsOnlyChangesAfterLoading(t *testing.T) {
 }
 
 // A reload of the index skips part of the change feed, so subscribers never receive those changes. They must be
-// told of every reload, so that they refresh (api/O3).
+// notified of every reload, so that they refresh (api/O3).
 func TestFollow_ReportsEveryReload(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		reported := make(chan []execution.Summary, 100)

@@ -87,8 +87,8 @@ func changed(ids ...string) []execution.Summary {
 	return page
 }
 
-// Changes that follow each other quickly are batched into one event. If there are too many, subscribers are told to
-// reload instead (dashboard/P3).
+// Changes that follow each other quickly are batched into one event. If there are too many, subscribers are notified
+// to reload instead (dashboard/P3).
 func TestLive_BatchesChangesInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, stop := startLive(t, 2)
@@ -209,7 +209,7 @@ func TestLive_ResendsMissedEvents(t *testing.T) {
 	})
 }
 
-// A subscriber whose missed events are no longer retained is told to reload (dashboard/P3).
+// A subscriber whose missed events are no longer retained is notified to reload (dashboard/P3).
 func TestLive_ReloadsWhenTooFarBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, stop := startLive(t, 1)
@@ -235,7 +235,7 @@ func TestLive_ReloadsWhenTooFarBehind(t *testing.T) {
 	})
 }
 
-// Publish(nil) means that anything may have changed, so subscribers are told to reload (dashboard/P3).
+// Publish(nil) means that anything may have changed, so subscribers are notified to reload (dashboard/P3).
 func TestLive_ReloadsWhenChangesAreUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, stop := startLive(t, 1)
@@ -257,7 +257,7 @@ func TestLive_ReloadsWhenChangesAreUnknown(t *testing.T) {
 	})
 }
 
-// A browser that reconnects with an event ID from another replica, or from before a restart, is told to reload.
+// A browser that reconnects with an event ID from another replica, or from before a restart, is notified to reload.
 // This holds even if both processes have sent the same number of events (dashboard/P3).
 func TestLive_ReloadsOnAnotherProcessID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

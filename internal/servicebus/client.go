@@ -54,7 +54,7 @@ type Options struct {
 	// trigger it too, so it is used only to explain a failure. Dial sets it.
 	Throttled func()
 
-	stranded amqpfilter.Observer // is told of messages that the SDK failed to release; set by Dial
+	stranded amqpfilter.Observer // is notified of messages that the SDK failed to release; set by Dial
 
 	// These are optional. The trace context is propagated even without them.
 	Log        *slog.Logger
