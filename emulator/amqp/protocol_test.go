@@ -89,6 +89,23 @@ func TestProtocolError_ClosesConnection(t *testing.T) {
 	}
 }
 
+func TestProtocolError_DescribesFrameSize(t *testing.T) {
+	for head, want := range map[string]string{
+		"00000007 02000000": "frame of 7 bytes is shorter than its header of 8",
+		"00010001 02000000": "frame of 65537 bytes exceeds the limit of 65536",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := inSession(t, serveOn(t, &testHandler{}, Options{}))
+			p.write(unhex(head))
+			if _, e := next[*Close](p); e.Error == nil || e.Error.Description != want {
+				t.Errorf("closed with %v, want %q", e.Error, want)
+			}
+			p.send(0, &Close{}, nil)
+			p.ended()
+		})
+	}
+}
+
 func TestProtocolError_EndsSession(t *testing.T) {
 	for _, c := range []struct {
 		name string

@@ -109,7 +109,10 @@ func (r *frameReader) next(kind byte) (frame, error) {
 		return frame{}, fmt.Errorf("read a frame: %w", eof(err, len(head)))
 	}
 	size := binary.BigEndian.Uint32(head)
-	if size < frameHead || size > r.max {
+	if size < frameHead {
+		return frame{}, Errorf(ErrCondFramingError, "frame of %d bytes is shorter than its header of %d", size, frameHead)
+	}
+	if size > r.max {
 		return frame{}, Errorf(ErrCondFramingError, "frame of %d bytes exceeds the limit of %d", size, r.max)
 	}
 	b, err := r.br.Peek(int(size))

@@ -163,6 +163,12 @@ func TestAccount_ListsDatabasesAndContainers(t *testing.T) {
 	}
 }
 
+func TestAccount_AdvertisesTheQueryLimitOf512KB(t *testing.T) {
+	if got := newWorld(t).send(request{method: "GET", path: "/"}); !strings.Contains(got.body, `\"maxSqlQueryInputLength\":524288,`) {
+		t.Errorf("the account is %s", got.body)
+	}
+}
+
 func TestOffer_ReadsAndReplacesThroughput(t *testing.T) {
 	w := newWorld(t)
 	database := must2(w.client.NewDatabase("oneeffect"))(t)

@@ -2,6 +2,7 @@ package cosmos
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -46,7 +47,7 @@ func (s *Server) account(r *http.Request) []byte {
 	o.set("userConsistencyPolicy", policy)
 	o.set("systemReplicationPolicy", replicas)
 	o.set("readPolicy", reads)
-	o.set("queryEngineConfiguration", `{"maxSqlQueryInputLength":262144,"maxJoinsPerSqlQuery":10,"sqlAllowTop":true,"enableSpatialIndexing":false}`)
+	o.set("queryEngineConfiguration", fmt.Sprintf(`{"maxSqlQueryInputLength":%d,"maxJoinsPerSqlQuery":10,"sqlAllowTop":true,"enableSpatialIndexing":false}`, maxQueryText))
 	return appendValue(nil, o)
 }
 

@@ -108,6 +108,7 @@ func TestAction_KeepsNumericTypeIfValueFits(t *testing.T) {
 		{uint32(1), 1<<32 - 1, uint32(1<<32 - 1)}, {uint32(1), 1 << 32, int64(1 << 32)},
 		{uint64(1), 5, uint64(5)}, {uint64(1), -5, int64(-5)}, {uint64(1), uint64(1 << 63), float64(1 << 63)},
 		{float32(1), 3, float32(3)}, {float32(1), 0.5, float32(0.5)}, {float32(1), 0.1, 0.1}, {1.5, 3, 3.0},
+		{float32(1), 1 << 24, float32(1 << 24)}, {float32(1), 1<<24 + 1, int64(1<<24 + 1)},
 		{int32(1), 0.5, 0.5}, {int32(1), "text", "text"}, {"text", int16(3), int64(3)}, {nil, uint16(3), int64(3)}, {true, false, false},
 	} {
 		a, err := rule.ParseAction("SET x = @v", map[string]any{"@v": row.given})

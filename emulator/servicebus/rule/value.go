@@ -268,7 +268,9 @@ func adopt(old, v any) any {
 		case float64:
 			return float64(n)
 		case float32:
-			return float32(n)
+			if int64(float32(n)) == n {
+				return float32(n)
+			}
 		}
 		return n
 	case float64:
