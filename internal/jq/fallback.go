@@ -8,17 +8,31 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/itchyny/gojq"
 )
 
 // A user's module may select a newer gojq, whose internals the meter does not know. A simple expression then
-// runs on unchanged gojq code. Any other is rejected when it is compiled, so the worker does not start, and
-// no task fails.
+// runs through gojq's public API, and reports its operands to the meter by function calls. Any other is rejected
+// when it is compiled, so the worker does not start, and no task fails.
 
-// newProgram compiles a query with the meter or, failing that, for the fallback. meterErr is the result of selfTest.
-func newProgram(query *gojq.Query, meterErr error) (*program, error) {
-	p, err := plainProgram(query)
+// fallbackCause is why the first expression that was compiled for the fallback could not use the meter.
+var fallbackCause atomic.Pointer[error]
+
+// Fallback returns nil if expressions run with the meter. Otherwise it returns the cause and the fix, which a
+// service should log once it has compiled its expressions.
+func Fallback() error {
+	if cause := fallbackCause.Load(); cause != nil {
+		return *cause
+	}
+	return selfTest()
+}
+
+// newProgram compiles the expression with the meter or, failing that, for the fallback. meterErr is the result
+// of selfTest.
+func (e *Expr) newProgram(meterErr error) (*program, error) {
+	p, err := plainProgram(e.query)
 	if err != nil {
 		return nil, err
 	}
@@ -26,12 +40,18 @@ func newProgram(query *gojq.Query, meterErr error) (*program, error) {
 		if meterErr = p.instrument(); meterErr == nil {
 			return p, nil
 		}
-		return newProgram(query, meterErr) // p may be partly changed
 	}
-	if !isSimple(query) {
+	if !isSimple(e.query) {
 		return nil, meterErr
 	}
-	p.fallback = meterErr
+	query, _ := gojq.Parse(e.source) // a copy to rewrite; cannot fail: compile has parsed the same source
+	requirePaths(query, e.requires)
+	chargeOperands(query)
+	p = &program{fallback: meterErr}
+	charge := p.guard(formatCost(operandFactor), func(v Value, _ []Value) Value { return v })
+	if p.code, err = gojq.Compile(query, withRequired, gojq.WithFunction(chargeFunc, 0, 0, charge)); err != nil {
+		return nil, meterErr
+	}
 	return p, nil
 }
 
@@ -89,7 +109,8 @@ var amplifyingOperators = []gojq.Operator{gojq.OpMul, gojq.OpDiv, gojq.OpSub, go
 // maxSimpleLiteral limits a string literal, in bytes, because map could repeat it for each element.
 const maxSimpleLiteral = 128
 
-// isSimple reports whether the cost of a query is proportional to the size of its input, whatever that contains.
+// isSimple reports whether the cost of each operation in a query is proportional to the size of its operands,
+// whatever those contain.
 func isSimple(query *gojq.Query) bool {
 	simple, root := true, reflect.ValueOf(query)
 	visit(root, func(q *gojq.Query) {
@@ -114,5 +135,72 @@ func isSimple(query *gojq.Query) bool {
 		_, named := constantName(i)
 		simple = simple && (named || arrayIndex(i) != "")
 	})
+	// If an operand has several outputs, the other operands are copied for each of them, but charged only once.
+	visit(root, func(q *gojq.Query) { simple = simple && (!computes(q) || !forks(q)) })
+	visit(root, func(s *gojq.String) { simple = simple && !slices.ContainsFunc(s.Queries, forks) })
 	return simple
+}
+
+// computes reports whether q is an operator that does more than pass on its operands or test them for truth.
+func computes(q *gojq.Query) bool {
+	return q.Right != nil && !slices.Contains([]gojq.Operator{gojq.OpPipe, gojq.OpComma, gojq.OpAlt, gojq.OpAnd, gojq.OpOr}, q.Op)
+}
+
+// forks reports whether a simple query may have several outputs: it has a comma outside […], map and del.
+func forks(query *gojq.Query) bool {
+	commas := map[*gojq.Query]bool{}
+	visit(reflect.ValueOf(query), func(q *gojq.Query) {
+		if q.Op == gojq.OpComma {
+			commas[q] = true
+		} else if t := q.Term; t != nil && (t.Array != nil || t.Func != nil && (t.Func.Name == "map" || t.Func.Name == "del")) {
+			visit(reflect.ValueOf(t), func(collected *gojq.Query) { delete(commas, collected) })
+		}
+	})
+	return len(commas) > 0
+}
+
+const (
+	chargeFunc = "_charge" // passes its input on, and charges the meter for it
+	// operandFactor is the most that a simple operation allocates for each byte of its operands as JSON.
+	operandFactor = 8
+)
+
+// chargeOperands rewrites a simple query so that each value passes through chargeFunc before a builtin, an
+// operator or a format receives it. So the meter stops a chain of operations that each double their input.
+// Paths and constructors are free: they share their values, and the operation that expands those pays for them.
+func chargeOperands(query *gojq.Query) {
+	pipe := func(left, right *gojq.Query) *gojq.Query {
+		return &gojq.Query{Left: left, Op: gojq.OpPipe, Right: right}
+	}
+	charge := &gojq.Query{Term: &gojq.Term{Type: gojq.TermTypeFunc, Func: &gojq.Func{Name: chargeFunc}}}
+	var terms []*gojq.Term
+	var queries []*gojq.Query
+	visit(reflect.ValueOf(query), func(t *gojq.Term) { terms = append(terms, t) })
+	visit(reflect.ValueOf(query), func(q *gojq.Query) { queries = append(queries, q) })
+	visit(reflect.ValueOf(query), func(s *gojq.String) {
+		for _, part := range s.Queries {
+			if t := part.Term; t != nil && t.Query != nil {
+				t.Query = pipe(t.Query, charge)
+			}
+		}
+	})
+	for _, t := range terms {
+		switch {
+		case t.Func != nil && t.Func.Name != requiredFunc, t.Format != "" && t.Str == nil:
+			call := *t
+			call.SuffixList = nil
+			*t = gojq.Term{Type: gojq.TermTypeQuery, Query: pipe(charge, &gojq.Query{Term: &call}), SuffixList: t.SuffixList}
+		case t.Unary != nil && t.Unary.Term.Number == "":
+			t.Unary.Term = &gojq.Term{Type: gojq.TermTypeQuery, Query: pipe(&gojq.Query{Term: t.Unary.Term}, charge)}
+		}
+	}
+	for _, q := range queries {
+		switch {
+		case !computes(q):
+		case slices.Contains(assignments, q.Op): // the left side is a path into the input
+			*q = *pipe(charge, &gojq.Query{Left: q.Left, Op: q.Op, Right: pipe(q.Right, charge)})
+		default:
+			q.Left, q.Right = pipe(q.Left, charge), pipe(q.Right, charge)
+		}
+	}
 }

@@ -2,6 +2,7 @@ package jq
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -22,7 +23,7 @@ func TestFallback_RunsASimpleExpressionWithinALimit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := newProgram(e.query, ErrInternal)
+	p, err := e.newProgram(ErrInternal)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,9 +41,61 @@ func TestFallback_RejectsAnExpressionThatAnInputCouldAmplify(t *testing.T) {
 		`"x" * .n`, `.s *= .n`, `.s / ""`, `.a[.n] = 1`, `[.a[] + .s]`, `.s as $s | .a | map({$s}) | tojson`, `[..] | tojson`,
 		`map(.[1000] = 1)`, `map("` + strings.Repeat("x", 5000) + `") | tojson`,
 		`[range(.n)]`, `.a | join(.[0])`, `def map(f): . + . | map(f); map(.)`, `reduce (1, 2) as $i (.; . + .)`,
+		`(.a, .a.b, .a, .a.b) = .c`, `[.a = (1, 2)]`, `[({}, {}) + .]`, `[{"\(1, 2)\(.)": 1}]`,
 	} {
-		if _, err := newProgram(mustCompile(t, source).query, ErrInternal); !errors.Is(err, ErrInternal) {
+		if _, err := mustCompile(t, source).newProgram(ErrInternal); !errors.Is(err, ErrInternal) {
 			t.Errorf("%s: error %v, want ErrInternal", source, err)
 		}
+	}
+}
+
+// inFallback evaluates an expression as if the self-test had failed.
+func inFallback(t *testing.T, e *Expr, input Value) (Value, error) {
+	t.Helper()
+	p, err := e.newProgram(ErrInternal)
+	if err != nil {
+		t.Fatalf("%s: %v", e, err)
+	}
+	return p.eval(t.Context(), input, e.reads)
+}
+
+func TestFallback_RunsOrdinaryBodiesOnALargeMessage(t *testing.T) {
+	var fields, picked []string
+	for i := range 30 {
+		fields = append(fields, fmt.Sprintf(`"f%d":"%s"`, i, strings.Repeat("x", 8<<10)))
+		picked = append(picked, fmt.Sprintf(`a%d: .payload.f%[1]d, b%[1]d: "id-\(.payload.f%[1]d | ascii_upcase)"`, i))
+	}
+	payload, _ := Lazy([]byte(`{"n":-1.50,"items":[{"id":1},{"id":2}],` + strings.Join(fields, ",") + `}`))
+	input := map[string]Value{"payload": payload}
+	for _, source := range []string{
+		`{` + strings.Join(picked, ", ") + `}`, `.payload | map_values(tostring)`, `{text: (.payload | tojson | @base64)}`,
+		`.payload | .n |= . + 1 | .source = "shop" | .count += 1 | del(.f0, .f1) | .items |= map(select(.id > 1) | {id})`,
+		`.payload | [-.n, -1.50, .items[-1], keys[0], (.n | keys?), @uri "a b\([.n, "c d"])", (.items | del(.[0] | select(.id == 1)))]`,
+	} {
+		e, err := CompileStrict(source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		want, wantErr := e.Eval(t.Context(), input)
+		if got, err := inFallback(t, e, input); err != nil || wantErr != nil || string(Encode(got)) != string(Encode(want)) {
+			t.Errorf("%.100s = %.100s, %v; want %.100s, %v", source, Encode(got), err, Encode(want), wantErr)
+		}
+	}
+}
+
+func TestFallback_IsReportedOnceAnExpressionUsesIt(t *testing.T) {
+	if err := Fallback(); err != nil {
+		t.Fatal(err)
+	}
+	passing := selfTest
+	defer func() { selfTest = passing; fallbackCause.Store(nil) }()
+	selfTest = func() error { return ErrInternal }
+	if err := Fallback(); !errors.Is(err, ErrInternal) {
+		t.Errorf("after a failed self-test: %v", err)
+	}
+	mustCompile(t, `.a`)
+	selfTest = passing // as if only this expression could not be instrumented
+	if err := Fallback(); !errors.Is(err, ErrInternal) {
+		t.Errorf("after compiling for the fallback: %v", err)
 	}
 }

@@ -36,6 +36,7 @@ import (
 type Expr struct {
 	source   string
 	query    *gojq.Query
+	requires func(path *gojq.Query) bool // selects the paths that must exist in the input
 	reads    *need
 	programs sync.Pool // of *program
 }
@@ -69,13 +70,14 @@ func compile(source string, requires func(path *gojq.Query) bool) (_ *Expr, err 
 	if err != nil {
 		return nil, fmt.Errorf("invalid jq expression: %w", err)
 	}
-	e := &Expr{source: source, query: query, reads: needOf(query)}
-	if requires != nil {
-		requirePaths(query, requires)
-	}
-	p, err := newProgram(query, selfTest())
+	e := &Expr{source: source, query: query, requires: requires, reads: needOf(query)}
+	requirePaths(query, requires)
+	p, err := e.newProgram(selfTest())
 	if err != nil {
 		return nil, err
+	}
+	if cause := p.fallback; cause != nil {
+		fallbackCause.CompareAndSwap(nil, &cause)
 	}
 	e.programs.Put(p)
 	return e, nil
@@ -103,7 +105,7 @@ func (e *Expr) String() string { return e.source }
 func (e *Expr) Eval(ctx context.Context, input Value) (output Value, err error) {
 	p, pooled := e.programs.Get().(*program)
 	if !pooled {
-		if p, err = newProgram(e.query, selfTest()); err != nil {
+		if p, err = e.newProgram(selfTest()); err != nil {
 			return nil, err
 		}
 	}
@@ -122,7 +124,7 @@ func (p *program) eval(ctx context.Context, input Value, reads *need) (output Va
 		}
 		return err
 	})
-	if p.fallback != nil && errors.Is(err, errMemory) { // the fallback's limit is lower, which is not the input's fault
+	if p.fallback != nil && (errors.Is(err, errMemory) || errors.Is(err, errSteps)) { // the fallback's limit is lower, which is not the input's fault
 		return nil, p.fallback
 	}
 	return output, err

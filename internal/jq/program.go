@@ -17,7 +17,7 @@ type program struct {
 	meter    *meter
 	runs     int
 	patterns patterns
-	fallback error // why the code does not report its operations to the meter; nil if it does
+	fallback error // why the code could not be instrumented; nil if it is
 }
 
 // native is the signature of the functions that gojq implements in Go.
@@ -26,9 +26,11 @@ type native = func(Value, []Value) Value
 // machineState names the fields of a running program that hold memory.
 var machineState = []string{"stack", "paths", "scopes", "values", "forks", "args"}
 
+var withRequired = gojq.WithFunction(requiredFunc, 2, 2, required)
+
 // plainProgram compiles a query without changing the code.
 func plainProgram(query *gojq.Query) (*program, error) {
-	code, err := gojq.Compile(query, gojq.WithFunction(requiredFunc, 2, 2, required))
+	code, err := gojq.Compile(query, withRequired)
 	if err != nil {
 		return nil, fmt.Errorf("invalid jq expression: %w", err)
 	}

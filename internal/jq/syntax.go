@@ -87,6 +87,9 @@ func arrayIndex(i *gojq.Index) string {
 // requirePaths rewrites query so that a missing path such as .a.b is an error instead of null. It rewrites a path
 // if selected returns true for it, and it is the whole expression, an object's value or part of a string.
 func requirePaths(query *gojq.Query, selected func(*gojq.Query) bool) {
+	if selected == nil {
+		return
+	}
 	rewrite := func(q, otherwise *gojq.Query) *gojq.Query {
 		p := plainPath(q)
 		if p == nil || !selected(q) {
