@@ -2,6 +2,7 @@ package consolesvc
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"oneeffect/internal/auth"
 	"oneeffect/internal/dashboard"
+	"oneeffect/internal/jq"
 	"oneeffect/internal/process"
 	"oneeffect/internal/registry"
 )
@@ -16,8 +18,14 @@ import (
 // grace is how long requests may take to finish after an interrupt.
 const grace = 30 * time.Second
 
+// jqFallback is a variable so that a test can replace it.
+var jqFallback = jq.Fallback
+
 // Dashboard returns a dashboard that serves only these queues. It does not authenticate.
 func (q *Queues) Dashboard() (*dashboard.Server, error) {
+	if err := jqFallback(); err != nil { // the dashboard evaluates the workers' -key and -type-from on dead letters
+		q.Log.LogAttrs(context.Background(), slog.LevelWarn, "jq expressions run with lower limits, so a large message may fail", slog.Any("err", err))
+	}
 	workers := registry.Monitor{Fleet: q.Cosmos.Fleet, Oldest: q.ServiceBus.Oldest}
 	return dashboard.New(dashboard.Options{Queues: q, Workers: workers.Report, Log: q.Log})
 }

@@ -12,6 +12,7 @@ import (
 
 	"oneeffect/internal/handler"
 	"oneeffect/internal/httpcall"
+	"oneeffect/internal/jq"
 	"oneeffect/internal/process"
 	"oneeffect/internal/yamlhandler"
 )
@@ -68,4 +69,17 @@ func (c *Config) loadYAML(deps process.Deps) (loaded yamlhandler.Loaded, err err
 		deps.Log.LogAttrs(context.Background(), slog.LevelWarn, "handlers file has a likely error", slog.String("warning", warning))
 	}
 	return loaded, err
+}
+
+// jqFallback is a variable so that a test can replace it.
+var jqFallback = jq.Fallback
+
+// warnOfFallback logs a warning if the worker may evaluate jq expressions, and their meter does not work.
+func (s *Service) warnOfFallback() {
+	if len(s.yaml.Handlers) == 0 && s.cfg.Key == "" && s.cfg.TypeFrom == "" {
+		return
+	}
+	if err := jqFallback(); err != nil {
+		s.deps.Log.LogAttrs(context.Background(), slog.LevelWarn, "jq expressions run with lower limits, so a large message may fail", slog.Any("err", err))
+	}
 }

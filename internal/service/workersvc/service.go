@@ -82,6 +82,7 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 	if err := errors.Join(cfg.Validate(), cfg.check(), err, timingErr); err != nil {
 		return nil, err
 	}
+	s.warnOfFallback()
 	if cfg.OnHandlers != nil {
 		cfg.OnHandlers(slices.Sorted(maps.Keys(handlers)))
 	}

@@ -1,0 +1,19 @@
+package consolesvc
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+
+	"oneeffect/internal/jq"
+)
+
+func TestDashboard_WarnsOfTheJQFallback(t *testing.T) {
+	defer func() { jqFallback = jq.Fallback }()
+	jqFallback = func() error { return jq.ErrInternal }
+	var log strings.Builder
+	q := &Queues{Log: slog.New(slog.NewTextHandler(&log, nil))}
+	if _, err := q.Dashboard(); err != nil || strings.Count(log.String(), "jq expressions run with lower limits, so a large message may fail") != 1 {
+		t.Errorf("error %v, log: %s", err, &log)
+	}
+}
