@@ -240,6 +240,11 @@ func (j *Journal) effectAfter(last handler.Kind) string {
 // untilRetry returns the pause before another call. The backoff grows with every earlier attempt at the pending
 // step, including attempts that do not count towards the retry limit.
 func (j *Journal) untilRetry(o Observation, c Conditions) Pause {
+	if c.Retry.BackoffMax == 0 && o.Cause == handler.NotSent && o.Class == "" && o.After == 0 {
+		// A handler that never repeats a call has no backoff, and no circuit breaker delays the retries of a fault in
+		// the worker itself.
+		c.Retry = c.Retry.WithDefaults(true)
+	}
 	policy := backoff.Policy{Min: cmp.Or(c.Retry.BackoffMin, c.Retry.BackoffMax), Max: c.Retry.BackoffMax, Early: 0.25, Late: 0.25}
 	wait := max(policy.At(j.Pending.Retries+c.LostLeases, c.Random), o.After)
 	if o.Cause == handler.NotSent && o.After == 0 && c.Stopping {

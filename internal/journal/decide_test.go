@@ -29,8 +29,21 @@ func TestDecide_BackoffDoublesUpToMaxAndObeysRetryAfter(t *testing.T) {
 	if got := delay(retry, 0, time.Hour, 0); got != time.Hour {
 		t.Errorf("Retry-After of an hour: %v", got)
 	}
-	if got := delay(handler.RetryPolicy{}, 0, 0, 0); got != time.Second {
-		t.Errorf("without a policy: %v, want 1s", got)
+}
+
+func TestDecide_WithoutAPolicyOnlyTheWorkersOwnFaultsBackOff(t *testing.T) {
+	for want, seen := range map[time.Duration]handler.Outcome{
+		64 * time.Second: {},
+		time.Second:      {Report: handler.Report{Class: message.FailureConnection}},
+		3 * time.Second:  {After: 3 * time.Second},
+	} {
+		d := decide(handler.NotApplied, handler.Free, atMostOnce, func(s *situation) {
+			s.seen.Cause, s.seen.Class, s.seen.After = handler.NotSent, seen.Class, seen.After
+			s.Retry, s.Pending.Retries = handler.RetryPolicy{}, 5
+		})
+		if d.Action != Wait || d.Pause.Delay != want {
+			t.Errorf("%+v: %+v, want a wait of %v", seen, d, want)
+		}
 	}
 }
 

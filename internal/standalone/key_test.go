@@ -46,6 +46,10 @@ func TestKey_EvaluatorFaultIsRetriedUntilTooOld(t *testing.T) {
 			if s := process(t.Context(), d); s.Action != delivery.ScheduleRetry || s.ConsecutiveFailures != 1 {
 				t.Errorf("new message: %+v, want a retry", s)
 			}
+			d.ConsecutiveFailures = 4
+			if s := process(t.Context(), d); s.Delay < 2*time.Minute || s.ConsecutiveFailures != 5 {
+				t.Errorf("fifth failure: %+v, want a backoff of minutes", s)
+			}
 			if !strings.Contains(log.String(), "level=ERROR") || !strings.Contains(log.String(), jq.ErrInternal.Error()) {
 				t.Errorf("log: %s", &log)
 			}
