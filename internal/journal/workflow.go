@@ -27,11 +27,12 @@ type Workflow struct {
 	Entries   []Entry   `json:"entries,omitzero"` // the finished steps, waits and calls of Workflow.Patched, in order
 	Wait      *Timer    `json:"wait,omitzero"`    // set while a wait is pending in place of a step
 
-	// Routes lists where the steps' calls went and how they sent their keys, without repeats. Entry.Route refers to
-	// it.
+	// Routes lists each distinct route that the steps have used: where a call went, and how it sent its idempotency
+	// key. Entry.Route is a position in this list.
 	Routes []UsedRoute `json:"routes,omitzero"`
 
-	// Later is for display. For a declared list of steps, it names the steps after the one that started last.
+	// Later names the steps that follow the most recently started step, if the handler declares a list of steps. It is
+	// for display.
 	Later []string `json:"later,omitempty"`
 
 	// Undoing is the error of the workflow function. It is set when the first compensation
@@ -52,9 +53,10 @@ type Workflow struct {
 	// it, resumes the workflow after a wait. Any other message that arrives during the wait may therefore be dropped
 	// (claim/C18).
 	Carrier string `json:"carrier,omitzero"`
-	// Overtook is set if the message that Carrier names acquired the claim while another message was expected to resume
-	// the workflow. A worker may then already have completed another delivery of the Carrier message as a duplicate, so
-	// it can no longer be dead-lettered. If the task fails, its other messages must therefore not be dropped.
+	// Overtook is set if the Carrier message acquired the claim although another message was expected to resume the
+	// workflow. Before that, a worker may have completed another delivery of the Carrier message as a duplicate. The
+	// Carrier message is then gone, and cannot be dead-lettered if the task fails. So while Overtook is set, a failed
+	// task's other messages are not dropped.
 	Overtook bool `json:"overtook,omitzero"`
 
 	// Message refers to a stored copy of the task's message, if a signal must send that copy to wake the workflow.

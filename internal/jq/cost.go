@@ -65,7 +65,9 @@ var estimators = map[string]estimator{
 	"delpaths _delpaths": deletePathsCost,
 }
 
-// estimatorOf returns nil for an unknown internal function, which a newer gojq may use in any builtin.
+// estimatorOf returns the cost estimator of one of gojq's native functions. It returns nil for an unknown internal
+// function, whose name starts with "_". No default is safe for those, because a newer gojq may implement any builtin
+// with one.
 func estimatorOf(name string) estimator {
 	for names, estimate := range estimators {
 		if strings.Contains(" "+names+" ", " "+name+" ") {
@@ -298,7 +300,8 @@ func searchCost(v, part Value) cost {
 	return cost{times(length(v)+length(part), 2*slotBytes), times(length(v), expand(part).steps)}
 }
 
-// sliceCost is for a function whose result may share the memory of v.
+// sliceCost estimates the cost of a function whose result may be a slice of v. Such a result keeps all of v in memory,
+// so sliceCost also records v for the meter's next measurement, unless v is a short string.
 func (p *program) sliceCost(v Value) cost {
 	if b := blockOf(v); b.size > 4*instructionBytes || b.size > 0 && TypeOf(v) == "array" {
 		p.meter.sliced = append(p.meter.sliced, b)
@@ -343,8 +346,9 @@ func (p *program) getPathCost(v Value, args []Value) cost {
 	return c
 }
 
-// updateCost is that of copying the arrays and objects along a path, except for the
-// first skip of them, and for those that the assignment owns and changes in place.
+// updateCost estimates the cost of an update at a path in v, which copies each array and object along the path. It
+// counts no copy for the first skip of them. Nor does it for those that the same assignment has already copied, which
+// gojq tracks in allocator and changes in place.
 func updateCost(v Value, path []Value, skip int, allocator Value) (c cost) {
 	if len(path) > maxDepth {
 		return cost{memory: tooMuch}

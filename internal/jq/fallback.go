@@ -13,9 +13,10 @@ import (
 	"github.com/itchyny/gojq"
 )
 
-// A user's module may select a newer gojq, whose internals the meter does not know. A simple expression then
-// runs through gojq's public API, and reports its operands to the meter by function calls. Any other is rejected
-// when it is compiled, so the worker does not start, and no task fails.
+// The meter, which enforces an evaluation's limits, depends on gojq's internals. A user's module may select a newer
+// gojq with different internals. This file is the fallback for that case. A simple expression (see isSimple) runs
+// through gojq's public API, with inserted function calls that report its operands to the meter. Any other expression
+// fails to compile, so the worker does not start, and no task fails.
 
 // fallbackCause is why the first expression that was compiled for the fallback could not use the meter.
 var fallbackCause atomic.Pointer[error]
@@ -98,8 +99,8 @@ func (p probe) passes() bool {
 	return err == nil && string(Encode(got)) == p.want
 }
 
-// simpleBuiltins allocate no more than a small multiple of their input. Those that loop pass
-// only one element to their argument, so it cannot copy a large value for each element.
+// simpleBuiltins lists the jq builtins that allocate no more than a small multiple of their input. A builtin that
+// loops, such as map(f), passes only one element at a time to f. So f cannot copy a large value once per element.
 var simpleBuiltins = strings.Fields(requiredFunc + ` length type not has empty error select map map_values del keys
 	tostring tojson ascii_downcase ascii_upcase startswith endswith ltrimstr rtrimstr trim floor ceil round`)
 

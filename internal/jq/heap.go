@@ -13,10 +13,10 @@ import (
 type heap struct {
 	bytes, steps int
 	counted      *heap           // memory to leave out
-	blocks       map[uintptr]int // sizes by last address, which all suffixes of a block share
+	blocks       map[uintptr]int // the size of each counted block by its last address, so s and s[i:] share an entry
 	pending      []Value         // a stack, because values can be nested very deeply
 	sliced       []block         // sorted, and without overlaps
-	allocators   []reflect.Value // gojq's sets of the copies that assignments have made, if they keep those alive
+	allocators   []reflect.Value // gojq's sets of the copies made by jq assignments; see releaseCopies
 }
 
 // block is the memory of a string or array. A slice of it keeps all of it in use.
@@ -64,7 +64,8 @@ func (h *heap) widen(v Value) Value {
 	return h.sliced[i].value
 }
 
-// claim counts a block of memory, and returns how many of its first bytes were new.
+// claim adds a block of memory to the total, and returns how many bytes at its start had not been counted before. The
+// rest was counted as part of a block with the same last address.
 func (h *heap) claim(start uintptr, size int) int {
 	last := start + uintptr(size) - 1
 	known := h.blocks[last]

@@ -132,8 +132,9 @@ func (m *meter) Done() <-chan struct{} {
 
 func (m *meter) Err() error { return m.err }
 
-// charge reports whether an operation may run. Most of what an expression allocates is
-// garbage at once, so reaching the limit only triggers a measurement.
+// charge adds an operation's estimated cost to the totals, and reports whether the operation may run. Most of what an
+// expression allocates becomes garbage at once. So when the estimates reach the memory limit, charge measures the
+// memory that is really in use, and compares that with the limit instead.
 func (m *meter) charge(c cost) bool {
 	m.allocated += c.memory
 	if m.allocated > max(m.limit-m.fixed-m.live, m.limit/8) {

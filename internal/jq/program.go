@@ -37,8 +37,8 @@ func plainProgram(query *gojq.Query) (*program, error) {
 	return &program{code: code}, nil
 }
 
-// instrument wraps each native function. It replaces the other costly instructions by
-// a jump to the end of the code, where a call of the meter accompanies them.
+// instrument makes the compiled code ask the meter for each costly operation. It wraps each native function. It moves
+// each other costly instruction to the end of the code, next to a call of the meter, and adds jumps to there and back.
 func (p *program) instrument() (err error) {
 	defer recoverInternal(&err)
 	codes := field(reflect.ValueOf(p.code), "codes")
@@ -95,7 +95,7 @@ func (p *program) guard(estimate estimator, f native) native {
 	}
 }
 
-// appending passes the addition of a long string to the meter.
+// appending wraps gojq's + operator, so that meter.concatenate handles appending to a string of more than 1 KiB.
 func (p *program) appending(add native) native {
 	return func(v Value, args []Value) Value {
 		left, _ := args[0].(string)

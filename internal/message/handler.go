@@ -167,7 +167,7 @@ type Call struct {
 	FirstCallAt time.Time
 	Operation   string // for Poll: Outcome.Operation of the accepted call
 	OriginalKey string // standalone mode: the key found in the message
-	NewKey      string // set only if Key is empty: the step's key after an operator's replay with a new key
+	NewKey      string // a new key that an operator requested in a replay; only for a step that has no Key
 
 	OperationDigest string // for Poll: Outcome.OperationDigest of the accepted call; empty if an older worker stored it
 
@@ -274,7 +274,8 @@ const (
 // DefaultTimeout limits a call whose handler declares no timeout.
 const DefaultTimeout = 20 * time.Second
 
-// DefaultDeadline is how long a task may wait for a downstream without spending tries.
+// DefaultDeadline is how long a task may wait for a downstream, as during an outage, without the failed calls counting
+// against its retry limit.
 const DefaultDeadline = 24 * time.Hour
 
 // WithDefaults returns d with defaults for its unset timeouts and retry settings.

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// ClockStep is the resolution of Cosmos DB's clock. The stored time of a replay or a resume can be this much too
-// early, and so can a deadline that counts from it. A worker therefore allows this much after a deadline.
+// ClockStep is the resolution of Cosmos DB's clock. A deadline may count from the time, by that clock, at which an
+// operator replayed a task or resumed its type. Such a deadline can be up to ClockStep too early, so a worker extends
+// deadlines by ClockStep.
 const ClockStep = time.Second
 
 // Within is context.WithTimeout, except that it creates no timer if ctx already expires within

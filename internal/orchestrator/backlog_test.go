@@ -104,7 +104,8 @@ func TestReconcile_ReachesDeepAndLateDeadLetters(t *testing.T) {
 	})
 }
 
-// The reconciler does not resend a task while it is scheduled, deferred or paused (orchestrator/E5).
+// The reconciler does not resend a task while it is scheduled for later, while workers postpone its type, or while its
+// type is paused (orchestrator/E5).
 func TestReconcile_LeavesWaitingTasksAlone(t *testing.T) {
 	const day = 24 * time.Hour
 	for name, test := range map[string]struct {

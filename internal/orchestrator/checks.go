@@ -26,9 +26,9 @@ var unrelatedReasons = []string{message.IdempotencyKeyReused, message.InvalidMes
 // the dead letter again.
 var errLaterRun = errors.New("the dead letter belongs to a run that has not started")
 
-// checkDeadLetter checks the execution that a dead letter names (E4). An unreadable
-// message is not one of our tasks, so it prompts a check of the claim but is no reason to
-// fail the execution.
+// checkDeadLetter checks the execution that a dead letter names (E4). If the body is not a valid task, the
+// CorrelationID names the execution. Such a dead letter prompts a check of the claim, but is no reason to fail the
+// execution.
 func (r *reconciler) checkDeadLetter(ctx context.Context, d delivery.Dead) error {
 	task, err := message.ParseTask(d.Body)
 	readable := err == nil
@@ -229,9 +229,10 @@ func (r *reconciler) deferred(current execution.Stored, c *claim.Claim) (bool, e
 	return current.At.Before(deadline), err
 }
 
-// redispatch resends a task that no worker is running, if a resend is due. It stores the new count of resends
-// before it sends, so that only one of several replicas sends. A crash in between delays the task until the next
-// resend. The claim's run is ahead of the execution's only after the database was restored.
+// redispatch resends a task that no worker is running, if a resend is due. It stores the new count of resends before it
+// sends, so that only one of several replicas sends. A crash in between delays the task until the next resend. The task
+// carries the higher of the execution's and the claim's run numbers. The claim's is higher only after the database was
+// restored.
 func (r *reconciler) redispatch(ctx context.Context, current execution.Stored, c *claim.Claim) error {
 	e := current.Execution
 	if waits, err := r.deferred(current, c); err != nil || waits {

@@ -17,8 +17,8 @@ const (
 	maxPendingClears = 10_000 // executions whose dead letters await removal; the reconciler finds any others
 	maxInherited     = 1000   // the most dead-letter removals that bulk requests can leave to be finished in the background
 	clearReach       = 1000   // a search for obsolete dead letters reads at least this many messages
-	// The pause after reading several pages of dead letters. The dead letters of tasks that are replayed meanwhile are
-	// then removed in a single pass.
+	// clearRest is how long Clear pauses after a search that has read several pages of dead letters. Removals that are
+	// requested during the pause then share the next search.
 	clearRest     = time.Second
 	clearRetry    = 30 * time.Second
 	clearAttempts = 12 // enough retries to outlast the message locks of a process that died

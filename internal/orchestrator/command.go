@@ -42,8 +42,9 @@ func (o *Orchestrator) operate(ctx context.Context, id string, op operation) (cu
 // A loader reads an execution.
 type loader func(ctx context.Context, id string) (execution.Stored, error)
 
-// confirmRejection runs a command. If the command is rejected because of the execution's state, it may have read
-// a lagging replica, and no conditional write has checked that. It is then run again on the primary replica's version.
+// confirmRejection runs a command. If the command is rejected because of the execution's state or ETag, it runs the
+// command again with a read from the primary replica. The first run may have read a lagging replica, and no conditional
+// write has checked that read.
 func (o *Orchestrator) confirmRejection(command func(loader) error) error {
 	err := command(o.Store.LoadLatest)
 	if r, ok := errors.AsType[Rejection](err); ok && (r.Kind == WrongState || r.Kind == StaleVersion) {
@@ -86,9 +87,9 @@ func (o *Orchestrator) operateOn(ctx context.Context, load loader, id string, op
 	return current, false, fmt.Errorf("%s %s: gave up after %d write conflicts: %w", op.name, id, maxConflicts, message.ErrTransient)
 }
 
-// stampLocally dates an operator's change by this process's clock, like the other history entries. The decision
-// was made by the Cosmos DB clock, which has only whole seconds. Mixing the clocks is safe: the delay before a
-// replay counts from a failure, and no operator action fails an execution.
+// stampLocally sets the times in an operator's change from this process's clock, which also dates the other history
+// entries. The change was computed with the Cosmos DB clock, which has only whole seconds. Overwriting EndedAt is safe:
+// the delay before a replay counts from the EndedAt of a failure, and no operator action fails an execution.
 func stampLocally(change *execution.Change) {
 	change.Note.At = time.Now().UTC()
 	if !change.EndedAt.IsZero() {

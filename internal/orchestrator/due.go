@@ -51,8 +51,9 @@ type passes struct {
 	backlog time.Duration
 }
 
-// start adds a pass over all due executions, unless one is in progress. If an earlier pass is unfinished, here or
-// in another replica, it first adds passes over only those executions that have become due since its last call.
+// start adds a pass (paged query) over all due executions, unless one is open. If an earlier pass is unfinished, in
+// this replica or another, start also puts shorter passes at the front of the list. Those list only the executions that
+// have become due since the previous call of start.
 func (p *passes) start() {
 	if p.yielded || len(p.open) > 0 {
 		for _, by := range []execution.DueBy{execution.DueBySchedule, execution.DueByWait, execution.DueByAge} {
@@ -133,9 +134,9 @@ func (r *reconciler) forgetWorkers(ctx context.Context) {
 	})
 }
 
-// justMadeIdle reports whether the execution's IdleUntil was set since this orchestrator last reconciled. It
-// checks the time of the write, because a stale query result can also list an execution that has been idle for
-// longer.
+// justMadeIdle reports whether the execution's IdleUntil is in the future, and the execution was written within the
+// last half ReconcilePeriod. That suggests that another replica has just checked it. IdleUntil alone would not, because
+// a stale query result can also list an execution that has been idle for longer.
 func (r *reconciler) justMadeIdle(s execution.Stored) bool {
 	return s.IdleUntil.After(s.At) && s.At.Sub(s.WrittenAt) <= r.ReconcilePeriod/2
 }

@@ -50,7 +50,7 @@ func (o *Orchestrator) joinWithoutRead(ctx context.Context, id string, child exe
 // conclude gives a parent the status that its children imply.
 func (o *Orchestrator) conclude(ctx context.Context, current execution.Stored) error {
 	if current.ETag == "" {
-		return nil // the caller passed the zero value: the parent's status cannot have changed
+		return nil // the caller's write cannot have changed the status that the children imply
 	}
 	return o.updateParent(ctx, current, current.Execution.ExecutionID, func(e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 		change, d := execution.Conclude(e, now)
@@ -58,7 +58,7 @@ func (o *Orchestrator) conclude(ctx context.Context, current execution.Stored) e
 	})
 }
 
-// join reads the parent execution id of a fan-out, and records a child execution's state in it.
+// join reads the parent execution with the given id, and records a child execution's state in it.
 func (o *Orchestrator) join(ctx context.Context, id string, child execution.Child) error {
 	return o.updateParent(ctx, execution.Stored{}, id, func(e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 		return execution.Join(e, child, now)

@@ -121,10 +121,11 @@ func (o *Orchestrator) clearEach(ctx context.Context, marks []execution.Mark) er
 	return concurrency.ForEach(len(marks), dispatchConcurrency, func(i int) error { return o.clearIfRunning(ctx, marks[i]) })
 }
 
-// clearIfRunning clears the mark that says an execution's task is unsent, unless another replica has already finished
-// the execution. If another replica finished the previous execution, clearIfRunning reads before it writes: a point
-// read is the cheapest request, while a rejected write may need a second request (cosmos/K11). Otherwise the task is
-// probably still queued, so the read is skipped.
+// clearIfRunning clears an execution's unsent mark, unless another replica has already finished the execution.
+//
+// If the last mark that this process tried to clear was already gone, this execution has probably finished too.
+// clearIfRunning then reads it first: a point read is the cheapest request, while a rejected write may need a second
+// request (cosmos/K11). Otherwise the task is probably still queued, so it writes without reading.
 func (o *Orchestrator) clearIfRunning(ctx context.Context, mark execution.Mark) error {
 	if o.marks.endedElsewhere.Load() {
 		if stored, err := o.Store.LoadState(ctx, mark.ExecutionID); err == nil && stored.Execution.Status != execution.Running {

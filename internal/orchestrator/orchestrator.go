@@ -33,7 +33,7 @@ type Orchestrator struct {
 	ReconcilePeriod time.Duration
 	ReconcileRU     int // request units per second; 0: DefaultReconcileRU
 
-	// TypeStates reports the task types that workers defer. It may be nil.
+	// TypeStates reports the task types that are paused, or whose tasks workers are postponing. It may be nil.
 	TypeStates func(context.Context) (typestate.States, error)
 	// Fleet returns the registered workers, from which the orchestrator learns the deadlines of the handlers for
 	// Queue. It may be nil.

@@ -79,7 +79,7 @@ func (o *Orchestrator) Reconcile(ctx context.Context) error {
 type reconciler struct {
 	*Orchestrator
 	cost   delivery.RequestUnits
-	paidAt time.Time // when the budget of request units per second will have covered everything spent so far
+	paidAt time.Time // the request units spent so far are within the ReconcileRU rate from this time on
 
 	nextDeadLetter   int64          // the sequence number from which to continue reading the dead-letter queue
 	deadLetterSweeps int            // how many sweeps of the dead letters have finished

@@ -28,7 +28,8 @@ func (o *Orchestrator) decideRepair(r deadletter.Record, by execution.Operator, 
 	case e.Status != execution.Failed:
 		return execution.Change{}, execution.Refusal, fmt.Errorf("it is %s with another payload, not FAILED", e.Status)
 	case r.Claim != nil && e.HadRequest(request, "") && r.Claim.Matches(e.Type, req.Payload) && !r.Claim.Matches(e.Type, e.Payload):
-		// The claim still has this earlier payload, because no worker has stored the last repair. Allow going back to it.
+		// The operator is going back to an earlier payload. Allow that: no worker has stored the last repair, so the
+		// claim still has the earlier payload.
 	case req.AssertNothingApplied:
 		return execution.Change{}, execution.Refusal, errors.New("another payload needs proof that nothing was applied, and an assertion is none: omit assertNothingApplied")
 	default:

@@ -53,7 +53,9 @@ func (r *resolving) run(ctx context.Context, id string, match Precondition) (exe
 	}
 	stored, written, err := r.operate(ctx, id, op)
 	if _, rejected := errors.AsType[Rejection](err); rejected && r.completed {
-		op.match = nil // skip the caller's ETag check now: it passed before this resolve completed the claim
+		// The claim is now COMPLETED, so the execution must complete even if it has changed meanwhile. The caller's
+		// ETag matched before the claim was written, so retry without checking it.
+		op.match = nil
 		stored, written, err = r.operate(ctx, id, op)
 	}
 	if err != nil {

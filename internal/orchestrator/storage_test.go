@@ -49,7 +49,9 @@ func costOf(c *apitest.Cluster, env *apitest.Env, body string) float64 {
 func TestCost_PayloadsAndFanOuts(t *testing.T) {
 	apitest.RunCluster(t, 4, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()
-		withEntry := costOf(c, env, taskOfSize(10_000)) // without a relay, the task gets an outbox entry, as every child does
+		// Until the relay runs, a single task gets an outbox entry instead of an unsent mark. The children of a fan-out
+		// always get one, so this is the cost to compare them with.
+		withEntry := costOf(c, env, taskOfSize(10_000))
 		startRelay(env)
 		small, medium, large := costOf(c, env, taskOfSize(10)), costOf(c, env, taskOfSize(10_000)), costOf(c, env, taskOfSize(200<<10))
 		fanOut := costOf(c, env, fanOutOf(90, 10_000))

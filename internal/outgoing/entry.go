@@ -42,8 +42,8 @@ type Pending struct {
 	Keep         bool   `json:"keep,omitzero"`  // after the send, leave a tombstone instead of deleting the entry
 
 	Position Position `json:"position,omitzero"`
-	// OrderedWait replaces Wait in an ordered commit, so that a relay of release 0.3.0 never sends the entry
-	// (outgoing/Q4).
+	// OrderedWait is used instead of Wait for the entries of an ordered commit. A relay of release 0.3.0 ignores the
+	// order, but selects entries only by Wait, so it never sends these entries (outgoing/Q4).
 	OrderedWait int64 `json:"orderedWait,omitzero"`
 	Reserved    bool  `json:"reserved,omitzero"` // a relay has started to send the stream from this entry
 }
@@ -57,7 +57,8 @@ func (e Entry) waitPath() string {
 
 func (e Entry) dueAt(now time.Time) bool { return e.Written+max(e.Wait, e.OrderedWait) <= now.Unix() }
 
-// leftToRelay reports whether only a relay sends the entry, and only once it is due.
+// leftToRelay reports whether Dispatch must skip the entry, because a relay has reserved it or Service Bus has rejected
+// its message. A relay sends the entry once its wait has elapsed.
 func (e Entry) leftToRelay() bool { return e.Reserved || e.Rejections > 0 }
 
 // NewEntry returns an entry with a random id. Its message continues the trace of ctx, unless it

@@ -143,7 +143,9 @@ func (s source) Reserve(ctx context.Context, e Entry) bool {
 // the delete after the send would fail too. After any other error it is true, which risks only a duplicate.
 func (s source) reserve(ctx context.Context, e Entry) bool {
 	var p azcosmos.PatchOperations
-	if e.Rejections > 0 { // another rejection is likely, so store its backoff now and save a write
+	if e.Rejections > 0 {
+		// Service Bus has rejected this message before, and probably will again. Store the longer wait now, which saves
+		// a second write after that rejection.
 		p = s.postponement(e)
 	} else {
 		p.AppendSet(e.waitPath(), seconds(s.RelayAge))

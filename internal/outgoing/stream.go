@@ -16,7 +16,9 @@ import (
 // order. It is zero for an entry that is sent on its own.
 type Position struct {
 	Stream string `json:"stream"`
-	Commit int64  `json:"commit"` // the number from the partition's counter, or 0 without Ordered; concurrent commits may share it
+	// Commit is the commit's number from the partition's counter item, or 0 if the outbox is not ordered. Concurrent
+	// commits may have the same number.
+	Commit int64  `json:"commit"`
 	Batch  string `json:"batch"`
 	Index  int    `json:"index"` // the entry's index in its batch
 }

@@ -31,7 +31,9 @@ var sweepPeriod = backoff.Policy{Min: time.Minute, Max: 10 * time.Minute, Early:
 // stays in use, so a delayed repeat of the transactional batch that created the entry fails with a conflict.
 type tombstone struct {
 	PartitionKey string `json:"partitionKey"`
-	CreatedAt    int64  `json:"createdAt"` // negated, so that one indexed path separates tombstones from unsent entries
+	// CreatedAt is stored as a negative number. Queries can then tell tombstones from unsent entries by createdAt, the
+	// only path that must be indexed.
+	CreatedAt int64 `json:"createdAt"`
 }
 
 // IsTombstone reports whether a document is an entry whose message has been sent. It is also true for a partition's

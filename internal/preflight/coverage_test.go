@@ -45,7 +45,8 @@ func probedKinds(t *testing.T) map[string]string {
 		bus.NewConn, bus.Management = probed.dial(bus.NewConn), probed.management(bus.Management)
 		direct, recorded := store.Transport, probed.cosmos(store.Transport)
 		store.Transport = transportFunc(func(r *http.Request) (*http.Response, error) {
-			// Do not record cleanup requests. They have a timeout of ten seconds, whereas a probe has a minute.
+			// Do not record cleanup requests. Recognise them by their timeout of ten seconds; a probe's timeout is a
+			// minute.
 			if deadline, ok := r.Context().Deadline(); ok && time.Until(deadline) <= 10*time.Second {
 				return direct.Do(r)
 			}

@@ -9,9 +9,9 @@ import (
 	"oneeffect/internal/registry"
 )
 
-// SourceVersion is the version of this source tree. It stands in where Go records none, as for
-// a module that a replace directive points at a directory. Change it with each release.
-// "oneeffect upgrade" reads this declaration from the source of other releases, so do not move it.
+// SourceVersion is the version of this source tree. It is used if Go's build information has no version, as when a
+// replace directive points at a directory. Change it with each release. "oneeffect upgrade" reads this declaration from
+// the source of other releases, so do not move it.
 const SourceVersion = "v0.4.0-dev"
 
 // version is set by the linker; see Dockerfile.

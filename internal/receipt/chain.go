@@ -95,8 +95,9 @@ const (
 )
 
 // StatusOf returns the status of a rejected event. edit is nil unless the event is an operator's repair of original.
-// A document with ReplacedBy set only points to a repair, and does not count as a receipt. The rejected repair may
-// have written that document, and the repair's dead letter may be the only copy of the event.
+//
+// A receipt with ReplacedBy set (a mark) only points to a repair, and does not show that the event was recorded. A
+// repair writes the mark first, and may then be rejected. Its dead letter may be the only remaining copy of the event.
 func StatusOf(original Ref, edit *Ref, lookup Lookup) Status {
 	form := original
 	if edit != nil {
@@ -111,8 +112,8 @@ func StatusOf(original Ref, edit *Ref, lookup Lookup) Status {
 	case c.Receipt != nil:
 		return Replaced
 	case r == nil, r.ReplacedBy != nil && (edit != nil || r.Digest == form.Digest):
-		// The key has no receipt, or only one that points to a repair. If that receipt belongs to another event, it blocks a
-		// replay of this event, but not a repair.
+		// The key has no receipt, or only a mark, which points to a repair. Another event's mark under the key blocks a
+		// replay of the unedited event (KeyTaken, below), but does not block an edited one.
 		return Unrecorded
 	}
 	return KeyTaken

@@ -40,9 +40,9 @@ func (r *recording) findFormer(ctx context.Context) (d Decision, err error) {
 	return d, nil
 }
 
-// primaryReceipt asks the primary replica whether e has a receipt and, if so, reads it. An ordinary read could
-// miss the receipt on a lagging replica. Creating the receipt would reveal that (receipt/R7), but the caller
-// only reads.
+// primaryReceipt asks the primary replica whether e has a receipt and, if so, reads it. An ordinary read could miss the
+// receipt on a lagging replica. That is harmless before creating the receipt, because the create would fail
+// (receipt/R7). But the caller does not create this receipt, so it would never notice the miss.
 func (rec *Recorder) primaryReceipt(ctx context.Context, e Event) (r Receipt, exists bool, err error) {
 	limited, cancel := context.WithTimeout(ctx, rec.Timeout)
 	defer cancel()

@@ -125,9 +125,10 @@ func (r *recording) attempt(ctx context.Context) (Decision, error) {
 	return r.write(ctx)
 }
 
-// checkConflict is called when a write has conflicted with a document that the next read did not find. If the primary
-// replica has the document, that read lagged. Otherwise the document has just been deleted or, if this happens a
-// second time, the write violates a unique key.
+// checkConflict finds out why a write has conflicted with a document that the next read did not find. If the primary
+// replica has the document, that read came from a lagging replica. If not, checkConflict assumes that the document has
+// just been deleted, and clears *exists. The second time that happens, it concludes that the write violates a unique
+// key of the container, and returns ErrUniqueKey.
 func (r *recording) checkConflict(ctx context.Context, exists *bool, has func(context.Context) (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()

@@ -9,8 +9,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// MaxMarks limits how often an event can be moved to another entity or key by repairs that are then rejected.
-// A repair that the projection accepts is exempt, because redeliveries alone can use up the limit.
+// MaxMarks limits how often repairs can move a rejected event to another entity or key. Each move writes a mark: a
+// receipt that points to the new entity and key. At the limit, a repair proceeds only if the projection accepts it in a
+// dry run. That exception is needed because redeliveries of rejected repairs alone can use up the limit.
 const MaxMarks = 20
 
 var (

@@ -46,8 +46,9 @@ func (w Worker) quietAt() time.Time {
 
 // Active returns the workers of a source that may have a call or a write in flight. An empty source selects all.
 //
-// When a worker of 0.3.0 starts, it erases the registrations of draining workers, of every source. So Active assumes
-// that a worker of this source began to drain at that moment.
+// When a worker of release 0.3.0 starts, it erases the registrations of all draining workers, even those of other
+// sources. So Active also lists a 0.3.0 worker of another source, as ActivityJoined, for as long as a worker that it
+// erased could still be active.
 func (r Record) Active(source string, now time.Time) (active []Activity) {
 	for _, w := range r.Workers {
 		a := Activity{State: ActivityExited, Worker: w.ID, Source: r.Setups[w.Setup].Source(), Until: w.quietAt()}

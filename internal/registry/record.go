@@ -32,8 +32,8 @@ type StoredSetup struct {
 	Last  Worker    `json:"last"`
 	Since time.Time `json:"since,omitzero"` // when the first worker with this Setup started; a 0.3.0 worker erases it
 
-	// Resumed is when a worker of the same source started after all had stopped. The next write of a worker with
-	// this Setup clears it.
+	// Resumed is when a worker started on this Setup's queue or subscription after all of its workers had stopped. It
+	// is cleared when a worker with this Setup next writes its registration.
 	Resumed time.Time `json:"resumed,omitzero"`
 }
 

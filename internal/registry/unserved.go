@@ -55,10 +55,10 @@ func (f Fleet) Expects(own Setup, taskType string) bool {
 	})
 }
 
-// Resume is for a worker that has started but has not registered yet. If no registered worker serves the source,
-// it returns f with Resumed set to now in that source's registrations, as registering would. previous is the
-// result of the caller's last call. Its Resumed times are kept, so that the wait for other workers (Grace) does
-// not restart at every call if this worker can never register.
+// Resume is for a worker that has started but has not registered yet. If the source has no live worker, it returns f
+// with Resumed set to now in that source's registrations, as registering would. That gives the stopped workers Grace to
+// restart (see Expects). previous is the result of the caller's last call. Its Resumed times are kept, so that Grace
+// does not start again at every call if this worker can never register.
 func (f Fleet) Resume(source string, previous Fleet) Fleet {
 	if f.Serves(source, "") {
 		return f

@@ -119,7 +119,8 @@ func transfer(ctx context.Context, sdk *sdkSender, messages []*azservicebus.AMQP
 }
 
 // checkSize returns ErrTooLarge if m exceeds the link's size limit, give or take a few dozen bytes. The SDK reveals
-// that limit only through a batch. An empty message is added first, because a batch repeats its first message's header.
+// that limit only when a message is added to a batch. A batch repeats its first message's header, so checkSize adds an
+// empty message first. Otherwise m's header would count twice.
 func (s *Sender) checkSize(ctx context.Context, m *azservicebus.AMQPAnnotatedMessage) error {
 	ctx, cancel := message.Within(ctx, s.client.sendTimeout)
 	defer cancel()

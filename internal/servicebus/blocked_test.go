@@ -72,7 +72,8 @@ func briefly(t *testing.T) context.Context {
 
 // Invariant servicebus/S13: a blocked SDK call is abandoned, and its connection is replaced if it stays blocked.
 func TestBlocked_SendIsUnknownAndMayArrive(t *testing.T) {
-	// go-amqp drops a frame whose context ends before its write starts.
+	// Cancel the send only once its frame is being written. go-amqp drops a frame whose context is done before its
+	// write starts, and the message would then never arrive.
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
 	late := task("late")

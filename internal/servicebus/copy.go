@@ -84,7 +84,9 @@ func copyValue(v any) any {
 	if !ok {
 		return v
 	}
-	if name, ok := descriptor.(string); ok { // go-amqp decodes the symbol as a string, which .NET cannot read
+	if name, ok := descriptor.(string); ok {
+		// go-amqp decodes a symbol descriptor as a string. Restore the symbol, because .NET cannot read a described
+		// value whose descriptor is a string.
 		descriptor = amqp.Symbol(name)
 	}
 	return amqpvalue.JoinDescribed(v, descriptor, copyValue(content))

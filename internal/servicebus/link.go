@@ -141,9 +141,9 @@ func (o *outage) keepsClosing() bool { return o.closed >= 3 }
 // link.
 const provenAfter = 5 * time.Second
 
-// reportOutage records a failure to receive, and returns the backoff. It logs a warning once per outage, and again
-// if the suggested fix changes (servicebus/S8). A closed link causes a warning only if it keeps closing, because
-// reattaching reveals the cause, if any.
+// reportOutage records a failure to receive, and returns the backoff. It logs a warning once per outage, and again if
+// the suggested fix changes (servicebus/S8). It warns of a closed link only if links keep closing. A single close needs
+// no warning: if it has a lasting cause, the next attach fails and reports that cause.
 func (r *receiveLoop) reportOutage(ctx context.Context, err error) time.Duration {
 	r.estimate.reset()
 	t := &r.outage

@@ -18,7 +18,9 @@ const (
 	oldestTimeout = 5 * time.Second // limits one request
 	oldestHead    = 128             // how many messages are read from the head of the queue before the search starts to skip
 	oldestPeek    = 8               // how many messages one peek returns; each costs a throttling credit
-	oldestUseful  = 2 * time.Minute // a shorter estimated wait could hide a backlog, so it is reported as unknown
+	// oldestUseful applies if the search cannot find the active messages, and knows only their minimum age. A minimum
+	// below oldestUseful cannot rule out a backlog, so Oldest returns ErrBacklogUnknown instead.
+	oldestUseful = 2 * time.Minute
 )
 
 // ErrBacklogUnknown reports that Oldest found no waiting message, but cannot rule one out.

@@ -79,7 +79,9 @@ func (r *sdkReceiver) ping(ctx context.Context) error {
 			return nil
 		case busy(err), codeOf(err) == azservicebus.CodeUnauthorizedAccess:
 			return err
-		case !responded(err): // ctx or the link may have ended, so return now. The next ping peeks at the first message instead.
+		case !responded(err):
+			// There was no response, and ctx may be done or the link closed. So do not try the fallback peek at the
+			// first message now. Store the error, which makes the next ping try it.
 			client.endPeekFailure.Store(&err)
 			return err
 		}

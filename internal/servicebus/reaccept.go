@@ -14,9 +14,9 @@ import (
 // lock. So a session whose renewals fail is released and accepted again (servicebus/S14). Another process may get the
 // session in between, so the receiver does this only in the last third of the lock, when most handlers have finished.
 
-// offerWait is how long one goroutine waits to pass a session's new link to another, or to receive that link (see
-// handOver). It can be short, because Service Bus grants a session to one accept call before it rejects a
-// competing call.
+// offerWait limits the wait on both sides of handOver, which passes a session's new link between goroutines. The wait
+// can be short. When two accept calls compete for a session, Service Bus grants one before it rejects the other, so the
+// link already exists when the rejected goroutine starts to wait.
 const offerWait = 500 * time.Millisecond
 
 // renewOrReaccept extends the lock of a session, which was last extended at renewed.

@@ -109,9 +109,10 @@ func (r *receiveLoop) cancelAfterGrace(ctx context.Context, stop context.CancelC
 	}
 }
 
-// creditLimit returns the most messages that one receive call may request. While the CPUs are saturated, the calls
-// become less frequent. The backlog then stays in the queue, instead of filling every slot with a task that cannot
-// run. At a round trip of 10 ms, the limit allows each CPU about 3,000 messages per second.
+// creditLimit returns the most messages that one receive call may request. While the CPUs are saturated, receive calls
+// become less frequent, so this limit slows the intake. The backlog then stays in the queue, instead of filling every
+// concurrency slot with a task that gets no CPU time. At a round trip of 10 ms, the limit allows each CPU about 3,000
+// messages per second.
 func creditLimit() int { return 32 * max(runtime.GOMAXPROCS(0), 2) }
 
 // receive requests messages for the free slots, until ctx is cancelled (S1).

@@ -146,7 +146,8 @@ func (s *sweep) run(ctx context.Context) error {
 				return err
 			}
 			attached = received == size // If fewer messages arrived than were requested, the link may have closed without the SDK reporting it.
-			// A message whose lock expires returns to the head, and receiving it locks it anew.
+			// Give up if locks expire before the sweep reaches the wanted dead letters. A message whose lock has
+			// expired returns to the head of the queue, so the sweep would keep receiving the same messages.
 			if seen, repeated = seen+fresh, repeated+received-fresh; repeated > 0 && s.q.Forwarded() || fresh == 0 && repeated > 2*len(s.locks) {
 				return errLocksExpire
 			}

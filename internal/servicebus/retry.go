@@ -23,9 +23,10 @@ const (
 // schedulingPause is a period in which no retries are scheduled, and messages wait locked in this process instead.
 // After it, one retry is scheduled as a probe.
 //
-// A pause starts when a retry cannot be sent, or when its original cannot be completed, so that both are delivered.
-// The pause doubles with each such duplicate, and with each retry that may have arrived although its send
-// failed. Otherwise a throttled queue could gain duplicates as fast as it loses them.
+// A pause starts when a retry cannot be sent. It also starts when the retry is sent but the original message cannot be
+// completed, which leaves a duplicate in the queue. The pause doubles with each such duplicate, and with each retry
+// that may have arrived although its send failed. Otherwise a throttled queue could gain duplicates as fast as workers
+// remove them.
 type schedulingPause struct {
 	since  time.Time
 	length time.Duration

@@ -70,7 +70,7 @@ func exceeds(ctx context.Context, sdk *azservicebus.Sender, m *azservicebus.AMQP
 	}
 	size := scale.NumBytes() - smallest - entryHeader
 	return size > smallest && limit.AddAMQPAnnotatedMessage(filler(size-smallest), nil) != nil &&
-		limit.AddAMQPAnnotatedMessage(filler(0), nil) == nil // if the link has no size limit, the SDK's batch rejects even this small message
+		limit.AddAMQPAnnotatedMessage(filler(0), nil) == nil // without a size limit, the SDK's batch rejects every message, so rule that out
 }
 
 // NewMessageBatch attaches the link, and sends nothing. It retries a rejected attach once, because callers treat

@@ -34,8 +34,9 @@ type Config struct {
 	MaxAttempts int
 	MaxDelivery int // the queue's MaxDeliveryCount; zero: unknown
 
-	// PausePoll is how often the worker reads pauses and other workers' outages. If it is zero, both are ignored,
-	// and only a worker of an existing queue reports its own circuit breakers.
+	// PausePoll is how often the worker reads which task types are paused, and which outages other workers have
+	// reported. If it is zero, the worker ignores both. It then also does not report its own circuit breakers, unless
+	// it receives from an existing queue.
 	PausePoll time.Duration
 
 	Clock claim.Clock // nil: the system clock

@@ -125,7 +125,8 @@ func (s *Service) wire(throttle *servicebus.Throttle) (err error) {
 		LockDuration: cmp.Or(s.cfg.Lock, constraints.MaxLock), SettleTimeout: s.timing.SettleTimeout, Grace: s.timing.Drain(),
 		Gate: s.admission.Gate, Throttle: throttle, Log: s.deps.Log, Attachment: &servicebus.Attachment{},
 	}
-	if s.cfg.PausePoll > 0 { // only a worker that polls the others' outages can leave messages to them
+	if s.cfg.PausePoll > 0 {
+		// The worker can leave messages to other workers only if it polls the outages that they report.
 		s.receiver.Yield = s.admission.Yields
 	}
 	s.receiver.Handled, s.health.Ready = s.health.Handled, s.Ready

@@ -54,7 +54,9 @@ func TestRegistration_ShowsAStallAndItsCause(t *testing.T) {
 					t.Errorf("%s: %q, want %s: %q", w.State, w.Cause, c.state, c.cause)
 				}
 				f.Disarm(rule)
-				if c.fault.Match.Operation == "complete" { // Wait longer in this case: the redelivery is only a duplicate, so it does not count as progress.
+				if c.fault.Match.Operation == "complete" {
+					// Wait longer in this case. The redelivered task is a duplicate that finishes no work, so the
+					// worker stays stalled until its failures expire.
 					time.Sleep(5 * time.Minute)
 				}
 				time.Sleep(7 * time.Minute)
