@@ -172,12 +172,13 @@ func (b *replayBatch) resume(r *replayReport, row *replayRow) string {
 	case len(ids) == 1:
 		return "taskctl get -- " + shellWord(ids[0])
 	}
-	// The replay of ids[0] may have run and failed again, and --assert-not-applied does not cover that new run. So
-	// resume after it, and advise checking it.
+	// No response confirmed the replay of ids[0], so it may have started a run that has failed too. The operator's
+	// --assert-not-applied does not cover that run. So resume after ids[0], and advise checking that execution.
 	return b.commandLine(nil, ids[1:]) + "; taskctl get -- " + shellWord(ids[0])
 }
 
-// commandLine returns the current replay command with its options, but for the given selection flags and ids.
+// commandLine returns a replay command with the options of the current one. words are the flags that select what it
+// replays, and ids are its arguments.
 func (b *replayBatch) commandLine(words, ids []string) string {
 	if b.run > 0 {
 		words = append(words, "--run", strconv.Itoa(b.run))

@@ -86,7 +86,9 @@ func (t *target) signalTask(ctx context.Context, to standalone.Address, request 
 		return err
 	}
 	defer done()
-	if noClaim != nil && !early { // a task from before -type-from has its claim under another message type
+	// No claim has this key and message type. But a task that started before the workers were given -type-from has its
+	// claim under another message type, so search for that task too.
+	if noClaim != nil && !early {
 		if started, err := op.HasStarted(ctx, to); err != nil {
 			return t.explain(err)
 		} else if !started {
@@ -94,7 +96,9 @@ func (t *target) signalTask(ctx context.Context, to standalone.Address, request 
 		}
 	}
 	var r client.SignalReceipt
-	// With -type-from none, the key is the task's whole address, which a task from before that flag may share.
+	// Signal the claim that was found, if the argument was its id or if messages have types. With -type-from none, a
+	// task that started before that flag was set may have the same key and another claim. SignalRegistered searches all
+	// claims with the key.
 	if setup, _ := op.WorkflowSetup(); id == to.Key || id != "" && setup.TypeFrom != standalone.NoType {
 		r, err = op.Signal(ctx, id, request)
 	} else {

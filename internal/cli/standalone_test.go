@@ -229,7 +229,7 @@ func TestStandalone_DeadLetterCommands(t *testing.T) {
 		t.Errorf("a completed task ran a step: %s", <-order.shipped)
 	}
 
-	// For the next order, run 2 fails because the handler has changed, while its dead letter is still from run 1.
+	// Set up an order whose only dead letter is from run 1, while its claim has failed in run 2 with HandlerChanged.
 	changed := standalone.ClaimID("shop/subscriptions/shipping", "order", "changed")
 	fingerprint, err := claim.Fingerprint("", []byte(`{"id":"changed"}`))
 	check(err)

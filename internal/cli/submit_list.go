@@ -15,9 +15,9 @@ import (
 	"oneeffect/internal/taskfile"
 )
 
-// A JSON object around a list, such as {"value":[…]}, can be submitted as one task, or as one task per element.
-// Doing both would repeat the effects. So for each such object, only the way in which it was submitted first
-// creates tasks.
+// A JSON object around a list, such as {"value":[…]}, can be submitted as one task, or as one task per element. Doing
+// both would repeat the effects. So taskctl checks how each such object was first submitted, and creates no tasks for
+// it in the other way.
 
 // joinIfSubmitted handles a file that is one JSON object with a list, such as {"value":[…]}. If that object was
 // submitted as one task before, the file is read as that task instead of being split into the list's elements.

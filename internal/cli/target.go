@@ -117,7 +117,8 @@ func onlyOn(c *cobra.Command, kind string, flags ...string) error {
 
 // registrations returns the registered workers, or none if the database cannot be read soon.
 func (a *app) registrations(ctx context.Context) (fleet registry.Fleet) {
-	// The orchestrator is not the local one, so the default, local database belongs to another deployment.
+	// The user has set the orchestrator's URL, but no Cosmos DB endpoint. The default endpoint is local, so its
+	// database would belong to another deployment.
 	if !a.storeGiven && a.OrchestratorURL != defaultOrchestratorURL {
 		return fleet
 	}

@@ -30,7 +30,7 @@ type stopCheck struct {
 	storeTimeout time.Duration // the Cosmos DB timeout that is assumed for a worker that does not register
 
 	since   time.Time // claims that were last written before this time have no valid lease
-	quietAt time.Time // when the last writes of any unregistered worker have timed out
+	quietAt time.Time // after this time, no write of an unregistered worker can still be applied
 	leased  bool      // the last poll found a lease
 }
 

@@ -109,9 +109,9 @@ func (l *Limiter) Unpark(size int) {
 	l.parked, l.parkedBytes, l.used = l.parked-1, l.parkedBytes-size, l.used+1
 }
 
-// StartFinishing frees the slot of a message whose work is recorded, and that only remains to be published and
-// settled. It returns false if as many messages are already finishing as there are slots, so that a slow topic
-// still slows the receiver down.
+// StartFinishing frees the slot of a message whose result is stored, while its event is published and the message is
+// settled. The number of such messages is limited to the number of slots, so that a slow topic still slows the receiver
+// down. At that limit, StartFinishing frees nothing and returns false.
 func (l *Limiter) StartFinishing() bool {
 	l.mu.Lock()
 	ok := l.finishing < l.limit

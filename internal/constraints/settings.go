@@ -90,7 +90,7 @@ type Handler struct {
 	Call       Duration // call timeout; with several steps, the longest
 	Calls      Count    // the number of calls in one attempt: one for each step
 	KeyWindow  Duration
-	Attempts   Count    // the most tries of one task: calls with an unknown outcome
+	Attempts   Count    // retry.attempts: a task fails after this many calls with an unknown outcome
 	BackoffMax Duration // the longest wait between two calls
 	Result     Count    // bytes of a response that are stored
 }
@@ -106,7 +106,7 @@ type Orchestrator struct {
 	ReconcileAge     Duration // the age of an execution at which the reconciler reads its claim
 	ReconcilePeriod  Duration
 	ReconcileBudget  Duration // the timeout of one pass of the reconciler
-	FirstRedispatch  Duration // the age at which a task is first resent; it then doubles
+	FirstRedispatch  Duration // the wait before the reconciler first resends a task; later waits double
 	ReplayAge        Duration // the maximum age at which a dead letter may be replayed
 	UnknownReplayAge Duration // the minimum age for replaying an unknown outcome
 	Outage           Duration // the length of a Cosmos DB outage that events must survive

@@ -72,10 +72,10 @@ func (t Timing) Derive(handlers []Handler) Timing {
 	return t
 }
 
-// defaultLease returns the length of the lease if the operator has set none. Another worker can take such a
-// lease over when the message's lock expires, so a crashed worker's message and claim become available together.
-// A lock below ShortLock counts as ShortLock. With MaxLock, where a few seconds do not matter, the lease equals
-// the lock.
+// defaultLease returns the length of the lease if the operator has set none. The lease is a few seconds shorter than
+// the lock duration, so that another worker can take over a crashed worker's claim as soon as Service Bus redelivers
+// the message. A lock duration below ShortLock is treated as ShortLock. If the lock duration is MaxLock, a few seconds
+// do not matter, and the lease equals it.
 //
 // Other durations that the operator has set may need a longer lease. The lease then grows, up to the lock
 // duration, to satisfy the advisory constraints. If even that is too short to be renewed, the lease is MaxLock.

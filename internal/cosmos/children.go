@@ -21,8 +21,8 @@ import (
 // write-once slot per child. If a replay changes a child's state later, that state is written to the parent and
 // takes precedence.
 //
-// The join that fills a group's last slot then reads all groups, with the session token of its write. The last
-// join to fill a group therefore sees every result.
+// A join that fills the last empty slot of its group then reads all groups, with the session token of its own write. So
+// the join that completes the last unfinished group sees the results in every group.
 
 const (
 	childGroupPrefix = "~parts:"

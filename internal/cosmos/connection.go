@@ -253,8 +253,9 @@ func bufferBody(r *http.Request, body []byte) error {
 	return nil
 }
 
-// lastAttempt is the least time that must remain before the deadline to retry a request. A write that the deadline
-// cuts off has an unknown outcome, whereas a write that is never sent is known not to be applied.
+// lastAttempt is the minimum time that a retry needs: a request is not retried if its deadline is closer than this. A
+// write that the deadline cuts off has an unknown outcome, whereas a write that is never sent is known not to be
+// applied.
 const lastAttempt = 100 * time.Millisecond
 
 // throttleBackoff is the least wait after a 429. Its jitter spreads throttled callers out.

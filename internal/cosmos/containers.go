@@ -27,7 +27,9 @@ type Container struct {
 	TTL     int32    // seconds, or perItem
 	Indexed []string // the paths that queries use; indexing others would only make writes cost more
 
-	IndexBenefit string // ends the warning about a different indexing policy, with what else the recommended policy improves besides cost
+	// IndexBenefit is appended to the warning about a different indexing policy. It names what the recommended policy
+	// improves in addition to cost.
+	IndexBenefit string
 }
 
 // Table lists the required containers. Setup creates them if it has an account key. Otherwise the deployment

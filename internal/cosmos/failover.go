@@ -95,9 +95,10 @@ func (d *Database) rediscover(age time.Duration) {
 
 var errRetired = errors.New("the Cosmos DB client was closed or replaced")
 
-// direct is the pipeline policy for requests that bypass Database.do: the requests of a projection's outbox, and
-// the SDK's refresh of partition key ranges. The refresh has no deadline, and repeats after every 429. All clients
-// of an account wait for it, so it must stop once the account has moved to another region.
+// direct is the pipeline policy for requests that bypass Database.do: the requests of a projection's outbox, and the
+// SDK's refresh of partition key ranges. The SDK gives that refresh no deadline, and repeats it after every 429. All
+// SDK clients of an account wait for the same refresh, so it must stop once the account has moved to another region.
+// direct therefore applies Options.Timeout, and rejects the requests of a client that was closed or replaced.
 type direct struct {
 	d *Database
 	c *connection

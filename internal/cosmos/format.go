@@ -76,7 +76,8 @@ func (d *Database) KnownFormat() int {
 // EnsureFormat records a database format version if none is stored. A service must call it before writing anything
 // else, because the latest version is recorded only if the database is still empty.
 func (d *Database) EnsureFormat(ctx context.Context) error {
-	// Requesting version 2 refreshes a cached version 1, which initFormat may have assumed without recording it.
+	// A cached version 1 does not prove that a version is stored: initFormat assumes 1 if the process lacks the roles
+	// to record one. Requesting version 2 makes Format check the database again in that case.
 	_, err := d.Format(ctx, message.Format2)
 	return err
 }
@@ -151,7 +152,8 @@ func (d *Database) detectFormat(ctx context.Context) (int, error) {
 	if used, err := d.hasItems(ctx, containerClaims); err != nil || used {
 		return message.Format1, err
 	}
-	// Check first whether the executions container exists: a worker's role may read its metadata, but not its items.
+	// A worker's role may read the metadata of the executions container, but not its items. So check first whether the
+	// container exists: if it does not, even a worker can tell that the database is empty.
 	if found, err := d.readContainer(ctx, d.options.Containers.Executions); err != nil || found == nil {
 		return message.LatestFormat, err
 	}

@@ -76,8 +76,8 @@ func (s *ExecutionStore) probePartitions(ctx context.Context, n int) (byPartitio
 }
 
 // countPartitions returns the number of physical partitions. The SDK caches their list until a request addresses a
-// partition that no longer exists. So it first reads probes, one item id in each known partition, which makes the
-// SDK notice a partition that has split.
+// partition that no longer exists. So countPartitions first reads the items in probes, one for each known partition.
+// That makes the SDK notice a partition that has split.
 func (s *ExecutionStore) countPartitions(ctx context.Context, probes []azcosmos.ItemIdentity) (n int, err error) {
 	err = s.d.onItems(ctx, &operation{name: "read the partitions of executions"}, containerExecutions, func(ctx context.Context, items *azcosmos.ContainerClient) error {
 		// MaxConcurrency is 1 because every request updates the same operation struct, which has no lock.

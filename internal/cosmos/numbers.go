@@ -8,9 +8,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Cosmos DB returns a number as the shortest text of its double: 10.50 becomes 10.5. A
-// replay must send the body of the first run, so the original spellings are stored next
-// to a payload. The payload itself stays ordinary JSON that every release can read.
+// Cosmos DB stores a number as a double, and returns its shortest text: 10.50 becomes 10.5. A replay must send the same
+// body as the first run, so the original text of a payload's numbers is stored next to the payload. The payload itself
+// stays ordinary JSON that every release can read.
 
 // spellings returns the original text of each number in a payload, in order and separated by commas. Short
 // integers, which Cosmos DB never rewrites, are left empty.

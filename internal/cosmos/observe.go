@@ -15,11 +15,13 @@ import (
 
 // Observed is the actual configuration of a Cosmos DB account and its database.
 type Observed struct {
-	Differences []error                  // how the containers differ from what Table requires
-	Missing     []string                 // the default names of the containers that do not exist
-	Warnings    []error                  // settings that work, but cost more or limit key lengths
-	Expires     map[string]time.Duration // default TTL by default container name; negative: per item; absent: TTL is off
-	Session     bool                     // consistency is Session or stronger
+	Differences []error  // how the containers differ from what Table requires
+	Missing     []string // the default names of the containers that do not exist
+	Warnings    []error  // settings that work, but cost more or limit key lengths
+	// Expires maps each container's default name to its default TTL. A negative value means that each item sets its own
+	// TTL. A container without an entry is missing or has TTL turned off.
+	Expires     map[string]time.Duration
+	Session     bool // consistency is Session or stronger
 	Consistency string
 	ManyWriters bool // multi-region writes are enabled
 }

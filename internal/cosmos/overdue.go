@@ -60,7 +60,9 @@ func (f Finder) Waiting(ctx context.Context, consumer string, limit int) (claim.
 
 // Unfinished searches a consumer's claims for the running and failed tasks with a key, whatever their message type.
 func (f Finder) Unfinished(ctx context.Context, consumer, key string) (claim.Candidates, error) {
-	ages := []time.Duration{-forever, forever} // with several periods, a write could move a claim into one that was already searched
+	// Search all ages in one query. With one query per range of ages, a concurrent write could move a claim into a
+	// range that was already searched.
+	ages := []time.Duration{-forever, forever}
 	return f.search(ctx, claimSearch{"search for unfinished tasks with a key", queryUnfinished, consumer, key, claim.StatusInProgress, ages, maxListEntries})
 }
 

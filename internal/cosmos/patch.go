@@ -26,7 +26,7 @@ type conditionalPatch struct {
 	ifMatch *azcore.ETag // if set, the document must also have this ETag
 
 	item  string                             // the ID of the document to patch; empty for the execution itself
-	form  form                               // the kind of request, for withFallback; derived if it is empty or batch is set
+	form  form                               // the kind of request, for withFallback; optional, and ignored if batch is set
 	batch func(*azcosmos.TransactionalBatch) // adds writes to the same transaction, or nil
 	read  func(azcosmos.ItemResponse) error  // if set, receives the patched document; cannot be combined with batch
 }

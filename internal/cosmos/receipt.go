@@ -229,7 +229,7 @@ func (s *ReceiptStore) write(ctx context.Context, entity string, r receipt.Recei
 	case err == nil:
 		return receipt.ETag(etag), nil
 	case o.lost:
-	case duplicate: // a replace cannot get a 409 for its id, so it has violated a unique key
+	case duplicate: // replacing the state document got a 409, which only a unique key violation can cause
 		return "", receipt.ErrUniqueKey
 	case o.status == http.StatusBadRequest, o.status == http.StatusRequestEntityTooLarge, o.status == http.StatusForbidden && o.substatus == partitionFull:
 		return "", &receipt.Rejection{Reason: receipt.WriteRefused, Err: err}

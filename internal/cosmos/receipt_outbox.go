@@ -30,7 +30,9 @@ func (s *ReceiptStore) entriesOf(ctx context.Context, entity string, r receipt.R
 func (s *ReceiptStore) Container(ctx context.Context) (*azcosmos.ContainerClient, error) {
 	c, err := s.d.connect(ctx)
 	if err == nil && !c.discovered.Load() {
-		err = s.Check(ctx) // Check discards the SDK client if the client cannot discover the account's endpoints (cosmos/K7).
+		// Make the new SDK client read the account document now, before the outbox uses the client directly. If that
+		// read fails, Check discards the client, which would otherwise fail for five minutes (cosmos/K7).
+		err = s.Check(ctx)
 	}
 	if err != nil {
 		return nil, err

@@ -56,9 +56,10 @@ func (s *TypeStore) Share(ctx context.Context, change func(typestate.Shared) []t
 	return typestate.Shared{Pauses: list.entries, Outages: list.outages, Now: list.at}, err
 }
 
-// States returns the pauses of task types, and the workers' unexpired reports of the types that they hold back.
-// That costs two point reads, or three while a worker reports a circuit breaker. If a worker is no longer live, or
-// is in another namespace, its report loses the breaker state and shows only that tasks may still be deferred.
+// States returns the pauses of task types, and the workers' unexpired reports of the types whose tasks they postpone.
+// That costs two point reads, or three while a worker reports a circuit breaker. If a worker is no longer live, or is
+// in another namespace, States removes the breaker state from its report. The report then shows only that postponed
+// tasks may still be waiting.
 func (s *TypeStore) States(ctx context.Context) (typestate.States, error) {
 	pauses, err := s.Pauses(ctx)
 	if err != nil {

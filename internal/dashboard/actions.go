@@ -30,7 +30,7 @@ type tally struct {
 	deadletter.Progress
 	Listed     map[deadletter.Outcome][]result
 	Unknown    deadletter.Progress // counts the tasks that may have had an effect
-	Unverified deadletter.Progress // counts the tasks whose compensation used a value from an operator
+	Unverified deadletter.Progress // the tasks in which a compensation used a step result that an operator supplied
 	planned    []string            // in a preview, the IDs of the items that would be changed
 	err        error               // what stopped the action
 }

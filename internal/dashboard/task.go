@@ -81,7 +81,7 @@ func (t task) Headline() string {
 		return cmp.Or(failureHeadlines[cmp.Or(t.Failure, &execution.Failure{}).Reason], "The message was dead-lettered")
 	case t.Waiting == nil && t.Next() != api.NextSignal:
 		return "The task is running"
-	case t.Waiting == nil, t.Waiting.Reason == claim.WaitSignal: // no reason is recorded if the worker holds the claim while it waits
+	case t.Waiting == nil, t.Waiting.Reason == claim.WaitSignal: // t.Waiting is nil if the worker holds the claim while it waits for the signal
 		return "Waiting for the signal “" + strings.Join(t.AwaitedSignals(), "” or “") + "”"
 	case t.Waiting.Reason == claim.WaitSleeping && t.Workflow != nil && t.Workflow.Pending.Name != "":
 		return "Sleeping at “" + t.Workflow.Pending.Name + "”"

@@ -68,9 +68,10 @@ func (f Filter) MatchesVerdict(v Verdict) bool { return f.Verdict == "" || f.Ver
 // is deployed again.
 func (f Filter) Replays(v Verdict) bool { return v == Safe || v == HandlerChanged && f.explicit() }
 
-// Discards reports whether a bulk discard includes a dead letter with verdict v. If needsCheck is set, the dead
-// letter may be the last trace of an effect. The filter must then select it by ID, sequence number, reason or
-// verdict. The verdict Safe does not count, because that word suggests that no check is needed.
+// Discards reports whether a bulk discard includes a dead letter with verdict v. needsCheck means that the task may
+// have had an effect, of which the dead letter may be the last trace. Such a dead letter is included only if the filter
+// selects it by ID, sequence number, reason or verdict. Selecting by the verdict Safe is not enough, because "safe"
+// suggests to the operator that no check is needed.
 func (f Filter) Discards(v Verdict, needsCheck bool) bool {
 	return !needsCheck || f.NamesFailure() || v != Safe && f.explicit()
 }

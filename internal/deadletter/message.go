@@ -200,8 +200,8 @@ func (m Message) needsOption() bool {
 	return m.Verdict == OutcomeUnknown || m.Verdict == HorizonExpired || m.Verdict == RejectionStored
 }
 
-// takeoverMargin is how long after its lease has expired a claim counts as abandoned. Too short a margin is
-// still safe: failing the claim only makes Cosmos DB reject its holder's later writes.
+// takeoverMargin is how long after its lease has expired a claim counts as abandoned. Too short a margin is still safe.
+// If the claim is marked FAILED while its worker is alive, Cosmos DB merely rejects that worker's later writes.
 const takeoverMargin = 5 * time.Second
 
 func (m Message) policy() claim.Policy {

@@ -43,7 +43,8 @@ func (m Message) Replay(o ReplayOptions) (delivery.Dead, error) {
 		setRun(out, m.Claim.Run, ReplayOptions{})
 	case m.failed():
 		setRun(out, m.Claim.Run+1, o)
-	// Request a new run. If that run fails, repeating this assertion then does not apply to the new failure.
+	// The claim has not failed, but request a new run anyway. If that run fails, this dead letter then belongs to an
+	// earlier run, so the operator's assertion cannot be reused for the new failure (see OfAnotherRun).
 	case o.Asserted && m.Claim != nil:
 		setRun(out, max(m.Run, m.Claim.Run)+1, ReplayOptions{})
 	case o.Asserted:
@@ -160,7 +161,9 @@ func (m Message) PlanResolve(r claim.ResolveRequest) (claim.Claim, error) {
 		return next, err
 	case next.Status == claim.StatusFailed && next.AwaitsRun() == nil:
 		return next, fmt.Errorf("step %q is already resolved with this result, and a later run has failed: to resolve a later step, name it with --step", next.Repeats(r).Step)
-	case m.Claim.Round() > 1 && m.OfAnotherRun(): // step names repeat, so the operator may mean an earlier round's step
+	// A workflow that starts again with Continue reuses its step names in each round. So the operator may mean the step
+	// of an earlier round.
+	case m.Claim.Round() > 1 && m.OfAnotherRun():
 		return next, errors.New(m.anotherRunAdvice())
 	case r.Step == "" && !r.All && m.outdatedByResolve():
 		return next, errors.New("its run is already resolved, and a later run has failed: name the step with --step")

@@ -148,7 +148,8 @@ func (r Record) replayVerdict() (Verdict, string) {
 	}
 	verdict, why := judgeClaim(c, r.Now, w)
 	switch {
-	// An unknown outcome in the claim is the verdict, unless a replay has already started a later run.
+	// Keep the claim's verdict OutcomeUnknown, unless a replay has since started a run that the claim does not show
+	// yet.
 	case verdict == OutcomeUnknown && (c.Run >= e.Run || e.Status == execution.Failed):
 	case e.Uncertain():
 		return OutcomeUnknown, w.outcomeUnknown

@@ -12,7 +12,8 @@ import (
 // which also stops any retry that is still queued.
 
 // noteUnstarted records in m that a repair may mark the claim FAILED, if no worker holds the claim and nothing was
-// applied. If a retry is scheduled, the repair must wait until it is due, unless this dead letter is that retry.
+// applied. If a retry is scheduled, the repair must wait until that retry is due. It need not wait if this dead letter
+// is the retry message itself, which has expired.
 func (m *Message) noteUnstarted(now time.Time) {
 	if !m.Claim.Unstarted() {
 		return

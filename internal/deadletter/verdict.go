@@ -97,8 +97,8 @@ func CorrectionOf(c *claim.Claim) wire.Correction {
 }
 
 // rejectedInDoubt reports whether the downstream rejected a step after an earlier call of that step may have been
-// applied. A plain replay does not help: another rejection would not show whether the earlier call was applied, so
-// the workflow function would never receive it.
+// applied. A replay without options does not help. Another rejection would not show whether the earlier call was
+// applied, and the worker passes a rejection to the workflow function only if no call can have been applied.
 func rejectedInDoubt(c *claim.Claim) bool {
 	return c != nil && c.Status == claim.StatusFailed && c.Failure.Reason == message.DownstreamRejected && c.InDoubt()
 }

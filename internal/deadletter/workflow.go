@@ -12,8 +12,9 @@ const whyClaimMissing = "the workflow's claim is missing, so any of its steps ma
 
 const whyCompensated = "every applied step was compensated, so nothing is left to replay: discard it, then submit a new task to try again"
 
-// whyUncompensated is the advice for a failed workflow with an applied step that has no compensation. Unlike
-// other tasks with the verdict Inert, it can make progress if it is replayed by id.
+// whyUncompensated is the advice for a failed workflow with an applied step that has no compensation. Such a workflow
+// has the verdict Inert, which normally means that a replay would do nothing. But a replay by id does run compensations
+// that have been added to the handler since.
 const whyUncompensated = "its compensations have finished, but an applied step has none: undo that step yourself if necessary, then discard it; " +
 	"a replay by id runs only compensations that were added since, for steps before the compensated ones"
 

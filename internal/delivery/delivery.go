@@ -48,8 +48,8 @@ type Metadata struct {
 	OriginalEnqueuedAt time.Time      // when Service Bus enqueued the producer's message
 	ExpiresAt          time.Time      // when the producer's message expires; zero if it never does, and in a replay
 	TypedCorrelationID bool           // the CorrelationId is an AMQP number, UUID or binary
-	// UnverifiedID is set if another tool resubmitted the message before it had PropertyOriginalID. OriginalID may
-	// then come from that tool instead of the producer.
+	// UnverifiedID is set if OriginalID may not be the producer's MessageId. That happens if another tool resubmitted
+	// the message, perhaps under a new MessageId, before oneeffect had saved the first one in PropertyOriginalID.
 	UnverifiedID bool
 }
 

@@ -19,7 +19,7 @@ type Settlement struct {
 	InPlace             bool            // ScheduleRetry: keep the message locked and call the handler again
 	Claim               string          // DeadLetter: the id of the task's claim; if set, stored on the message
 	Failed              FailedRun       // DeadLetter: the run that failed; if set, it is stored on the message
-	Receipts            string          // DeadLetter: where a rejected event's receipts belong; if set, stored on the message
+	Receipts            string          // DeadLetter: if set, stored on the message as PropertyReceipts; see ReceiptsWith
 	Run                 int             // DeadLetter: if set, replaces the run that the message requests
 	Type, Key           string          // DeadLetter: the task's type and key; if set, stored on a message that has no claim
 	Reason              string          // DeadLetter: a reason code
@@ -113,9 +113,10 @@ func Reject(reason, description string) Settlement {
 // LetExpire leaves the message locked until its lock expires.
 func LetExpire() Settlement { return Settlement{Action: Leave} }
 
-// A receiver can release a message to other receivers instead of waiting with it locked. That raises the
-// delivery count only if Service Bus rejects the release or the link has failed. These are the highest delivery
-// counts, out of the default ten, at which a receiver takes that risk.
+// Instead of keeping a message locked while it waits, a receiver can give it back with an AMQP release. Unlike an
+// abandon, a release raises the delivery count only if Service Bus rejects the release or the link has failed. A
+// receiver takes that risk only up to these delivery counts, out of the default MaxDeliveryCount of ten. lastRelease
+// applies to Releasable, and lastOffer to Offerable.
 const (
 	lastRelease = 7
 	lastOffer   = 3

@@ -39,7 +39,8 @@ func chooseBuiltIns(file servicebus.Config, flags broker.Config) (b builtIns) {
 	}
 
 	// Find the sample projector's entity names that the user has taken, because the projector must not consume the
-	// user's messages. The -subscription flag may add a subscription to the projector's topic without a clash.
+	// user's messages. It is no clash if only the -subscription flag names the projector's topic: that merely adds a
+	// subscription to it.
 	var taken []string
 	if findQueue(all, inventory.Topic) != nil || hasTopic(file.Namespace, inventory.Topic) {
 		taken = append(taken, inventory.Topic)

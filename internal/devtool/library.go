@@ -124,8 +124,8 @@ const (
 	parentIgnoreRules = "!/.gitignore\n!/oneeffect/\n"
 )
 
-// unignore returns a .gitignore that overrides the user's rules for the named files.
-// Otherwise a rule for a binary, such as "worker", would also match a package.
+// unignore returns a .gitignore that overrides the user's rules for the named files. Otherwise a rule that is meant for
+// a binary, such as "worker", would also make git ignore the library's package of that name.
 func unignore(names []string) []byte {
 	rules := []byte("# The build needs these files, whatever other rules ignore.\n!*/\n!/.gitignore\n")
 	for _, name := range slices.Sorted(slices.Values(names)) {

@@ -88,7 +88,8 @@ func TestInit_AdaptsTheSampleHandler(t *testing.T) {
 	if err != nil || !strings.Contains(string(text), `"scan.store"`) || !strings.Contains(string(text), "Task[[]byte]") {
 		t.Errorf("handler.go = %s, %v", text, err)
 	}
-	// The go command builds files that are named on its command line within the current module, here this repository.
+	// Compile the generated files against this repository. If files are named on its command line, the go command
+	// builds them as part of the module in its working directory.
 	files, _ := filepath.Glob(filepath.Join(dir, "*.go"))
 	compile := exec.CommandContext(t.Context(), "go", append([]string{"list", "-export", "-test"}, files...)...)
 	compile.Dir = "../.."

@@ -37,9 +37,10 @@ func (s *story) possibleCall(w who, m Moment) {
 	s.steps = append(s.steps, step{from: w, to: downstream, Arrow: call, key: wire.DescribeKey(sent.Sent), doubt: "possibly not sent"})
 }
 
-// unrecorded returns the step and idempotency key of a call that attempt m may have made without recording it, or
-// the zero value if they are not known. They are known only if m used the claim's current keys. In addition, the
-// handler must have only one step, or m must be the newest attempt and its step unconfirmed.
+// unrecorded returns the step and idempotency key of a call that attempt m may have made without recording it, or the
+// zero value if they are not known. They are known only if m used the claim's current keys. In addition, either the
+// handler has only one step, or m is the newest attempt and the claim records the step that m was about to call
+// (StepSent.Unconfirmed).
 func (s *story) unrecorded(m Moment) (none wire.StepSent) {
 	c := s.t.Claim
 	if c == nil || len(c.Sent) == 0 || m.KeyRun != c.KeyRun {

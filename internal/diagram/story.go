@@ -170,7 +170,7 @@ func (s *story) granted(i int, m Moment) {
 	take := Arrow{At: m.At, Label: fmt.Sprintf("claim %s · IN_PROGRESS%s", s.id, s.lease(m))}
 	if b := s.before; b != nil {
 		deliver.Label = "deliver " + s.id + " again"
-		switch next := m.Fence == b.Fence+1; { // a gap means that the fence was raised between the two attempts
+		switch next := m.Fence == b.Fence+1; { // next is false if another write to the claim raised the fence between the attempts
 		case b.End == claim.EndExpired:
 			deliver.Label, deliver.Mark = deliver.Label+" · lease expired", Expired
 			take.Label = fmt.Sprintf("read %s → IN_PROGRESS, lease stale · take over, fence %d", s.id, m.Fence)

@@ -10,8 +10,9 @@ type Extension struct {
 }
 
 const (
-	// minExtension is the smallest increase of notAfter that is stored, because each increase rewrites the payloads.
-	// Skipping a smaller one is safe: the documents are retained for much longer than this after notAfter.
+	// minExtension is the smallest increase of notAfter that is stored, because each increase also rewrites the
+	// execution's payload documents to extend their TTL. Skipping a smaller one is safe: the documents are retained for
+	// much longer than this after notAfter.
 	minExtension = 7 * 24 * time.Hour
 	// minIdle is the shortest wait for which IdleUntil is stored, so that the reconciler skips the execution. For a
 	// shorter wait, the write would cost more than the reconciler's reads that it saves.

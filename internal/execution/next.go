@@ -117,7 +117,7 @@ func failed(current Execution, f message.Failed, now time.Time) (Change, Decisio
 	return Change{}, NoOp // failed already, or cancelled
 }
 
-// maxNotes is the length of an execution's history from which late events add no more notes.
+// maxNotes limits an execution's history. Once it has this many notes, late events are no longer recorded in it.
 const maxNotes = 64
 
 // record adds a note to the history, unless it is there already or the history is full.

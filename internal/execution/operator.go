@@ -100,8 +100,8 @@ func Replay(current Execution, o Operator, asserted bool, inFlight time.Duration
 	return Change{From: Failed, Status: Running, Note: note, Reopened: &Reopened{Run: run, Deadline: deadline, Asserted: asserted}}, Transition, nil
 }
 
-// SettledAt returns when the last call of a failed run can no longer take effect. It is a whole
-// second, like the clock that it is compared with.
+// SettledAt returns when the last call of a failed run can no longer take effect. It is rounded up to a whole second,
+// because the clock that it is compared with has only whole seconds.
 func (e Execution) SettledAt(inFlight time.Duration) time.Time {
 	return e.EndedAt.Add(inFlight + time.Second - 1).Truncate(time.Second)
 }

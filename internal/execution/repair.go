@@ -45,9 +45,9 @@ func (e Execution) payloadOf(run int) (payload jsontext.Value, repairedIn int) {
 	return e.Payload, repairedIn
 }
 
-// BarRepair returns a change that forbids replacing the payload of the failed run. A resolve writes it first, if
-// the claim would still allow such a repair. Otherwise a resolve and a concurrent repair could both succeed,
-// because the resolve starts at the claim and the repair writes only the execution.
+// BarRepair returns a change that forbids a repair of the failed run, that is, replacing its payload. A resolve writes
+// this change before it writes the claim, if the claim still allows a repair. A repair writes only the execution, so
+// without this change a resolve and a concurrent repair could both succeed.
 func BarRepair(current Execution) Change {
 	return Change{From: Failed, FromRun: current.Run, Status: Failed, ResolvingRun: current.Run}
 }

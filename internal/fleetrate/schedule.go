@@ -4,8 +4,9 @@
 // free tokens in a stored Schedule, by one conditional write, and at most once a second. No
 // token is given out twice or given back, so the limit holds however workers start, stop or die.
 //
-// A token may be used up to a tenth of the period late. A limit of n calls per period therefore permits
-// 1.1 n + 1. Another tenth is left for errors in the workers' estimates of the Service Bus clock.
+// A worker may use a token after its time, by at most a tenth of the limit's period. A limit of n calls per period
+// therefore permits 1.1 n + 1 calls in one period. Another tenth is left for errors in the workers' estimates of the
+// Service Bus clock.
 package fleetrate
 
 import (
@@ -16,8 +17,8 @@ import (
 )
 
 const (
-	// maxAhead is further into the future than any worker reserves a call under the rate limit. A later reservation
-	// must come from a wrong clock.
+	// maxAhead exceeds how far into the future any worker reserves a token. A token that is reserved further ahead must
+	// come from a wrong clock.
 	maxAhead = time.Minute
 	// Tasks that the rate limit has postponed may be redelivered together, and then queue inside a worker. maxWaiting
 	// is the longest such queue that Schedule.book allows for. It is well below what one worker can queue.
@@ -61,10 +62,12 @@ func (s *Schedule) advance(now time.Time, interval time.Duration) {
 	}
 }
 
-// book records that a worker has deferred tasks because of the rate limit. It advances NextReturn, so that tasks
-// which are deferred later are also redelivered later. until is the end of the period in which this worker's tasks
-// are redelivered. booked is how long their calls take at the rate limit. Other workers may have chosen the same
-// period, so NextReturn always advances by a part of booked, even if it is already later than until.
+// book records that a worker has scheduled retries for tasks that the rate limit postponed. It advances NextReturn, so
+// that tasks which are postponed later are also redelivered later. until is the end of the period in which this
+// worker's retries are due. booked is the time that their calls need at the rate limit.
+//
+// Other workers may have scheduled their retries for the same period. So NextReturn always advances by a part of
+// booked, even if it is already later than until.
 func (s *Schedule) book(now, until time.Time, booked time.Duration) {
 	waiting := min(booked/2, maxWaiting*time.Duration(s.Interval))
 	s.NextReturn = message.Latest(until, message.Latest(s.NextReturn, now).Add(waiting))
@@ -76,7 +79,7 @@ type order struct {
 	count       int
 	from, until time.Time
 	gap         time.Duration // the least average time between two tokens
-	slack       time.Duration // how much shorter than gap one interval may be, after a longer one
+	slack       time.Duration // a token may follow the previous one this much sooner than gap, if that one was late
 }
 
 // reserve takes up to o.count of the earliest free rate-limit tokens between o.from and o.until. Each token is

@@ -52,8 +52,8 @@ type Tokens struct {
 	lead     time.Duration // the average time from assigning a token to a task until its request is ready
 	callTook time.Duration // the average duration of a call; zero until the first response
 
-	nextReturn time.Time     // the earliest time to schedule the retry of the next task that the rate limit defers
-	booked     time.Duration // How long, at the rate limit, the calls take of the tasks that were deferred since the schedule was last written.
+	nextReturn time.Time     // the earliest time to schedule the retry of the next task that the rate limit postpones
+	booked     time.Duration // the time that the tasks postponed since the last write of the schedule need at the rate limit
 
 	offset   time.Duration // the broker's clock minus this process's
 	offsetAt time.Time
@@ -72,9 +72,8 @@ func New(rate message.Rate) *Tokens {
 	return &Tokens{interval: max(time.Duration(interval), minInterval), late: min(rate.Period/10, maxLate), free: time.Now()}
 }
 
-// ScheduleReturn chooses when to redeliver a task that cannot wait in this process for the rate limit. It
-// reserves no rate-limit token. ok is false if that time is more than limit away, because too many tasks were
-// deferred earlier.
+// ScheduleReturn chooses when to redeliver a task that cannot wait in this process for the rate limit. It reserves no
+// rate-limit token. ok is false if that time is more than limit away, because too many tasks were postponed earlier.
 func (t *Tokens) ScheduleReturn(now time.Time, calls int, limit time.Duration) (at time.Time, ok bool) {
 	at = message.Latest(message.Latest(t.nextReturn, t.free), now)
 	if at.Sub(now) > limit {
@@ -205,8 +204,9 @@ func (r *Request) Send(ctx context.Context, store Store, taskType string) {
 	r.err = store.UpdateSchedule(ctx, taskType, func(s *Schedule, stored time.Time) bool {
 		now := time.Now()
 		broker := now.Add(r.offset).UTC()
-		// Correct the estimated broker time by the clock of Cosmos DB. The estimate is off by whole seconds if the
-		// receiver has misjudged the lock duration. A slow response also makes it seem ahead, so allow for that delay.
+		// Correct the estimated Service Bus time by the clock of Cosmos DB. The estimate is based on a message's
+		// LockedUntil minus the lock duration, so it is off by whole seconds if the receiver has misjudged that
+		// duration. A slow response from Cosmos DB makes a correct estimate seem ahead, so allow for the response time.
 		if wrong := broker.Truncate(time.Second).Sub(stored); wrong < -maxDisagreement || wrong > maxDisagreement+now.Sub(sent) {
 			broker = broker.Add(-wrong)
 		}

@@ -72,8 +72,8 @@ type Step struct {
 	// Entity is the queue or topic that the step sends to, if any.
 	Entity string
 
-	// Digest identifies the request (message.PlanDigest), or is empty. A task that may have
-	// made this call continues only on a worker with the same Name, Idempotent and Digest.
+	// Digest identifies the request (message.PlanDigest), or is empty. If a task may already have made this call, a
+	// worker continues the task only if its own step has the same Name, Idempotent and Digest.
 	Digest string
 
 	Route Route

@@ -31,7 +31,7 @@ type Call struct {
 	urls     []*url.URL // the URLs of the newest requests, which Redact masks
 	span     *span      // the newest request's span, left open so that End can add the call's outcome
 	ended    bool
-	effect   handler.Sent // the newest request that may have an effect, preferring one with a key
+	effect   handler.Sent // host and key of the newest request that may have an effect, preferring one with a key
 }
 
 // maxURLs limits how many request URLs a call remembers so that Redact can mask them.
@@ -66,7 +66,8 @@ func (c *Call) Correct(o handler.Outcome) handler.Outcome {
 			o.Retry = cmp.Or(o.Retry, handler.Counted)
 		}
 	}
-	// Add no failure class to a final outcome: with a class, an open circuit breaker would make the task retry.
+	// Do not add a failure class to a final outcome. A class marks the failure as an outage of the downstream, so the
+	// task would be retried if the circuit breaker is open.
 	if o.Status = cmp.Or(o.Status, c.last.status); o.Retry != handler.Final && o.Status == c.last.status {
 		o.Class, o.After = cmp.Or(o.Class, c.last.class), max(o.After, c.last.after)
 	}

@@ -9,9 +9,9 @@ import (
 // further request is treated as a possible repeat.
 const maxUnknown = 1000
 
-// evidence collects what the HTTP requests of one call show about its effect. A handler may report "not applied"
-// after a 200, for example if the body declines a payment. That is trusted only for the call's last request. If the
-// handler's error may come from another request, the 200 counts as a possible effect.
+// evidence collects what the HTTP requests of one call show about its effect. A handler may report "not applied" after
+// a 200, for example if the body declines a payment. That report is trusted only if the 200 was the response to the
+// call's last request. If the handler's error may come from another request, the 200 counts as a possible effect.
 type evidence struct {
 	started, active int           // how many requests have started, and how many are in flight
 	pending         []fingerprint // effectful requests that have no result yet

@@ -39,7 +39,9 @@ func secretsOf(r *http.Request) (s Secrets) {
 		return s
 	}
 	s.AddQuery(r.URL)
-	if path := r.URL.EscapedPath(); len(path) >= minRedacted { // mask the path now, before truncating the excerpt can split it
+	// Mask the path here, instead of leaving it to Call.Redact. The response's excerpt is truncated before Redact runs,
+	// and Redact would not recognise a partial path.
+	if path := r.URL.EscapedPath(); len(path) >= minRedacted {
 		s.Suspects = append(s.Suspects, path)
 	}
 	for name := range r.Header {

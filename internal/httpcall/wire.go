@@ -103,8 +103,8 @@ func (w *wire) sent(ctx context.Context, err error) bool {
 	case w.written.Load():
 		return true
 	case w.connected.Load():
-		// The request may still be written after the round trip has returned. Only net/http's own HTTP/1 transport is
-		// known not to do that.
+		// Nothing was written yet, but a transport may still write the request after the round trip has returned. Only
+		// net/http's own HTTP/1 transport is known not to do that, and only if ctx was not cancelled.
 		return !w.standard || w.shared.Load() || ctx.Err() != nil
 	case w.requested.Load():
 		return false

@@ -13,7 +13,7 @@ import (
 type Observation struct {
 	handler.Outcome // the outcome of the step's call, or of its poll if the step is being polled
 
-	Excused      bool // the downstream is down for every task, so the failure spends no try
+	Excused      bool // the downstream is down for every task, so the failure does not count towards the retry limit
 	StillRunning bool // the handler has ignored the cancellation of its context
 	Prevented    bool // a middleware returned without calling the handler
 
@@ -217,8 +217,8 @@ func (j *Journal) failureReason(step handler.Step, o Observation, c Conditions) 
 	return ""
 }
 
-// requestedWait returns the wait that the downstream has asked for, as with Retry-After. The result is shorter
-// only if a last call must be made before the key window ends.
+// requestedWait returns the wait that the downstream has asked for, as with Retry-After. It shortens that wait only if
+// a last call must be made before the key window ends.
 func (j *Journal) requestedWait(o Observation, c Conditions) time.Duration {
 	switch {
 	case o.ownWait:
@@ -241,8 +241,8 @@ func (j *Journal) effectAfter(last handler.Kind) string {
 // step, including attempts that do not count towards the retry limit.
 func (j *Journal) untilRetry(o Observation, c Conditions) Pause {
 	if c.Retry.BackoffMax == 0 && o.Cause == handler.NotSent && o.Class == "" && o.After == 0 {
-		// A handler that never repeats a call has no backoff, and no circuit breaker delays the retries of a fault in
-		// the worker itself.
+		// The request was not sent because of a fault in the worker itself, so no circuit breaker delays the retry. A
+		// handler that never repeats a call has no backoff either. Use the default backoff instead.
 		c.Retry = c.Retry.WithDefaults(true)
 	}
 	policy := backoff.Policy{Min: cmp.Or(c.Retry.BackoffMin, c.Retry.BackoffMax), Max: c.Retry.BackoffMax, Early: 0.25, Late: 0.25}

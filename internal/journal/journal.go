@@ -50,9 +50,10 @@ type Steps map[string]message.StepResult
 type Pending struct {
 	// CallStarted is saved before a non-idempotent call, so that no later attempt repeats it.
 	CallStarted bool
-	// Unrecorded counts the latest attempts that may have made an idempotent call without recording its outcome.
-	// Nothing is saved before such a call, so even an attempt that wrote nothing may have made it. 1 means only the
-	// running or last attempt. A higher value includes earlier attempts.
+	// Unrecorded is how many of the newest attempts may have made an idempotent call without recording its outcome.
+	// Nothing is saved before such a call, so even an attempt that wrote nothing may have made it. The value 1 covers
+	// only the running attempt, or the last one if none is running. A higher value means that an earlier attempt may
+	// have made the call too.
 	Unrecorded int
 	// Accepted is the asynchronous operation that the step's call started. While it is set, the worker polls the
 	// operation and never repeats the call.

@@ -28,8 +28,9 @@ type PlannedStep struct {
 	// AtMostOnce marks a non-idempotent step. It is set only if the plan has more than one such step.
 	AtMostOnce bool `json:"atMostOnce,omitzero"`
 
-	// The following fields describe a workflow's step, so that an operator's resolve can write the step's Entry. If
-	// Listed and Last are unset, the resolve follows the stricter rules for a workflow written in Go.
+	// The following fields describe a workflow's step, so that an operator's resolve can write the step's Entry. Listed
+	// and Last are set only for a step from a declared list. Without them, a resolve treats the step as one of a
+	// workflow written in Go, for which its rules are stricter.
 
 	Kind       Kind `json:"kind,omitzero"`       // KindStep, KindRead or KindUndo
 	Undoes     int  `json:"of,omitzero"`         // for KindUndo: the position of the undone step's journal entry, from 1
@@ -37,8 +38,8 @@ type PlannedStep struct {
 	Listed     bool `json:"listed,omitzero"`     // the step is from a declared list of steps that runs as a workflow
 	Last       bool `json:"last,omitzero"`       // the step's result is also the result of the task
 
-	// Route and Expects are shown to operators. A worker of release 0.3.0 cannot leave them outdated, because it
-	// drops both fields when it writes the claim.
+	// Route and Expects are shown to operators. A worker of release 0.3.0 does not update them, but it drops both
+	// fields when it writes the claim. So the stored values are never outdated.
 
 	Route   handler.Route `json:"route,omitzero"`   // the downstream that the step calls, and how it sends the idempotency key
 	Expects Example       `json:"expects,omitzero"` // an example of the value that later steps read
@@ -124,8 +125,8 @@ func (j *Journal) CanLookUp() bool {
 // Adopt replaces the stored list of steps with p, the steps of the handler that now runs the task.
 func (j *Journal) Adopt(p Plan) {
 	if !j.InDoubt() {
-		// The old list of steps proves that no call has an unknown outcome. Record that now, because the new list might
-		// not prove it.
+		// No call has an unknown outcome, but InDoubt depends on the list of steps, and might return true with the new
+		// list. So reset Unrecorded before replacing the list.
 		j.Pending.Unrecorded = 0
 	}
 	if j.Plan = p; !p.Workflow {

@@ -294,8 +294,8 @@ func (c Case) differences(r Record) []string {
 		ids[i] = a.ID
 	}
 	compare("the transport ids", strings.Join(ids, " "), strings.Join(c.Deliveries, " "))
-	// Classify the outcome from the observations, instead of trusting the recorded classification. If the result is
-	// the expected one, the record has at least two observed states, so stocks is not empty.
+	// r.Class recomputes the class from the observations, instead of trusting the recorded one. It returns the expected
+	// class only for a record with at least two observed states, so stocks is not empty.
 	if r.Class() == c.Expected && c.Before > 0 {
 		var stocks []int64
 		for _, o := range r.Evidence.LocalObservations {

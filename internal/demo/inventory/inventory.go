@@ -3,11 +3,10 @@
 //
 // A reservation is a delta, so it creates an item only at version 1. A count creates one at any version.
 //
-// A reservation that arrives after a later version of its SKU is stale. The stock
-// then stays too high by its quantity, unless a later count has replaced it. The
-// stale receipt records the delta, and the event that overtook it records a gap.
-// Sessions (SessionId = SKU) make this rare, but a late send or a replay still causes
-// it. To correct the stock, send a StockCounted event with a higher version.
+// A reservation that arrives after a later version of its SKU is stale. It is not applied, so the stock stays too high
+// by its quantity, unless a later count has replaced the stock. The stale reservation's receipt records its delta, and
+// the receipt of the event that overtook it records the gap in versions. Sessions (SessionId = SKU) make this rare, but
+// a late send or a replay still causes it. To correct the stock, send a StockCounted event with a higher version.
 package inventory
 
 import (
