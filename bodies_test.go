@@ -73,7 +73,8 @@ func (p *parcels) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), err
 }
 
-// send sends each body with the charset ISO-8859-1, which is wrong for it, and waits for the task's retry.
+// send sends each body in a message whose content type wrongly declares the charset ISO-8859-1. After each message it
+// waits a minute, so that the worker has time to retry the task's first request, which the downstream fails.
 func (p *parcels) send(bodies ...amqpBody) {
 	sender, err := p.bus.NewSender("parcels", nil)
 	p.Must(err)

@@ -25,8 +25,9 @@ import (
 // Config configures a [Worker]. It needs a Service Bus namespace and a Cosmos DB account.
 // Every other field has a default, which its zero value selects.
 //
-// Errors refer to a field by the worker flag shown in its comment. The flags without a
-// field, which override derived durations, are read by [ConfigFromEnv] and [ConfigFromArgs].
+// Error messages name a field by its worker flag, which the field's comment shows. Some flags have no field: they
+// override durations that the worker otherwise derives. To set those flags, create the Config with [ConfigFromEnv] or
+// [ConfigFromArgs].
 type Config struct {
 	ServiceBusNamespace        string // -servicebus-namespace: host name, accessed with Credential
 	ServiceBusConnectionString string // takes precedence over ServiceBusNamespace
@@ -126,10 +127,9 @@ func bind[T comparable](public, service *T) binding {
 	}
 }
 
-// ConfigFromEnv reads the variables of the worker command: SERVICEBUS_CONNECTION_STRING,
-// COSMOS_KEY, and ONEEFFECT_WORKER_FLAG for each flag, such as
-// ONEEFFECT_WORKER_COSMOS_ENDPOINT. Missing values are reported by [Worker.Run], so the
-// caller can still set them.
+// ConfigFromEnv reads the environment variables of the worker command: SERVICEBUS_CONNECTION_STRING, COSMOS_KEY, and
+// one variable for each flag, such as ONEEFFECT_WORKER_COSMOS_ENDPOINT for -cosmos-endpoint. A missing value is not an
+// error until [Worker.Run], so the caller can still set it in the Config.
 func ConfigFromEnv() (Config, error) { return ConfigFromArgs(nil) }
 
 // ConfigFromArgs reads the environment like [ConfigFromEnv], and then applies the worker command's flags in args,

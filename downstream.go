@@ -30,7 +30,9 @@ func (d *downstream) wrap(atMostOnce bool, m method) handler.Func {
 		ctx, requests := d.worker.calls.Begin(ctx, httpcall.Step{Task: c.Task, Name: d.name, AtMostOnce: atMostOnce})
 		defer func() {
 			requests.End(o)
-			switch p := recover(); p.(type) { // panic again with URLs redacted: the worker logs the text and the original stack
+			// If m panicked, panic again with the URLs in the text redacted, because the worker logs that text. The
+			// stack that the worker logs still includes the original panic.
+			switch p := recover(); p.(type) {
 			case nil:
 			case error, string:
 				panic(requests.Redact(fmt.Sprint(p)))

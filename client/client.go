@@ -154,8 +154,9 @@ func (c *Client) newRequest(ctx context.Context, r request) (req *http.Request, 
 	return req, checkHeader(req.Header)
 }
 
-// checkHeader rejects the headers that net/http would reject, because the error from net/http would be
-// mistaken for an outage. The error omits the header's value, which may be a token.
+// checkHeader rejects a header that contains a control character. net/http would reject it too, but Client.send reports
+// errors from net/http as ErrUnavailable, which looks like an outage. The error omits the header's value, which may be
+// a token.
 func checkHeader(h http.Header) error {
 	for name, values := range h {
 		for _, c := range []byte(strings.Join(values, "")) {

@@ -10,9 +10,9 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// Filter selects dead letters. An empty field matches every dead letter, so the zero value selects all.
-// To set a field from a variable, use a method such as WithType. If the variable is empty, a bulk action
-// then fails instead of matching everything.
+// Filter selects dead letters. An empty field matches every dead letter, so the zero value selects all. To set a field
+// from a variable, use a method such as WithType instead of assigning it. These methods make a bulk action fail if the
+// value is empty, so that it cannot match every dead letter by accident.
 type Filter = wire.Filter
 
 // BulkRequest acts on up to 1,000 dead letters. Reason is required unless DryRun is set.

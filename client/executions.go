@@ -240,9 +240,11 @@ type PageOptions struct {
 	Limit    int    // up to 200; zero for the orchestrator's default
 	After    string // the previous page's Next, which also encodes that page's filters
 
-	Key     string   // finds the executions with this idempotency key, whatever their caller or age
-	Callers []string // callers who may have submitted Key under an older release, which did not store keys
-	Details bool     // include in Page.Response why each execution is waiting; costs one read per row
+	Key string // finds the executions with this idempotency key, whatever their caller or age
+	// Callers names additional API callers who may have submitted Key. Use it for executions from an older release,
+	// which did not store keys. The orchestrator finds those by deriving their ids from the caller's name and the key.
+	Callers []string
+	Details bool // include in Page.Response why each execution is waiting; costs one read per row
 }
 
 // Page is one page of executions. It may be empty although more pages follow.

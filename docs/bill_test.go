@@ -102,8 +102,8 @@ type billedDeployment struct {
 	taskTelemetry string   // the deployment's name in the rows of ingestion.json
 	containers    []string // the Cosmos DB containers that store a task
 	requests      float64
-	// entities counts the Service Bus entities that alerts watch for dead letters, and sources those that alerts
-	// watch for waiting messages.
+	// entities is the number of Service Bus entities that have an alert for dead letters. sources is the number that
+	// have an alert for waiting messages.
 	entities, sources float64
 }
 
@@ -129,8 +129,8 @@ func (in billInputs) deployments() (project, fullStack billedDeployment) {
 	return project, fullStack
 }
 
-// vCPUs returns the number of CPUs of a template's container. Like replicaSecond, it reads the last
-// container in the template, because an earlier container is the placeholder that a stopped app runs.
+// vCPUs returns the number of CPUs of the last container in a Bicep template. Like replicaSecond, it ignores earlier
+// containers: app.bicep first declares a placeholder container, which runs only while the app is stopped.
 func (in billInputs) vCPUs(template string) float64 {
 	return in.number(template, `(?s).*cpu: json\('([\d.]+)'\)`)
 }
@@ -164,8 +164,9 @@ func (in billInputs) idleMonth(d billedDeployment) []billLine {
 	}
 	replicas, compute := in.minimumReplicas(d, "idle")
 	rules := float64(strings.Count(in.text("infra/modules/alerts.bicep"), "\n    query: "))
-	// Count the billed metric series. Each entity counts twice, because its alert has a dynamic threshold. Each
-	// source counts twice, because the alert "work waits" has two conditions. Two more rules watch throttling.
+	// Count the metric series that Azure bills. An entity with a dead-letter alert (d.entities) counts twice, because
+	// that alert has a dynamic threshold. An entity with the alert "work waits" (d.sources) counts twice, because that
+	// alert has two conditions. Two more alert rules watch throttling.
 	series := 2*d.entities + 2*d.sources + 2
 	return []billLine{
 		{"Container Apps", fmt.Sprintf("%.0f replicas", replicas), compute},

@@ -41,8 +41,9 @@ func TestDocComments_CoverExportedNames(t *testing.T) {
 	}
 }
 
-// undocumented returns the exported functions, methods of exported types and types that have no doc comment.
-// The comment of a type group counts for its types, and the methods in spokenFor need none.
+// undocumented returns the exported functions, types and methods of exported types that have no doc comment. A comment
+// on a "type ( … )" block covers every type in the block. Standard methods such as String need no comment (see
+// spokenFor).
 func undocumented(file *ast.File) (missing []*ast.Ident) {
 	for _, d := range file.Decls {
 		switch d := d.(type) {

@@ -78,7 +78,7 @@ func (all *tree) read(name string) error {
 	return nil
 }
 
-// of returns the tests that name an invariant, from its package and from the parent directory's package.
+// of returns the tests that name invariant p. It looks in p's package and in the package of the parent directory.
 func (all tree) of(p promise) []carrier {
 	if p.pkg == "internal/outgoing" { // the tests of package outbox cover this package
 		return all.carriers["outbox "+p.number]

@@ -138,8 +138,9 @@ func (l *ledger) received(r *azservicebus.ReceivedMessage) *fate {
 	return m
 }
 
-// late reports whether the test has run long enough for unrecorded locks to expire and raise delivery counts. A
-// lock is unrecorded if the emulator was killed while its message was in transit to a client.
+// late reports whether the test has run long enough for message locks to expire. If the emulator is killed while it
+// delivers a message, the message can be locked although no client received it. The expiry of that lock raises the
+// delivery count without the test's knowledge, so the checks then accept higher counts.
 func (l *ledger) late() bool { return time.Since(l.begun) > 4*time.Minute }
 
 // crowded reports whether senders should stop. Without a limit, checking all messages would take longer after each

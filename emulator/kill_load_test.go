@@ -153,7 +153,8 @@ func consumeHeld(ctx context.Context, c *azservicebus.Client, l *ledger, id func
 	}
 	for _, m := range l.someHeld() {
 		held := *m.held
-		held.RawAMQPMessage = nil // otherwise the SDK would settle it on its original, closed link
+		// With RawAMQPMessage set, the SDK would settle the message on the link that received it, which is closed.
+		held.RawAMQPMessage = nil
 		l.answered(func() { m.held = nil })
 		if err := settle(ctx, r, l, m, &held); err != nil {
 			return err

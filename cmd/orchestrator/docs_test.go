@@ -228,8 +228,9 @@ func (s *system) orchestrator(env []string, args ...string) *measure.Server {
 	return s.process(os.Args[0], append(env, asOrchestrator+"=1"), append([]string{"-id=o", "-listen=127.0.0.1:0", "-follow-period=100ms"}, args...)...)
 }
 
-// runExample sends an example's request and checks the response. Other processes produce the
-// documented state asynchronously, so a GET is repeated after each emulator event.
+// runExample sends an example's request and checks the response. Other processes may not have reached the documented
+// state yet. So if a GET has the wrong response, runExample waits for the next event in the emulator's event log and
+// repeats the request.
 func (s *system) runExample(client *http.Client, e example) {
 	s.t.Helper()
 	for seen := uint64(0); ; {

@@ -114,8 +114,8 @@ func (l *Link) SetCredit(window uint32) error {
 	return nil
 }
 
-// renew tops up the credit of an incoming link to its window minus its unsettled messages. To save flow frames,
-// it does so only once the peer has used at least half of that amount.
+// renew grants more credit on an incoming link. The target credit is the link's window minus its unsettled messages. To
+// save flow frames, renew does nothing until the peer's credit has fallen to about half of the target.
 func (l *Link) renew() {
 	if l.window <= l.unsettled {
 		return

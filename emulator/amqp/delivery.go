@@ -43,7 +43,7 @@ func (s *session) onTransfer(p *Transfer, payload []byte) *Error {
 	}
 	d, e := l.receive(p, payload)
 	if e != nil {
-		_ = l.end(e) // fails only to encode an error's Info, and e has none
+		_ = l.end(e) // encoding cannot fail, because e.Info is empty
 	}
 	c.mu.Unlock()
 	if e != nil {
@@ -128,8 +128,8 @@ func (d *Delivery) Settle(state State) error {
 	return nil
 }
 
-// settlement tracks the most recently queued disposition, so that its range can be extended until it is
-// written.
+// settlement is the most recently queued disposition frame. A disposition settles a range of delivery ids, so further
+// deliveries can be added to the frame until it is written.
 type settlement struct {
 	s          *session // nil if the disposition can no longer be extended
 	frame      Disposition

@@ -44,7 +44,8 @@ func TestIncoming_MessageSizes(t *testing.T) {
 }
 
 func TestIncoming_RenewsCreditAndSessionWindow(t *testing.T) {
-	// With a credit of 20,000 the link needs no flow frame, so the session must renew its window unprompted.
+	// Every flow frame also reports the session's window. A credit of 20,000 outlasts the test, so the link sends no
+	// flow frames to renew it. The session must then send its own flow frames to renew its window.
 	for _, credit := range []uint32{50, 20_000} {
 		t.Run(fmt.Sprint(credit), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -28,8 +28,8 @@ func newFrameReader(c *Conn) *frameReader {
 	return &frameReader{br: bufio.NewReaderSize(&armedReader{c: c, more: more}, int(c.o.MaxFrameSize)), max: c.o.MaxFrameSize}
 }
 
-// armedReader reads from the network. Before each read that may block, it flushes the postponed responses and
-// sets the read deadline.
+// armedReader reads from the network. Before each read that may block, it flushes the responses that Conn.nudge has
+// left in the write queue, and sets the read deadline.
 type armedReader struct {
 	c      *Conn
 	more   tryReader // nil if the connection has no non-blocking read
@@ -54,8 +54,9 @@ func (r *armedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// readOn tries a non-blocking read while responses are postponed, so that the responses to further frames can
-// share the same write. It returns 0 once MaxFrameSize bytes have been read without a flush.
+// readOn tries a non-blocking read if responses are waiting in the write queue. The responses to the new frames can
+// then share one write with them. To limit that delay, readOn returns 0 once MaxFrameSize bytes have been read since
+// the last flush.
 func (r *armedReader) readOn(p []byte) int {
 	if r.more == nil || r.putOff >= int(r.c.o.MaxFrameSize) {
 		return 0
@@ -178,7 +179,8 @@ func (c *Conn) read() (opened bool, err error) {
 	}
 }
 
-// alone reports whether the connection is still running, in which case a read timeout is the idle timeout.
+// alone reports whether the connection is open and not closing. A read timeout then means that the peer was idle for
+// too long, rather than that the handshake or the close timed out.
 func (c *Conn) alone() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

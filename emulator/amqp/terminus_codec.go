@@ -49,7 +49,8 @@ func (f *fieldReader) source() *Source {
 	return s
 }
 
-// target writes t, or null if t is nil. Attach.appendTo writes a transaction coordinator itself.
+// target writes t, or null if t is nil. If a link's target is a transaction coordinator, Attach.appendTo writes that
+// target without calling this method.
 func (w *fieldWriter) target(t *Target) {
 	if t == nil {
 		w.null()

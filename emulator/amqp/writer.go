@@ -9,8 +9,9 @@ import (
 // keepBuffer is the capacity in bytes of the largest write buffer that is reused.
 const keepBuffer = 256 << 10
 
-// write is the writer goroutine. It sends the whole write queue in one write, so frames queued meanwhile share
-// the next one. It exits when a write fails, or when the reader has exited and the queue is empty.
+// write is the writer goroutine. Each write to the network sends the whole write queue, so the frames queued during one
+// write all go out in the next. The goroutine exits when a write fails, or when the reader has exited and the queue is
+// empty.
 func (c *Conn) write() {
 	beat := time.NewTimer(0)
 	defer beat.Stop()

@@ -94,8 +94,8 @@ func (b *bench) compare(ctx context.Context, messages int, dial func(context.Con
 	return nil
 }
 
-// measureDisk measures the time to write and fsync 64 KB, the size of the message bodies that the SDK
-// benchmark has in flight. The -data results depend on this latency.
+// measureDisk measures the time to write and fsync 64 KB. That is the total size of the message bodies that the SDK
+// benchmark has in flight at once. This latency affects the results of emulators that persist their data (-data).
 func (b *bench) measureDisk() error {
 	file, err := os.CreateTemp(b.work, "disk")
 	if err != nil {

@@ -28,8 +28,8 @@ func measureLinks(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	// The other emulator will have an open control connection, so open one here too to keep the counts
-	// comparable.
+	// The loaded emulator, started below, will have an open connection to its control API when its goroutines are
+	// counted. Open one to the idle emulator too, so that the two goroutine counts are comparable.
 	for range 5 {
 		if _, err := idle.Ask(ctx, http.MethodGet, "/control/clock", ""); err != nil {
 			return err

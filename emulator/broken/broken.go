@@ -22,8 +22,9 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// Rule names a guarantee of an emulator (Says), the switch that disables it, without the service prefix (Off), and
-// the test that must then fail (Test). Each test package defines its own type so that it can use unkeyed literals.
+// Rule describes one mutation test. Says describes a guarantee of an emulator. Off is the switch that disables the
+// guarantee, without the service prefix. Test is the test that must then fail. Each test package defines its own type
+// of this shape, so that it can use unkeyed struct literals.
 type Rule interface {
 	~struct{ Says, Off, Test string }
 }

@@ -99,9 +99,9 @@ func (p plan) write() (string, error) {
 	return path, nil
 }
 
-// compile copies the suite's module out of the read-only module cache and compiles its tests. The directory
-// name includes the module and Go versions, so an existing directory is reused. With -trimpath, file names
-// in the output show the module path instead of that directory.
+// compile copies the suite's module from the read-only module cache to a directory under results, and compiles its
+// tests. The directory's name includes the module and Go versions, so a directory that already exists can be reused.
+// The build uses -trimpath, so file names in test output show the module path instead of that directory.
 func (s *suite) compile(ctx context.Context, tools toolchain, root, results string) error {
 	if len(s.Packages) == 0 {
 		return nil

@@ -77,9 +77,9 @@ func connectionString(keyName string) string {
 	return "Endpoint=sb://" + serviceBusHost + "/;SharedAccessKeyName=" + keyName + ";SharedAccessKey=" + key
 }
 
-// cosmosRig configures the account that azcosmos's tests expect of the official emulator: strong
-// consistency, and on port 8903 the compute gateway, which accepts any item ID. The tests share caches that
-// are keyed by endpoint, so each test gets a new account.
+// cosmosRig configures the account as azcosmos's tests expect the official emulator to be. It has strong consistency,
+// and port 8903 serves Azure's compute gateway, which accepts any item ID. The tests share caches that are keyed by
+// endpoint, so each test runs in its own process with a new account.
 func (p plan) cosmosRig() rig {
 	return rig{
 		alone: true,

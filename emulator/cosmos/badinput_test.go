@@ -49,7 +49,9 @@ func TestValidation_RejectsInvalidJSON(t *testing.T) {
 			"key":           {method: "POST", path: docs, headers: with(nil, "x-ms-documentdb-partitionkey", `[`+header(value)+`]`), body: `{"id":"2"}`},
 		} {
 			if how == "key" && (what == "a control character" || what == "an escape of nothing") {
-				continue // the Go SDK sends \x escapes in this header, and net/http rejects control characters
+				// Skip two values in the partition key header. The Go SDK itself sends \x escapes in that header, and
+				// net/http rejects a header that contains a control character.
+				continue
 			}
 			got := w.send(r)
 			if got.status != http.StatusBadRequest || got.code != "BadRequest" {

@@ -28,7 +28,7 @@ import (
 const (
 	readUnits  = 1.0
 	writeUnits = 5.0
-	perKB      = 1.0 / 11 // extra cost per KB after the first, as a fraction of the base: 100 KB cost 10 times 1 KB
+	perKB      = 1.0 / 11 // each KB after the first adds this fraction, so 100 KB cost 10 times as much as 1 KB
 
 	indexedUnits = 0.04 // added to a write for each indexed value
 	queryUnits   = 2.3  // minimum charge for a query page

@@ -97,9 +97,9 @@ func parseContinuation(token, rid string, spec querySpec, key string) (continuat
 	return at, nil
 }
 
-// bound returns the query text that a continuation token is tied to. This is the whole text, except for an
-// ORDER BY query sent to one partition key range. A client that merges sorted partitions changes the WHERE
-// clause when it resumes, to exclude the results it already has, so that clause is left out.
+// bound returns the query text that must stay the same for a continuation token to be valid. This is normally the whole
+// text. For an ORDER BY query sent to one partition key range, the WHERE clause is left out. A client that merges
+// sorted partitions rewrites that clause when it resumes, to exclude the results that it already has.
 func (q querySpec) bound() string {
 	tokens, err := lex(q.text)
 	if !q.ranged || q.selection == nil || len(q.selection.orderBy) == 0 || err != nil {

@@ -237,8 +237,8 @@ func greatest(v value) (indexKey, bool) {
 	return indexKey{}, false
 }
 
-// in yields the items whose index keys are in the range r, in index order. Among the items with key r.low, it
-// skips those with ordinal <= after.
+// in yields the items whose index keys are in the range r, in index order. Among the items with the key r.low, it skips
+// those whose creation number (ordinal) is at most after, so that a query can resume from an earlier page.
 func (r run) in(entries *sequence[indexEntry], after uint64) iter.Seq[*document] {
 	return func(yield func(*document) bool) {
 		for e := range entries.from(indexEntry{r.low, &document{ordinal: after + 1}}) {

@@ -266,8 +266,8 @@ func (s *Server) overlay(k *container, key partitionKey, kind string) *overlay {
 // simulate a store that does not check and write atomically.
 func (s *Server) letOthersIn() {
 	s.store.mu.Unlock()
-	// Under synctest, the sleep ends only after all concurrent requests have done their checks.
-	// runtime.Gosched does not guarantee that.
+	// Under synctest, the sleep ends only when every other goroutine is blocked, so all concurrent requests have
+	// checked their preconditions by then. runtime.Gosched does not guarantee that.
 	time.Sleep(time.Millisecond)
 	s.store.mu.Lock()
 }

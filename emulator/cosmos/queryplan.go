@@ -243,7 +243,9 @@ func (p planner) filter(ordered bool) string {
 	if own := p.of(p.whereAt); own != "" {
 		all = append(all, "("+own+")")
 	}
-	if ordered && p.value { // otherwise an undefined VALUE would still produce a row of sort keys
+	// SELECT VALUE omits undefined results. The rewritten ORDER BY query also selects the sort keys, so it would still
+	// return a row for them. Filter those rows out.
+	if ordered && p.value {
 		all = append(all, "(IS_DEFINED("+p.of(p.columns[0].at)+"))")
 	}
 	if ordered {

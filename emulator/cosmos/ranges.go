@@ -12,8 +12,9 @@ import (
 // MaxPartitions limits the physical partitions of one container.
 const MaxPartitions = 1000
 
-// hashSpace is the number of possible positions. A partition key's position is the first 64 bits of its
-// effective partition key, whose two highest bits are zero.
+// hashSpace is the size of the hash space that a container's physical partitions divide between them. A partition key's
+// position in that space is the first 64 bits of its hash, the effective partition key. The two highest bits are always
+// zero.
 const hashSpace = 1 << 62
 
 // keyRange is a physical partition. It covers the positions from Min (inclusive) to Max (exclusive). All
@@ -75,7 +76,9 @@ func (d *document) position() uint64 {
 	if cached := d.cachedPosition.Load(); cached != 0 {
 		return cached
 	}
-	key := partitionKey(mustParse(d.partition).([]any)) // an undefined partition key is stored as {}, which has the same hash
+	// d.partition encodes an undefined component as {}. It need not be converted back, because the function hashed
+	// gives an object the same hash input as undefined.
+	key := partitionKey(mustParse(d.partition).([]any))
 	position := positionOf(key)
 	d.cachedPosition.Store(position)
 	return position

@@ -22,14 +22,15 @@ func (all items) ordinalOf(n int) uint64 {
 // indexAt is the minimum number of items for which a query uses an index. Fewer items are scanned.
 const indexAt = 64
 
-// scope returns the unexpired items that a query must examine. It narrows them down by the partition key, unless
-// that is nil, and by the filter's conditions on indexed paths. The result depends only on the filter and the
-// indexing policy, not on whether an index was really used, so the request charge is deterministic.
+// scope returns the unexpired items that a query must examine. It narrows them down by the partition key, unless that
+// is nil, and by the filter's conditions on paths that the indexing policy covers. The emulator may find these items
+// with an in-memory index or with a scan. Both give the same items, so the request charge is deterministic.
 //
 // The caller holds the store's lock, but may read the result after releasing it.
 func (c *container) scope(key partitionKey, now clock, demanded []bound) items {
 	demanded = slices.DeleteFunc(demanded, func(b bound) bool {
-		// In consistent mode, id and _ts are always indexed: see "Indexing policies in Azure Cosmos DB".
+		// With the indexing mode "consistent", id and _ts are always indexed: see "Indexing policies in Azure Cosmos
+		// DB".
 		always := !c.settings.unindexed && len(b.path) == 1 && (b.path[0] == "id" || b.path[0] == "_ts")
 		return !always && !c.settings.indexes(b.path)
 	})
@@ -93,7 +94,8 @@ func (c *container) cheapest(base *sequence[*document], demanded []bound) items 
 	return func(after uint64) iter.Seq[*document] { return chosen.find(entries, after) }
 }
 
-// sorting is the cost factor for index results that must be sorted back into creation order.
+// sorting multiplies the estimated cost of using an index if the matching items must then be sorted into creation
+// order. container.cheapest compares that cost with the cost of a scan.
 const sorting = 4
 
 func (b bound) find(entries *sequence[indexEntry], after uint64) iter.Seq[*document] {

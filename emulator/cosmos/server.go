@@ -122,9 +122,10 @@ func (c *call) minimal() bool { return strings.EqualFold(c.header("Prefer"), "re
 
 // ServeHTTP handles one REST API request.
 //
-// A test can cut a client off with Hub.Isolate. ServeHTTP checks for that after reading the request (net/http
-// cannot detect a disconnect earlier) and again before responding. In between, a request held by a fault rule that
-// sets Late is applied even if its client is cut off, like a write already in flight.
+// A test can cut a client off with Hub.Isolate. ServeHTTP checks for isolation twice: after reading the request, and
+// before responding. It cannot check earlier, because net/http detects a disconnect only after the body has been read.
+// If a fault rule with Late set holds the request between the two checks, the request is applied even if its client is
+// cut off, like a write that is already in flight.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{request: r}
 	c.op = control.Op{Service: "cosmos", Client: applicationID(r.UserAgent())}
@@ -237,8 +238,9 @@ func (s *Server) supported(c *call) *failure {
 	return nil
 }
 
-// key returns the item ID that fault rules match on. For a batch, it is the ID of the first operation. Parse
-// errors are saved in c and reported later, because fault rules take precedence.
+// key returns the item ID that fault rules match on. For a batch, it is the ID of the first operation. If the body
+// cannot be parsed, key saves the error in c. That error is reported later, so that a fault rule can still act on the
+// request first.
 func (c *call) key() string {
 	switch c.op.Operation {
 	case "create", "upsert":

@@ -37,8 +37,9 @@ func TestServer_OverHTTP1AndHTTP2(t *testing.T) {
 			client := must2(azcosmos.NewClientWithKey(server.URL, credential, &azcosmos.ClientOptions{ClientOptions: azcore.ClientOptions{
 				Transport: server.Client(),
 				Telemetry: policy.TelemetryOptions{ApplicationID: "worker-1"},
-				// Over HTTP/2, a drop resets the stream. The SDK retries that, even for writes, although it
-				// does not retry after a closed connection.
+				// Disable retries. Over HTTP/2, a "drop" fault rule resets the stream instead of closing the
+				// connection. The SDK retries after a stream reset, even for writes, although it does not retry after a
+				// closed connection.
 				Retry: policy.RetryOptions{MaxRetries: -1},
 			}}))(t)
 			t.Cleanup(client.Close)

@@ -37,8 +37,8 @@ func textTest(is func(a, b string) bool) function {
 	}}
 }
 
-// onText turns f into a SQL function with one string argument. Each call counts towards the query's work limit, on
-// the assumption that the result is at most a few times as long as the input.
+// onText turns f into a SQL function with one string argument. Each call deducts the cost of four times the input's
+// length from the query's work budget. That assumes that f's result is at most a few times as long as its input.
 func onText(f func(string) value) function {
 	return function{least: 1, most: 1, apply: func(w *work, a []value) value {
 		if s, ok := a[0].(string); ok && w.spendText(4*len(s)) {

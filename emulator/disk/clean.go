@@ -11,11 +11,12 @@ type cleaner struct {
 	offset  int64  // file offset of the next group of records to read
 	content []byte // the group of records that is being compacted
 	rest    []byte // the records of the current group that are not yet examined
-	debt    int64  // bytes to examine before the next group of records is written
+	debt    int64  // bytes that compaction must still examine before the next write; see haste
 }
 
-// haste is the number of bytes compacted for each byte written. If it were only 2, the log would grow whenever
-// more than half of the records in the oldest segment are still in use.
+// haste is the number of bytes of the oldest segment that compaction examines for each new byte written. Compaction
+// frees only the obsolete bytes among them, because it copies the live ones. With a value of 2, the log would therefore
+// grow whenever more than half of the oldest segment is live.
 const haste = 4
 
 // clean performs one step of compaction if the log has too much obsolete data. It copies live records from the
@@ -60,8 +61,9 @@ func (l *log) overgrown() bool {
 	return len(l.segments) > 1 && l.total > max(fewSegments*l.medium.segment, 2*l.index.live)
 }
 
-// tidy compacts whole segments until the log no longer holds too much obsolete data. Compaction progress is not
-// persisted, so without tidy a log that is only ever opened briefly would keep growing.
+// tidy compacts whole segments until the log no longer holds too much obsolete data. It runs when the log is opened.
+// Normal compaction advances a little with each write, and its progress is not persisted. Without tidy, a log that is
+// only ever open for a short time would never finish compacting a segment, and would keep growing.
 func (l *log) tidy() error {
 	for l.overgrown() {
 		l.cleaner.debt = l.segments[0].size

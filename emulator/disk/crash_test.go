@@ -155,8 +155,9 @@ func TestRecovery_TruncatesTornGroup(t *testing.T) {
 
 // Open rejects corrupt data, but an interrupted last write is not corruption (disk/D4).
 //
-// The test truncates a group of records whose value looks like groups: a copy of its own segment, and a header with a
-// later sequence number from another segment. Recovery must not mistake them for evidence of corruption.
+// The test stores a value that contains group headers: a copy of the current segment, and a header with a later
+// sequence number from another segment. It then truncates that last write. A real group after an incomplete one would
+// indicate corruption, so recovery must not mistake the value's contents for real groups.
 func TestRecovery_IgnoresGroupHeadersInValues(t *testing.T) {
 	folder := t.TempDir()
 	s := mustOpen(t, folder, large())

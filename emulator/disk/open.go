@@ -207,7 +207,8 @@ func (l *log) take(g *segment, content []byte) error {
 	return nil
 }
 
-// oldestIn returns the highest segment number in the recordOldest entries of records, or 0 if there are none.
+// oldestIn returns the number of the oldest segment that is still in use, according to the given records. Each record
+// of kind recordOldest sets that number, and the highest wins. oldestIn returns 0 if there is no such record.
 func oldestIn(records []byte) (oldest uint32, err error) {
 	for rest := records; len(rest) > 0; {
 		var r record

@@ -37,7 +37,7 @@ type Store struct {
 	spare    []byte   // the previous group's buffer, kept for reuse
 	inFlight int      // groups taken for writing whose callbacks have not all run
 	answers  []func() // callbacks of persisted groups, waiting to run
-	written  int      // how many groups of records the callbacks in answers belong to
+	written  int      // number of persisted groups whose callbacks are waiting in the answers field
 	err      error    // the error that stopped writes
 
 	wake   chan struct{} // signals the commit goroutine that there are records to write

@@ -102,8 +102,8 @@ func (c *conn) Close() error {
 // NetConn returns the underlying socket. Closing it drops the connection without a TLS close_notify alert.
 func (c *conn) NetConn() net.Conn { return c.socket }
 
-// CloseWrite half-closes the connection, so that the remaining input can still be read. Calling Close with
-// unread input could destroy the last data sent.
+// CloseWrite half-closes the connection, so that the remaining input can still be read. Calling Close with unread input
+// resets a TCP connection, and the peer may then lose the last data that was sent to it.
 func (c *conn) CloseWrite() error {
 	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return w.CloseWrite()

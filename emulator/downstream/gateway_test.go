@@ -12,7 +12,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// If the gateway responds instead of the API, the call has an effect only if it was already applied (downstream/S8).
+// A fault rule can respond as a gateway in front of the API. The call then has an effect only if the rule fires after
+// the call was applied (downstream/S8).
 func TestGateway_RespondsBeforeOrAfterTheEffect(t *testing.T) {
 	forms := map[GatewayBody]struct{ contentType, body string }{
 		GatewayJSON:      {"application/json", `{"message":"Bad Gateway","statusCode":502}`},

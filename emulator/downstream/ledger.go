@@ -152,7 +152,8 @@ func (l *ledger) decideFor(e *entry, c call) outcome {
 	return outcome{status: http.StatusCreated, resource: e.Resource, first: true}
 }
 
-// settled marks the first call with a key as finished, so later calls no longer get 409.
+// settled records that the first call with c's idempotency key has finished. Until then, other calls with that key get
+// 409.
 func (l *ledger) settled(c call) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -23,7 +23,9 @@ func bubble(t *testing.T, f func(t *testing.T, w world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := world{t: t, hub: control.New()}
 		w.s = New(w.hub)
-		defer func() { // also after t.Fatal, or synctest's deadlock panic would hide the failure
+		// Clean up even after t.Fatal. Goroutines that stay blocked would make synctest panic with a deadlock, which
+		// would hide the test's failure.
+		defer func() {
 			w.hub.Close()
 			if err := w.s.Close(); err != nil {
 				t.Error(err)

@@ -13,7 +13,9 @@ var errHungUp = errors.New("the caller disconnected")
 // requestBody wraps the caller's request body, so that the handler's access to it can be revoked.
 type requestBody struct {
 	from io.ReadCloser
-	turn chan struct{} // lock held during Read; a goroutine waiting on a mutex would stall synctest
+	// turn is a lock that is held during Read. It is a channel because synctest does not count a goroutine that waits
+	// for a sync.Mutex as blocked, so virtual time would stop.
+	turn chan struct{}
 	gone chan struct{}
 	once sync.Once
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// heldBack is the number of response bytes buffered until the handler returns, flushes or writes more. As with
-// net/http, if a handler aborts after writing no more than this, the client receives no response.
+// heldBack is the size in bytes of the response buffer. The client receives nothing until the handler returns, flushes
+// or writes more than this. As with net/http, if a handler aborts before then, the client receives no response.
 const heldBack = 2048
 
 // responseWriter is the http.ResponseWriter of an exchange. As in net/http, it is not safe for concurrent use.

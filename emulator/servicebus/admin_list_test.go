@@ -157,7 +157,8 @@ func TestAdmin_TopicAndSubscriptionRuntimeProperties(t *testing.T) {
 // An entity's timestamps use the server's clock (servicebus/M9).
 func TestAdmin_TimestampsUseServerClock(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
-		w.hub.Jump(time.Hour) // within the lifetime of the SDK's token, which uses the client's clock
+		// The jump must be shorter than the lifetime of the SDK's token, because the client's clock does not jump.
+		w.hub.Jump(time.Hour)
 		created := w.hub.Now()
 		w.createQueue(a, "q", nil)
 		time.Sleep(time.Minute)

@@ -179,7 +179,7 @@ func (c *connection) strike(l *amqp.Link) {
 	c.mu.Lock()
 	if a := c.links[l]; a != nil && a.path != "" {
 		c.open--
-		c.linkless = time.Now() // used only if this was the connection's last link to an entity
+		c.linkless = time.Now() // starts the connection's idle timeout if no links to entities remain
 	}
 	delete(c.links, l)
 	c.mu.Unlock()

@@ -18,8 +18,9 @@ type cbs struct {
 
 var _ incoming = cbs{}
 
-// attachCBS attaches the request or reply link of $cbs. A connection may have only one request link at a time.
-// Ending that link's AMQP session also frees it, because clients end the session without detaching.
+// attachCBS attaches the request or reply link of $cbs. A connection may have only one request link at a time. It may
+// attach another once that link is detached or the link's AMQP session has ended. The second case matters because
+// clients end the session without detaching the link.
 func (c *connection) attachCBS(l *amqp.Link) {
 	if l.Outgoing() {
 		c.attachReplier(l, managementAttachment(l, "", 0), nil, cbsNames)

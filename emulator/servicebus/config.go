@@ -45,8 +45,9 @@ type Config struct {
 	// Credits is the number of throttling credits that the namespace may spend per second, such as
 	// [StandardCredits]. Zero disables throttling.
 	Credits int
-	// Data is the directory for persistent data. If empty, data is stored only in memory. Persisted entities override
-	// Namespace, except those whose entry in Namespace has changed since the directory was last used.
+	// Data is the directory for persistent data. If empty, data is stored only in memory. An entity's persisted
+	// settings take precedence over its entry in the Namespace field, unless that entry has changed since the directory
+	// was last used.
 	Data string
 	// Log receives operational messages. If nil, they are discarded.
 	Log *slog.Logger

@@ -192,10 +192,10 @@ func (c *connection) attachReplier(l *amqp.Link, a *attachment, entity broker.En
 	l.Data = p
 	if err := c.accept(l, a, entity, amqp.Acceptance{}); err != nil {
 		c.log("accept link", err)
-		return // do not register it: Detached will not be called to remove it
+		return // do not add the link to c.repliers: Detached will not be called to remove it
 	}
 	c.mu.Lock()
-	c.repliers[address] = p // register the reply link now: the next frame may be a request that replies to it
+	c.repliers[address] = p // register the link now: the next frame may be a request with this reply-to address
 	c.mu.Unlock()
 }
 

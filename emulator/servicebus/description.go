@@ -108,8 +108,9 @@ func (x *examination) metadata(p *string) {
 	}
 }
 
-// size validates MaxSizeInMegabytes and returns it in bytes. For a partitioned entity, the requested size
-// applies to each partition, and the description reports the total from then on.
+// size validates MaxSizeInMegabytes and returns it in bytes. For a partitioned entity, the requested size applies to
+// each partition, so size replaces it with the total of all partitions. It also accepts such a total, which a client
+// sends back in an update.
 func (x *examination) size(p **int64, partitioned bool) int64 {
 	fill(p, 1024)
 	allowed := sizes[x.tier]

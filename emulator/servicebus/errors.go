@@ -33,9 +33,9 @@ type refusal struct {
 }
 
 // refusals maps errors to AMQP conditions and status codes. The first match wins. Except for throttling, every
-// condition is one that clients do not retry, because resending an invalid message cannot succeed. Unsupported
-// features use amqp:not-allowed instead of amqp:not-implemented: azservicebus retries a settlement rejected with a
-// condition that it does not know, finds the delivery already settled, and reports success.
+// condition is one that clients do not retry, because resending an invalid message cannot succeed. Unsupported features
+// use amqp:not-allowed, because azservicebus does not know amqp:not-implemented. If a settlement is rejected with an
+// unknown condition, azservicebus retries it, finds the delivery already settled, and wrongly reports success.
 var refusals = []refusal{
 	{broker.ErrLockLost, condLockLost, http.StatusGone},
 	{broker.ErrSessionLockLost, condSessionLockLost, http.StatusGone},

@@ -117,7 +117,8 @@ type Error struct {
 	Detail string
 }
 
-// Encode returns the error as XML. Quotes are not escaped, because clients search the raw document for them.
+// Encode returns the error as XML. It does not escape quotes, because clients search the undecoded XML for text that
+// contains quotes.
 func (e Error) Encode() ([]byte, error) {
 	var detail strings.Builder
 	if err := xml.EscapeText(&detail, []byte(e.Detail)); err != nil {

@@ -79,9 +79,9 @@ func (c *Consumer) Collect(credit int) []Reservation {
 	return c.taken
 }
 
-// Close removes the consumer from the queue. Messages that are reserved for the consumer are released: at once if
-// they are still in its inbox, otherwise on Begin or Cancel. Message locks remain valid, except that a session
-// consumer releases its session lock and that session's message locks.
+// Close removes the consumer from the queue. Reserved messages that Collect has not returned yet become available at
+// once. The others become available on Reservation.Begin or Reservation.Cancel. Message locks remain valid, except that
+// a session consumer releases its session lock and that session's message locks.
 func (c *Consumer) Close() {
 	q := c.queue
 	now := q.begin()

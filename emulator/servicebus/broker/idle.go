@@ -46,10 +46,11 @@ func (q *Queue) lastUse() time.Time {
 	return q.used
 }
 
-// idle reports whether the AutoDelete period has elapsed. discardIdle makes the final decision.
+// idle reports whether the queue has been idle for its AutoDelete period. It is only a first check: discardIdle also
+// considers scheduled messages, and activity in dead-letter queues or subscriptions.
 func (q *Queue) idle() bool {
 	q.mu.Lock()
-	defer q.endInner() // also reschedules the background timer goroutine if the period has not elapsed
+	defer q.endInner() // unlocks q.mu, and schedules the queue's next wake-up by the timer goroutine
 	at := q.idleAt()
 	return !at.IsZero() && !at.After(q.hub.Now())
 }

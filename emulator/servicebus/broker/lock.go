@@ -250,7 +250,8 @@ func (q *Queue) settle(t Token, s Settlement, now time.Time) error {
 		q.move(e, s.Reason, s.Client, int(e.failures)+1)
 	case s.Disposition == Defer && !q.hub.Off("servicebus.deferral"):
 		e.deferred = true
-		q.fail(e, now) // as on Azure, deferring the last allowed delivery dead-letters the message
+		// Deferring counts as a failed delivery. As on Azure, a message that has reached MaxDelivery is dead-lettered.
+		q.fail(e, now)
 	case q.counts(s.Disposition):
 		q.fail(e, now)
 	default:

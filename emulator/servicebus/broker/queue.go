@@ -48,7 +48,7 @@ type Queue struct {
 	// Used only if the queue requires sessions.
 	sessions   map[string]*session
 	dirty      []*session   // sessions that have changed, for serveSessions to check
-	ready      []*session   // sessions that had messages and no lock holder when they were added
+	ready      []*session   // unlocked sessions with messages, oldest first; nextReady skips outdated entries
 	applicants []*Applicant // requests for the next available session, oldest first
 
 	wakeAt    time.Time // wakeAt and wakeIndex are guarded by the timekeeper's mutex
@@ -125,7 +125,8 @@ func (q *Queue) look() time.Time {
 	return q.beginInner()
 }
 
-// catchUp processes the overdue deadlines of the queues that feed q (see Queue.source), and then q's own. q may be nil.
+// catchUp processes q's overdue deadlines, such as expiries. It first does the same for q.source, the parent queue or
+// topic, whose deadlines may move messages into q. q may be nil.
 func (q *Queue) catchUp() {
 	if q == nil {
 		return
@@ -283,7 +284,7 @@ func (q *Queue) place(p passage, kind string, m *Message, now time.Time) *entry 
 	case !q.config.RequiresSession:
 	case m.InSession:
 		q.enter(e)
-	default: // the message lacks a SessionID, so a topic or forwarding brought it: a direct send is rejected earlier
+	default: // no SessionID: the message came from a topic or by forwarding, because Enqueue rejects a direct send
 		q.deadLetter(e, "Session ID is null.", "Session enabled entity doesn't allow a message whose session identifier is null.")
 	}
 	q.note(Added, e)

@@ -108,7 +108,8 @@ func (q *Queue) entryOf(s *Stored) *entry {
 		e.custody = &custody{token: s.Token, lockedUntil: s.LockedUntil, client: s.Client}
 	}
 	if q.config.RequiresSession && e.message.InSession && e.state == Locked {
-		// The session lock ended when its consumer was closed, which does not increment the delivery count.
+		// Session locks do not survive a restart, so unlock the message. As when a session's consumer closes, the
+		// delivery count does not change.
 		e.state = Available
 		if e.deferred {
 			e.state = Deferred

@@ -8,9 +8,9 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// timekeeper is the background timer goroutine, and the namespace's only goroutine. It wakes each queue at its
-// earliest deadline, measured by the emulator's clock. A queue reschedules only when its deadline moves earlier,
-// because a premature wake-up is cheap.
+// timekeeper is the background timer goroutine, and the namespace's only goroutine. It wakes each queue at its earliest
+// deadline, measured by the emulator's clock. A queue moves its wake-up only to an earlier time. If its deadline moves
+// later, the queue is woken too early, which is cheap.
 type timekeeper struct {
 	hub  *control.Hub
 	mu   sync.Mutex
