@@ -13,10 +13,10 @@ import (
 // task is dead-lettered. Do not use it for a timeout or a broken connection, after which
 // the downstream may have applied the call.
 //
-// The handler may interpret the last response that it received. If a request through
-// [Worker.HTTPClient] received no response, or another one may have been applied, the task
-// still ends, but its effect is unknown. Once a request has had an effect, return a plain
-// error instead.
+// The worker checks this error against the requests that the handler sent through
+// [Worker.HTTPClient]. It trusts the handler's reading of the last response only. If a request
+// received no response, or another request may have been applied, the task still ends, but its
+// effect is unknown. Once a request has had an effect, return a plain error instead.
 //
 // The call counts as not applied if all its requests were rejected (a 4xx other than 408) or
 // never sent. It also counts as not applied if its last request got a 2xx or 5xx that the
@@ -33,10 +33,10 @@ func Permanent(err error) error {
 	return classify(err, "the call was rejected", handler.Outcome{Kind: handler.NotApplied})
 }
 
-// RetryAfter reports that the call was not applied and should be retried after at least d.
-// The wait spends no try. An [AtMostOnce] task is not retried: it is
-// dead-lettered as not applied. As with [Permanent], the call's requests can make its effect
-// unknown. Once a request has had an effect, return a plain error instead.
+// RetryAfter reports that the call was not applied and should be retried after at least d. The
+// call does not count towards the limit of [WithAttempts]. An [AtMostOnce] task is not
+// retried: it is dead-lettered as not applied. As with [Permanent], the call's requests can
+// make its effect unknown. Once a request has had an effect, return a plain error instead.
 //
 // The result is never nil, and it keeps its meaning when wrapped with %w.
 func RetryAfter(d time.Duration, err error) error {

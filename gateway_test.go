@@ -135,7 +135,8 @@ func (v *gatewayVendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if v.effects[effect] > 0 && reply.status != 202 {
 			intervene(afterEffect)
 		} else {
-			intervene(afterEffect[1:]) // skip status 200: an empty 200 would wrongly look like a success
+			// Skip status 200. Here the gateway's empty 200 would wrongly look like a success.
+			intervene(afterEffect[1:])
 		}
 		return
 	}
@@ -205,7 +206,8 @@ func playGateway(t *testing.T, seed uint64, outcomes map[string]int) {
 	oneeffecttest.Run(t, options, func(t *testing.T, sys *oneeffecttest.System) {
 		for n := range orders {
 			order := gatewayOrder{N: n, Faults: n >= 2}
-			if n%2 == 1 && !strings.Contains(file, "retry:") { // under a retry condition, a refused order would be retried for a day
+			// Refuse no order if the handler has a "retry:" condition, because it would retry the refusal for a day.
+			if n%2 == 1 && !strings.Contains(file, "retry:") {
 				order.Refused = steps[len(steps)-1]
 			}
 			got := sys.Wait(sys.Submit("t", order))

@@ -34,8 +34,8 @@ type Task[P any] struct {
 	// MessageKey is the business key by which the message is deduplicated. It is set only on an existing queue
 	// (standalone mode).
 	MessageKey string
-	// HTTPClient is like [Worker.HTTPClient], and also attributes requests that lack the
-	// handler's context to this call. Do not share it with other tasks.
+	// HTTPClient is like [Worker.HTTPClient], but the worker knows that its requests belong to
+	// this call even if they lack the handler's context. Do not share it with other tasks.
 	HTTPClient *http.Client
 
 	results map[string]message.StepResult

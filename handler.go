@@ -23,11 +23,12 @@ type registration struct {
 	worker   *Worker
 	options  options
 	stepwise bool    // created by HandleSteps
-	errs     []error // from adding steps; the worker reports them when it validates its handlers
+	errs     []error // errors from adding steps; the worker reports them when it validates its handlers
 	funcs    []any   // the steps' typed functions, which Invoke calls
 
-	// lastResult describes the result of the step that was added last. A result that an operator supplies when
-	// resolving that step is checked against it only if another step follows.
+	// lastResult describes the result type of the step that was added last. When another step is added, lastResult
+	// becomes the earlier step's Expects, against which an operator's resolve is checked. The final step has no
+	// Expects.
 	lastResult shape.Example
 }
 

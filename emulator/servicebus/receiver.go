@@ -239,8 +239,8 @@ func (r *receiver) begin(reservation broker.Reservation) {
 		link: r.link,
 		apply: func() func() {
 			d := reservation.Begin()
-			// The broker has now recorded the delivery. If a fault rule with When "after" prevents the send, the delivery uses
-			// no link credit.
+			// reservation.Begin has recorded the delivery in the broker. The returned function sends it, unless a
+			// fault rule with When "after" intervenes. In that case the delivery uses no link credit.
 			return func() {
 				if d != nil {
 					r.send(d)

@@ -17,8 +17,8 @@ type sender struct {
 
 var _ incoming = (*sender)(nil)
 
-// premiumBatch is the maximum batch size, in bytes, that a sender link announces if its entity accepts single
-// messages larger than that.
+// premiumBatch is the batch size limit, in bytes, that a sender link announces. It is announced only if the entity's
+// limit for a single message is higher.
 const premiumBatch = 1 << 20
 
 func (c *connection) attachSender(l *amqp.Link, entity broker.Entity) (accept func(), err error) {

@@ -38,7 +38,8 @@ func (s shop) place(ctx context.Context, o order) error {
 	batch.Send("orders", &azservicebus.Message{Subject: new("OrderPlaced"), Body: body})
 	err = batch.Commit(ctx)
 	if failed, ok := errors.AsType[*outbox.OperationError](err); ok && failed.StatusCode == http.StatusConflict {
-		// The order already exists. Orders are never deleted, so even a delayed Cosmos DB request cannot store it again.
+		// An earlier request has stored the order and its message. Orders are never deleted, so every repeat
+		// conflicts, even a Cosmos DB request that arrives late.
 		return nil
 	}
 	return err

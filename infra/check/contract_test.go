@@ -214,7 +214,8 @@ func (s *site) playEveryIncident() {
 	alerts["outbox age"] = strings.Replace(alerts["outbox age"], " or "+containerOutbox, "", 1)
 	delete(alerts, "overdue claims") // only a standalone worker exports this alert's metric, and only after five minutes
 	documented := s.documentedQueries()
-	// Only a task with several steps has the dimension "step". traceWorkflow checks that dimension.
+	// Remove the dimension "step" from the query, because only a task with several steps has it. traceWorkflow checks
+	// that dimension.
 	documented[0] = strings.Replace(documented[0], ` step = tostring(customDimensions["step"]),`, "", 1)
 	queries := slices.Concat(slices.Collect(maps.Values(alerts)), s.queriesIn("infra/workbook.json", `"query": "(.*)"`), documented)
 	s.awaitOneDeadLetter("OutcomeUnknown")

@@ -17,8 +17,9 @@
 // until its own call succeeds, even if the breaker closes in between. A suspect's failed trial does not
 // delay a trial by another task. A breaker remembers up to 1,024 suspects.
 //
-// The open breaker of a later step is tested by the tasks that already wait at that step. They may all be
-// poison tasks, so a new task is also started, after a probe, at intervals that double from 5 s.
+// If the breaker of a later step is open, the tasks that already wait at that step make the trial calls. They may
+// all be poison tasks, so a new task is also started from time to time, after a probe (such as a health check) of
+// that step's downstream. The interval between these new tasks starts at 5 s and doubles.
 //
 // # Retry-After
 //
@@ -27,8 +28,8 @@
 // an idempotent call or a poll, a 429 counts towards the breaker only if it is the task's first and has no
 // Retry-After.
 //
-// A task calls before its Retry-After has passed in only two cases: at its notAfter, or as the last call
-// within the key window after an unknown outcome.
+// A throttled task normally waits for its whole Retry-After. It calls earlier in only two cases: when it reaches its
+// notAfter, or to repeat a call with an unknown outcome one last time within the key window.
 //
 // # Shared outages
 //
@@ -47,14 +48,14 @@
 //
 // # Deferral and limits
 //
-// A deferred task returns after 2 s, or the length of the outage so far. The delay triples each time, up to
-// 5 min. Workers report held-back types in Cosmos DB, so that the reconciler does not send their tasks
-// again. If the reconciler does resend a task that is waiting, that message is discarded, unless the
-// handler has changed.
+// A task that is held back is postponed: a new message is scheduled, or its message waits in place. The code calls
+// this a deferral, but it does not use Service Bus message deferral. The task returns after 2 s, or the length of the
+// outage so far. The delay triples each time, up to 5 min. Workers report held-back types in Cosmos DB, so that the
+// reconciler does not send their tasks again. If the reconciler does resend a task that is waiting, that message is
+// discarded, unless the handler has changed.
 //
-// About 100 tasks per type can wait in the process for a concurrency or rate limit, for up to 30 s and
-// without occupying a handler slot. The rest are deferred. A duplicate message does not count against the
-// rate limit.
+// About 100 tasks per type can wait in the process for a concurrency or rate limit, for up to 30 s and without
+// occupying a handler slot. The rest are postponed. A duplicate message does not count against the rate limit.
 //
 // A worker reads the paused types and the outages at startup and every -pause-poll, in one point read.
 package admission
@@ -147,8 +148,7 @@ func New(o Options) (*Controller, error) {
 	return c, err
 }
 
-// Admit returns a permit, or the settlement that defers the task. The task's type must
-// be one of Options.Handlers.
+// Admit returns a permit, or the settlement that postpones the task. The task's type must be one of Options.Handlers.
 func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.Delivery) (worker.Permit, delivery.Settlement) {
 	t := c.byName[task.Type]
 	p := &permit{taskType: t, ctx: ctx, task: task.ExecutionID, needed: t.neededBy(task), deadline: task.Deadline, brokerNow: d.BrokerClock()}
@@ -165,12 +165,15 @@ func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.De
 	}
 	p.Done()
 	if (h.reason == ReasonOpen || h.reason == ReasonThrottled) && p.overdue(p.Pause(), message.ClockStep) {
-		p.held = true // the task is admitted only so that it fails for its deadline, without a call
+		// The task is past its deadline. Admit it so that the worker can fail it; p.held stops it from starting its
+		// steps.
+		p.held = true
 		return p, delivery.Settlement{}
 	}
 	s := delivery.RetryAfter(min(t.deferral(h, d.ConsecutiveFailures), task.NotAfter.Sub(d.BrokerNow())))
 	s.ConsecutiveFailures, s.Reason, s.Description = d.ConsecutiveFailures+1, h.reason, descriptions[h.reason]
-	if h.reason == ReasonPaused { // the many short deferrals during a pause must not lengthen a later backoff
+	// ConsecutiveFailures sets the backoff. A pause postpones a task many times, which must not raise that count.
+	if h.reason == ReasonPaused {
 		s.ConsecutiveFailures = max(d.ConsecutiveFailures, 1)
 	}
 	if s.Yield = offered; h.reason == ReasonOpen {

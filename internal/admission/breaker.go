@@ -44,11 +44,11 @@ type breaker struct {
 
 	throttledTrials int // trials in this outage that got a 429 and did not delay the next trial
 
-	// riskedAt is when a task was last allowed to run its earlier steps, so that it could make a trial call of this
-	// step.
+	// riskedAt is when a new task was last allowed to run the steps before this one while the breaker was open. Such
+	// a task runs them in order to reach this step and test its downstream.
 	riskedAt time.Time
 	testedAt time.Time // when a trial call by a task in suspects last failed
-	outageAt time.Time // the start of the last outage, if only a poll has succeeded since
+	outageAt time.Time // when the last outage started, if a poll has closed the breaker and no call has succeeded since
 
 	evidence
 	shared    *outage   // this step's outage as stored in Cosmos DB, or nil if no worker has stored one
@@ -97,8 +97,9 @@ func (b *breaker) succeed(task string) {
 	b.first, b.several = "", false
 	delete(b.suspects, task)
 	if !b.step.Idempotent {
-		// The failed tasks were dead-lettered, and return only if replayed. If they stayed in suspects, they would get
-		// extra trial calls, each of which could dead-letter a task.
+		// A failed non-idempotent call dead-letters its task, which returns only if it is replayed. A task in
+		// b.suspects has its own trial schedule (b.suspectDue), so replayed tasks would make extra trial calls. Each
+		// of those could dead-letter a task.
 		clear(b.suspects)
 	}
 }
@@ -139,10 +140,10 @@ func (b *breaker) adopt(now time.Time) {
 	b.postpone(now)
 }
 
-// risk reports whether a new task may run its earlier steps in order to reach this breaker's step and make a
-// trial call. If so, it records the time. Such a task may be left half done, so the interval between such tasks
-// doubles. The interval is capped at maxRisk, unless tasks that already wait at this step have been making trial
-// calls.
+// risk reports whether a new task may run its earlier steps in order to reach this breaker's step and test the
+// downstream. If so, it records the time. If the downstream is still failing, that task is left half done, so the
+// interval between such tasks doubles. The interval is capped at maxRisk only if no task that already waits at this
+// step has tested the downstream recently.
 func (b *breaker) risk(now time.Time) bool {
 	interval := max(b.riskedAt.Sub(b.openedAt), minRisk)
 	if now.Sub(b.testedAt) > quiet {
@@ -216,9 +217,9 @@ func trialInterval(outage time.Duration, repeatable bool) time.Duration {
 	return min(max(outage, minRisk), maxRisk)
 }
 
-// excuses reports whether a failure of the given class is blamed on an outage, so that it does not count against
-// the task's limit of tries. Repeated gateway errors of a single task also count as an outage, because no other
-// call has succeeded in between.
+// excuses reports whether a failure of the given class is blamed on an outage, so that it does not count against the
+// task's limit of tries. Failures of a single task do not open the breaker. But after enough consecutive failures, a
+// 502, 503 or 504 still counts as an outage, because no other call has succeeded in between.
 func (b *breaker) excuses(class message.FailureClass) bool {
 	return b.open() || class == message.FailureUnauthorized || class == message.FailureUnavailable && b.failures >= threshold
 }

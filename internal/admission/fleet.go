@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// recent is how long after its own successful request a worker ignores an outage that another worker has stored.
-	// It equals the poll interval, because a stored outage can take that long to be read.
+	// recent is how long a worker ignores other workers' stored outages after one of its own requests has succeeded.
+	// It equals the poll interval, because the worker's copy of the stored outages can be that old.
 	recent = DefaultPoll
 	// outageLife is how long Cosmos DB's record of an open circuit breaker lasts after the breaker's last trial call.
 	outageLife = 24 * time.Hour

@@ -184,7 +184,7 @@ func TestFleet_BusyWorkerIgnoresABrokenOne(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		w.replica("worker-0", nonIdempotent)
 		time.Sleep(21 * time.Second)                      // with 8 concurrent handlers, worker-1 needs 25 s for all tasks
-		if n := w.callsBetween(0, time.Hour); n < 200-8 { // the broken worker has failed or deferred what it received
+		if n := w.callsBetween(0, time.Hour); n < 200-8 { // the broken worker has failed or postponed what it received
 			t.Errorf("%d calls: the healthy worker has waited", n)
 		}
 	})
@@ -364,7 +364,8 @@ func TestHandOn_RareTypesReachTheirWorkersUnderTraffic(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		// A few tasks may be late, because Service Bus can deliver a task that one worker has passed on to any worker.
+		// A few tasks may be late. A worker that lacks a task's handler returns the task to the queue, and Service
+		// Bus may then deliver it to another worker that lacks the handler.
 		if t.Logf("%d of %d", len(w.effects), 8*rounds); len(w.effects) < 8*rounds-6 {
 			t.Error("too many tasks wait for a backoff")
 		}
@@ -378,7 +379,7 @@ func TestPause_LengthensNoLaterDeferral(t *testing.T) {
 			if time.Since(w.began) < 20*time.Second {
 				return http.StatusServiceUnavailable
 			}
-			time.Sleep(3 * time.Second) // deferred tasks are redelivered while this trial call is running
+			time.Sleep(3 * time.Second) // postponed tasks are redelivered while this trial call is running
 			return http.StatusOK
 		}
 		w.submit("flaky", "f", 40)

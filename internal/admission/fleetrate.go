@@ -17,8 +17,8 @@ const (
 	// gather is a short wait before rate-limit tokens are reserved in Cosmos DB, so that one request serves all tasks
 	// that arrive together.
 	gather = 10 * time.Millisecond
-	// returnEarly applies to a task that the fleet-wide rate limit has deferred. Its message is scheduled this long
-	// before the limit is expected to allow its call.
+	// returnEarly applies to a task that is postponed by the rate limit that all workers share. Its message is
+	// scheduled this long before the limit is expected to allow its call.
 	returnEarly = 10 * time.Second
 )
 
@@ -105,7 +105,7 @@ func (t *taskType) reserve(ctx context.Context) {
 	}
 }
 
-// untilReturn returns how long to defer a task that makes the given number of calls. Deferred tasks are scheduled
+// untilReturn returns how long to postpone a task that makes the given number of calls. Postponed tasks are scheduled
 // one after another at the pace of the rate limit, so that the allowed rate is fully used. The caller holds c.mu.
 func (f *fleetLimit) untilReturn(now time.Time, calls int) time.Duration {
 	at, ok := f.tokens.ScheduleReturn(now, calls, maxDeferral+returnEarly)
@@ -115,8 +115,8 @@ func (f *fleetLimit) untilReturn(now time.Time, calls int) time.Duration {
 	return max(at.Sub(now)-returnEarly, minDeferral)
 }
 
-// awaitToken waits briefly until a rate-limit token is assigned to p, and then returns zero. If none is assigned,
-// it returns how long to defer the task.
+// awaitToken waits briefly until a rate-limit token is assigned to p, and then returns zero. If none is assigned, it
+// returns how long to postpone the task.
 func (p *permit) awaitToken(ctx context.Context) time.Duration {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()

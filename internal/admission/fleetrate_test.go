@@ -154,6 +154,6 @@ func TestFleetRate_FollowsAChangedLimit(t *testing.T) {
 		w.wantEffects(10*time.Second, 1)
 		stop()
 		w.worker(idempotent + "  limits: {fleetRate: 20/s}\n")
-		w.wantEffects(6*time.Minute, 20) // this takes minutes, because the first worker has deferred its tasks
+		w.wantEffects(6*time.Minute, 20) // this takes minutes, because the first worker has postponed its tasks
 	})
 }

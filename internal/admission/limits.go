@@ -13,7 +13,7 @@ import (
 
 const (
 	// A task that meets a concurrency or rate limit waits in an in-process queue, so that it can start as soon as the
-	// limit allows. It occupies no handler slot there. A task is deferred instead if the queue already has maxQueue
+	// limit allows. It occupies no handler slot there. A task is postponed instead if the queue already has maxQueue
 	// plus Options.Slots tasks, or after waiting for maxQueueWait.
 	maxQueue     = 100
 	maxQueueWait = 30 * time.Second
@@ -119,8 +119,8 @@ func (t *taskType) acquire(ctx context.Context, p *permit, d delivery.Delivery) 
 	t.serveQueue()
 	t.c.mu.Unlock()
 	wait := maxQueueWait
-	// This message retries in place, so deferring it would keep it locked in this process anyway. By waiting longer
-	// here instead, the task keeps its position in t.queue.
+	// This message stays locked during retries (d.InPlace), so postponing the task would not free it for other
+	// workers. The task waits longer here instead, and keeps its position in t.queue.
 	if d.InPlace && t.tokens != nil {
 		wait = maxDeferral
 	}

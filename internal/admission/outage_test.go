@@ -113,7 +113,7 @@ func TestOutage_FailsTasksAtTheirDeadline(t *testing.T) {
 			w.must(sender.Send(t.Context(), m))
 		}
 		w.worker(healthy + nonIdempotent)
-		time.Sleep(8 * time.Second) // the deferred tasks are redelivered when the breaker's first trial is due
+		time.Sleep(8 * time.Second) // the postponed tasks are redelivered when the breaker's first trial is due
 		if dead := w.deadLetters(); len(dead) != 30 || dead[29].Reason != message.DeadlinePassed || w.callsBetween(time.Second, time.Hour) != 1 {
 			t.Errorf("%d dead letters after %d calls", len(dead), w.callsBetween(0, time.Hour))
 		}

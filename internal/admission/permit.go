@@ -33,8 +33,8 @@ type permit struct {
 
 	inPlace    bool            // the task's retries wait in this process, with the message locked
 	releasable bool            // despite inPlace, the message may be released to another worker
-	offerable  bool            // the message may be released even to a worker whose call may fail too
-	wakeHeld   <-chan struct{} // closed the first time, after this task arrived, that tasks waiting for a circuit breaker are woken
+	offerable  bool            // the message may be released for another worker to test the downstream, even if that may fail
+	wakeHeld   <-chan struct{} // closed to wake this task if it waits for a circuit breaker; see taskType.wakeWaiting
 
 	requests int       // how many downstream requests this delivery has made
 	unused   time.Time // the end of the rate-limit interval that the task has reserved but not used yet
@@ -52,8 +52,8 @@ func (p *permit) enter(ctx context.Context, d delivery.Delivery) hold {
 	if p.seenAt = time.Now(); p.tokens != nil {
 		p.tokens.SetClock(d.BrokerNow(), p.seenAt)
 	}
-	// During a short Retry-After the task waits in the in-process queue instead of being deferred, so that tasks keep
-	// their order.
+	// During a short Retry-After the task waits in the in-process queue instead of being postponed, so that tasks
+	// keep their order.
 	if h := p.hold(p.seenAt, p.task, p.needed); h.reason != "" && (h.reason != ReasonThrottled || h.left > maxQueueWait/2) {
 		return h
 	}
@@ -90,8 +90,8 @@ func (p *permit) SetDeadline(deadline time.Time) {
 	}
 }
 
-// overdue reports whether p.deadline passed more than the allowance ago. The real deadline can be later, because
-// it may be in a claim that has not been read yet.
+// overdue reports whether the task's deadline, as extended by a pause, passed more than allowance ago. The real
+// deadline can be later: a worker may have stored an extension in the claim, which may not have been read yet.
 func (p *permit) overdue(pause typestate.Pause, allowance time.Duration) bool {
 	now := p.brokerNow()
 	return !p.deadline.IsZero() && now.Sub(pause.Deadline(p.deadline, now, p.deadlineLength)) > allowance

@@ -24,7 +24,8 @@ const (
 	// reportLife is how long a worker's report that it is holding back a task type stays valid. The report lasts until
 	// the postponed tasks are delivered again, even if the worker restarts.
 	reportLife = maxDeferral + reportRefresh
-	// quiet is the longest that a task can be deferred. If no task has arrived for this long, none is still deferred.
+	// quiet is the longest that a task can be postponed. If no task has arrived for this long, none is still
+	// postponed.
 	quiet = maxThrottle + maxDeferral
 )
 
@@ -214,8 +215,8 @@ func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 		for _, b := range t.breakers {
 			switch {
 			case (b.adopted || c.stopped) && t.reportsOpen(now, b):
-				// This worker has stopped, or knows of the outage only from other workers. It therefore reports only that
-				// tasks are deferred, not that the breaker is open.
+				// This worker has stopped, or knows of the outage only from other workers. It therefore reports only
+				// that tasks are postponed, not that the breaker is open.
 				t.heldAt = now
 				if !c.stopped {
 					deferring.Step, deferring.Cause = b.step.Name, b.cause

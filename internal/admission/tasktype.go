@@ -13,7 +13,7 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// The reasons for which a task is deferred.
+// The reasons for which a task is postponed.
 const (
 	ReasonPaused    = "TypePaused"
 	ReasonThrottled = "Throttled"
@@ -31,11 +31,11 @@ var descriptions = map[string]string{
 }
 
 const (
-	// The delay of a deferred task triples each time, from minDeferral to maxDeferral. That makes about 18 deferrals
-	// in an hour.
+	// Each time that a task is postponed, its delay triples, from minDeferral up to maxDeferral. A task is therefore
+	// postponed about 18 times in an hour.
 	minDeferral = 2 * time.Second
 	maxDeferral = 5 * time.Minute
-	// pausedSpacing is the interval at which the deferred tasks of a paused type are scheduled. It limits how many are
+	// pausedSpacing is the time between the scheduled retries of a paused type's tasks. It limits how many are
 	// redelivered each second.
 	pausedSpacing = 10 * time.Millisecond
 )
@@ -51,7 +51,7 @@ type taskType struct {
 
 	pause      typestate.Pause
 	pausedAt   time.Time // zero unless paused
-	nextReturn time.Time // when the last of the tasks that a pause has deferred is delivered again
+	nextReturn time.Time // when the last task that was postponed by a pause is delivered again
 
 	deadlineLength time.Duration // the length of the new deadline that tasks get when the type is resumed
 
@@ -130,7 +130,7 @@ func (t *taskType) hold(now time.Time, task string, needed []*breaker) hold {
 		if !b.open() {
 			continue
 		}
-		if b.trial != nil { // a trial call is running and may succeed at any moment, so defer only briefly
+		if b.trial != nil { // a trial call is running and may succeed at any moment, so postpone the task only briefly
 			return hold{reason: ReasonOpen}
 		}
 		if left := t.trialWait(b, task, now); left > 0 {
@@ -145,7 +145,7 @@ func (t *taskType) trialWait(b *breaker, task string, now time.Time) time.Durati
 	return max(b.dueFor(task).Sub(now), t.fleetWait(b, task, now))
 }
 
-// deferral returns how long to defer a task that has been deferred count times.
+// deferral returns how long to postpone a task that has already been postponed count times.
 func (t *taskType) deferral(h hold, count int) time.Duration {
 	t.c.mu.Lock()
 	defer t.c.mu.Unlock()

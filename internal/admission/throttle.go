@@ -24,7 +24,7 @@ type throttle struct {
 	tasks       map[request]int // for each throttled request, the value of successes when it was last throttled
 	consecutive int             // tasks throttled since a request last succeeded or the task type was last stopped
 	stops       int             // how often throttling has held back the whole task type since the last success
-	selectiveAt time.Time       // when a task was last throttled again although others had succeeded
+	selectiveAt time.Time       // when a task was last throttled again after another task's request had succeeded
 }
 
 // request is one step of one task.

@@ -20,7 +20,8 @@ const (
 // first use. The caller holds c.mu.
 func (t *taskType) breakerOf(step handler.Step) *breaker {
 	name, sends := step.Group(), step.Entity != ""
-	groups, last := 0, (*breaker)(nil) // maxGroups limits the breakers of steps that send a Service Bus message separately from those of other steps.
+	// Count only the breakers of the same kind: steps that send a Service Bus message have a limit of their own.
+	groups, last := 0, (*breaker)(nil)
 	for _, b := range t.breakers {
 		if b.step.Name == name {
 			return b

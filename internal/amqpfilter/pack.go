@@ -2,9 +2,9 @@ package amqpfilter
 
 import av "oneeffect/internal/amqpvalue"
 
-// Pack prepares v for sending. Each stand-in (a string that holds the encoding of an AMQP value) becomes that
-// value again, and each list and map gets its shortest form. If the original value itself looks like a stand-in,
-// it stays escaped, because the connection's filter would otherwise restore it a second time.
+// Pack prepares v for sending. Each stand-in (a string that holds the encoding of an AMQP value) is decoded to that
+// value, and each list and map gets its shortest form. A stand-in is left as it is if its decoded value looks like a
+// stand-in too. The connection's filter also decodes outgoing stand-ins, so that value would be decoded twice.
 func Pack(v av.Value) av.Value { return pack(v, 0) }
 
 func pack(v av.Value, depth int) av.Value {

@@ -116,7 +116,9 @@ func (r *releases) received(channel uint16, kind uint64, fields performativeFiel
 	case kind == transfer && fields[fieldTag].Is(av.Binary8) && fields[fieldDeliveryID].Is(av.Uint0, av.SmallUint, av.Uint):
 		if id, tag := uint32(fields[fieldDeliveryID].Unsigned()), fields[fieldTag].Data(); len(tag) == 16 && fields[fieldSettled].Unsigned() == 0 {
 			link.tags[id] = [16]byte(tag)
-			delete(link.tags, id-maxCredit) // a delivery this old was settled by its lock token, or never will be
+			// Stop tracking the delivery that is maxCredit older. It was settled by its lock token, or will never be
+			// settled.
+			delete(link.tags, id-maxCredit)
 			delete(link.released, id-maxCredit)
 		}
 	case kind == disposition:

@@ -199,10 +199,10 @@ func withoutSizeLimit(fields av.Value) av.Value {
 	return unlimited
 }
 
-// withoutBatchLimit hides a Premium entity's batch size limit from the SDK, by misspelling the link property. That
-// limit can be lower than the size limit of one message. The SDK then sizes a batch by the link's
-// max-message-size, which is the only way to learn that value from the SDK. Senders keep their batches far below
-// both limits.
+// withoutBatchLimit hides a Premium entity's batch size limit from the SDK, by misspelling the link property. Senders
+// need the size limit of one message (the link's max-message-size), and the SDK reveals that only as the capacity of
+// a batch. If the SDK saw the batch limit, which can be lower, it would report that instead. Senders keep their
+// batches far below both limits.
 func withoutBatchLimit(fields av.Value) av.Value {
 	return bytes.Replace(fields, []byte("com.microsoft:max-message-batch-size"), []byte("com.microsoft:max-message-batch-Size"), 1)
 }

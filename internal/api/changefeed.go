@@ -112,7 +112,8 @@ func (srv *Server) resumeBackfill(ctx context.Context, f *follower) {
 	}
 	since := time.Now().Add(-minSkew)
 	if srv.backfill(ctx, &srv.index) {
-		f.feed = &feedReader{since: since} // rewind the feed, in case the queries returned an outdated status
+		// The queries may have returned an outdated status. Reread the feed from just before them, to correct it.
+		f.feed = &feedReader{since: since}
 		srv.reportReload()
 	}
 	f.retryAt = time.Now().Add(backfillRetry)
@@ -248,7 +249,9 @@ func (srv *Server) backfill(ctx context.Context, x *index) (added bool) {
 		step = max(min(step, x.floor.Sub(oldest)).Truncate(time.Second), time.Second)
 		since, limit := x.floor.Add(-step), followPage
 		if step == time.Second {
-			limit = maxIndexed - len(x.entries) // the index starts at a whole second, so this period cannot be split further
+			// x.floor must be a whole second, so this period cannot be split further. Accept as many as fit in the
+			// index.
+			limit = maxIndexed - len(x.entries)
 		}
 		var found []execution.Summary
 		found, err = srv.createdBefore(ctx, x.floor, execution.Filter{Since: since}, limit)

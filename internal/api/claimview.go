@@ -51,7 +51,8 @@ func viewOfMessage(m deadletter.Message, now time.Time) View {
 	switch {
 	case m.Claim != nil:
 		v = viewOfClaim(m.Claim, now)
-	// An invalid message may be the retry of a task that has already made a call.
+	// A dead letter with the reason InvalidMessage may be the scheduled retry of a task that has already made a call.
+	// Its effect is unknown unless Repairable rules that out.
 	case deadletter.NeedsCheck(m.Verdict), m.Reason == message.InvalidMessage && m.Repairable() != nil:
 		v.Effect = journal.EffectUnknown
 	case m.Verdict == deadletter.AlreadyDone:

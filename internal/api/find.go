@@ -39,7 +39,9 @@ func (srv *Server) withKey(ctx context.Context, key string, also []string) ([]ex
 	}
 	var derived []string
 	for _, caller := range callers {
-		quoted := `"` + keyQuotes.Replace(key) + `"` // under database format 1 the quotes are part of a key
+		// Also try the key in quotes. Under database format 1, quotes around an Idempotency-Key count as part of the
+		// key.
+		quoted := `"` + keyQuotes.Replace(key) + `"`
 		derived = append(derived, execution.IDForKey(caller, key), execution.IDForKey(caller, quoted), execution.IDForKey(caller, execution.PositionKey(key, 0)))
 	}
 	if err := s.add(ctx, append(derived, indexed...), s.hasKey); err != nil {

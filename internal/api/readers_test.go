@@ -192,7 +192,9 @@ func TestReaders_FailingCatchUpShowsNoOldRows(t *testing.T) {
 		expect("/v1/workers", http.StatusOK, cause)
 		expect("/v1/executions?key=k", http.StatusOK, `"executions":[]`)
 
-		env.DeliverFailure("a", "Rejected") // No task of type t runs after this, so the API could learn of the type only from its in-memory index.
+		// Fail the only task of type t. No query for running tasks finds the type now, so only the in-memory index
+		// could list it.
+		env.DeliverFailure("a", "Rejected")
 		env.Post("/v1/types/t/pause", `{"reason":"outage"}`, http.StatusOK, cause)
 		expect("/v1/types", http.StatusOK, cause)
 		env.Post("/v1/types/t/resume", "", http.StatusOK, `"paused":false`)

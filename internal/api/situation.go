@@ -210,8 +210,9 @@ func (s Situation) needsSignal() bool {
 	if len(s.AwaitedSignals()) == 0 || s.ArrivedSignal() != "" {
 		return false
 	}
-	// If the wait had timed out by the clock of Cosmos DB, s.Waiting would have a different reason. s.Waiting is nil
-	// if a worker holds the claim during the wait. That worker handles the timeout itself.
+	// The timeout needs no check here: once it has passed by the clock of Cosmos DB, s.Waiting has neither of the
+	// reasons below. s.Waiting is nil if a worker holds the claim during the wait. That worker handles the timeout
+	// itself.
 	return s.Waiting == nil || s.Waiting.Reason == claim.WaitSignal || s.Waiting.Reason == claim.WaitDiscarded
 }
 

@@ -327,8 +327,8 @@ func (srv *Server) waitingFor(ctx context.Context, e execution.Summary, stored *
 	return waiting
 }
 
-// upgradeHint is added to the reason why a queued task waits. It names only a possible cause, because a worker
-// that postpones a task until the database is upgraded writes no claim.
+// upgradeHint is added to the reason why a queued task waits. It names only a possible cause. A worker that postpones
+// a task until the database is upgraded writes no claim, so the API cannot tell whether that has happened.
 const upgradeHint = `; the database is below format version 3, so if the handler requires that, as a workflow does, the task waits for "taskctl upgrade"`
 
 // awaitsUpgrade reports whether the database format is known to be older than the one that workflows require.

@@ -167,7 +167,8 @@ func (a *acquisition) replay(old Claim) (Claim, State, bool) {
 	}
 	next := reopen(old, &a.req)
 	if !next.InDoubt() && next.Pending.Accepted == nil && next.Pending.FirstCallAt.After(a.now) {
-		next.Pending.FirstCallAt = a.now // a resolve set FirstCallAt by the operator's clock, which was ahead
+		// An operator's resolve has set FirstCallAt to a future time, because the operator's clock was ahead.
+		next.Pending.FirstCallAt = a.now
 	}
 	if why := a.obstacle(&next); why != nil && why.Reason == WaitHandlerChanged {
 		return a.fail(next, next.handlerChanged(why)) // fail at once, because an operator is waiting for the replay's result
@@ -205,10 +206,11 @@ func unknown(description string) journal.Failure {
 	return journal.Failure{Reason: message.OutcomeUnknown, Description: description, Outcome: journal.EffectUnknown}
 }
 
-// After a handler has changed, its task may have to wait for a worker with the previous handler. None of the
-// task's messages is dropped meanwhile, because any of them may reach such a worker. The reconciler's resends
-// would therefore accumulate. To show the reconciler that a message still exists, a delivery rewrites the claim
-// once its last write is parkedRefresh old (C11). The message's retries are at most five minutes apart.
+// After a handler has changed, its task may have to wait for a worker that still has the previous handler. During
+// that wait, none of the task's messages is dropped, because any of them may reach such a worker. Each resend by the
+// reconciler would therefore add another message. So a delivery rewrites the claim once its last write is
+// parkedRefresh old, which shows the reconciler that a message still exists (claim/C11). The message is delivered at
+// least every five minutes.
 const (
 	parkedRefresh = 5 * time.Minute
 	parkedSilence = 3 * parkedRefresh // the reconciler resends the task after this long without a write
@@ -222,8 +224,8 @@ func (a *acquisition) park(old Claim, why *Waiting) (Claim, State, bool) {
 	switch recorded := old.WaitingFor(); {
 	case old.Pending.CallStarted && !old.CanLookUp():
 		return a.fail(old, unknown(callStarted))
-	// The downstream has accepted a long-running operation. A replay needs no assertion, because it only resumes
-	// polling.
+	// The downstream has accepted a long-running operation, so the outcome is not reported as OutcomeUnknown. A
+	// replay only resumes polling, so the operator need not assert that nothing was applied.
 	case overdue && why.Reason == WaitHandlerChanged && old.Pending.Accepted != nil:
 		return a.fail(old, old.handlerChanged(why))
 	case overdue && why.Reason == WaitHandlerChanged:
@@ -257,9 +259,9 @@ func (a *acquisition) start(old Claim) (Claim, State, bool) {
 	return next, State{Kind: Acquired, Claim: next}, true
 }
 
-// windowHalfSpent reports whether the key window has not started, or half of it has passed. The caller then
-// restarts the window, provided that no call can have been applied. The window is not restarted on every attempt,
-// because requests to the downstream may contain FirstCallAt.
+// windowHalfSpent reports whether the key window has not started, or half of it has passed. The caller then restarts
+// the window by resetting FirstCallAt, provided that no call can have been applied. It does not do so on every
+// attempt, because a handler may put FirstCallAt in its request, and a retry should send the same request.
 func (a *acquisition) windowHalfSpent(start time.Time) bool {
 	return start.IsZero() || a.req.Key.Length > 0 && a.now.Sub(start) >= a.req.Key.Usable()/2
 }

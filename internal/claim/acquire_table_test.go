@@ -273,7 +273,8 @@ func (s situation) wrongWait(wait time.Duration) string {
 func TestAcquire_DoesNotModifyItsInput(t *testing.T) {
 	race.Skip(t, "one goroutine does the work")
 	for s := range everySituation {
-		if s.status == "" || s.starts == 7 { // skipping starts == 7 halves the situations, and the rest are enough
+		// Skipping starts == 7 halves the number of situations. The other half is enough for this test.
+		if s.status == "" || s.starts == 7 {
 			continue
 		}
 		stood := s.claim()

@@ -10,7 +10,8 @@ type KeyEntry struct {
 	ClaimID string `json:"claim"` // the id of the claim that runs the task: TaskID, or an id derived with earlier settings
 }
 
-// IsFormerOf reports whether the entry lists a task that has the given present id, but runs under another.
+// IsFormerOf reports whether the entry is for the task whose id under the current worker settings is presentID, and
+// that task still runs under a claim id that was derived with earlier settings.
 func (e KeyEntry) IsFormerOf(presentID string) bool {
 	return e.TaskID == presentID && e.ClaimID != presentID
 }

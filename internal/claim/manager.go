@@ -235,7 +235,9 @@ func (m *Manager) update(ctx context.Context, id string, decide func(current *Cl
 		}
 		if next.Owner == owner {
 			next.Nonce = Nonce()
-		} else { // a signal or cancel request must preserve the holder's nonce (C9)
+		} else {
+			// This writer does not take the claim; it adds a signal or a cancel request, for example. It must not
+			// change the nonce, by which the holder recognises its own write (claim/C9), or extend the lease.
 			next = current.KeepLease(next)
 		}
 		if _, last = m.write(ctx, record, current, next); last == nil || errors.Is(last, message.ErrRefused) {

@@ -18,8 +18,8 @@ const (
 	// that in the claim, and OverdueAfter is three times the longest such delay.
 	OverdueAfter = 15 * time.Minute
 	// maxBacklog limits how long a message counts as merely late because its queue has a backlog, or because workers
-	// defer its task type. Otherwise a blocked session, or a rate limit that is always reached, would hide a lost
-	// message for ever.
+	// are holding back its task type. Otherwise a blocked session, or a rate limit that is always reached, would hide
+	// a lost message for ever.
 	maxBacklog = 24 * time.Hour
 
 	// WaitDiscarded is the waiting reason that a claim records after an operator has discarded the task's message.
@@ -51,7 +51,8 @@ func (s *Stored) Overdue(c Circumstances) (due time.Time, overdue bool) {
 		due = due.Add(HandlerWait)
 	}
 	due = message.Latest(due, task.NotBefore)
-	reached := c.Now // the workers have received every message that was due before this
+	// reached is how far the workers have got: they count as having received every message that was due earlier.
+	reached := c.Now
 	if c.Types.Defers(task.TaskType) {
 		reached = c.Now.Add(-maxBacklog)
 	} else if !c.Backlog.IsZero() && c.Backlog.Before(c.Now) {

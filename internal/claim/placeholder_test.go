@@ -13,7 +13,7 @@ import (
 
 const placeholderID = "present"
 
-// signal stores signals in a claim, which is a placeholder unless it exists already.
+// signal stores signals in a claim. If the claim does not exist, it creates one that holds only the signals.
 func (w *env) signal(m *claim.Manager, claimID string, at time.Time, ids ...string) {
 	w.t.Helper()
 	for _, id := range ids {

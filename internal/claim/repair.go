@@ -96,8 +96,8 @@ func (r *Request) hasReplacedPayload(c *Claim) bool {
 func (a *acquisition) otherPayload(old Claim) (Claim, State, bool) {
 	req := &a.req
 	later := req.Run > old.Run
-	// An existing queue has no execution that stores a replaced payload, so this message may be the payload's last
-	// copy. If the repaired task has failed without an effect, the message must not be dropped.
+	// On an existing queue, no execution stores the payload that a repair has replaced. A message with that payload
+	// may be its last copy, so the message is not dropped if the repaired task has failed without an effect.
 	stillWanted := !req.Source.HasExecution && old.Status == StatusFailed && old.Effect() == journal.EffectNone
 	switch {
 	case req.hasReplacedPayload(&old) && !later && !stillWanted:
@@ -122,8 +122,9 @@ func (a *acquisition) repair(old Claim) Claim {
 	next := old
 	next.Status, next.Starts, next.Deadline, next.Warning = StatusInProgress, 0, time.Time{}, ""
 	next.enterRun(a.req.Run)
-	// The workflow may consume only signals from the run of the repair (Repair.Run) or later. That run precedes the
-	// request's run if the repaired execution failed before any worker saw it, and was replayed.
+	// The workflow may consume only signals that were sent in the run of the repair (Repair.Run) or later. That is
+	// usually the request's run. It is an earlier run if the repaired execution failed before any worker saw it, and
+	// was then replayed.
 	next.Journal = journal.Journal{KeyRun: a.req.Run, Signals: old.Signals, SignalsFrom: cmp.Or(a.req.Repair.Run, a.req.Run)}
 	next.Rounds = old.Rounds
 	next.Rounds.Payload = ""

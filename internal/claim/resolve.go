@@ -197,7 +197,9 @@ func completeByOperator(current Claim, r Result, now time.Time, owner string, p 
 	next.Status, next.Result, next.Failure, next.Pending.Accepted = StatusCompleted, &r, nil, nil
 	next.Fence, next.Owner = current.Fence+1, owner
 	next.retain(p)
-	next.Pending.Unrecorded++ // The claim stores Fence minus Unrecorded as cleanFence. Raise both, so that this value stays the same.
+	// The stored field cleanFence is Fence minus Unrecorded. Fence was raised above, so raise Unrecorded too, to
+	// leave cleanFence unchanged.
+	next.Pending.Unrecorded++
 	next.Attempts = append(slices.Clip(next.Attempts), Attempt{Fence: next.Fence, Owner: owner, End: EndResolved})
 	return next
 }

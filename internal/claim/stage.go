@@ -12,15 +12,17 @@ type stagedChange struct {
 	apply  func(*Claim)
 }
 
-// Stage applies a change to a workflow's journal in memory. Lease.Claim shows the change at once, and every
-// write of the claim includes it until a write is confirmed. The function may be called more than once.
+// Stage applies a change to a workflow's journal in memory. Lease.Claim shows the change at once, and every write of
+// the claim includes it until a write is confirmed. The callback change may be called more than once.
 func (l *Lease) Stage(change func(*Claim)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	// l.staged retains even the changes that are already saved, because a read from a lagging replica may lack them.
 	l.staged = append(l.staged, stagedChange{l.current().Workflow.Changes + 1, change})
 	if !l.current().Pending.CallStarted {
-		l.calling = false // the claim may be released again: its next write will include the call's result
+		// No non-idempotent call is pending, so Lease.Release is allowed again. Its write would include any staged
+		// result.
+		l.calling = false
 	}
 }
 

@@ -84,8 +84,9 @@ func (a *acquisition) carry(c *Claim) {
 }
 
 // Superseded reports whether a message can be dropped because another message continues the workflow (C18). An
-// example is the timeout message of a wait that a signal has ended. No message is dropped while the claim is held
-// or due, because the holder may have lost the lock on its own message.
+// example is the timeout message of a wait that a signal has ended. No message is dropped while a worker holds the
+// claim or the next attempt is due. That worker may have lost the lock on its own message, so the message that would
+// be dropped may be the only one left.
 func (c *Claim) Superseded(originalID string, signals int, now time.Time) bool {
 	w := c.Workflow
 	// If the claim has fewer signals than the message's count, it was read from a lagging replica.

@@ -161,7 +161,8 @@ func (a *app) showClaim(s claim.Stored, effect string, facts ...[]string) error 
 		{"first call", formatTime(c.Pending.FirstCallAt)},
 		{"starts", strconv.Itoa(c.Starts)},
 	}
-	// Idempotent calls never set CallStarted, and a recorded result makes it meaningless.
+	// Only a non-idempotent call sets CallStarted. It is shown only while the claim is in progress, because it means
+	// nothing once a result is recorded.
 	if c.Status == claim.StatusInProgress && c.Pending.CallStarted {
 		rows = append(rows, []string{"call", "started, with no result recorded yet"})
 	}

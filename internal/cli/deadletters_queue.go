@@ -154,8 +154,8 @@ func (l *letters) act(ctx context.Context, args []string, pick standalone.Pick, 
 				result, r.Why = "rejected", flagNames.Replace(r.Err.Error())
 				rejected++
 			case !l.dryRun:
-				// Warn that a replayed dead letter with the verdict "inert" will probably fail again. A repair gets no warning;
-				// it is the only action that sets pick.One.
+				// The verdict "inert" means that a replay will probably fail again, so warn about it. A repair needs
+				// no such warning. It is recognised by pick.One, which no other action sets.
 				if done == replayed && r.Verdict == deadletter.Inert && !l.alias && len(selection.IDs) > 0 && !pick.One {
 					op.Warn("dead letter " + r.ID + " is inert, and may return: " + plain(r.Why))
 				}

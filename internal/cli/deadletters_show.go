@@ -57,8 +57,8 @@ func (l *letters) namedTask(ctx context.Context, args []string) (last client.Dea
 	return last, nil
 }
 
-// showTask prints a dead letter of the task queue. It reads the full payload from the execution, so it omits the
-// payload if that has since been replaced.
+// showTask prints a dead letter of the task queue. The full payload is read from the execution. It is omitted if a
+// repair has replaced the execution's payload since the dead letter's run.
 func (l *letters) showTask(ctx context.Context, args []string, bodyOnly bool) error {
 	d, err := l.namedTask(ctx, args)
 	if err != nil {

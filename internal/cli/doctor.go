@@ -81,9 +81,13 @@ doctor checks a Service Bus emulator configuration file instead.`,
 	return c
 }
 
-// namesExistingQueue reports whether --queue names an existing queue, although no worker has registered on it. The
-// flag may also name a renamed task queue. So the queue must be unfit for that use, and the default task queue must
-// exist. The events must have their default names too, or that task queue may belong to another deployment.
+// namesExistingQueue reports whether --queue names another system's queue on which no worker has registered. The flag
+// may instead name the orchestrator's task queue under a custom name, so all of these must hold:
+//
+//   - The queue cannot be a task queue, because it lacks duplicate detection or requires sessions.
+//   - The task queue exists under its default name.
+//   - The events topic and subscription have their default names. Otherwise that task queue may belong to another
+//     deployment.
 func (a *app) namesExistingQueue(ctx context.Context) bool {
 	manager, err := a.openManager()
 	if err != nil || strings.EqualFold(a.QueueName(), message.Tasks) || a.EventsTopicName() != message.TaskEvents || a.EventsSubscriptionName() != message.Orchestrator {

@@ -21,7 +21,7 @@ import (
 const (
 	pageSize = 200 // the API's maximum
 	maxList  = 10_000
-	maxPages = 200 // limits the requests of one list, because any number of pages may be empty
+	maxPages = 200 // limits the page requests of one command, because the API may return any number of empty pages
 )
 
 const callerUsage = "token subject that may have used the key with a release that did not store keys"

@@ -228,7 +228,9 @@ func TestDelete_RecreatedQueueStartsEmpty(t *testing.T) {
 		r.must(r.ns.Delete("doomed"))
 		r.must(r.ns.CreateQueue(broker.QueueConfig{Name: "doomed"}))
 		r.send("doomed", message("three"))
-		held.Cancel() // this message of the deleted queue has the same sequence number as "three"
+		// The reserved message of the deleted queue has the same sequence number as "three". Cancelling its
+		// reservation must not affect "three" on disk.
+		held.Cancel()
 		r.again()
 		got := r.queue("doomed").Peek(0, 10)
 		if len(got) != 1 || got[0].Message.ID != "three" || got[0].SequenceNumber != 1 {

@@ -113,7 +113,9 @@ func (in *Ingestion) DeadLetters(reason string) (sum float64, final bool) {
 			case m.Name == "oneeffect.servicebus.dead_letters" && properties["oneeffect.reason"] == reason:
 				sum, role = sum+m.Value, e.role()
 			case sum > 0 && e.role() == role && properties["oneeffect.state"] == "configured":
-				exports++ // each export has at most two such rows: one for the source entity, one for the retry queue
+				// Count the rows of a metric that every export contains. An export has at most two of them: one for
+				// the source entity, and one for the retry queue.
+				exports++
 			}
 		}
 	}
