@@ -66,8 +66,9 @@ func TestProjectAndSend_OrderedCostsOneRequestPerEvent(t *testing.T) {
 			time.Sleep(200 * time.Millisecond) // the relay's next poll is over a second away
 			w.fault("servicebus send", control.Rule{Do: "delay", Delay: control.Duration(10 * time.Millisecond)})
 			from := w.Hub.Last()
-			// The events arrive faster than their messages are sent, but not within the millisecond in which the
-			// receiver collects a batch. Events of one batch would share a read of the state.
+			// The events are 3 ms apart. That is less than the 10 ms that a send takes, but more than the millisecond
+			// in which the receiver collects a batch. Events in one batch would share a read of the state, which would
+			// lower the request count.
 			for i := range events {
 				w.produce(fmt.Sprint("m", i), "1")
 				time.Sleep(3 * time.Millisecond)

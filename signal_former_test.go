@@ -14,8 +14,9 @@ import (
 	"oneeffect/internal/standalone"
 )
 
-// startUnrecorded starts a task whose message has the Subject "order 7". It prevents workers from recording that
-// message type, so a signal's sender cannot compute the claim's id from it.
+// startUnrecorded starts a task whose message has the Subject "order 7", which is its message type. It also makes
+// Cosmos DB reject the document in which workers record the message types that they have seen. A signal's sender
+// therefore does not know the type, and cannot compute the claim's id.
 func (r *renewals) startUnrecorded(body string) { r.startWithSubject("order 7", body) }
 
 func (r *renewals) startWithSubject(subject, body string) {

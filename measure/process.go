@@ -39,7 +39,7 @@ func Launch(ctx context.Context, env []string, program string, args ...string) (
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append(os.Environ(), env...)
 	cmd.Cancel = func() error {
-		_ = cmd.Process.Signal(syscall.SIGCONT) // the process may be paused; if it has exited, the next call fails too
+		_ = cmd.Process.Signal(syscall.SIGCONT) // resume it if paused; if it has exited, SIGTERM reports that
 		return cmd.Process.Signal(syscall.SIGTERM)
 	}
 	cmd.WaitDelay = patience

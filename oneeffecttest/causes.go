@@ -177,7 +177,7 @@ func (o *observation) whyOtherPath() string {
 	return ""
 }
 
-// whyMisjudged explains a call that has wrongly reported that nothing was, or can be, applied.
+// whyMisjudged returns the likely reason why a handler has wrongly reported that its call was not applied.
 func (o *observation) whyMisjudged(e ending) string {
 	switch last, sent := o.lastRequest(e); {
 	case !sent:

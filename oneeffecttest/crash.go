@@ -355,7 +355,8 @@ func (s *System) play(scenario Scenario, f fault) (finished bool) {
 		}
 		finished = s.await(func() bool { return fired() || s.drained() })
 		if pending && !fired() {
-			s.pause(time.Millisecond) // a fault at the last settlement fires only after the queue is empty
+			// A fault in the last settlement may fire just after the queue has become empty, so wait for it.
+			s.pause(time.Millisecond)
 		}
 		if fired() {
 			pending = false

@@ -38,8 +38,8 @@ func (o *observation) strayEffect() *finding {
 	return nil
 }
 
-// hedged reports whether an idempotent call has abandoned requests, and all of them are duplicates of a request
-// that succeeded. That is harmless.
+// hedged reports whether an idempotent call has write requests that got no response, and each of them duplicates a
+// request that succeeded. That is harmless: it happens when a client sends a request twice and uses the first response.
 func (o *observation) hedged(e ending) bool {
 	sent := o.sentBy(e)
 	abandoned := slices.DeleteFunc(slices.Clone(sent), func(r request) bool { return r.Status != 0 || !r.writes() })

@@ -22,8 +22,9 @@ const (
 	maxHealthRequests = 1000
 )
 
-// healthCheckCase returns the case that detects a health check with an effect: one whose request resembles a
-// step's. Counting effects would not work, because a fake downstream also counts a harmless POST /ping.
+// healthCheckCase returns the subtest that detects a health check with an effect. It looks for a request that resembles
+// one with which a step had its effect. Counting effects would not work, because a fake downstream also counts a
+// harmless POST /ping.
 func healthCheckCase(clean *observation) fault {
 	return fault{name: "health_check", judge: judgeNothing, inspect: func(ctx context.Context, scenario Scenario) *finding {
 		for _, c := range healthCheckRequests(ctx, scenario, clean.requests) {

@@ -149,7 +149,9 @@ func (o *observation) rejectedByDownstream(c claim.Claim) bool {
 	})
 }
 
-// mayFailUnapplied reports whether a correct handler may fail as "not applied" after this fault, because it cannot retry.
+// mayFailUnapplied reports whether the injected fault may make a correct handler fail the task of c as "not applied".
+// That is so after a 409. An at-most-once step cannot retry, so it may also fail after a 429, or after a fault in a
+// request that only reads.
 func (o *observation) mayFailUnapplied(c claim.Claim) bool {
 	if o.fault.rule.Status == http.StatusConflict {
 		return true

@@ -100,7 +100,9 @@ func (s *System) lookupOfStranger(e ending) handler.Func {
 	s.paths.mu.Unlock()
 	if run == nil {
 		if e.workflow && !e.sameStep(s.downstream.steps.ended()[0].invocation) {
-			return nil // a later step of a YAML handler uses its own task's results, so no other task can use its lookup
+			// This is a YAML workflow, and not its first step. The step's lookup is bound to the earlier results of the
+			// original task, so it cannot be run for another task.
+			return nil
 		}
 		return e.step.Lookup
 	}

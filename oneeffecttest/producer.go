@@ -305,7 +305,9 @@ func (r *producerRun) requestWith(f producerFault) error {
 		return <-result
 	}
 	r.hub.Isolate(firstProducer)
-	time.Sleep(time.Second) // go-amqp can block if it is cancelled as its connection fails
+	// Let the connections fail before cancelling anything. go-amqp can block if a call is cancelled just as its
+	// connection fails.
+	time.Sleep(time.Second)
 	hangUp()
 	kill()
 	err := <-result

@@ -12,7 +12,8 @@ import (
 	"oneeffect/internal/handler"
 )
 
-// maxRefusals is how many of a step's writes a dry run refuses, so that a handler's own retry loop ends.
+// maxRefusals is how many of a step's write requests checkRefusals makes fail. Later ones reach the downstream, because
+// a handler that retries until it succeeds would otherwise never return.
 const maxRefusals = 5
 
 // beforeEachStep returns a subtest that calls the check function before the first call of every step, when the

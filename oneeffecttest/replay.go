@@ -11,8 +11,8 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// replayAsAdvised replays the tasks that a fault has failed and whose verdict is safe, oldest first,
-// and observes the result. It returns nil if there are none.
+// replayAsAdvised replays the tasks that have failed because of the injected fault and are reported as safe to replay,
+// oldest first. It returns what it observes afterwards, or nil if there are no such tasks.
 func (s *System) replayAsAdvised(o, clean *observation) (after *observation) {
 	s.t.Helper()
 	if o.countsReads() { // the test's downstream counts reads as effects, so a replay would seem to repeat them

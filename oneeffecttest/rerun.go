@@ -254,7 +254,7 @@ func (s *System) rerunWorkflows() error {
 			}
 		}
 	}
-	if s.realTime { // results cannot be compared, because no two runs see the same time
+	if s.realTime { // in real time, results that depend on the clock would differ between reruns
 		return nil
 	}
 	for _, run := range runs {

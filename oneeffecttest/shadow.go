@@ -13,8 +13,9 @@ import (
 	"oneeffect/internal/workflow"
 )
 
-// comparisons is how often two requests must differ in the same way before that is reported. This rules out a
-// random choice within the step as the cause.
+// comparisons is how many times shadows.compare reruns two step functions whose requests differ. It reports the
+// difference only if each function sends the same requests every time. That rules out a random choice within the step
+// as the cause.
 const comparisons = 16
 
 // shadows detects a value that reaches a step through a variable instead of the journal. A shadow is a run of a

@@ -104,8 +104,8 @@ func (s *invocations) watch(template invocation) handler.Step {
 	step.Call, step.Poll, step.Lookup = as(roleCall, step.Call), as(roleQuery, step.Poll), as(roleLookup, step.Lookup)
 	if probe := step.Probe; probe != nil {
 		step.Probe = func(ctx context.Context, after message.FailureClass) (err error) {
-			// Skip the health check before a worker's first call, so that a test's downstream needs to serve it only
-			// after a circuit breaker has opened.
+			// after is empty for the health check that precedes a worker's first call. Skip that check, so that a
+			// test's downstream has to serve health checks only if a circuit breaker opens.
 			if after == "" {
 				return message.ErrNoProbe
 			}

@@ -129,7 +129,9 @@ func requestID(c Call) string {
 	return cmp.Or(c.Header.Get("X-Request-Id"), c.Header.Get("Request-Id"))
 }
 
-// ownsKey reports whether r's key would be unique in production, even if the test's two tasks both send it.
+// ownsKey reports whether key, the idempotency key of r, comes from a value that differs between real tasks, such as
+// the ID of a created resource. The test's two tasks have the same payload, so both may send such a key although the
+// handler is correct.
 func ownsKey(r request, key string, earlier []request) bool {
 	input := r.by.input
 	payload := leaves(input.Payload)

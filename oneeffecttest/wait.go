@@ -193,7 +193,9 @@ func (s *System) skip(idle time.Duration) {
 		idle = min(idle, longestSkip)
 	}
 	end := time.Now().Add(idle - 2*startup)
-	time.Sleep(time.Second) // go-amqp can block if it is cancelled as its connection fails
+	// Let a crashed worker's connections fail before stopping the services. go-amqp can block if a call is cancelled
+	// just as its connection fails.
+	time.Sleep(time.Second)
 	s.suspend()
 	time.Sleep(time.Until(end))
 	s.resume()

@@ -32,7 +32,7 @@ type Batch struct {
 
 	keyPath   string           // empty until Commit has built the entries
 	entries   []outgoing.Entry // the messages' outbox entries; they are the batch's first operations
-	turn      *outgoing.Turn   // the last request's place among the commits of an ordered outbox; nil if it is not ordered
+	turn      *outgoing.Turn   // orders the last request among the partition's commits; nil unless the outbox is ordered
 	lost      bool             // a request's outcome is unknown: Cosmos DB may have applied it, or may yet apply it
 	since     time.Time        // since is the send time of the first request whose response was lost, or of the last request if none was lost.
 	committed bool

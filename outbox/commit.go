@@ -19,9 +19,10 @@ const (
 	maxBatchSize  = 2 << 20
 )
 
-// repeatWindow limits how long Commit resends a batch that must not be applied twice. Such a batch is protected
-// only by the tombstone of its outbox entry, with which a repeat conflicts. The limit is half the tombstone's
-// lifetime, which leaves the other half for a delayed request to arrive.
+// repeatWindow limits how long Commit resends a batch that must not be applied twice. After such a batch's messages are
+// sent, its first outbox entry stays in the container as a tombstone. Only the conflict with that entry makes a repeat
+// of the batch fail. The limit is half the tombstone's lifetime, which leaves the other half for a delayed request to
+// arrive.
 const repeatWindow = outgoing.TombstoneAge / 2
 
 // Commit writes the batch's items and messages in one transaction, and then sends the messages.
@@ -88,8 +89,8 @@ func (b *Batch) commit(ctx context.Context) error {
 	}
 	b.committed = true
 	if len(b.entries) > 0 && (b.response.Success || !b.mayBeRelayed()) {
-		// Keep retains the sent entry's id, so that a late repeat of this batch fails. That is needed only if a
-		// request got no response, and so may still arrive.
+		// Keep leaves the first entry in the container after its send, so that a late repeat of this batch conflicts
+		// with it. That is needed only if a request got no response, and so may still arrive.
 		b.entries[0].Keep = b.entries[0].Keep && b.lost
 		if b.turn != nil {
 			b.turn.Repeated = !b.response.Success
@@ -136,7 +137,8 @@ func (b *Batch) newRequest(ctx context.Context) (request azcosmos.TransactionalB
 		if err != nil {
 			return request, err
 		}
-		// After an error, b.turn keeps its previous value. If it became nil, the entries would be sent out of order.
+		// Assign b.turn only now, so that an error above leaves its previous value. With a nil turn, the entries would
+		// be sent out of order.
 		b.turn = turn
 	}
 	request, size := b.box.container.NewTransactionalBatch(azcosmos.NewPartitionKeyString(b.partitionKey)), b.size

@@ -71,7 +71,7 @@ func TestContainer_UnreadableOneIsReadAgain(t *testing.T) {
 		w.expectError(b.Commit(w.ctx), outbox.ErrRejected, "cannot read the container's properties")
 		time.Sleep(time.Minute)
 		w.Disarm(outage)
-		time.Sleep(5 * time.Minute) // the SDK caches a failure of its first request for that long
+		time.Sleep(5 * time.Minute) // if the Cosmos DB SDK's first request fails, it caches the error for 5 minutes
 		w.Must(b.Commit(w.ctx))
 		w.expect("orders", 2, 0)
 	})

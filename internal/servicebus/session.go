@@ -82,8 +82,9 @@ func (h *heldSessions) get(id string) *session {
 	return h.byID[id]
 }
 
-// add records s. If an earlier session with the same id is still held, add marks it as lost. Its goroutine might not
-// notice the loss otherwise, because its renewals succeed as long as the same connection has the new lock.
+// add records s. If an earlier session with the same id is still held, add marks that session as lost. The earlier
+// session's goroutine might not notice the loss by itself: its lock renewals keep succeeding if s was accepted on the
+// same connection.
 func (h *heldSessions) add(s *session) (remove func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -129,8 +130,9 @@ func (r *receiveLoop) startSession(ctx, work context.Context) (started int, err 
 }
 
 // earlyDeadline is a context whose Deadline reports only two thirds of the remaining time. The SDK sends the deadline
-// to Service Bus as the time to wait for a session, so the response would otherwise always arrive just too late.
-// A fixed earlier deadline would not work, because go-amqp also applies it to the frames that follow the response.
+// to Service Bus as the time to wait for a session. With the real deadline, the response that no session is available
+// would arrive just after the context had expired. A fixed earlier deadline would not work, because go-amqp also
+// applies it to the frames that follow the response.
 type earlyDeadline struct{ context.Context }
 
 func (e earlyDeadline) Deadline() (time.Time, bool) {
@@ -138,9 +140,10 @@ func (e earlyDeadline) Deadline() (time.Time, bool) {
 	return deadline.Add(-time.Until(deadline) / 3), ok
 }
 
-// acceptAttempts is enough for an accept to recover from the closing of an idle connection. Service Bus closes a
-// connection that has had no link for a minute, and a pending accept is not a link. The SDK does not retry: the first
-// attempt may be interrupted, and the second finds the connection closed and replaces it.
+// acceptAttempts is how many times accept tries to accept a session if the connection is lost. Service Bus closes a
+// connection that has had no link for a minute, and a pending accept does not count as a link. The SDK does not retry.
+// Recovery can take three attempts: the closing interrupts the first, the second finds the connection closed and
+// replaces it, and the third uses the new connection.
 const acceptAttempts = 3
 
 // interrupted reports whether an attempt to accept a session may have lost its connection. That includes an
@@ -187,7 +190,9 @@ func (r *receiveLoop) accept(ctx context.Context, client *sdkClient) (*session, 
 func (r *receiveLoop) runSession(ctx, work context.Context, s *session) {
 	if holder := r.sessions.get(s.id); holder != nil && s.handOver(holder) {
 		r.slots.Free(1)
-		<-holder.lost.Done() // holder has taken over the link of s. Wait until holder is done, or acceptAll might close that link's connection.
+		// The goroutine of holder now uses the link of s. If acceptAll started this call, it closes that link's
+		// connection once its runSession calls have returned. So wait until holder is done.
+		<-holder.lost.Done()
 		return
 	}
 	defer r.slots.Free(1)

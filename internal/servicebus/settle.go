@@ -120,11 +120,11 @@ func (r *receiveLoop) sendSettlement(ctx context.Context, d *lockedMessage, acti
 	return err
 }
 
-// settleOnLinkOrByToken settles on the link that delivered the message, or else by lock token on the
-// management link. The SDK falls back to the token after a detach, but not after a lost
-// connection: it then blames the old link's error on the new connection and closes that, up
-// to three times. So the token is used as soon as the link is known to have failed, and
-// before the SDK's second attempt.
+// settleOnLinkOrByToken settles on the link that delivered the message, or else by lock token on the management link.
+// The SDK itself falls back to the lock token after a detach, but not after a lost connection. In that case the SDK
+// mistakes the old link's error for a failure of the new connection, and closes the new connection, up to three times.
+// To avoid that, this function switches to the lock token as soon as the link is known to have failed, and before the
+// SDK's second attempt.
 func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.Time, d *lockedMessage, action delivery.Action, s delivery.Settlement) error {
 	if d.session != nil {
 		// In a session, make only one attempt, which times out before the SDK would repair the link. If the
@@ -155,7 +155,8 @@ func (r *receiveLoop) settleOnLinkOrByToken(ctx context.Context, deadline time.T
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	// Wait until the old link is drained. It would otherwise get the message back, which raises the delivery count.
+	// If the link that delivered the message is being closed, wait until it can receive no more messages. Service Bus
+	// could otherwise redeliver the abandoned message to that link, which raises the delivery count.
 	if action == delivery.Abandon && d.link.vacated.Err() != nil {
 		l.release()
 		select {

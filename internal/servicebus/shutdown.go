@@ -65,8 +65,10 @@ func (r *receiveLoop) stopReceiving(work context.Context) {
 	r.dispatch(work, r.late)
 }
 
-// withdrawCredit makes sure that the current link delivers nothing more. It returns the messages that the caller
-// must still dispatch: those in late, unless it has released them, and any that were in transit.
+// withdrawCredit makes sure that the current link delivers nothing more. late holds the messages that were received but
+// not yet dispatched. withdrawCredit returns the messages that the caller must still dispatch: any that were in
+// transit, and those in late. If the receiver gives messages back by an AMQP release, withdrawCredit dispatches those
+// in late itself.
 func (r *receiveLoop) withdrawCredit(work context.Context, late []*azservicebus.ReceivedMessage) []*azservicebus.ReceivedMessage {
 	defer r.link.setDrained()
 	if r.releases() {

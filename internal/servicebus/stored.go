@@ -11,8 +11,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Encode returns the message in AMQP's encoding, with its original id and first enqueue time. Values that amqpfilter
-// has replaced with stand-in strings stay replaced. The SDK does not export its own conversion.
+// Encode returns the message in AMQP's encoding, with its original id and first enqueue time. It converts the message
+// itself, because the SDK does not export its conversion. Package amqpfilter replaces received values that go-amqp
+// cannot handle with stand-in strings. Encode does not restore those values.
 func (d *lockedMessage) Encode() ([]byte, error) {
 	m := d.sdk.RawAMQPMessage
 	p := value(m.Properties)

@@ -18,8 +18,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A message is stranded if it arrived between two receive calls, and the SDK's release
-// failed. No receiver has it, so it would stay locked for a lock duration (S1).
+// If a message arrives between two receive calls, the SDK gives it back to Service Bus with an AMQP release. If that
+// release fails, the message is stranded: no handler has it, but it would stay locked for a lock duration
+// (servicebus/S1).
 
 // strandedMessages passes the lock tokens of stranded messages from a client's connections to its receivers. A
 // stranded message is one that no handler has, but that stays locked because the SDK failed to release it.

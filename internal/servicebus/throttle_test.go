@@ -61,8 +61,8 @@ func TestThrottle_HalvesConcurrencyAndRecovers(t *testing.T) {
 				}
 				w.send("tasks", "trigger")
 				w.settled("trigger")
-				// Drop the link. Link credit that was issued before the throttling occupies its slots for as long as the
-				// link lasts (servicebus/S1).
+				// Drop the link. Before the throttling, the receiver has requested a message for every concurrency
+				// slot. That link credit cannot be withdrawn, so the lower limit would not apply to it (servicebus/S1).
 				w.cut()
 				time.Sleep(10 * time.Second)
 				if n := load("fewer", slots); n < slots/2 || n > slots/2+1 {

@@ -14,14 +14,14 @@ import (
 // on $cbs are all sends. The SDK holds mutexes meanwhile, so one blocked authorisation also
 // blocks every later attach and Close of that SDK client.
 //
-// A call that receives messages or accepts a session is not abandoned before stuckAfter, and a
-// receive's deadline is up to pingAfter away. When the connection is replaced, running handlers
+// A blocked call that receives messages or accepts a session is abandoned only once it has outlasted its context by
+// stuckAfter. The context of a receive call lasts up to pingAfter. When the connection is replaced, running handlers
 // renew and settle on the new one, and sessions are released.
 const (
 	// abandonAfter is how long the caller still waits for an SDK call after the call's context is done.
 	abandonAfter = time.Second
-	// stuckAfter is how long a call may outlast its context before its connection is given up.
-	// Until then, it may only be waiting for another call that is reconnecting.
+	// stuckAfter is how long a call may outlast its context before its connection is given up. A call that is blocked
+	// for less time may just be waiting for another call to finish reconnecting.
 	stuckAfter = 10 * time.Second
 	// maxAbandoned limits how many SDK calls may still be blocked, each in a goroutine, after their callers gave up.
 	maxAbandoned = 10_000

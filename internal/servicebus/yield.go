@@ -16,12 +16,14 @@ const (
 	// succession, and then once per yieldInterval. Each yield attaches a new link, which spends throttling credits.
 	yieldBurst    = 10
 	yieldInterval = 5 * time.Second
-	// yieldBatch is the minimum time between yields, in which a receiver lets others get the next messages. Messages
-	// that arrived together thus cause only one yield.
+	// yieldBatch is the minimum time between two yields, so that messages that arrived together cause only one. To
+	// yield is to let other receivers get the next messages.
 	yieldBatch = 200 * time.Millisecond
-	// yieldRest has two uses. A receiver that leaves a task to another worker pauses if it has kept no message for
-	// this long. A receiver also waits this long before it gives up a session. The value is a little longer than
-	// the one-second retry delay of a task that is left to another worker.
+	// yieldRest is a little longer than the one-second retry delay of a task that is left to another worker. It has two
+	// uses:
+	//   - A receiver that leaves a task to another worker stops receiving for handOnRest, if it has also left every
+	//     other message of the last yieldRest to other workers.
+	//   - A receiver waits this long before it gives up a session, which avoids a busy loop.
 	yieldRest = 1500 * time.Millisecond
 )
 
@@ -50,7 +52,9 @@ type yielder struct {
 // yieldAfter lets other receivers get the next messages, if the settlement or Receiver.Yield asks for that.
 func (r *receiveLoop) yieldAfter(d *lockedMessage, s delivery.Settlement) {
 	if d.session == nil && r.releases() {
-		return // yielding replaces the link, but only the current link can release its waiting messages
+		// A yield replaces the link. But this receiver keeps messages locked while they wait for a retry, and only the
+		// link that delivered them can give them back without raising their delivery count.
+		return
 	}
 	if !s.Yield {
 		r.yield.own.Store(d.Received.UnixNano())

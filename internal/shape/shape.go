@@ -43,9 +43,10 @@ func (e Example) Check(value []byte) error {
 	return fmt.Errorf("the value sets none of the expected fields: write it like %s", e.Template())
 }
 
-// CheckResult is like Check, for the result of a step. A field with an empty string does not count as set, because
-// later steps might use it as an id. An unchanged copy of an example with such a field is also rejected.
-// A field that is false or 0 does count, because that can be a real result.
+// CheckResult is like Check, but for the result of a step. It differs in how it treats empty strings, because later
+// steps might use one as an id. A field with an empty string does not count as set. If the example has such a field, an
+// unedited copy of the example is rejected too. A field that is false or 0 counts as set, because that can be a real
+// result.
 func (e Example) CheckResult(value []byte) error {
 	if e.IsCopy(value) && strings.Contains(e.JSON, `:""`) {
 		return errors.New("the value is only the example: fill in its empty strings")

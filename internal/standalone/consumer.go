@@ -164,7 +164,8 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 		return worker.Task{}, err
 	}
 	compared, digits := m.payload, ""
-	if c.unquotes(m) { // an object gets the same fingerprint whether or not it was sent inside a JSON string
+	// Fingerprint the unquoted payload, so that an object matches the same object inside a JSON string.
+	if c.unquotes(m) {
 		compared, _ = content.Unquote(m.payload)
 		digits = message.Digits(compared)
 	}
@@ -285,7 +286,7 @@ func (c *Consumer) read(ctx context.Context, d delivery.Delivery) (parsed, error
 		return parsed{}, invalid(fmt.Errorf("read as -format %s: %w", c.options.Format, err), "the message does not match -format "+c.options.Format+seeDeadLetter)
 	}
 	if d.Slot != nil {
-		// Count the message's size after decompression of its body or payload.
+		// The concurrency limiter tracks the size of waiting messages. Give it the decompressed size.
 		d.Slot.Size = max(d.Slot.Size, len(r.d.Body), len(r.payload))
 	}
 	m, err := c.classify(ctx, parsed{reading: r, asSent: r})

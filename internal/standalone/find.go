@@ -50,7 +50,7 @@ func Find(ctx context.Context, store FindStore, setups []registry.Setup, key str
 		return nil, err
 	}
 	var claims []Found
-	consumers := map[string]bool{}            // those that may have claims; true if -type-from has changed their ids
+	consumers := map[string]bool{}            // the consumers that have handlers; true for those with -type-from
 	receipts := map[string]map[string]Found{} // by container and receipt key
 	for _, setup := range setups {
 		if !setup.Standalone() {

@@ -93,8 +93,8 @@ func TestFind_ClaimsAndReceiptsOfEverySourceWithoutAScan(t *testing.T) {
 				requests, units = requests+1, units+e.Charge
 			}
 		}
-		// The expected requests read the recorded message types, nine possible claim ids, the key index of the consumer
-		// with -type-from and the container's settings, and query each partition.
+		// Find is expected to read the recorded message types, nine possible claim ids, the key index of the consumer
+		// that has -type-from, and the container's settings. It also queries each partition.
 		if t.Logf("%d requests, %.1f RU", requests, units); requests != 14 || units > 17 {
 			t.Errorf("the search took %d requests and %.1f RU", requests, units)
 		}

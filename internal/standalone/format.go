@@ -119,7 +119,7 @@ func eventData(data content.Body) (_ jsontext.Value, err error) {
 	case data.ContentType == "" && jsontext.Value(data.Text()).IsValid():
 		return data.Text(), nil
 	case strings.HasPrefix(mediaType, "text/"), strings.HasSuffix(mediaType, "xml"):
-		// Check for gzip after applying the charset. If the charset turns the bytes into text, that text must
+		// Check for gzip only after decoding the charset. If the decoded text no longer looks like gzip, that text must
 		// remain the payload, because existing claims were created with it.
 		if content.IsGzip(data.Text()) {
 			if data, err = data.Decompress(); err != nil {

@@ -22,7 +22,7 @@ import (
 type Operator struct {
 	Source     Source
 	Consumer   string // the worker's consumer name; empty: the source's default
-	ErrorQueue string // where the source forwards its dead letters; empty: read its settings
+	ErrorQueue string // the queue to which the source forwards dead letters; if empty, the source's settings name it
 	Name       string // the operator's name, which is recorded in the claims that they change
 	Announce   bool   // the worker publishes completion events
 
@@ -80,7 +80,7 @@ type Records interface {
 	Late(ctx context.Context, consumer string, status claim.Status) (claim.Candidates, error)
 	// Waiting searches for a consumer's claims whose workflows are still waiting for a signal. limit is approximate.
 	Waiting(ctx context.Context, consumer string, limit int) (claim.Candidates, error)
-	// Unfinished searches for a consumer's running and failed tasks that have a key.
+	// Unfinished searches for a consumer's running and failed tasks that have the given business key.
 	Unfinished(ctx context.Context, consumer, key string) (claim.Candidates, error)
 }
 

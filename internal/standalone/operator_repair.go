@@ -53,9 +53,10 @@ func (o *Operator) reserveRepair(ctx context.Context, m deadletter.Message, repa
 
 var errRetyped = errors.New("it was rejected before -type-from was set, and the new body has another type, so a resend could be applied too: replay it unchanged, and repair it if it returns")
 
-// checkRetyped rejects a repair that changes the type of an event that was dead-lettered before -type-from was set.
-// The worker sees only the new body, so it could not find the receipt of a resent original, and both could be
-// applied (receipt/R13).
+// checkRetyped rejects a repair that changes an event's type, if the event was dead-lettered before -type-from was set.
+// A receipt's key includes the type, which -type-from may derive from the body. The worker gets only the repaired body,
+// so it cannot compute the key that the original event has now. If the producer resent the original, both the original
+// and the repair could be applied (receipt/R13).
 func (o *Operator) checkRetyped(ctx context.Context, m deadletter.Message, repaired delivery.Dead) error {
 	refs := m.Receipts()
 	// An event that was dead-lettered as ReceiptConflict needs no check: if it is resent, it conflicts again and is

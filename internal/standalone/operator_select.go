@@ -36,7 +36,7 @@ type SelectionError struct {
 	ID         string
 	AnotherRun bool // true: ID is a claim id that selects several runs; false: ID selects nothing
 	Key        bool // ID was interpreted as a key or claim id
-	Run        int  // the run that was requested together with the key; 0: any
+	Run        int  // the run number that the operator gave with the key; 0: any run
 }
 
 // Unselected is a SelectionError or an AmbiguousError.

@@ -48,7 +48,8 @@ func (o *Operator) OverdueWith(ctx context.Context, status claim.Status) ([]Over
 			status, late.Unsearched.UTC().Format(time.RFC3339))
 	}
 	var dead deadLettered
-	// A FAILED claim is overdue only if all dead letters were read. Assume so here; deadErr is checked below.
+	// A FAILED claim is overdue only if it has no dead letter, which is known only if all dead letters were read.
+	// Assume here that they will be. If reading them fails, deadErr is returned below.
 	late.AllRead = true
 	judge := func() (found []Overdue) {
 		for _, s := range late.Claims {

@@ -55,9 +55,10 @@ func (c *Consumer) leavesProjection(d delivery.Delivery, p *Projection) bool {
 	if len(refs) == 0 || p != nil && p.Container == refs[0].Container {
 		return false
 	}
-	// A dead letter that another tool resubmits to a topic also reaches other subscriptions, without any edit.
-	// So a message that is not marked as a repair counts as edited only if this consumer would route the dead letter's
-	// recorded type to the container of the projection that rejected it.
+	// Without the repair property, another route does not prove an edit: a dead letter that a tool resubmits to a topic
+	// also reaches other subscriptions, which have their own routes. So look up the type that the dead letter had when
+	// it was rejected. The message was edited only if this consumer routes that type to the container of the projection
+	// that rejected it.
 	formerType := d.Text(delivery.PropertyType)
 	former := c.routes[c.route([]string{formerType})]
 	return d.Text(delivery.PropertyRepair) != "" || formerType != "" && former != nil && former.Container == refs[0].Container

@@ -38,8 +38,8 @@ func (c *Consumer) noteScopes(m parsed, key string) {
 	defer l.mu.Unlock()
 	for _, messageType := range []string{m.messageType, m.ownType()} {
 		s := registry.Scope{Consumer: c.options.Consumer, Type: messageType, KeyPrefix: prefix}
-		// If -type-from overrides a message's own type, that own type may differ in every message. Such types get a lower
-		// limit, so that they cannot fill l.seen.
+		// With -type-from, the type that the producer has set (ownType) may differ in every message. Record such types
+		// only up to a lower limit, so that they leave room in l.seen for the types that -type-from gives.
 		limit := registry.MaxScopes
 		if messageType != m.messageType {
 			limit /= 4

@@ -24,8 +24,8 @@ type table struct {
 	cancelled  func() bool
 }
 
-// preamble matches the lines that programs write above a header: the type of PowerShell's
-// Export-Csv, and Excel's "sep=;".
+// preamble matches the lines that programs write above a header: the "#TYPE" line of PowerShell's Export-Csv, and
+// Excel's "sep=;".
 var preamble = regexp.MustCompile(`^(?:#TYPE (?:\w+\.[^\n]*|\w+)\n)?(?:"?sep=([^\n"])"?\n)?`)
 
 // readPreamble skips the lines that a program writes above a CSV header, such as Excel's "sep=;". It returns the

@@ -152,7 +152,7 @@ func (o Options) openLines(text *bufio.Reader) *File {
 		seen := newConflicts(recentKeys)
 		return o.lineRows(text, func(r Row) bool {
 			if err := seen.check(r); err != nil {
-				r.Err, r.List = err, nil // neither the object nor the elements of its list may be submitted
+				r.Err, r.List = err, nil // clear List too, so that the elements of the rejected row are not submitted
 			}
 			return yield(r)
 		})
@@ -188,8 +188,8 @@ func isJSONDocument(text []byte) bool {
 	return err == nil && value.Kind() == '{' && bytes.ContainsRune(value, '\n')
 }
 
-// hasObjectLine reports whether a line is an object with a field. Such a line cannot be
-// part of a quoted CSV value, which doubles its quotes.
+// hasObjectLine reports whether any line of text is a JSON object with at least one field. Such a line cannot be part
+// of a quoted CSV value, because CSV would double the quotes around the field's name.
 func hasObjectLine(text []byte) bool {
 	for line := range bytes.Lines(text) {
 		if v := jsontext.Value(line); v.Kind() == '{' && bytes.ContainsRune(v, '"') && v.IsValid() {

@@ -133,7 +133,8 @@ func (o Options) fill(row *Row, text []byte) {
 	switch {
 	case !isPayload || o.Accept.has(row.Line) || row.KeyColumn != "":
 	case row.List != nil && row.List.IsPage:
-		// The error does not suggest removing the enclosing object, because the tasks' keys are derived from it.
+		// The error does not suggest editing the row to remove the object around the list. Idempotency keys are derived
+		// from a row's content, so that edit would change them.
 		row.Err = fmt.Errorf(`it looks like one page of a list: put it in a file of its own to submit each element of "value" or, if the object is one task, pass --accept-lines %d`, row.Line)
 	case jsontext.Value(text).Kind() == '{':
 		row.Warning = listWarning(text)

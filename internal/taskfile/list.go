@@ -140,7 +140,7 @@ func (f *File) Join() {
 // List describes a JSON object that wraps an array. It can be submitted as one task, or as one task per element.
 // The two ways give different idempotency keys, so using both would do the work twice.
 type List struct {
-	Whole  Row  // the object as one task, identified by its values if it lacks the key column
+	Whole  Row  // the object as one task; without the key column, its idempotency key is derived from its values
 	IsPage bool // the object has the form {"value":[…]}, like a page from an Azure API
 
 	array     []byte

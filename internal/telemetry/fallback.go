@@ -29,8 +29,8 @@ func consoleIsFallback(getenv func(string) string) (bool, error) {
 const (
 	confirmAfter   = 100 * time.Millisecond // the delay before log records are flushed; a kill during it loses them
 	confirmTimeout = 2 * time.Second
-	// maxUnconfirmed limits the log lines that wait for their export. Twice as many fit in the OpenTelemetry SDK's
-	// queue, which drops the oldest records when full.
+	// maxUnconfirmed limits the log lines that wait for their export. The OpenTelemetry SDK drops the oldest records
+	// when its queue is full, so the limit is low enough for that queue to hold twice as many.
 	maxUnconfirmed = 512
 )
 

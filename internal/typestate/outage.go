@@ -6,9 +6,10 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A trial is a call that tests whether an outage has ended. These constants rank trials, from the most
-// likely to succeed to the least. A trial postpones only those trials that are equally or less likely to succeed.
-// So neither a broken worker nor a task that always fails can delay a more promising trial.
+// A trial is a call that tests whether an outage has ended. These constants rank trials, from the most likely to
+// succeed to the least. Each rank has its own earliest time for the next trial, in Outage.Trials. A trial postpones
+// that time only for its own rank and the less likely ones. So neither a broken worker nor a task that always fails
+// can delay a more promising trial.
 const (
 	Untried     = iota // the worker knows of the outage only from other workers
 	OwnFailure         // the worker's own calls have failed
@@ -31,8 +32,8 @@ type Outage struct {
 	// Consumer distinguishes queues or subscriptions that have the same name in different Service Bus namespaces. It
 	// is empty for the task queue.
 	Consumer string `json:"consumer,omitzero"`
-	// Only names the process that stored the outage, as long as no other process shares the outage. That process
-	// uses its in-memory state instead of this record.
+	// Only names the process that stored the outage, and is cleared when another process updates the outage. The
+	// named process uses its in-memory state instead of this record.
 	Only string `json:"only,omitzero"`
 	// Trials holds the earliest time of the next call that tests whether the downstream has recovered. It is indexed by
 	// how likely that call is to succeed: Untried, OwnFailure or SuspectTask.

@@ -1,5 +1,5 @@
-// Package typestate describes task types that are held back: paused by an operator, or
-// deferred by a worker. Workers and the orchestrator share these records through Cosmos DB.
+// Package typestate describes task types that are held back: paused by an operator, or postponed by a worker. Workers
+// and the orchestrator share these records through Cosmos DB.
 package typestate
 
 import (

@@ -79,7 +79,7 @@ type BulkResponse struct {
 	Done    int          `json:"done"`
 	Skipped int          `json:"skipped"`
 	Failed  int          `json:"failed"`
-	Total   int          `json:"total,omitzero"` // only in the first response: an upper limit for the results of all responses
+	Total   int          `json:"total,omitzero"` // the most results that all responses together can have; only in the first response
 	Results []BulkResult `json:"results"`
 	Next    *BulkRequest `json:"next,omitzero"`
 }

@@ -71,9 +71,9 @@ type Call struct {
 	Sent           // empty for a poll or lookup, and if nothing was sent
 }
 
-// Finished is the data of the notification that an execution has reached a final state. It carries no
-// payload, result value or error text: subscribers read those from the API. It is an alias
-// because client.Notification was released with an unnamed struct, tags included.
+// Finished is the data of the notification that an execution has reached a final state. It carries no payload, result
+// value or error text: subscribers read those from the API. client.Notification was released with a field of an unnamed
+// struct type. Finished is an alias so that it stays identical to that type, including its tags.
 type Finished = struct {
 	ExecutionID     string    `json:"executionId,omitzero"`
 	OrchestrationID string    `json:"orchestrationId,omitzero"`

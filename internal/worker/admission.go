@@ -94,8 +94,8 @@ func (w *Worker) requireFormat(ctx context.Context, required int, feature string
 	return err
 }
 
-// briefWait is the threshold for waits for the rate limit: only after a longer wait does heldBack check whether
-// the task was cancelled meanwhile.
+// briefWait is a threshold for heldBack. If a task has waited longer than this for the rate limit, heldBack checks
+// whether it was cancelled meanwhile. That check costs a write to the claim.
 const briefWait = 250 * time.Millisecond
 
 // heldBack waits for the rate limit, and reports whether the request must be skipped.
@@ -120,8 +120,9 @@ func (a *attempt) heldBack(ctx context.Context, step handler.Step) (o journal.Ob
 	return o, false
 }
 
-// overRate makes the final rate-limit check, and returns why the request must be skipped, or "". Call it after
-// the last write to the claim, so that slow writes cannot make calls bunch up.
+// overRate makes the final rate-limit check, and returns why the request must be skipped, or "". Call it after the last
+// write to the claim. A slow write after the check would delay the call, so that calls which the limit has spaced out
+// could be sent together.
 func (a *attempt) overRate(ctx context.Context) string {
 	if a.permit == nil || a.permit.Start(ctx) {
 		return ""

@@ -7,10 +7,10 @@
 // publishes the same event again. Publishing before completing could announce a result
 // that no claim records.
 //
-// A one-step task that succeeds writes its claim twice: a create without a read, and the
-// completion. A non-idempotent step adds a write before its call, and every step but the last
-// adds one after it. If an idempotent call is stuck, the worker records nothing and lets the
-// lease expire. A dead worker's call that can neither be repeated nor looked up fails its task.
+// A one-step task that succeeds writes its claim twice: a create without a read, and the completion. A non-idempotent
+// step adds a write before its call, and every step but the last adds one after it. If an idempotent call ignores its
+// cancellation, the worker records nothing and lets the lease expire. If a worker dies during a call that can neither
+// be repeated nor looked up, the task fails.
 //
 // runStep runs one step, and needs no list of the handler's steps. That list, a journal.Plan, is
 // compared with the stored list when the claim is acquired, to detect a changed handler. A

@@ -12,9 +12,9 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// A message's expiry ends only that message, not its task (worker/W9). An expired message still acquires the claim,
-// because only that write proves that nothing was applied. The worker then releases the claim without failing it,
-// and dead-letters the message. So a resend or a replay can still run the task.
+// A message's expiry ends only that message, not its task (worker/W9). The worker still acquires the claim for an
+// expired message: a read may be stale, so only that write proves that the task has had no effect. The worker then
+// releases the claim without failing it, and dead-letters the message. So a resend or a replay can still run the task.
 
 // tooLate returns a reason if the message has expired and its task must not start, and otherwise "". A task that
 // has or may have an effect continues, and so does a workflow that has waited. A handler's goroutine may call tooLate.

@@ -54,17 +54,18 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 	matches := stored.Matches("", former.Payload)
 	own = matches || t.Run > 1 // a replay may correct the payload
 	if stored.Status != claim.StatusCompleted && former.ID != t.ExecutionID {
-		// The task has a claim under a former id, which the sender of a signal finds through an index of business keys.
-		// Write the index entry before the read below. In the other order, a signal that is stored between the read and the
-		// write would be missed.
+		// The task has a claim under a former id. The sender of a signal finds that id in the index of business keys,
+		// and without an index entry stores the signal under the task's present id. So write the entry before reading
+		// the present id's claim below. In the other order, a signal that is stored between the read and the write
+		// would be missed.
 		if own && a.handler != nil && a.handler.Workflow != nil {
 			if err := a.indexKey(ctx, former.ID, claim.EarlyRetention); err != nil {
 				return false, err
 			}
 		}
 		// The task may also have a claim under its present id. That claim is used instead in two cases:
-		//   - It is completed, as by a resent message from which no former id is derived.
-		//   - The former claim records no work: it is only the delayed create request of a worker that has stopped.
+		//   - It is completed. For example, the producer has resent the message in a form that has no former id.
+		//   - The former claim records no work. It may stem from a stopped worker's create request that arrived late.
 		present, err := read(ctx, t.ExecutionID)
 		corrects := t.Repair != nil // a repair changes the payload, so fingerprints cannot be compared
 		same := present != nil && !present.AwaitsMessage() && (corrects || present.Fingerprint == t.Fingerprint && message.SameDigits(present.Digits, t.digits()))

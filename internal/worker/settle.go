@@ -159,9 +159,9 @@ func (a *attempt) postpone(ctx context.Context, p backoff.Policy, reason, descri
 	return s
 }
 
-// redundant reports whether this is a fresh resend by the reconciler that could not run. Such a message is not
-// retried. The task's original message is probably still scheduled, and otherwise the reconciler resends the
-// task again (worker/W3).
+// redundant reports whether this is the first delivery of a message that the reconciler has resent, and it has not
+// acquired the claim. Such a message is not retried. The task's original message is probably still scheduled, and
+// otherwise the reconciler resends the task again (worker/W3).
 func (a *attempt) redundant() bool {
 	d := &a.delivery
 	return a.task.Resent && a.lease == nil && d.OriginalID == d.MessageID && d.Count == 1 && d.Retries == 0
@@ -174,8 +174,9 @@ func (a *attempt) superseded(state claim.State) bool {
 		state.Claim.Superseded(a.delivery.OriginalID, a.task.Signals, a.delivery.BrokerNow())
 }
 
-// outlivedWorkflow reports whether the message is the timer of a wait, and arrives long after another message
-// finished the workflow. The execution may have expired since, so no event is published.
+// outlivedWorkflow reports whether this is the message that was scheduled for the timeout of a workflow's wait, and it
+// arrives long after another message finished the workflow. The execution may have expired since, so no event is
+// published.
 func (a *attempt) outlivedWorkflow(c *claim.Claim) bool {
 	if c.Workflow == nil || c.Workflow.Carrier == a.delivery.OriginalID || a.delivery.NotAfter.IsZero() || len(c.Attempts) == 0 {
 		return false

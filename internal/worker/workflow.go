@@ -23,7 +23,7 @@ type flow struct {
 	declined []string       // the names for which Workflow.Patched returns false, although the journal records them
 	matched  bool           // the workflow function has passed every step and wait that the journal records
 	mismatch string         // how the function differs from the journal, or ""
-	waited   bool           // the workflow was suspended for a wait, and this call of its function has finished that wait
+	waited   bool           // this run of the function has finished a sleep or wait that an earlier delivery began
 
 	at            int             // how many journal entries this run of the workflow function has gone through
 	requests      int             // the number of steps, waits and patches so far, which journal.MaxSteps limits

@@ -17,7 +17,9 @@ func (f *flow) match(name string, kind journal.Kind) (e journal.Entry, recorded 
 	current := f.lease.Claim()
 	entries := current.Workflow.Entries
 	for f.at < len(entries) && (entries[f.at].Kind == journal.KindPatch || entries[f.at].Kind == journal.KindIgnored) {
-		f.at++ // skip ignored signals and patches: older or newer code may not call Patched here
+		// Skip the entries of ignored signals. Skip those of patches too, because an older or newer workflow function
+		// may not call Patched here.
+		f.at++
 	}
 	was, wasKind, binding := current.Binding()
 	if recorded = f.at < len(entries); recorded {

@@ -16,12 +16,18 @@ import (
 	"oneeffect/internal/message"
 )
 
-// flowEnv runs workflows that are written as words:
+// flowEnv runs workflows that are written as strings, such as "a ~b c". Each word is one operation:
 //
-//	a    an idempotent step     !a   a non-idempotent step    -a  a compensation
-//	~a   an hour's sleep        @a   an hour's wait for a signal, which must be true or false
-//	?a   step a, if Patched     .    return an error          #a  @a, with a timeout of zero
-//	^a   ask Patched only       +a   a step of its own, if ^a was true
+//	a    an idempotent step
+//	!a   a non-idempotent step
+//	-a   a compensation
+//	~a   a sleep of an hour
+//	@a   a wait of an hour for a signal, whose value must be true or false
+//	#a   like @a, with a timeout of zero
+//	?a   step a, only if Patched("a") returns true
+//	^a   a call of Patched("a"), without a step
+//	+a   a step, only if ^a returned true; its name is a, followed by the number of sleeps before it
+//	.    return an error
 type flowEnv struct {
 	*env
 	task     message.Task

@@ -11,9 +11,9 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The sender of a signal resumes a waiting workflow with a wake-up: a copy of the workflow's message. On an existing
-// queue, the only copy is a scheduled message, which the sender cannot reach. So the worker stores the message
-// in Cosmos DB. A workflow without a stored message polls its claim for signals instead.
+// The sender of a signal resumes a waiting workflow by sending a wake-up: a copy of the workflow's message. On an
+// existing queue, that message exists only as a scheduled retry in Service Bus, where the sender cannot get it. So the
+// worker stores a copy in Cosmos DB. A workflow without a stored copy polls its claim for signals instead.
 
 // The intervals at which a waiting workflow polls its claim for signals. It polls only if Cosmos DB has no copy of
 // its message that could be sent as a wake-up.
@@ -23,8 +23,8 @@ const (
 	pollScheduled = 5 * time.Minute  // for a message that is too large to store
 )
 
-// maxMovedBody is the largest message body for which a workflow polls for signals as often as pollMoved, because
-// every poll copies the message. It equals the message size limit of the Standard tier.
+// maxMovedBody is the largest message body for which a workflow polls for signals as often as pollMoved. The size
+// matters because each poll schedules a new copy of the message. It equals the message size limit of the Standard tier.
 const maxMovedBody = 256 << 10
 
 // prepareWakeUp stores a copy of the message before a workflow on an existing queue waits for a signal, so that

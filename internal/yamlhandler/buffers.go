@@ -11,16 +11,16 @@ import (
 
 // Limits of the bodies that one worker's calls have in memory at the same time.
 const (
-	unreserved      = 128 << 10 // this much of each body is not counted; a response reserves more in units of this size
+	unreserved      = 128 << 10 // bytes of each body that need no reservation; also the unit in which a response reserves
 	requestBuffers  = 16 << 20
 	responseBuffers = 16 << 20
 )
 
 var errNoMemory = errors.New("other calls were using the memory for large bodies")
 
-// bufferLimits limits the memory for large HTTP bodies, by making calls wait for each other even below the
-// concurrency limit. Reading a response waits for at most half of the call's remaining time, and then ignores the
-// memory limit: the effect has happened, and a timeout would make its outcome unknown.
+// bufferLimits limits the memory for large HTTP bodies, by making calls wait for each other even below the concurrency
+// limit. A call waits for memory to read its response for at most half of its remaining time, and then exceeds the
+// limit. The downstream has processed the request by then, and a timeout would make the call's outcome unknown.
 type bufferLimits struct {
 	requests *semaphore.Weighted
 	units    chan struct{} // a semaphore for memory; a response acquires more units as its body arrives
@@ -111,7 +111,7 @@ func (r *reservation) grow() {
 		r.overflow = true
 	case <-r.waitTimeout:
 		r.exempt = true
-	case <-r.done: // the call was cancelled: stop waiting, in case the body has already arrived
+	case <-r.done: // cancelled: stop waiting for memory, because a body that has arrived can still be read
 		r.exempt = true
 	}
 }

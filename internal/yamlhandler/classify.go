@@ -15,9 +15,10 @@ import (
 	"oneeffect/internal/message"
 )
 
-// receive reads a response. If it matches the YAML condition response.throttled or response.unauthorized,
-// receive may change its status. c is the condition that matched or could not be evaluated. Set evaluated if jq
-// expressions will read the response: it is then added to their input, in. Otherwise in may be nil.
+// receive reads a response. If the response matches the YAML condition response.throttled or response.unauthorized,
+// receive may change its status to 429 or 401. c is the condition that matched or could not be evaluated. Set evaluated
+// if jq expressions will read the response. receive then adds the response to the parameter "in", which is their input.
+// If evaluated is false, "in" may be nil.
 func (h *caller) receive(ctx context.Context, x *exchange, raw *http.Response, name, pointer string, in input, evaluated bool) (r *response, c *condition, err error) {
 	r = readResponse(raw, pointer, x.buffers, evaluated)
 	r.description = name + ": " + httpcall.StatusText(r.Status)

@@ -19,9 +19,9 @@
 // These variables are not replaced in the parts of a result that a later step may read. If a step
 // is changed so that it reads a value that has already been replaced, it fails without a call.
 //
-// The claim stores a poll URL with names in place of secret variables, and of those from the
-// request's query or headers. If such a value changes while the operation runs, polls use the
-// new one, and no error status counts as poll.failed.
+// The claim stores a poll URL with variable names in place of some values: those of secret variables, and those of
+// variables in the request's query or headers. If such a value changes while the operation runs, polls use the new
+// value. The URL may then be wrong, so no error status counts as poll.failed.
 //
 // # Responses
 //

@@ -115,7 +115,8 @@ func TestOAuth2_RefreshDoesNotStartAtTheEndOfItsTime(t *testing.T) {
 			group.Go(func() { expect(t, h.Call(t.Context(), task(`{}`)), "applied") })
 			time.Sleep(wait)
 		}
-		// The OAuth token is not refreshed: waiting for the running calls would use 9 of the 10 s allowed to get one.
+		// This call has 10 s to get an OAuth token, and a refresh must start within the first half of that. The running
+		// calls block a refresh for another 9 s, so none starts.
 		expect(t, h.Call(t.Context(), task(`{}`)), "not applied retry free notsent")
 		if group.Wait(); api.requests != 1 {
 			t.Errorf("%d token requests, want 1", api.requests)

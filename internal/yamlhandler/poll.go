@@ -33,7 +33,7 @@ type pollEntry struct {
 // poll describes how to wait for a long-running operation.
 type poll struct {
 	url          *template // if set, builds the poll URL
-	link         *jq.Expr  // if set, extracts the poll URL from the response; if neither is, a header has the URL
+	link         *jq.Expr  // if set, extracts the poll URL from the response; without url or link, a header has it
 	done, failed *condition
 	result       string
 	interval     time.Duration

@@ -137,13 +137,14 @@ func (s secrets) shownHost(u *url.URL) string {
 	return host
 }
 
-// hostAlias pairs a secret host name with the alias that replaces it in telemetry and in a stored poll URL. The
-// alias is a valid name that never resolves, so a worker that cannot map it back to the host only fails to poll.
+// hostAlias pairs a secret host name with the alias that replaces it in telemetry and in a stored poll URL. The alias
+// ends in ".invalid", so it never resolves. If a worker cannot map the alias back to the host, its poll fails without
+// reaching any server.
 type hostAlias struct{ host, alias string }
 
 // concealOperation returns a poll URL in the form that is stored in the claim: the values of secret variables are
-// replaced by their names. Other variables keep their values, because a deployment may change them while the
-// operation runs. u must have a scheme and host that the handler declares.
+// replaced by their names. Other variables are stored by value, so that the URL stays the same if a deployment changes
+// them while the operation runs. u must have a scheme and host that the handler declares.
 func (s secrets) concealOperation(u *url.URL) string {
 	rest := strings.TrimPrefix(u.String(), u.Scheme+"://"+u.Host)
 	for _, r := range s.storedForms() {
