@@ -140,8 +140,8 @@ func TestURLSecret_GoShowsOnlyTheOrigin(t *testing.T) {
 	}
 }
 
-// The claim stores a poll URL without its secret, and a digest with which the worker checks that it has put the
-// secret back correctly. Without the digest, the worker would never let a poll's error status fail the operation.
+// The claim stores a poll URL without its secret, together with a digest. The worker puts the secret back, and uses
+// the digest to check the result. A poll's error status fails the operation only if that check has passed.
 func TestURLSecret_OperationFailsAtItsRestoredURL(t *testing.T) {
 	api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Location", r.URL.Path)

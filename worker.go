@@ -127,9 +127,10 @@ func (w *Worker) Ready(ctx context.Context) error {
 // It traces each request, follows no redirects, and stops net/http from resending a request
 // that may have an effect. Under oneeffecttest it reaches the test's downstream.
 //
-// The worker checks a handler's error against the requests of its call; see [Permanent].
-// Give each request the handler's context. One without it counts against every call that
-// is running, unless it is sent through [Task.HTTPClient].
+// When a handler returns an error, the worker uses the responses to the handler's requests to decide
+// whether the call may have had an effect; see [Permanent]. Give each request the handler's context, so
+// that the worker knows which call made it. A request without that context is attributed to every
+// running call, unless it is sent through [Task.HTTPClient].
 //
 // In an [AtMostOnce] call, the client refuses to repeat a request whose outcome is unknown. A
 // repeat has the same method, URL, length and first 64 KiB of body. Bodies of unknown length

@@ -128,10 +128,10 @@ func (wf *Workflow[P]) Continue(payload P) error {
 	return wf.ask(handler.Request{Kind: handler.AskContinue, Step: handler.Step{Name: "Continue"}, Payload: encoded}).Err
 }
 
-// Patched reports whether the task takes the new branch of a change to the workflow function.
-// It is false for a task that passed this point before the call was added, or that older code
-// has continued on the old branch. Once no such task runs, remove the old branch. Remove the
-// call of Patched in a later release.
+// Patched lets you change a workflow function while tasks are running. Put the new code in the branch
+// where Patched is true, and keep the old code in the other. Patched is false for a task that passed this
+// point before the call of Patched was added, or that a worker with the old code has since taken past it.
+// Once no such task is running, remove the old branch. Remove the call of Patched in a later release.
 func (wf *Workflow[P]) Patched(name string) bool {
 	return wf.ask(handler.Request{Kind: handler.AskPatched, Step: handler.Step{Name: name}}).Patched
 }

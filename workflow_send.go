@@ -20,15 +20,19 @@ import (
 const sendWindow = 7 * 24 * time.Hour
 
 // Send is a step that sends m to a queue or topic of the worker's namespace, at least once. Every
-// repeat has the same MessageID, which is derived from the step's key, so the consumer can use
-// it as its key. A MessageID that m has is kept, and must be the same in every run of the function.
-// Send does not modify m.
+// repeat has the same MessageID, so the consumer can deduplicate by it. If m has no MessageID, Send
+// derives one from the step's idempotency key. If m has one, Send uses it, and it must be the same in
+// every run of the workflow function. Send does not modify m.
 //
 // An error is a [*StepError]: the message is too large, and was not sent. As with [RunStep], Send
-// does not return after any other failure. During an outage, while the entity is missing, full or
-// disabled, and without the role Azure Service Bus Data Sender, the task waits until its deadline.
-// Each entity has its own circuit breaker. Repeats end after 7 days. An invalid message stops the
-// workflow, and one without a required SessionID exhausts its attempts.
+// does not return after any other failure. The task waits, at most until its deadline, while:
+//
+//   - Service Bus is unavailable;
+//   - the queue or topic is missing, full or disabled; or
+//   - the worker lacks the role Azure Service Bus Data Sender.
+//
+// Each queue or topic has its own circuit breaker. Repeats end after 7 days. An invalid message stops
+// the workflow. A message that lacks a required SessionID is retried until the step has no attempts left.
 func (wf *Workflow[P]) Send(name, queueOrTopic string, m *azservicebus.Message) error {
 	encoded, err := outgoing.Encode(queueOrTopic, m)
 	if err != nil {

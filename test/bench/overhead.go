@@ -31,8 +31,8 @@ func (b *bench) measureOverhead(ctx context.Context) (err error) {
 }
 
 // compareWaiting measures the cost of telemetry for workers that have the default concurrency and a slow downstream.
-// Unlike compareSaturated, it does not pause workers to alternate between them, because a call's delay would elapse
-// during the pause.
+// It measures one worker after the other. Unlike compareSaturated, it does not pause workers to alternate between
+// them: the downstream would keep working during a pause, so its calls would look faster than they are.
 func (b *bench) compareWaiting(ctx context.Context, collector *measure.Server) (err error) {
 	off := "calls of " + callLatency.String() + ", telemetry off"
 	setups := []setup{

@@ -208,7 +208,9 @@ func (b *bench) sampleIdle(ctx context.Context, s setup, c *crew, period time.Du
 	var polls, others float64
 	for _, e := range events[1:] {
 		switch {
-		case e.Key == "~paused": // a worker's periodic read of the pauses; counted separately, because their number varies
+		// The worker periodically reads "~paused", the Cosmos DB item that lists paused task types. These reads are
+		// counted separately, because their number varies.
+		case e.Key == "~paused":
 			polls++
 		case e.Key == "~workers": // not counted: the worker renews its registration once a minute
 		case e.Rule == "":

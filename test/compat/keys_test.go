@@ -116,7 +116,8 @@ func (m produced) data(body string) produced {
 	return m
 }
 
-// text sets the body to an AMQP string and declares a charset. Release 0.2.0 decoded such a body twice.
+// text sets the body to an AMQP string and declares the charset ISO-8859-1. An AMQP string is always UTF-8, but
+// release 0.2.0 wrongly converted it from the declared charset.
 func (m produced) text(body string) produced {
 	m.Body, m.Properties.ContentType = azservicebus.AMQPAnnotatedMessageBody{Value: body}, new("application/json; charset=iso-8859-1")
 	return m

@@ -252,7 +252,8 @@ const contrast = `(() => {
 // veryMany checks that the page is no larger for a hundred thousand executions than for a hundred.
 // BenchmarkNewest in internal/api measures how fast they are listed.
 func (s *system) veryMany() {
-	// Measure the served HTML, because a live page adds rows while the orchestrator catches up.
+	// Measure the HTML that the server sends, and not the page in a browser. There, live updates add rows while the
+	// orchestrator is still reading the new executions.
 	sizeWith := func(path, newest string) int {
 		for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
 			if page := string(s.ask(http.MethodGet, s.page+path, "", "Accept", "text/html")); strings.Contains(page, newest) && strings.Contains(page, `rel="next"`) {

@@ -34,7 +34,8 @@ func TestRepeat_ReportsEachKindOfResult(t *testing.T) {
 			if c.timeout > 0 {
 				o.timeout = c.timeout
 			}
-			// Pretend that startup takes an hour, so that the test counts as quick even on a busy machine.
+			// A test is classed as quick by its duration minus the binary's startup time. Pretend that startup takes
+			// an hour, so that this test is quick even on a busy machine.
 			b := *built[0].binary
 			b.startup = time.Hour
 			tests := []*test{{binary: &b, name: c.name}}

@@ -96,8 +96,8 @@ var specialRows = []crossing{
 		keyed: all(once, sigkill, sigstop),
 	},
 	{
-		// A non-idempotent call is not retried after a 503. A Cosmos DB outage causes a scheduled retry for
-		// both kinds of handler.
+		// This case causes the scheduled retry with a Cosmos DB outage, which works for both kinds of handler. A 503
+		// from the downstream would not do, because a non-idempotent call is not retried after it.
 		row: "delayed copy sent, original not settled", how: "store down", point: point{program: "worker", at: settles, outage: true},
 		keyed: all(once, sigkill), keyless: all(once, sigkill, sigstop),
 	},

@@ -44,9 +44,9 @@ func (s *stage) letGo(ctx context.Context, action string) error {
 	return nil
 }
 
-// release unblocks the operation that a fault rule has intercepted. It then waits for the emulator to finish the
-// operation, because its sender may be dead or paused. It does not wait if the operation is dropped or was already
-// applied.
+// release unblocks the operation that a fault rule has intercepted. It then waits until the event log shows the
+// operation's result. The process that sent the operation may be dead or paused, and so cannot report it. release
+// does not wait if the operation is dropped or was already applied.
 func (s *stage) release(ctx context.Context, name, service, action string, applied bool) error {
 	if err := s.events.release(ctx, name, action); err != nil || action == "drop" || applied {
 		return err

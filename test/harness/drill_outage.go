@@ -111,7 +111,7 @@ func (d *drilling) scaleDuringOutage(ctx context.Context) (time.Time, error) {
 type outageCount struct {
 	shared      bool // a worker stored the outage in Cosmos DB
 	deadLetters int
-	earlyCalls  int // calls that started before their worker had to know of the outage
+	earlyCalls  int // calls whose worker could not yet be expected to know of the outage
 	intervals   int // how many trial intervals of the circuit breaker started during the outage; each allows one call
 	added       int // workers that started during the outage; if shared is set, only those that started after it was stored
 }

@@ -138,7 +138,8 @@ func (r *recipeRun) playGateway(ctx context.Context, g gatewayFault) error {
 	if r.standIn.api.traits&atMostOnce == 0 || !g.meetsCall() {
 		return nil
 	}
-	// A successful call resets the circuit breaker, which would otherwise open and wait in real time.
+	// Run a successful task to reset the worker's circuit breaker. Otherwise the failures of consecutive test cases
+	// would open it, and the test would have to wait in real time.
 	return r.play(ctx, noFault+"-after-"+g.name(), nil)
 }
 

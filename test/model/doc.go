@@ -151,8 +151,10 @@
 // sent, one after the other. No message type is recorded. The worker may crash before any request.
 // Without -deep, a sleeping workflow gets the first signal before the search starts.
 // In the end the claim has both signals in order, and the workflow has read them or has a wake-up (claim/C30).
-// A second search starts with both signals in a placeholder. Two workers then continue or start two tasks with
-// that address, and one of them may crash. Exactly one task gets the signals, even if they are sent again.
+//
+// A second search starts with both signals in a placeholder, which is a claim that holds only signals. Two workers
+// then continue or start two tasks that both have the signals' message type and key. One worker may crash. Exactly
+// one task gets the signals, even if they are sent again.
 //
 // `make model` explores more than `go test` does.
 package model

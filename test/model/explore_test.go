@@ -368,8 +368,8 @@ func (m *model) checkLivenessOf(s state, w int, finishes map[state]struct{}) (pa
 	m.maxDeliveries, m.maxRedispatch, m.deliveryCost, m.faultless = 1, 1, 0, true
 	s.faults, s.redispatch, s.slot[0].deliveries, s.slot[1].deliveries = 0, 0, 0, 0
 	s.prev = 0 // replicas catch up
-	// Use up the other worker's deliveries, so that only worker w continues. This also keeps the two workers'
-	// states distinct in the finishes cache.
+	// Use up the other worker's deliveries, so that only worker w continues. The state then also shows which worker
+	// is being checked, so a result that is cached in finishes for one worker is not reused for the other.
 	s.slot[1-w].deliveries = 1
 	type step struct {
 		action action

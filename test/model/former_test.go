@@ -38,8 +38,9 @@ type formerCase struct {
 
 	// early is how many of the two signals are sent before the search starts.
 	early int
-	// If rival is set, the worker competes with another one instead of with the sender. That worker handles a duplicate
-	// of the message with this Subject. With twinSubject, its task has also started before -type-from was set.
+	// If rival is set, the second process is another worker instead of the sender of the signals. It handles a
+	// duplicate of the message, whose Subject is rival. If rival is twinSubject, that duplicate has already started a
+	// task of its own before -type-from was set.
 	rival string
 	// crashes lets the first worker crash before any request.
 	crashes bool
@@ -48,7 +49,9 @@ type formerCase struct {
 	// worker, or the second read by the signal's sender.
 	noIndexOnWait, noIndexOnDelivery, noSecondRead bool
 
-	noMovingTo bool // this mutant does not store the target of a move in the placeholder
+	// This mutant never stores Claim.MovingTo. That field names the one task that may take the signals from a
+	// placeholder, which is a claim that holds only signals.
+	noMovingTo bool
 }
 
 // formerWorld is the stored state that the worker and the sender of the signals share.
@@ -160,7 +163,8 @@ func (r formerRecord) Delete(_ context.Context, unchanged claim.ETag) (conflict 
 }
 
 func (r formerRecord) Exists(ctx context.Context) (bool, error) {
-	if r.claims[r.id].ETag != "" { // a read follows, so this request needs no turn of its own
+	// The caller reads an existing claim next, so the search need not treat this check as a separate request.
+	if r.claims[r.id].ETag != "" {
 		return true, nil
 	}
 	_, err := r.Read(ctx)
@@ -243,7 +247,8 @@ func (p *formerProcess) deliver(subject, typeFrom string) {
 func (p *formerProcess) sendSignals(names []string) {
 	o := &standalone.Operator{Source: standalone.Source{Queue: "q"}, Bus: p, Claims: p, Records: noRecords{}, Timeout: time.Minute}
 	for _, name := range names {
-		p.indexReads, p.responses = 0, name // what the sender has observed for the first signal does not affect the second
+		// Forget the responses to the previous signal's requests, because they do not affect how this one is sent.
+		p.indexReads, p.responses = 0, name
 		if _, err := o.SignalKey(p.t.Context(), formerSetup, standalone.Address{Key: "7", MessageType: "order"}, standalone.SignalRequest{Name: name, Key: name}); err != nil {
 			p.t.Error(err)
 		}
@@ -384,7 +389,8 @@ func TestFormerID_SignalsReachTheWorkflowInOrder(t *testing.T) {
 	}
 }
 
-// If two tasks have one address, exactly one of them gets the signals that were stored during their sleep (claim/C30).
+// Two tasks can have the same message type and key, by which a signal is addressed. Exactly one of them gets the
+// signals that were stored during their sleep (claim/C30).
 func TestFormerID_OneOfTwoTasksGetsTheSignals(t *testing.T) {
 	for _, rival := range []string{twinSubject, resendSubject} {
 		states, violation := formerCase{sleeps: true, early: 2, rival: rival, crashes: *deep || rival == resendSubject}.search(t)

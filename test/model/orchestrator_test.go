@@ -59,7 +59,8 @@ func (m *model) mark(s state) {
 		t.unsentRun, t.markSent = 0, false
 		m.emit(t, "a marked task is sent, and its mark cleared", noWorker)
 	}
-	// The execution's unsent mark is removed here, so a stalled sender that clears it later changes nothing.
+	// Alternatively, the orchestrator replaces the unsent mark with an outbox entry. A stalled sender then has no
+	// mark left to clear, so lateClear is reset too.
 	s.unsentRun, s.markSent, s.lateClear = 0, false, false
 	if m.rules.exchangesMark {
 		s.outbox = s.run

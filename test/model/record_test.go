@@ -51,8 +51,8 @@ type resolution struct {
 // resolvedRef is the result reference that every resolve supplies, so a second resolve is an exact repeat of the first.
 const resolvedRef = "found"
 
-// name stands for a random nonce in a claim. It identifies the process that still remembers the nonce as its own:
-// a worker during its current attempt or write, the orchestrator, or no process.
+// name replaces a random nonce in the model's claims. A process writes a nonce to recognise its own lease or write
+// later. The model stores only which process would still recognise it: a worker, the orchestrator, or none.
 type name uint8
 
 const (

@@ -228,7 +228,8 @@ const (
 	unknownOutcome outcome = iota
 	windowOutcome
 	exhaustedOutcome
-	rejectedOutcome // the next two indexes are rejections with the effects "partial" and "none"
+	// rejectedOutcome has the effect "unknown". rejectedOutcome+1 has "partial", and rejectedOutcome+2 has "none".
+	rejectedOutcome
 )
 
 // stepNames has the names of a handler's two steps, and the name that a changed handler gives to the first step.

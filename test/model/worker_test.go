@@ -135,8 +135,9 @@ func (m *model) recognised(of id, w int) bool {
 	return c != nil && m.rules.acquiredBy(*c, names[1+w])
 }
 
-// acquireStale decides from a lagging replica's version of the claim. A write would fail its ETag condition, and a
-// worker that then reads the same version again treats the claim as busy.
+// acquireStale models an attempt to acquire the claim after reading an old version from a lagging replica. If the
+// worker decides to write, the write fails its ETag condition. The worker then reads the same old version again, and
+// treats the claim as busy.
 func (m *model) acquireStale(t *state, w int) {
 	if m.recognised(t.prev, w) {
 		m.hold(t, w, t.prev, false)

@@ -211,8 +211,8 @@ func (m *flowModel) checkWrite(s *flowState, old, next *claim.Claim) {
 		}
 	}
 	n, wait := len(old.Workflow.Entries), old.Workflow.Wait
-	// Skip signals from Orchestrator.Signal, which may be stored long after their timestamp. checkState covers them
-	// with flowState.timely.
+	// This check relies on a signal's timestamp. Skip it if the signals come from Orchestrator.Signal (m.requested),
+	// which may store a signal long after its timestamp. checkState checks those signals with flowState.timely.
 	if wait != nil && !m.requested && len(entries) > n && entries[n].Kind == journal.KindTimeout && consumed < len(old.Signals) {
 		// A wait may time out only if the next unconsumed signal came after the timeout.
 		m.require(s, old.Signals[consumed].At.After(wait.Until), signalLost)

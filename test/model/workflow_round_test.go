@@ -28,8 +28,9 @@ var (
 // vetoName is the name of the first signal in the test cases whose two signals have different names.
 const vetoName = "veto"
 
-// voteInEachRound is a workflow that waits for a signal in each of two rounds. If the signal had not arrived yet
-// in the first round, the second round starts in the same attempt. Otherwise that round starts with a new message.
+// voteInEachRound is a workflow that waits for a signal in each of two rounds. If the first round really has to
+// wait, the second round starts in the attempt that ends that wait. If the signal is already stored, the worker
+// pauses after the first round, so the second starts with a new message.
 func voteInEachRound(wf flowAPI) error {
 	var signals []handler.Signal
 	for _, name := range []string{signalName, vetoName} {

@@ -18,8 +18,8 @@ import (
 // and every backoff rounds to zero.
 func at(hour uint8) time.Time { return now.Truncate(time.Hour).Add(time.Duration(hour) * time.Hour) }
 
-// flowPolicy has a short retention on purpose. Unless the worker extends it, a claim expires before the end of a
-// wait plus the task's lifetime.
+// flowPolicy has a short retention on purpose: only a minute longer than a task's lifetime. A claim must be retained
+// for that lifetime after its wait ends, so the checks fail unless the worker extends the retention.
 var flowPolicy = claim.Policy{Lease: 5 * time.Minute, MaxStarts: maxStarts, Retention: message.TaskLifetime + time.Minute}
 
 const signalName = "vote"

@@ -38,9 +38,10 @@ func (m *flowModel) successors(s flowState) {
 	m.operate(s)
 }
 
-// urgent returns a worker whose next request can be served at once, or -1. That shrinks the search, and is safe if
-// delaying the request could lead to no new behaviour. A late first request or settlement is equivalent to a late
-// delivery, and a write with a stale ETag fails whenever it arrives.
+// urgent returns a worker whose next request the search serves at once, or -1 if there is none. Not exploring the
+// delay of a request shrinks the search. It is safe for these requests, whose delay causes no new behaviour:
+//   - a delivery's first request or its settlement, because delaying it is equivalent to a late delivery
+//   - a write with a stale ETag, because it fails whenever it arrives
 func (m *flowModel) urgent(s *flowState) int {
 	for w, worker := range s.worker {
 		r, first := m.requests[worker.node], worker.node != 0 && m.branches[worker.node].parent == 0

@@ -74,12 +74,13 @@ type response struct {
 type result uint8
 
 const (
-	succeeded    result = iota
-	conflicted          // a write's condition failed
-	unanswered          // a write or call may have been applied
-	givenUp             // like unanswered, but the worker stops trying; a call has used its last try
-	rejected            // a call was rejected permanently, or a lookup found nothing
-	notConnected        // a call was not sent
+	succeeded  result = iota
+	conflicted        // a write's condition failed
+	unanswered        // a write or call may have been applied
+	// givenUp is like unanswered, but the worker does not try again. For a call, it means that this was the last try.
+	givenUp
+	rejected     // a call was rejected permanently, or a lookup found nothing
+	notConnected // a call was not sent
 )
 
 var (
@@ -194,7 +195,8 @@ func (x *rerun) send(r request) response {
 	}
 	next := x.path[0].response
 	if x.path = x.path[1:]; next.stalled {
-		// Leave 30 seconds of the lease, which is too little to start a call. Leaving none would race with a timer.
+		// Simulate a stall that uses up all but 30 seconds of the lease. That is too little to start a call. A stall
+		// of the whole lease would race with a timer.
 		x.stalled += flowPolicy.Lease - 30*time.Second
 	}
 	return next

@@ -12,8 +12,8 @@ import (
 
 var since = flag.String("since", "", "with -variants: run only the mutants of packages changed since this git revision, and a rotating sample of the rest")
 
-// With -since, one in every rotation mutants of unchanged packages also runs. Each commit selects other ones, so
-// every mutant runs within this many consecutive commits.
+// rotation sets which mutants of unchanged packages also run with -since: one in this many. Each commit selects
+// different ones, so every mutant runs within this many consecutive commits.
 const rotation = 10
 
 // selected returns the mutants to run.

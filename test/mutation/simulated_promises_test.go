@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// promiseMutant breaks a guarantee that test/sim/promise_* checks. Few random seeds would expose it, so it names the
-// simulation features to force on (the simulation's flag -with). Its simulations have no other fault of Azure.
+// promiseMutant breaks a guarantee that test/sim/promise_* checks. Few random seeds would expose it, so the field
+// "with" names the simulation features to force on. Its simulations run with -healthy, which leaves out the faults of
+// Azure other than those features.
 type promiseMutant struct {
 	mutant
 	with string

@@ -100,8 +100,9 @@ func declaration(set *token.FileSet, source string, decl ast.Decl) (offset int, 
 	return offset, tokenize(source[offset:set.Position(decl.End()).Offset])
 }
 
-// unify reports whether code starts with fragment under a one-to-one renaming.
-// A name that the enclosing declaration still uses does not count as renamed.
+// unify reports whether code starts with fragment, after a one-to-one renaming of the fragment's identifiers. It
+// rejects a renaming whose old name still occurs in the enclosing declaration, because that identifier has evidently
+// not been renamed.
 func unify(fragment, code, enclosing []lexeme) (renamed map[string]string, ok bool) {
 	renamed = map[string]string{}
 	formerly := map[string]string{}

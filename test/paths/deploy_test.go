@@ -81,8 +81,9 @@ var deployScenarios = []scenario{
 			if s.path.queue {
 				s.expect("a", outcome{failed, "UnknownTaskType", partial, needsHandler, "ship"})
 			} else {
-				// A retry message that arrives just before the claim's retry time does not record why the task waits. The next
-				// retry does, and comes within 75 s.
+				// Wait long enough for a second retry, which comes within 75 s. The first retry message may arrive
+				// just before the claim's retry time, and the worker then does not record "no-handler" as the reason
+				// for waiting.
 				s.expectWaiting("a", 80*time.Second, "no-handler")
 			}
 			s.deploy(steps(ship, mail))

@@ -75,7 +75,8 @@ func (s *system) failOver() {
 	s.connect()
 }
 
-// loseMessage loses the message of task "a", which is due within d, and has it sent again.
+// loseMessage deletes the message of task "a" by failing over the namespace, and has the task sent again. d is the
+// time within which the lost message would have been due.
 func (s *system) loseMessage(d time.Duration) { s.loseAndResend(d, body("a")) }
 
 // loseAndResend loses every message, and waits for the orchestrator to resend the task. On an existing queue, it

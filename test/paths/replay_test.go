@@ -123,7 +123,8 @@ var replayScenarios = []scenario{
 			s.await("a")
 			repeat := s.interruptReplay(replay{newKey: true})
 			s.rejected("a new key for the earlier run", repeat())
-			// Replay the earlier run's dead letter, so that it comes back as a dead letter of the last run.
+			// On an existing queue, only the first run's dead letter is left, and it cannot request a new key. A
+			// plain replay of it makes no call, and leaves a dead letter of the last run, which can.
 			if s.path.queue {
 				s.must(s.replay("a", replay{}))
 				time.Sleep(time.Minute)

@@ -173,7 +173,8 @@ func (s *system) stopWorker() {
 func (s *system) crashWorker() {
 	s.emulators("cuts a worker off from Service Bus and Cosmos DB").Hub.Isolate(s.worker.id)
 	s.api.cutOff(s.worker.id)
-	time.Sleep(time.Second) // go-amqp can block if it is cancelled as its connection fails
+	// Let the connection fail before cancelling the worker. go-amqp can block if both happen at the same moment.
+	time.Sleep(time.Second)
 	s.worker.cancel()
 }
 

@@ -1,5 +1,5 @@
-// Package race shortens tests under the race detector, which makes them about five times as
-// slow. make test runs them in full. Use it only where make test-race still runs the same
+// Package race shortens or skips tests under the race detector, which makes them about five times as slow.
+// "make test" still runs them in full. Shorten or skip a test only if "make test-race" still covers the same
 // concurrent code.
 package race
 

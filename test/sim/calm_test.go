@@ -29,9 +29,11 @@ func (s *simulation) firstEvent(from, until time.Time, selected func(*control.Ev
 // longestFault is the longest time for which a fault rule may delay a request.
 const longestFault = 5 * time.Minute
 
-// sharingWorks returns the time, between from and until, up to which the workers can reliably tell each other that
-// a task type's downstream is down. They no longer can once a fault disconnects a worker, or hits the shared outage
-// item in Cosmos DB, the type's claims or the type's endpoint, or once another simulated outage hits that endpoint.
+// sharingWorks returns the time, between from and until, up to which the workers can reliably tell each other that a
+// task type's downstream is down. That period ends at the first of these events:
+//   - a fault disconnects a worker
+//   - a fault hits the type's claims, the type's endpoint, or the Cosmos DB item through which workers share outages
+//   - another simulated outage hits the type's endpoint
 func (s *simulation) sharingWorks(taskType string, from, until time.Time) time.Time {
 	if s.plan.claimsLag() {
 		return from

@@ -17,8 +17,8 @@ var (
 	longStep = vendorStep{name: "engrave", items: 1, timeout: 2 * leaseTime}
 	postStep = vendorStep{name: "post", items: 1, lookup: true}
 
-	// fleetingStep is the step with a short key window that workflows use instead of briefStep. Its window can be
-	// shorter still, because a workflow stops retrying at most a quarter of the window before the key expires.
+	// fleetingStep replaces briefStep in workflows. Its key window can be shorter than keyMargin, because in a
+	// workflow the safety margin is at most a quarter of the window.
 	fleetingStep = vendorStep{name: "fleeting", idempotent: true, items: 1, window: 3 * time.Minute}
 )
 

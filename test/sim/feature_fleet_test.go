@@ -47,7 +47,7 @@ const (
 	longestTrial = 5 * time.Minute
 	opensAfter   = 3 // failed non-idempotent calls that open a breaker; idempotent calls need up to five
 	maxFleet     = 20
-	maxReleases  = 7 // the highest delivery count at which a worker passes a message to the others
+	maxReleases  = 7 // the highest delivery count at which a worker may abandon a message for another worker
 )
 
 // endpoints returns a feature's own steps: an idempotent one, and non-idempotent ones with and without a health check.
@@ -319,9 +319,10 @@ func (c *choice) breakCredential() {
 	c.ownType(oneOf(c, goLists, yamlLists), s, every(interval, 14, from)...)
 }
 
-// checkCredential checks that a worker with the right credential calls the downstream as soon as it gets a new
-// task. There is one exception, after the worker with the wrong credential has opened the shared circuit breaker.
-// Tasks may then be deferred until the first trial call, and until the worker has polled that call's result.
+// checkCredential checks that a worker with the right credential calls the downstream as soon as it gets a new task.
+// There is one exception, after the worker with the wrong credential has opened the shared circuit breaker. The other
+// workers may then postpone tasks until the breaker's first trial call, and until they have read that call's result
+// from Cosmos DB.
 func (s *simulation) checkCredential() {
 	o, from, until := s.ownOutage(wrongCredential)
 	until = earliest(s.sharingWorks(wrongCredential, from, until), s.calm(wrongCredential, from, until))
@@ -357,7 +358,7 @@ func (s *simulation) checkCredential() {
 	}
 }
 
-// checkHoarded checks that the worker with the wrong credential does not receive and defer one message after
+// checkHoarded checks that the worker with the wrong credential does not receive and reschedule one message after
 // another while the other workers get none.
 func (s *simulation) checkHoarded() {
 	const most, longest = 6, 30 * second

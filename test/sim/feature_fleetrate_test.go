@@ -15,8 +15,8 @@ const (
 	checkRateWrites = "RATEWRITES" // a worker writes a type's rate-limit item at most once a second
 )
 
-// lastReservation is how much of the shared rate limit, measured in time, a worker may have reserved and leave
-// unused when it runs out of tasks.
+// lastReservation limits the tokens of the shared rate limit that a worker may leave unused when it runs out of tasks.
+// That happens because workers reserve tokens in advance. The value is the time in which the limit grants those tokens.
 const lastReservation = 2 * second
 
 // tokenLead is the longest time for which an authorised call may still wait for its token of the shared rate

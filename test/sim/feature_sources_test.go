@@ -24,9 +24,10 @@ import (
 // The features that vary where and how tasks arrive in standalone mode. Without them, tasks are plain JSON messages
 // in the queue "tasks".
 const (
-	sessions       = "sessions"
-	subscriptions  = "subscription"   // workers read a subscription, and use "tasks" as its retry queue
-	noRetryQueue   = "no-retry-queue" // the subscription gets its retry queue only after the faults, for replays
+	sessions      = "sessions"
+	subscriptions = "subscription" // workers read a subscription, and use "tasks" as its retry queue
+	// The subscription has no retry queue during the faults. It gets one afterwards, because replays are sent to it.
+	noRetryQueue   = "no-retry-queue"
 	envelopes      = "envelopes"
 	adoptsTypeFrom = "type-from"
 )

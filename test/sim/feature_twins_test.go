@@ -18,7 +18,8 @@ import (
 // each copy starts a task of its own. Afterwards, those tasks share one type and key, and so one address for signals.
 const twins = "twins"
 
-// checkTwins names the check that exactly one of the tasks with an address gets each signal (claim/C30).
+// checkTwins names the check that, of several tasks with the same type and key, exactly one gets each signal
+// (claim/C30).
 const checkTwins = "TWINS"
 
 const (
@@ -26,7 +27,8 @@ const (
 	signalsTwin = "a signal is sent to several tasks with one key"
 )
 
-// twinType is the handler of twins. twinSubjects all select it, and -type-from gives them the same type.
+// twinType is the task type of the feature "twins". Each of twinSubjects selects its handler. Once -type-from is set,
+// all those Subjects also give the same message type.
 const twinType = "twin"
 
 var twinSubjects = []string{"twin!", "twin!!", "twin!!!"}
@@ -37,7 +39,7 @@ type twinProgram struct {
 	Waits int
 }
 
-// twinsPlan has the programs of the tasks with a former id, by that id.
+// twinsPlan has the programs of the tasks that start before -type-from is set, by claim id.
 type twinsPlan struct{ Programs map[string]twinProgram }
 
 // twinRequest is one call of Worker.Signal.
@@ -54,7 +56,8 @@ type twinRequests struct {
 
 func init() {
 	register(feature{
-		// A twin that waited in place would keep other tasks from running.
+		// With sessions or without a retry queue, a waiting workflow keeps its message locked. The workflows of this
+		// feature would then keep other tasks from running.
 		name: twins, chance: 0.7, steady: true, requires: []string{workerSignals, adoptsTypeFrom}, excludes: []string{sessions, noRetryQueue},
 		taskless: true, stage: stageFaults, checks: []string{checkTwins}, counts: []string{sendsTwin, signalsTwin},
 		generate: (*choice).planTwins,
@@ -134,7 +137,7 @@ type twinState struct {
 	receivers []string // the started claims that have ever had the signal
 	kept      bool     // a placeholder still has the signal at the end
 	ranLater  bool     // a worker acquired one of the claims after the request
-	running   bool     // one of the tasks that the address names was in progress throughout the request
+	running   bool     // a task with the signal's type and key was in progress throughout the request
 }
 
 func (s *simulation) twinStateOf(r twinRequest) (state twinState) {

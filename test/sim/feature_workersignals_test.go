@@ -98,9 +98,11 @@ func (s *simulation) signalByKey(sent sentSignal, value string) (status int, det
 	return http.StatusAccepted, ""
 }
 
-// lacksPresentType reports whether a signal has missed a task that stopped before -type-from was set. The manual allows
-// that only if nothing shows the task's present type. The task never waited for a wake-up, and a sender cannot find its
-// claim, because it cannot guess the former type or because a Cosmos DB replica lags.
+// lacksPresentType reports whether a signal is allowed to miss a task that ended before -type-from was set. The
+// signal is addressed by the type that -type-from derives, and only the task's message shows that type (see
+// docs/reference/workflows.md). A miss is allowed if both of these hold:
+//   - The task never waited for a signal's wake-up message, so its message is not stored.
+//   - The sender cannot find the claim, because it cannot guess the earlier type or because a Cosmos DB replica lags.
 func (s *simulation) lacksPresentType(sent sentSignal) bool {
 	adopted, versions := stateOf[typeFrom](s).since.Load(), s.claimsOf(sent.Task)
 	if adopted == nil || len(versions) == 0 || slices.ContainsFunc(versions, func(v claimVersion) bool { return v.Workflow.Message.ID != "" || v.copiesOf(sent) > 0 }) {

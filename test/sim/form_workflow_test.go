@@ -135,8 +135,8 @@ func programEffects(_ *plan, t *taskSpec) (all []plannedEffect) {
 }
 
 // workflowEnded reports whether a FAILED workflow has nothing left to run. Usually the failure's reason shows that.
-// But if a later replay's message was dead-lettered, the report has that dead letter's reason instead, and only the
-// verdict "inert" shows it.
+// But if a later replay's message was dead-lettered, the report has that dead letter's reason instead. The function
+// then relies on the verdict "inert", which means that there is nothing to replay.
 func workflowEnded(r taskReport) bool {
 	return r.effect == "compensated" || r.failedStep == "" && (r.reason == "WorkflowFailed" || r.reason == "DownstreamRejected" || r.verdict == "inert")
 }

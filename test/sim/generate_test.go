@@ -222,9 +222,9 @@ func TestPlan_IsFixedByItsSeed(t *testing.T) {
 	}
 }
 
-// A .NET message of type "go.invite" falls back to a handler named "invite" while "go.invite" has no handler.
-// Deploying that handler later would switch the task's handler, and no simulation rolls that deployment back. So
-// no plan may have two such type names.
+// No plan may have both a type "go.invite" and a type "invite". A .NET message type also matches a handler by its
+// class name, the part after the last dot. So "invite" would handle a "go.invite" message until the handler
+// "go.invite" is deployed. The task's handler would then change, and no simulation rolls that deployment back.
 func TestPlan_NoTypeIsTheClassNameOfAnother(t *testing.T) {
 	for n := range uint64(2000) {
 		types := planOf(n).Types

@@ -44,9 +44,9 @@ func (i *inspection) claimRead(e *control.Event) {
 	g.readBack = true
 }
 
-// disturbed records that a fault has hit a client. That excuses the client if it leaves an acquired claim unused
-// (see checkUsed). A fault in a claim write is no excuse until the client has read the claim back, because that
-// fault may be the very reason for the read.
+// disturbed records that a fault has hit a client. checkUsed then allows the client to leave an acquired claim
+// unused. The exception is a fault in a claim write before the client has read the claim back. That fault may have
+// lost the response to the acquisition, which is the very case that checkUsed tests.
 func (i *inspection) disturbed(client, operation string) {
 	for _, s := range i.claims {
 		if g := s.acquisition; g != nil && (client == "" || g.by == client) && (g.readBack || !slices.Contains(claiming, operation)) {

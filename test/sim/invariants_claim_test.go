@@ -246,8 +246,9 @@ func (i *inspection) overWrite(id string, old, next *document, by string) {
 		i.violate("C3", "claim %s passes from fence %d to %d", id, old.Fence, next.Fence)
 	}
 	if next.Released {
-		// The writer's handler has changed, so it has released the claim for a worker whose handler matches. Only
-		// count this case; another check would report a repeated effect.
+		// The writer's handler differs from the one that started the task, so it has released the claim for a worker
+		// whose handler matches. This case is only counted. If it led to a repeated effect, another check would
+		// report that.
 		i.exercise("C11")
 	}
 	if next.Status == "IN_PROGRESS" && !next.Released {

@@ -57,7 +57,8 @@ var queueOnlyReasons = []string{"MessageExpired", "UnknownTaskType", "ClaimMissi
 // message checks one Service Bus event.
 func (i *inspection) message(e *control.Event) {
 	id := e.CorrelationID
-	if id == twinType { // the event does not show which twin the message belongs to
+	// The tasks of the feature "twins" share one CorrelationID, so the event does not identify its task.
+	if id == twinType {
 		return
 	}
 	switch e.Kind {

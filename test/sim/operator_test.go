@@ -62,7 +62,7 @@ type resolution struct {
 type listedLetter struct {
 	run             int
 	current         bool // the dead letter belongs to the task's last run
-	unidentified    bool // a duplicate that Service Bus dead-lettered; only a replay finds its claim
+	unidentified    bool // the claim was not found, as for a duplicate that Service Bus dead-lettered; a replay finds it
 	reason, verdict string
 }
 
@@ -132,8 +132,8 @@ type failureSeen struct {
 }
 
 // maxBulkReplays limits the bulk replays, so that the simulation can finish. A workflow that always fails stays safe
-// to replay, so unlimited replays would give its type traffic for ever. With traffic and an open circuit breaker, it
-// would then take 24 hours until that type's lost tasks are listed as overdue.
+// to replay, so without a limit its task type would get new messages for ever. While a type gets messages and its
+// circuit breaker is open, its lost tasks are listed as overdue only after 24 hours.
 const maxBulkReplays = 12
 
 // round lets the operator inspect and handle every task once. It reports whether any task is unfinished.

@@ -68,7 +68,8 @@ func TestProjectRepair_LeftoverOfTheOriginalIsAlreadyDone(t *testing.T) {
 	}
 }
 
-// A rejected repair can be repaired again, back to the original's entity and key (receipt/R13).
+// An operator repairs an event by giving it another entity or key, and the projection rejects the repaired event too.
+// A further repair can then restore the original entity and key (receipt/R13).
 func TestProjectRepair_RejectedOneCanReturnToTheOriginal(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		states := w.project("worker-1", postings)
@@ -87,7 +88,8 @@ func TestProjectRepair_RejectedOneCanReturnToTheOriginal(t *testing.T) {
 	})
 }
 
-// A rejected repair can be repaired again, even if another event has taken its key (receipt/R13).
+// An operator repairs an event by giving it another key, and the projection rejects the repaired event too. It can be
+// repaired again, even if the repair of a different event has used its key meanwhile (receipt/R13).
 func TestProjectRepair_AnotherEventTakesItsPlace(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		service := w.libraryWorker("worker-1", oneeffect.Config{})

@@ -137,9 +137,9 @@ func (s *simulation) observeStranded(r taskReport) {
 	if t == nil || !s.recovered.Load() || !slices.ContainsFunc(t.Program, func(i instruction) bool { return i.Patch }) || s.plan.typeOf(r.id).Versioned {
 		return // Versioned task types are exempt: they rename a step without Patched, so their tasks may have to wait.
 	}
-	// The time limit below runs only while the task needs a different handler version. It does not apply to a
-	// workflow with nothing left to run: the operator replays that only once, possibly before all workers have the
-	// new code.
+	// Restart the time limit that is checked below, unless the task needs a different handler version. Also
+	// restart it for a workflow with nothing left to run. The operator replays such a workflow only once, possibly
+	// before all workers have the new code.
 	if r.waiting != "handler-changed" && r.reason != "HandlerChanged" || s.ended(r) || w.stranded[r.id].at.IsZero() {
 		w.stranded[r.id] = r
 	}

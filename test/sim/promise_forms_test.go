@@ -64,7 +64,9 @@ func (c *choice) sameSteps() {
 	for _, form := range allForms {
 		declared, item := &taskType{Form: form, Steps: steps, Own: true}, 0
 		switch form {
-		case conditionalLists: // only the last step gets a compensation, which can never run
+		// Give only the last step a compensation. No later step can fail, so it never runs, and the result equals
+		// that of the other forms.
+		case conditionalLists:
 			declared.Undo, declared.SkipsBefore = append(make([]vendorStep, len(steps)-1), refundStep), c.IntN(len(steps)+1)
 		case workflows:
 			declared.Steps, item = nil, troubled

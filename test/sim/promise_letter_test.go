@@ -115,8 +115,8 @@ func (s *simulation) messageDeleted(task string) bool {
 		}
 	}
 	s.keepEvents()
-	// Find the delivery of the message to the claim's last holder. After retries in place, that delivery can be much
-	// older than the last acquisition.
+	// Find the delivery of the message to the claim's last holder. That delivery can be much older than the last
+	// acquisition, because a worker may keep a message locked and acquire the claim again for each retry.
 	var since uint64
 	for _, e := range s.h.events[:acquired.seq] {
 		if e.Kind == "delivered" && e.CorrelationID == task && e.Client == pod(acquired.Owner) {

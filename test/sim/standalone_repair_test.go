@@ -175,7 +175,8 @@ func TestStandaloneRepair_TakesACorrectedResend(t *testing.T) {
 		if _, err := conflict.Replay(deadletter.ReplayOptions{}); err == nil || !strings.Contains(err.Error(), "--new-key") {
 			t.Errorf("a plain replay: %v", err)
 		}
-		// This resubmit runs nothing, because the dead letter of a conflict names no failed run to reopen.
+		// Resubmitting this dead letter causes no call. It was dead-lettered for a payload conflict, so it names no
+		// failed run that a resubmit could reopen.
 		w.produce(ordersQueue, portalCopy(conflict, conflict.Body))
 		w.drain(ordersQueue)
 		w.wantLedger("/customers", 1, 0)

@@ -162,16 +162,18 @@ func TestStandalone_RetriesInPlace(t *testing.T) {
 			w.drain(s)
 			w.wantLedger("/customers", 2, 1)
 			w.wantCount(0, name+": a send", sentByWorker)
-			// Without a retry queue, a waiting message is released before its idle link is replaced (servicebus/S15).
+			// Without a retry queue, the worker keeps the message locked while the task waits. It releases the
+			// message before it replaces the idle AMQP link, because closing the link would raise the delivery count
+			// (servicebus/S15).
 			releases := 0
 			for _, e := range w.hub.Events(0) {
 				if s == billing && e.Kind == "settled" && e.Disposition == "released" {
 					releases++
 				}
 			}
-			// The worker releases the message once, and again for each of the link's 8 credits that brings it back.
-			// Between two receive calls, the SDK may also release it once for each remaining credit, which adds up
-			// to 8+7+...+1.
+			// The upper limit has three parts. The worker releases the message once. The link's 8 AMQP credits can
+			// each bring it back, which adds 8 releases. Between two receive calls, the SDK may also release it once
+			// for each remaining credit, which adds 8+7+...+1.
 			if releases > 1+8+8*9/2 {
 				t.Errorf("%s: %d releases", name, releases)
 			}

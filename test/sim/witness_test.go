@@ -203,8 +203,8 @@ func (w *witness) committed(container string, versions []cosmosemulator.Version)
 					w.decodeErrors = append(w.decodeErrors, err.Error())
 				}
 			}
-			// If a second claim is created for a task, claimIDs still names the first. The create may be only a killed
-			// worker's delayed write.
+			// If a task gets a second claim, claimIDs switches to it only at its second write. Its creation alone may
+			// be a killed worker's delayed write, which leaves a claim that no process uses.
 			if task := seen.doc.task(); w.claimIDs[task] == "" || w.created[v.ID] && !seen.doc.awaitsMessage() {
 				w.claimIDs[task] = v.ID
 			}
@@ -287,7 +287,8 @@ func (w *witness) called(c call) (ended, refused func()) {
 }
 
 // task returns the id of the claim's task. In standalone mode, a simulated task's id is its message's key. For any
-// other claim it is the claim's own id. That includes twins, which share a key.
+// other claim it is the claim's own id. The tasks of the feature "twins" also use the claim's id, because several of
+// them share a key.
 func (d *document) task() string {
 	if d.Origin == nil || d.Origin.Consumer != message.Tasks || d.TaskType == twinType {
 		return d.ID

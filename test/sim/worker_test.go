@@ -55,7 +55,8 @@ func (s *simulation) startWorker(r *running) {
 	r.stop = s.run(publicWorker{worker, transport, setup.override}, nil)
 }
 
-// pausePoll is longer than the default -pause-poll, with which polling would be most of a simulation's cost.
+// pausePoll is how often the workers poll for paused task types. With the shorter default of -pause-poll, that
+// polling would be most of a simulation's cost.
 const pausePoll = 20 * time.Second
 
 type publicWorker struct {

@@ -94,7 +94,8 @@ func (r *workflowRecord) checkRequests() {
 		what := fmt.Sprintf("%s calls %s after %v", r.id, request.step, seen)
 		for n, outcome := range seen {
 			i := r.program[n]
-			// A step behind Patched that was skipped may still run in a replay, if the step after it was not applied.
+			// A request may list a step that is guarded by Patched as skipped, although the step has an effect in the
+			// end. A later replay can still run the step, if the step after it was not applied.
 			open := i.Patch && !undoes && k < len(r.requests)-1
 			r.expect(checkTrail, i.Patch || n >= len(r.trail) || outcome == r.trail[n], "%s, but an earlier run saw %v", what, r.trail)
 			switch {

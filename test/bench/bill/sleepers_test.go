@@ -30,7 +30,8 @@ func measureSleepers(t *testing.T, table *measure.Table) {
 		for _, kind := range []string{"a sleeping workflow", "a scheduled task"} {
 			scheduled := kind == "a scheduled task"
 			first, later := priceWaiting(t, orchestrators, scheduled)
-			// These costs must be zero. That is checked here, because recorded.json cannot hold a zero.
+			// A task that is not due must cost nothing, except for the reconciler's first check of a sleeping
+			// workflow. That is checked here, because recorded.json cannot hold a limit of zero.
 			if later > 0 || scheduled && first > 0 {
 				t.Errorf("%s: %d orchestrators spend %.1f and then %.1f RU on %d that are not due", kind, orchestrators, first, later, sleepers)
 			}

@@ -1,5 +1,6 @@
-// Command outbox uses package outbox of the version that it is built against. With the arguments
-// ENDPOINT OPTIONS, it relays. With message ids after them, it commits those and cannot send them.
+// Command outbox uses package outbox of the version that it is built against. With the arguments ENDPOINT OPTIONS, it
+// runs the outbox relay. If message ids follow, it instead commits one message for each id. Its connection to Service
+// Bus is then disabled, so the messages stay in the outbox.
 package main
 
 import (

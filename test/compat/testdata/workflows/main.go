@@ -1,5 +1,5 @@
-// Command workflows is built against 5082a43 and against the checkout, so it may use only
-// the API of that release.
+// Command workflows is built against both release 0.3.0 (commit 5082a43) and the current code, so it may use only the
+// API of release 0.3.0.
 package main
 
 import (
@@ -48,7 +48,8 @@ func flow(wf *oneeffect.Workflow[order]) (string, error) {
 		return "", err
 	}
 	wf.Compensate("release", oneeffect.AtMostOnce(), undo("release", ""))
-	// PATCH stands for a deployment that adds the branch to the code of every task.
+	// Setting the environment variable PATCH simulates deploying a new version of this function, which adds the step
+	// "gift" for every task.
 	if (wf.Payload.Patch || os.Getenv("PATCH") != "") && wf.Patched("gift") {
 		if _, err := oneeffect.RunStep(wf, "gift", oneeffect.AtMostOnce(), post("gift", "")); err != nil {
 			return "", err
