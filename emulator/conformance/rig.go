@@ -78,7 +78,7 @@ func connectionString(keyName string) string {
 }
 
 // cosmosRig configures the account as azcosmos's tests expect the official emulator to be. It has strong consistency,
-// and port 8903 serves Azure's compute gateway, which accepts any item ID. The tests share caches that are keyed by
+// and port 8903 emulates Azure's compute gateway, which accepts any item ID. The tests share caches that are keyed by
 // endpoint, so each test runs in its own process with a new account.
 func (p plan) cosmosRig() rig {
 	return rig{

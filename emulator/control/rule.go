@@ -124,8 +124,8 @@ type Rule struct {
 // Match selects the operations that a rule affects. An empty field matches anything.
 //
 // The fields are compared with those of [Op]. For a downstream, Client is the first word of the User-Agent. For a
-// batch, Key is that of its first element. Service Bus management operations, whose names start with "admin-", have no
-// Key or Body. The Body of a peek is {"from-sequence-number": N}.
+// batch, Key is that of its first element. The operations of the Service Bus administration client, whose names start
+// with "admin-", have no Key or Body. The Body of a peek is {"from-sequence-number": N}.
 type Match struct {
 	Service   string `json:"service,omitempty"`
 	Operation string `json:"operation,omitempty"`

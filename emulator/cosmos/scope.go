@@ -29,8 +29,8 @@ const indexAt = 64
 // The caller holds the store's lock, but may read the result after releasing it.
 func (c *container) scope(key partitionKey, now clock, demanded []bound) items {
 	demanded = slices.DeleteFunc(demanded, func(b bound) bool {
-		// With the indexing mode "consistent", id and _ts are always indexed: see "Indexing policies in Azure Cosmos
-		// DB".
+		// With the indexing mode "consistent", id and _ts are always indexed: see
+		// "Indexing policies in Azure Cosmos DB".
 		always := !c.settings.unindexed && len(b.path) == 1 && (b.path[0] == "id" || b.path[0] == "_ts")
 		return !always && !c.settings.indexes(b.path)
 	})

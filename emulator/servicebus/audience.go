@@ -74,8 +74,8 @@ func (a *audience) leave(l *amqp.Link) {
 }
 
 // settle waits until the links of every changed entity are detached, or ctx is done. The management API calls it before
-// it responds to an update. Otherwise a client that has the response could still receive on an old link, just before
-// that link is detached.
+// it responds to a PUT or DELETE. Otherwise a client that has the response could still receive on an old link, just
+// before that link is detached.
 func (a *audience) settle(ctx context.Context) {
 	var ending []*group
 	a.mu.Lock()

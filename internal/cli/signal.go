@@ -86,8 +86,8 @@ func (t *target) signalTask(ctx context.Context, to standalone.Address, request 
 		return err
 	}
 	defer done()
-	// No claim has this key and message type. But a task that started before the workers were given -type-from has its
-	// claim under another message type, so search for that task too.
+	// If no claim has this key and message type, search for a task that started before the workers were given
+	// -type-from. Its claim is under another message type.
 	if noClaim != nil && !early {
 		if started, err := op.HasStarted(ctx, to); err != nil {
 			return t.explain(err)

@@ -19,7 +19,7 @@ type Settlement struct {
 	InPlace             bool            // ScheduleRetry: keep the message locked and call the handler again
 	Claim               string          // DeadLetter: the id of the task's claim; if set, stored on the message
 	Failed              FailedRun       // DeadLetter: the run that failed; if set, it is stored on the message
-	Receipts            string          // DeadLetter: if set, stored on the message as PropertyReceipts; see ReceiptsWith
+	Receipts            string          // DeadLetter: identifies a rejected event's receipts; if set, stored as PropertyReceipts
 	Run                 int             // DeadLetter: if set, replaces the run that the message requests
 	Type, Key           string          // DeadLetter: the task's type and key; if set, stored on a message that has no claim
 	Reason              string          // DeadLetter: a reason code

@@ -58,8 +58,8 @@ type Execution struct {
 	History     []Note         `json:"history"`
 	Unknown     jsontext.Value `json:",embed"`
 
-	// Digits distinguishes payloads that differ only in the last digits of long numbers. The fingerprint in Request
-	// cannot, because it rounds numbers. See message.Digits.
+	// Digits distinguishes payloads that differ only in the last digits of long decimals. The fingerprint in Request
+	// cannot, because it rounds such decimals. See message.Digits.
 	Digits string    `json:"digits,omitzero"`
 	RunAt  time.Time `json:"runAt,omitzero"`  // the earliest time at which the task may start
 	NewKey bool      `json:"newKey,omitzero"` // this run uses a new idempotency key

@@ -50,7 +50,7 @@ func (o *Orchestrator) joinWithoutRead(ctx context.Context, id string, child exe
 // conclude gives a parent the status that its children imply.
 func (o *Orchestrator) conclude(ctx context.Context, current execution.Stored) error {
 	if current.ETag == "" {
-		return nil // the caller's write cannot have changed the status that the children imply
+		return nil // the zero value means that the caller's write cannot have changed the parent's status
 	}
 	return o.updateParent(ctx, current, current.Execution.ExecutionID, func(e execution.Execution, now time.Time) (execution.Change, execution.Decision, error) {
 		change, d := execution.Conclude(e, now)
