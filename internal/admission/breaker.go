@@ -218,8 +218,8 @@ func trialInterval(outage time.Duration, repeatable bool) time.Duration {
 }
 
 // excuses reports whether a failure of the given class is blamed on an outage, so that it does not count against the
-// task's limit of tries. Failures of a single task do not open the breaker. But after enough consecutive failures, a
-// 502, 503 or 504 still counts as an outage, because no other call has succeeded in between.
+// task's limit of tries. Gateway errors (502, 503 or 504) of a single task do not open the breaker. But after enough
+// consecutive failures they still count as an outage, because no other call has succeeded in between.
 func (b *breaker) excuses(class message.FailureClass) bool {
 	return b.open() || class == message.FailureUnauthorized || class == message.FailureUnavailable && b.failures >= threshold
 }

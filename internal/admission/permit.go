@@ -34,7 +34,7 @@ type permit struct {
 	inPlace    bool            // the task's retries wait in this process, with the message locked
 	releasable bool            // despite inPlace, the message may be released to another worker
 	offerable  bool            // the message may be released for another worker to test the downstream, even if that may fail
-	wakeHeld   <-chan struct{} // closed to wake this task if it waits for a circuit breaker; see taskType.wakeWaiting
+	wakeHeld   <-chan struct{} // closed by the first taskType.wakeWaiting after this task arrived; ends its wait for a breaker
 
 	requests int       // how many downstream requests this delivery has made
 	unused   time.Time // the end of the rate-limit interval that the task has reserved but not used yet

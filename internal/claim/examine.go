@@ -75,9 +75,9 @@ func Examine(current *Claim, age time.Duration, e Execution, owner string, p Pol
 	next.Status, next.Failure = StatusFailed, &failure
 	next.enterRun(max(e.Run, old.Run))
 	if next.Workflow != nil {
-		// The orchestrator writes this failure, so no worker has reported it yet. Therefore no message of the
-		// workflow may be dropped as superseded (claim/C18). With an empty Carrier, Claim.Superseded returns false
-		// for every message.
+		// The orchestrator or an operator writes this failure, so no worker has reported it yet. Therefore no message
+		// of the workflow may be dropped as superseded (claim/C18). With an empty Carrier, Claim.Superseded returns
+		// false for every message.
 		next.Edit().Carrier = ""
 	}
 	return next, FoundFailed, true

@@ -68,7 +68,7 @@ func (r *receiveLoop) stopReceiving(work context.Context) {
 // withdrawCredit makes sure that the current link delivers nothing more. late holds the messages that were received but
 // not yet dispatched. withdrawCredit returns the messages that the caller must still dispatch: any that were in
 // transit, and those in late. If the receiver gives messages back by an AMQP release, withdrawCredit dispatches those
-// in late itself.
+// in late itself, and returns only those that were in transit.
 func (r *receiveLoop) withdrawCredit(work context.Context, late []*azservicebus.ReceivedMessage) []*azservicebus.ReceivedMessage {
 	defer r.link.setDrained()
 	if r.releases() {

@@ -11,8 +11,8 @@ type TaskType struct {
 	At     time.Time `json:"at,omitzero"`
 
 	Breakers []Breaker `json:"breakers,omitempty"`
-	// Expiries is set for a paused type. A waiting task has three time limits: its key window, its message's time to
-	// live, and its notAfter. An entry gives the earliest time at which any task reaches one of them.
+	// Expiries is set for a paused type. A waiting task has up to three time limits: its key window, its message's time
+	// to live, and its notAfter. Each entry gives the earliest time at which a task reaches that entry's limit.
 	Expiries []Expiry `json:"expiries,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 }

@@ -94,8 +94,8 @@ func (w *Worker) requireFormat(ctx context.Context, required int, feature string
 	return err
 }
 
-// briefWait is a threshold for heldBack. If a task has waited longer than this for the rate limit, heldBack checks
-// whether it was cancelled meanwhile. That check costs a write to the claim.
+// briefWait is a threshold for heldBack. If an idempotent step has waited longer than this for the rate limit that all
+// workers share, heldBack checks whether its task was cancelled meanwhile. That check costs a write to the claim.
 const briefWait = 250 * time.Millisecond
 
 // heldBack waits for the rate limit, and reports whether the request must be skipped.

@@ -91,8 +91,8 @@ func (c *choice) edits() {
 		for _, slot := range slots {
 			c.disturbStage(slot, at-second)
 		}
-		// Drop the response to a commit. Skip the process's first transactional batch, which is not a commit: it only
-		// reads the partition's counter of ordered commits.
+		// Drop the response to a commit. Skip the first transactional batch that the rule matches, which is not a
+		// commit: it only reads the partition's counter of ordered commits.
 		batch := control.Match{Service: "cosmos", Operation: "batch"}
 		c.add(step{At: at - second, For: 40 * second, Kind: losesRequest, Target: oneOf(c, slots...), Rule: &control.Rule{Match: batch, Do: "drop", When: "after", Nth: 2 + c.IntN(4)}})
 		c.add(step{At: at + c.time(0, 3*second), For: c.time(second, 30*second), Kind: throttlesAuthor, Target: oneOf(c, slots...), Rule: oneOf(c,

@@ -88,8 +88,8 @@ func TestProjectRepair_RejectedOneCanReturnToTheOriginal(t *testing.T) {
 	})
 }
 
-// An operator repairs an event by giving it another key, and the projection rejects the repaired event too. It can be
-// repaired again, even if the repair of a different event has used its key meanwhile (receipt/R13).
+// An operator repairs rejected events by giving each the key of another rejected event. An event whose key was taken in
+// this way can still be repaired, and each event is applied exactly once (receipt/R13).
 func TestProjectRepair_AnotherEventTakesItsPlace(t *testing.T) {
 	inStandaloneWorld(t, func(t *testing.T, w *world) {
 		service := w.libraryWorker("worker-1", oneeffect.Config{})
