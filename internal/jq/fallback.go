@@ -49,8 +49,8 @@ func (e *Expr) newProgram(meterErr error) (*program, error) {
 	requirePaths(query, e.requires)
 	chargeOperands(query)
 	p = &program{fallback: meterErr}
-	charge := p.guard(formatCost(operandFactor), func(v Value, _ []Value) Value { return v })
-	if p.code, err = gojq.Compile(query, withRequired, gojq.WithFunction(chargeFunc, 0, 0, charge)); err != nil {
+	charge := p.guard(operandCost, func(v Value, _ []Value) Value { return v })
+	if p.code, err = gojq.Compile(query, withRequired, gojq.WithFunction(chargeFunc, 0, 1, charge)); err != nil {
 		return nil, meterErr
 	}
 	return p, nil
@@ -166,6 +166,17 @@ const (
 	operandFactor = 8
 )
 
+// operandCost is the cost of chargeFunc. Its optional argument is the number of objects that an assignment may create
+// along its path.
+func operandCost(p *program, v Value, args []Value) cost {
+	c := formatCost(operandFactor)(p, v, nil)
+	for _, argument := range args {
+		objects, _ := argument.(int)
+		c = c.plus(cost{memory: objects * objectBytes})
+	}
+	return c
+}
+
 // chargeOperands rewrites a simple query so that each value passes through chargeFunc before a builtin, an
 // operator or a format receives it. So the meter stops a chain of operations that each double their input.
 // Paths and constructors are free: they share their values, and the operation that expands those pays for them.
@@ -199,7 +210,10 @@ func chargeOperands(query *gojq.Query) {
 		switch {
 		case !computes(q):
 		case slices.Contains(assignments, q.Op): // the left side is a path into the input
-			*q = *pipe(charge, &gojq.Query{Left: q.Left, Op: q.Op, Right: pipe(q.Right, charge)})
+			steps := 0
+			visit(reflect.ValueOf(q.Left), func(*gojq.Index) { steps++ })
+			chargePath, _ := gojq.Parse(fmt.Sprintf("%s(%d)", chargeFunc, steps)) // cannot fail: the call is valid jq
+			*q = *pipe(chargePath, &gojq.Query{Left: q.Left, Op: q.Op, Right: pipe(q.Right, charge)})
 		default:
 			q.Left, q.Right = pipe(q.Left, charge), pipe(q.Right, charge)
 		}

@@ -99,3 +99,13 @@ func TestFallback_IsReportedOnceAnExpressionUsesIt(t *testing.T) {
 		t.Errorf("after compiling for the fallback: %v", err)
 	}
 }
+
+func TestFallback_ChargesForTheObjectsAlongAnAssignedPath(t *testing.T) {
+	e := mustCompile(t, `.items | map(`+strings.Repeat(".a", 100)+` = 1) | length`)
+	if got, err := inFallback(t, e, rows(100, `{"n":%d}`)); err != nil || string(Encode(got)) != "100" {
+		t.Errorf("a short list: %s, %v", Encode(got), err)
+	}
+	if _, err := inFallback(t, e, rows(3000, `{"n":%d}`)); !errors.Is(err, ErrInternal) { // its objects take 100 MB
+		t.Errorf("a long list: error %v, want ErrInternal", err)
+	}
+}
