@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"oneeffect"
+	"oneeffect/emulator/control"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 )
@@ -25,6 +26,7 @@ const checkTwins = "TWINS"
 const (
 	sendsTwin   = "a message comes again with another Subject"
 	signalsTwin = "a signal is sent to several tasks with one key"
+	signalsOne  = "a signal is sent before -type-from, and repeated afterwards"
 )
 
 // twinType is the task type of the feature "twins". Each of twinSubjects selects its handler. Once -type-from is set,
@@ -46,6 +48,7 @@ type twinsPlan struct{ Programs map[string]twinProgram }
 type twinRequest struct {
 	key, value string
 	from, to   time.Time
+	toAll      bool // the request named the type that all twins have with -type-from
 	err        error
 }
 
@@ -59,7 +62,7 @@ func init() {
 		// With sessions or without a retry queue, a waiting workflow keeps its message locked. The workflows of this
 		// feature would then keep other tasks from running.
 		name: twins, chance: 0.7, steady: true, requires: []string{workerSignals, adoptsTypeFrom}, excludes: []string{sessions, noRetryQueue},
-		taskless: true, stage: stageFaults, checks: []string{checkTwins}, counts: []string{sendsTwin, signalsTwin},
+		taskless: true, stage: stageFaults, checks: []string{checkTwins}, counts: []string{sendsTwin, signalsTwin, signalsOne},
 		generate: (*choice).planTwins,
 		worker: func(s *simulation, w *workerSetup) {
 			w.register = append(w.register, func(worker *oneeffect.Worker) { oneeffect.HandleWorkflow(worker, twinType, s.runTwin) })
@@ -72,6 +75,7 @@ func init() {
 				}
 			}),
 			signalsTwin: inBackground((*simulation).signalTwins),
+			signalsOne:  inBackground((*simulation).signalFirstTwin),
 		},
 		check: (*simulation).checkTwins,
 	})
@@ -88,9 +92,10 @@ func (c *choice) planTwins() {
 			programs[standalone.ClaimID(message.Tasks, c.plan.typeOfSubject(subject), c.plan.keyOf(name))] = twinProgram{oneOf(c, 0, together, together, later()), c.IntN(3)}
 			c.add(step{Kind: sendsTwin, Target: name, N: i})
 		}
-		if c.oneIn(3) {
+		if c.oneIn(2) {
 			c.add(step{At: oneOf(c, together, later()), Kind: sendsTwin, Target: name, N: 2})
 		}
+		c.add(step{At: adopted - 20*second, Kind: signalsOne, Target: name})
 		for i := range 4 {
 			at := later()
 			c.add(step{At: at, Kind: signalsTwin, Target: name, N: i})
@@ -102,8 +107,8 @@ func (c *choice) planTwins() {
 
 func (s *simulation) runTwin(wf *oneeffect.Workflow[struct{ For string }]) (int, error) {
 	program, former := planned[twinsPlan](s.plan).Programs[wf.ID]
-	if !former {
-		program.Waits = 1
+	if !former { // the task has the present id; two in three finish at once, before the former ones
+		program.Waits = int(wf.Payload.For[len(wf.Payload.For)-1]) % 3 / 2
 	}
 	wf.Sleep("first", program.Sleep)
 	for range program.Waits {
@@ -115,14 +120,29 @@ func (s *simulation) runTwin(wf *oneeffect.Workflow[struct{ For string }]) (int,
 }
 
 func (s *simulation) signalTwins(st step) {
+	if stateOf[typeFrom](s).adopted.Load() {
+		s.signalTwin(st, twinType+"/")
+	}
+}
+
+// signalFirstTwin signals the first twin by its own type, if it is waiting.
+func (s *simulation) signalFirstTwin(st step) {
+	messageType := s.plan.typeOfSubject(twinSubjects[0])
+	c := s.h.claim(standalone.ClaimID(message.Tasks, messageType, s.plan.keyOf(st.Target)))
+	if c != nil && c.doc != nil && c.doc.Workflow.Message.ID != "" && !stateOf[typeFrom](s).adopted.Load() {
+		s.signalTwin(st, messageType)
+	}
+}
+
+func (s *simulation) signalTwin(st step, messageType string) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
 	worker := s.signaller(st.N%2 == 0)
-	if worker == nil || !stateOf[typeFrom](s).adopted.Load() {
+	if worker == nil {
 		return
 	}
-	r := twinRequest{key: s.plan.keyOf(st.Target), value: fmt.Sprint(st.Target, "-", st.N), from: time.Now()}
-	r.err = worker.Signal(ctx, oneeffect.Signal{Key: r.key, MessageType: twinType + "/", Name: "go", Value: r.value, IdempotencyKey: r.value})
+	r := twinRequest{key: s.plan.keyOf(st.Target), value: fmt.Sprint(st.Target, "-", st.N), from: time.Now(), toAll: st.Kind == signalsTwin}
+	r.err = worker.Signal(ctx, oneeffect.Signal{Key: r.key, MessageType: messageType, Name: "go", Value: r.value, IdempotencyKey: r.value})
 	r.to = time.Now()
 	s.note(st.Kind, st.Target, fmt.Sprint(r.value, " ", r.err), 0)
 	s.count(st.Kind)
@@ -138,11 +158,12 @@ type twinState struct {
 	kept      bool     // a placeholder still has the signal at the end
 	ranLater  bool     // a worker acquired one of the claims after the request
 	running   bool     // a task with the signal's type and key was in progress throughout the request
+	stranded  bool     // a task is still unfinished at the end, although a resend has completed
 }
 
 func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
 	present := standalone.ClaimID(message.Tasks, twinType+"/", r.key)
-	last, running := map[string]*document{}, map[string]bool{}
+	last, running, waited := map[string]*document{}, map[string]bool{}, map[string]bool{}
 	for _, c := range s.h.commits {
 		for _, v := range c.versions {
 			old := last[v.id]
@@ -161,12 +182,15 @@ func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
 			state.ranLater = state.ranLater || c.at.After(r.to) && old != nil && v.doc.held() && v.doc.Fence > old.Fence
 			if !c.at.After(r.to) {
 				running[v.id] = v.doc.Status == "IN_PROGRESS" && (running[v.id] || c.at.Before(r.from))
+				waited[v.id] = waited[v.id] || v.doc.Workflow.Message.ID != "" && c.at.Before(r.from)
 			}
 		}
 	}
-	_, replaced := running[present] // a task with the present id replaces the former ones
+	// A completed task with the present id replaces a sleeping duplicate, which then reads no signal.
+	_, replaced := running[present]
 	for id, is := range running {
-		state.running = state.running || is && (id == present || !replaced)
+		state.running = state.running || is && (id == present || !replaced || waited[id])
+		state.stranded = state.stranded || last[id].Status == "IN_PROGRESS" && last[id].Released && last[present] != nil && last[present].Status == "COMPLETED"
 	}
 	state.kept = last[present].awaitsMessage() && last[present].hasSignal(r.value)
 	return state
@@ -177,12 +201,16 @@ func (d *document) hasSignal(value string) bool {
 }
 
 func (s *simulation) checkTwins() {
+	lostMessage := s.plan.has(recreatedQueue) || slices.ContainsFunc(s.h.events, func(e control.Event) bool {
+		return e.CorrelationID == twinType && e.Kind == "dead-lettered" // the operator does not replay twins
+	})
 	for _, r := range stateOf[twinRequests](s).all {
 		state := s.twinStateOf(r)
 		s.expect(checkTwins, len(state.receivers) <= 1, "%s has reached the tasks %v", r.value, state.receivers)
+		s.expect(checkTwins, !state.stranded || lostMessage, "a task with the key %s never finishes", r.key)
 		if r.err == nil {
 			s.expect(checkTwins, len(state.receivers) > 0 || state.kept && !state.ranLater, "%s was accepted, but has reached no task", r.value)
-		} else if errors.Is(r.err, oneeffect.ErrSignalRejected) {
+		} else if r.toAll && errors.Is(r.err, oneeffect.ErrSignalRejected) {
 			s.expect(checkTwins, !state.running, "%s was rejected, although a task with its key was running: %v", r.value, r.err)
 		}
 	}
