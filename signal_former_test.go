@@ -10,6 +10,7 @@ import (
 
 	"oneeffect"
 	"oneeffect/emulator/control"
+	"oneeffect/internal/claim"
 	"oneeffect/internal/registry"
 	"oneeffect/internal/standalone"
 )
@@ -17,10 +18,12 @@ import (
 // startUnrecorded starts a task whose message has the Subject "order 7", which is its message type. It also makes
 // Cosmos DB reject the document in which workers record the message types that they have seen. A signal's sender
 // therefore does not know the type, and cannot compute the claim's id.
-func (r *renewals) startUnrecorded(body string) { r.startWithSubject("order 7", body) }
+func (r *renewals) startUnrecorded(body string) {
+	r.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Key: "~scopes"}, Do: "answer", Status: 403})
+	r.startWithSubject("order 7", body)
+}
 
 func (r *renewals) startWithSubject(subject, body string) {
-	r.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "create", Key: "~scopes"}, Do: "answer", Status: 403})
 	sender, err := r.bus.NewSender("in", nil)
 	r.Must(err)
 	r.Must(sender.SendMessage(r.Context(), &azservicebus.Message{MessageID: new("7"), Subject: &subject, Body: []byte(body)}, nil))
@@ -102,7 +105,7 @@ func (r *renewals) startTwins(first, second time.Duration) {
 		return reason, nil
 	}
 	r.deploy("t", "")
-	r.startWithSubject("order 7", fmt.Sprintf(`{"month":%d}`, first/time.Minute))
+	r.startUnrecorded(fmt.Sprintf(`{"month":%d}`, first/time.Minute))
 	r.startWithSubject("order 7 again", fmt.Sprintf(`{"month":%d}`, second/time.Minute))
 }
 
@@ -152,13 +155,108 @@ func TestSignal_RepeatReachesNoSecondTaskWithTheKey(t *testing.T) {
 
 func TestSignal_ByClaimIDDoesNotOvertakeOneByKey(t *testing.T) {
 	withRenewals(t, func(r *renewals) {
-		r.startTwins(10*time.Minute, 20*time.Minute)
+		r.workflow = func(wf *oneeffect.Workflow[renewal]) (string, error) {
+			wf.Sleep("trial", 10*time.Minute)
+			return oneeffect.WaitForSignal[string](wf, "cancel", time.Hour)
+		}
+		r.deploy("t", "")
+		r.startWithSubject("order 7", `{}`)
 		r.Must(r.deploy("t", `"t"`).Signal(r.Context(), signalOf("cancel", "e1")))
-		time.Sleep(2 * time.Second)
 		operator := &standalone.Operator{Source: standalone.Source{Queue: "in"}, Claims: r.OpenCosmos("taskctl").Claims(), Timeout: time.Minute}
 		_, err := operator.Signal(r.Context(), r.claim("order 7").ID, standalone.SignalRequest{Name: "cancel", Value: []byte(`"later"`)})
 		r.Must(err)
 		time.Sleep(10 * time.Minute)
 		r.expect("order 7", " = too dear")
+	})
+}
+
+// awaitCancel sets a workflow that waits for a signal, and then sleeps. The task with the id failing fails instead.
+func (r *renewals) awaitCancel(failing string) {
+	r.workflow = func(wf *oneeffect.Workflow[renewal]) (string, error) {
+		if wf.ID == failing {
+			return "", errors.New("a second order")
+		}
+		reason, _ := oneeffect.WaitForSignal[string](wf, "cancel", time.Hour)
+		wf.Sleep("notice", time.Minute)
+		return reason, nil
+	}
+}
+
+func TestSignal_FailedResendDoesNotHideTheFormerTask(t *testing.T) {
+	for typeFrom, present := range map[string]string{"none": "", `"t"`: "t"} {
+		withRenewals(t, func(r *renewals) {
+			r.awaitCancel(standalone.ClaimID("in", present, "7"))
+			r.deploy("t", "")
+			r.startUnrecorded(`{}`)
+			w := r.deploy("t", typeFrom)
+			r.startWithSubject("resend", `{}`)
+			r.Must(w.Signal(r.Context(), signalOf("cancel", "e1")))
+			time.Sleep(2 * time.Minute)
+			if former, resend := r.claim("order 7"), r.claim(present); former.Result == nil || former.Result.Ref != "too dear" || resend.Status != claim.StatusFailed {
+				r.t.Errorf("the former task has the result %v, and the resend is %s", former.Result, resend.Status)
+			}
+		})
+	}
+}
+
+// After a resend has completed, the former task either reads its signal or is cancelled (worker/W8).
+func TestSignal_FormerTaskIsNotStrandedByACompletedResend(t *testing.T) {
+	for signalled, want := range map[bool]claim.Status{true: claim.StatusCompleted, false: claim.StatusCancelled} {
+		withRenewals(t, func(r *renewals) {
+			r.awaitCancel("")
+			r.deploy("t", "")
+			r.startUnrecorded(`{}`)
+			w := r.deploy("t", "none")
+			r.startWithSubject("resend", `{}`)
+			r.Must(w.Signal(r.Context(), signalOf("cancel", "e1")))
+			time.Sleep(2 * time.Minute)
+			r.expect("", " = too dear")
+			if signalled {
+				r.Must(w.Signal(r.Context(), signalOf("cancel", "e2")))
+			}
+			time.Sleep(time.Hour)
+			if c := r.claim("order 7"); c.Status != want || len(c.Unconsumed()) > 0 {
+				r.t.Errorf("signalled %t: the former task is %s, with the signals %v", signalled, c.Status, c.Signals)
+			}
+			if err := w.Signal(r.Context(), signalOf("cancel", "e3")); !errors.Is(err, oneeffect.ErrSignalRejected) {
+				r.t.Errorf("a new signal after both tasks have finished: %v", err)
+			}
+		})
+	}
+}
+
+func TestSignal_RepeatAfterTheChangeReachesNoResend(t *testing.T) {
+	for typeFrom, present := range map[string]string{"none": "", `"t"`: "t"} {
+		withRenewals(t, func(r *renewals) {
+			r.awaitCancel("")
+			w := r.deploy("t", "")
+			r.startUnrecorded(`{}`)
+			first := signalOf("cancel", "e1")
+			first.MessageType = "order 7"
+			r.Must(w.Signal(r.Context(), first))
+			w = r.deploy("t", typeFrom)
+			r.startWithSubject("resend", `{}`)
+			r.Must(w.Signal(r.Context(), signalOf("cancel", "e1")))
+			if c := r.claim(present); len(c.Signals) > 0 {
+				r.t.Errorf("the resend got %v", c.Signals)
+			}
+		})
+	}
+}
+
+func TestSignal_PrefersTheDuplicateThatWaits(t *testing.T) {
+	withRenewals(t, func(r *renewals) {
+		r.awaitCancel("")
+		r.deploy("t", "")
+		r.startUnrecorded(`{}`)
+		r.startWithSubject("order 7 again", `{}`)
+		w := r.deploy("t", "none")
+		for _, event := range []string{"e1", "e2"} {
+			r.Must(w.Signal(r.Context(), signalOf("cancel", event)))
+			time.Sleep(time.Second)
+		}
+		time.Sleep(2 * time.Minute)
+		r.expect("order 7", " = too dear")
+		r.expect("order 7 again", " = too dear")
 	})
 }

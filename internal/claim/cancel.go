@@ -2,6 +2,7 @@ package claim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 )
@@ -41,6 +42,28 @@ func cancelled(old Claim, owner string, p Policy) Claim {
 	next := seize(old, owner, EndCancelled, p)
 	next.Status = StatusCancelled
 	return next
+}
+
+// ErrLeased means that a claim could not be superseded, because a worker may still hold it.
+var ErrLeased = errors.New("a worker holds the claim")
+
+// Supersede cancels an unfinished task whose duplicate has completed, so that it is no longer shown as waiting and
+// accepts no signals (worker/W8). A failed claim stays failed. If the task has accepted a signal, it must run to its
+// end instead: Supersede then changes nothing, and returns false.
+func (m *Manager) Supersede(ctx context.Context, id string) (superseded bool, _ error) {
+	_, err := m.update(ctx, id, func(current *Claim, age time.Duration, owner string) (Claim, bool, error) {
+		switch superseded = current == nil || current.SignalCount() == 0; {
+		case !superseded, current == nil, current.Status != StatusInProgress:
+			return Claim{}, false, nil
+		case current.leased(age, m.Policy):
+			return Claim{}, false, ErrLeased
+		}
+		return cancelled(*current, owner, m.Policy), true, nil
+	})
+	if err != nil {
+		return false, fmt.Errorf("cancel claim %s, whose duplicate has completed: %w", id, err)
+	}
+	return superseded, nil
 }
 
 // Cancel stops a task and returns its claim. A worker that holds the claim keeps its

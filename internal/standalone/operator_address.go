@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/registry"
 	"oneeffect/internal/wire"
@@ -42,24 +43,28 @@ func (o *Operator) SignalRegistered(ctx context.Context, to Address, r SignalReq
 	if !found {
 		return wire.SignalReceipt{}, cannotSignal(storable(to.Key), fmt.Errorf("no worker of consumer %q has registered a workflow: check the source, or start its worker", o.ConsumerName()))
 	}
-	return o.SignalKey(ctx, setup, to, r)
+	l := o.locate(setup, to)
+	l.thorough = true
+	return l.signal(ctx, r)
 }
 
-// HasStarted reports whether the workers have -type-from, and SignalRegistered would find a started task at an address.
+// HasStarted reports whether the workers have -type-from, and SignalRegistered would find a started task that has,
+// or may have, an address.
 func (o *Operator) HasStarted(ctx context.Context, to Address) (bool, error) {
 	setup, _ := o.WorkflowSetup()
 	if setup.TypeFrom == "" {
 		return false, nil
 	}
 	l := o.locate(setup, to)
-	if _, err := l.receiver(ctx, ""); err != nil {
-		return false, err
-	}
-	found, err := l.withKey(ctx)
+	l.thorough = true
+	err := l.survey(ctx)
 	if err == nil {
-		found, _, err = l.identify(ctx, found)
+		err = l.searchIfNeeded(ctx)
 	}
-	return len(found) > 0, err
+	if e, rejected := errors.AsType[SignalError](err); rejected && !e.Incomplete { // the address is incomplete
+		return false, nil
+	}
+	return len(l.tasks) > 0 || l.unknown, err
 }
 
 // WorkflowSetup returns the newest setup that a worker of the source has registered, extended with the handlers of
@@ -87,9 +92,13 @@ type locator struct {
 	to          Address
 	messageType string // the message type from which the workers' current settings derive the claim id
 	presentID   string
+	thorough    bool // search for running tasks even if no task was found, as an operator can afford to
 
-	present *claim.Stored    // the claim with presentID when it was last read, or nil
-	entries []claim.KeyEntry // the key index when it was last read
+	// What survey has read last.
+	present *claim.Stored    // the claim with presentID, or nil
+	entries []claim.KeyEntry // the key index
+	tasks   []Found          // the started tasks that have the address
+	unknown bool             // a further task may be running that has the address
 }
 
 func (o *Operator) locate(setup registry.Setup, to Address) *locator {
@@ -101,109 +110,100 @@ func (o *Operator) locate(setup registry.Setup, to Address) *locator {
 	return l
 }
 
-// find returns the claim that gets the signal with the given id. In order of precedence, that is:
+// find returns the claim that gets a signal. In order of precedence, that is:
 //
 //  1. the started task that already has the signal,
-//  2. the started task with the present id,
-//  3. a task with a former id,
-//  4. a placeholder, which may not be stored yet.
-func (l *locator) find(ctx context.Context, signalID string) (none claim.Stored, _ error) {
+//  2. a running task,
+//  3. a placeholder, if a task that cannot be identified may be running,
+//  4. a stopped task, which will reject the signal,
+//  5. a placeholder, which may not be stored yet.
+func (l *locator) find(ctx context.Context, s journal.Signal) (none claim.Stored, _ error) {
 	if strings.TrimSpace(l.to.Key) == "" {
 		return none, l.reject("the key is empty: pass the key of the task's message")
 	}
-	switch receiver, err := l.receiver(ctx, signalID); {
-	case err != nil:
-		return none, err
-	case receiver != nil:
-		return *receiver, nil
-	case l.presentStarted():
-		return *l.present, nil
-	case l.present == nil && l.messageType == "" && l.setup.TypeFrom != NoType:
-		return none, l.reject("its message type is required: pass it or, if the messages have none, run the workers with -type-from none")
-	}
-	found, err := l.withKey(ctx)
-	if err != nil {
+	if err := l.survey(ctx); err != nil {
 		return none, err
 	}
-	switch key, err := l.fullKey(ctx, found); {
-	case err != nil:
-		return none, err
-	case key != l.to.Key:
-		*l = *l.locate(l.setup, Address{Key: key, MessageType: l.to.MessageType})
-		return l.find(ctx, signalID)
+	if receiver := l.receiver(s); receiver != nil {
+		return *receiver, l.withdraw(ctx, s) // so that no other task gets it too
 	}
-	switch task, err := l.formerTask(ctx, slices.DeleteFunc(found, func(f Found) bool { return f.Key != l.to.Key })); {
-	case err != nil:
+	if err := l.searchIfNeeded(ctx); err != nil {
 		return none, err
-	case task != nil:
-		return l.prepare(ctx, &task.Claim, signalID)
+	}
+	switch task := l.choose(s); {
+	case task != nil && task.Claim.ID == l.presentID && l.unknown && !isReceptive(task) && !task.Claim.Stopped():
+		e := cannotSignal(storable(l.to.Key), errors.New("its task reads no signals now, and an older task with its key may be running: repeat the signal later, or signal that task by its claim id"))
+		e.Temporary = true
+		return none, e
+	case task != nil && task.Claim.ID == l.presentID:
+		return *task, nil
+	case task != nil && (isReceptive(task) || !l.unknown || l.presentStarted()):
+		return l.prepare(ctx, &task.Claim, s)
 	case l.present != nil:
 		return *l.present, nil
 	}
 	return l.newClaim(ctx)
 }
 
-// receiver reads the claim with the present id and the key index. It returns the started task at the address that
-// already has the signal with the given id, or nil.
-func (l *locator) receiver(ctx context.Context, signalID string) (_ *claim.Stored, err error) {
-	present, err := l.Claims.Record(l.presentID).Read(ctx)
-	if l.present = &present; errors.Is(err, message.ErrNotFound) || err == nil && !l.presentStarted() {
-		l.present, err = l.manager().StoredOnPrimary(ctx, l.presentID)
+// survey reads the claim with the present id, and finds the started tasks that have the address.
+func (l *locator) survey(ctx context.Context) (err error) {
+	l.present, l.entries, l.tasks, l.unknown = nil, nil, nil, false
+	if l.setup.TypeFrom == "" { // no former task can share the address with this one
+		switch present, err := l.Claims.Record(l.presentID).Read(ctx); {
+		case err == nil && !present.Claim.AwaitsMessage():
+			l.present, l.tasks = &present, []Found{{Type: l.messageType, Key: l.to.Key, Claim: &present}}
+			return nil
+		case err != nil && !errors.Is(err, message.ErrNotFound):
+			return err
+		}
 	}
-	switch {
-	case err != nil:
-		return nil, err
-	case l.presentStarted() && l.present.Claim.FindSignal(signalID) != nil:
-		return l.present, nil
-	case l.presentStarted() && l.setup.TypeFrom == "":
-		return nil, nil
+	if l.present, err = l.manager().StoredOnPrimary(ctx, l.presentID); err != nil {
+		return err
+	}
+	if l.present == nil && l.messageType == "" && l.setup.TypeFrom != NoType {
+		return l.reject("its message type is required: pass it or, if the messages have none, run the workers with -type-from none")
 	}
 	// Read the index second: a task is listed there before a signal leaves the placeholder for it.
 	if l.entries, err = l.Claims.KeyEntries(ctx, l.ConsumerName(), l.to.Key); err != nil {
-		return nil, err
+		return err
 	}
-	for _, e := range l.entries {
-		if !e.IsFormerOf(l.presentID) {
-			continue
-		}
-		switch task, err := l.manager().StoredOnPrimary(ctx, e.ClaimID); {
-		case err != nil:
-			return nil, err
-		case task == nil || task.Claim.FindSignal(signalID) == nil:
-		case l.present != nil && l.present.Claim.FindSignal(signalID) != nil:
-			return task, l.manager().WithdrawSignal(ctx, l.presentID, signalID) // so that no other task gets it too
-		default:
-			return task, nil
-		}
+	found, err := Find(ctx, surveyedRecords{l.Records, l}, []registry.Setup{l.setup}, l.to.Key, append(l.handlersOf(l.messageType), l.messageType, l.to.MessageType)...)
+	if err == nil {
+		err = l.identify(ctx, found)
 	}
-	return nil, nil
+	if err != nil {
+		return err
+	}
+	return l.useFullKey(ctx)
+}
+
+// useFullKey changes the address if the caller has named an event without the event's source as a prefix.
+func (l *locator) useFullKey(ctx context.Context) error {
+	exact := slices.DeleteFunc(slices.Clone(l.tasks), func(f Found) bool { return f.Key != l.to.Key })
+	if len(exact) > 0 || len(l.tasks) == 0 {
+		l.tasks = exact
+		return nil
+	}
+	if unfinished := slices.DeleteFunc(slices.Clone(l.tasks), func(f Found) bool { return f.Claim.Claim.Stopped() }); len(unfinished) > 0 {
+		l.tasks = unfinished
+	}
+	if slices.ContainsFunc(l.tasks, func(f Found) bool { return f.Key != l.tasks[0].Key }) {
+		return l.reject("%d tasks have this key: pass the full key of one, which taskctl find shows", len(l.tasks))
+	}
+	l.to.Key = l.tasks[0].Key
+	l.presentID = ClaimID(l.ConsumerName(), l.messageType, l.to.Key)
+	return l.survey(ctx)
+}
+
+// receiver returns the started task that already has a signal, or nil.
+func (l *locator) receiver(s journal.Signal) *claim.Stored {
+	if i := slices.IndexFunc(l.tasks, func(f Found) bool { return f.Claim.Claim.FindSignal(s.ID) != nil }); i >= 0 {
+		return l.tasks[i].Claim
+	}
+	return nil
 }
 
 func (l *locator) presentStarted() bool { return l.present != nil && !l.present.Claim.AwaitsMessage() }
-
-// indexed reports whether the key index lists a claim under the address.
-func (l *locator) indexed(claimID string) bool {
-	return slices.Contains(l.entries, claim.KeyEntry{TaskID: l.presentID, ClaimID: claimID})
-}
-
-// fullKey returns the key of the tasks at the address. It is longer than the address's key if the caller has named an
-// event without its source. found has the claims with that key.
-func (l *locator) fullKey(ctx context.Context, found []Found) (string, error) {
-	if !slices.ContainsFunc(found, func(f Found) bool { return f.Key != l.to.Key }) {
-		return l.to.Key, nil
-	}
-	tasks, _, err := l.identify(ctx, found)
-	if unfinished := slices.DeleteFunc(slices.Clone(tasks), func(f Found) bool { return f.Claim.Claim.Status == claim.StatusCompleted }); len(unfinished) > 0 {
-		tasks = unfinished
-	}
-	switch {
-	case err != nil || len(tasks) == 0 || slices.ContainsFunc(tasks, func(f Found) bool { return f.Key == l.to.Key }):
-		return l.to.Key, err
-	case slices.ContainsFunc(tasks, func(f Found) bool { return f.Key != tasks[0].Key }):
-		return "", l.reject("%d tasks have this key: pass the full key of one, which taskctl find shows", len(tasks))
-	}
-	return tasks[0].Key, nil
-}
 
 // currentClaim reads a claim from the primary replica, or returns message.ErrNotFound.
 func (o *Operator) currentClaim(ctx context.Context, id string) (claim.Stored, error) {
@@ -219,13 +219,19 @@ func (o *Operator) currentClaim(ctx context.Context, id string) (claim.Stored, e
 
 // forward is called after a signal was stored in a placeholder, and returns the claim that has the signal now. A worker
 // may have just continued the task under a former id, and missed the signal. That worker has written the key index first.
-func (l *locator) forward(ctx context.Context, placeholder *claim.Claim, signalID string) (*claim.Claim, error) {
+func (l *locator) forward(ctx context.Context, placeholder *claim.Claim, s journal.Signal) (*claim.Claim, error) {
+	// Signals are ordered by the second in which they were accepted. A later one, sent by claim id, needs a later second.
+	if l.unknown {
+		if err := message.Pause(ctx, time.Second); err != nil {
+			return nil, err
+		}
+	}
 	entries, err := l.Claims.KeyEntries(ctx, l.ConsumerName(), l.to.Key)
 	if !slices.ContainsFunc(entries, func(e claim.KeyEntry) bool { return e.IsFormerOf(l.presentID) }) {
 		return placeholder, err
 	}
-	task, err := l.find(ctx, signalID)
-	if err == nil && task.Claim.FindSignal(signalID) == nil {
+	task, err := l.find(ctx, s)
+	if err == nil && task.Claim.FindSignal(s.ID) == nil {
 		err = errors.New("the task has just finished, or has no room for it")
 	}
 	return &task.Claim, err

@@ -6,55 +6,94 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
-	"oneeffect/internal/registry"
 )
 
 // A former task started before -type-from was set, so its claim has another id than its address gives now. The key
 // index lists it under that address once a worker has continued it, or a sender has identified it (claim/C30).
 // Duplicates with different types may have started several former tasks that now have one address.
 
-// formerTask returns the former task that gets a new signal. It returns nil if the signal must wait in a
-// placeholder, because no task was found, or because one that cannot be identified yet may be running.
-func (l *locator) formerTask(ctx context.Context, found []Found) (*claim.Stored, error) {
-	tasks, unknown, err := l.identify(ctx, found)
-	if err != nil || len(tasks) == 0 {
-		return nil, err
+// surveyedRecords gives Find what a locator has read already. It reads the claims in the key index from the primary
+// replica, because a worker may have just continued them.
+type surveyedRecords struct {
+	FindStore
+	locator *locator
+}
+
+func (r surveyedRecords) Claim(ctx context.Context, id string) (claim.Stored, error) {
+	switch l := r.locator; {
+	case id == l.presentID && l.present == nil:
+		return claim.Stored{}, message.ErrNotFound
+	case id == l.presentID:
+		return *l.present, nil
+	case slices.ContainsFunc(l.entries, func(e claim.KeyEntry) bool { return e.ClaimID == id }):
+		return l.currentClaim(ctx, id)
 	}
-	if i := slices.IndexFunc(tasks, func(f Found) bool { return f.Type == l.to.MessageType }); i >= 0 && l.to.MessageType != "" {
-		return tasks[i].Claim, nil // the sender has named this task by its former type
+	return r.FindStore.Claim(ctx, id)
+}
+
+func (r surveyedRecords) KeyEntries(context.Context, string, string) ([]claim.KeyEntry, error) {
+	return r.locator.entries, nil
+}
+
+// searchIfNeeded searches for running tasks that have neither a recorded type nor an index entry. That loads every
+// running claim, so it is done only if the signal would otherwise be rejected. A completed task with the present id
+// needs no search either, because it replaces its sleeping duplicates (worker/W8).
+func (l *locator) searchIfNeeded(ctx context.Context) error {
+	running := l.unknown || slices.ContainsFunc(l.tasks, func(f Found) bool { return isReceptive(f.Claim) })
+	if running || l.setup.TypeFrom == "" || len(l.tasks) == 0 && !l.thorough || l.presentStarted() && l.present.Claim.Stopped() {
+		return nil
 	}
-	if !slices.ContainsFunc(tasks, isReceptive) && !unknown {
-		// Before a signal is rejected, search for a running task that has neither a recorded type nor an index entry.
-		running, err := l.Records.Unfinished(ctx, l.ConsumerName(), storable(l.to.Key))
-		if err != nil {
-			return nil, err
+	result, err := l.Records.Unfinished(ctx, l.ConsumerName(), storable(l.to.Key))
+	if err != nil {
+		return err
+	}
+	var found []Found
+	for _, stored := range result.Claims {
+		if !slices.ContainsFunc(l.tasks, func(f Found) bool { return f.Claim.Claim.ID == stored.Claim.ID }) {
+			found = append(found, Found{Type: stored.Claim.Origin.Type, Key: l.to.Key, Claim: &stored})
 		}
-		for _, stored := range running.Claims {
-			if !slices.ContainsFunc(found, func(f Found) bool { return f.Claim.Claim.ID == stored.Claim.ID }) {
-				found = append(found, Found{Type: stored.Claim.Origin.Type, Key: l.to.Key, Claim: &stored})
-			}
-		}
-		if tasks, unknown, err = l.identify(ctx, found); err != nil {
-			return nil, err
-		}
-		unknown = unknown || !running.Unsearched.IsZero()
 	}
-	best := slices.MinFunc(tasks, func(a, b Found) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Claim.Claim.ID, b.Claim.Claim.ID))
-	})
-	if unknown && !isReceptive(best) {
-		return nil, nil
+	l.unknown = len(l.tasks) > 0 && !result.Unsearched.IsZero()
+	return l.identify(ctx, found)
+}
+
+// choose returns the task that gets a new signal, or nil if no task has the address.
+func (l *locator) choose(s journal.Signal) *claim.Stored {
+	if len(l.tasks) == 0 {
+		return nil
 	}
-	return best.Claim, nil
+	order := func(f Found) string { // the task with the present id comes first
+		return strings.TrimPrefix(f.Claim.Claim.ID, l.presentID)
+	}
+	return slices.MinFunc(l.tasks, func(a, b Found) int {
+		return cmp.Or(cmp.Compare(rank(a.Claim, s), rank(b.Claim, s)), cmp.Compare(order(a), order(b)))
+	}).Claim
+}
+
+// rank orders the tasks that have one address. The task with the lowest rank gets the new signal s.
+func rank(task *claim.Stored, s journal.Signal) int {
+	switch c := &task.Claim; {
+	case isReceptive(task) && c.Workflow != nil && c.Workflow.Wait.Awaits(s.Name) && !c.Signalled():
+		return 0
+	case isReceptive(task) && c.SignalCount() > 0: // so that successive signals reach the same task
+		return 1
+	case isReceptive(task):
+		return 2
+	case !c.Stopped() && !c.Discarded(): // a replay may continue it
+		return 3
+	}
+	return 4
 }
 
 // isReceptive reports whether a task is running, and may still wait for a signal.
-func isReceptive(f Found) bool {
-	c := &f.Claim.Claim
+func isReceptive(task *claim.Stored) bool {
+	c := &task.Claim
 	if c.Status != claim.StatusInProgress || c.Stopped() {
 		return false
 	}
@@ -64,57 +103,25 @@ func isReceptive(f Found) bool {
 	return c.Workflow.Undoing == ""
 }
 
-// rank orders the tasks that have one address. The task with the lowest rank gets a new signal.
-func rank(f Found) int {
-	switch c := &f.Claim.Claim; {
-	case isReceptive(f) && c.SignalCount() > 0: // so that successive signals reach the same task
-		return 0
-	case isReceptive(f):
-		return 1
-	case !c.Stopped() && !c.Discarded(): // a replay may continue it
-		return 2
-	}
-	return 3
-}
-
-// withKey returns the claims of started tasks that have the address's key, whatever their message type. They include
-// events whose key the caller gave without the event's source as a prefix.
-func (l *locator) withKey(ctx context.Context) ([]Found, error) {
-	found, err := Find(ctx, indexedRecords{l.Records, l}, []registry.Setup{l.setup}, l.to.Key, append(l.handlersOf(l.messageType), l.to.MessageType)...)
-	return slices.DeleteFunc(found, func(f Found) bool { return f.Claim.Claim.AwaitsMessage() }), err
-}
-
-// indexedRecords makes Find use the index entries that a locator has read, and read their claims from the primary replica.
-type indexedRecords struct {
-	FindStore
-	locator *locator
-}
-
-func (r indexedRecords) Claim(ctx context.Context, id string) (claim.Stored, error) {
-	if slices.ContainsFunc(r.locator.entries, func(e claim.KeyEntry) bool { return e.ClaimID == id }) {
-		return r.locator.currentClaim(ctx, id)
-	}
-	return r.FindStore.Claim(ctx, id)
-}
-
-func (r indexedRecords) KeyEntries(context.Context, string, string) ([]claim.KeyEntry, error) {
-	return r.locator.entries, nil
-}
-
-// identify returns those of the claims in found that have the address's message type. unknown reports whether
+// identify adds to l.tasks those of the claims in found that have the address's message type. It sets l.unknown if
 // another one is running, and may have that type.
-func (l *locator) identify(ctx context.Context, found []Found) (tasks []Found, unknown bool, _ error) {
+func (l *locator) identify(ctx context.Context, found []Found) error {
 	for _, f := range found {
 		switch is, err := l.hasType(ctx, f); {
 		case errors.Is(err, errTypeUnknown):
-			unknown = unknown || isReceptive(f)
+			l.unknown = l.unknown || isReceptive(f.Claim)
 		case err != nil:
-			return nil, false, err
+			return err
 		case is:
-			tasks = append(tasks, f)
+			l.tasks = append(l.tasks, f)
 		}
 	}
-	return tasks, unknown, nil
+	return nil
+}
+
+// indexed reports whether the key index lists a claim under the address.
+func (l *locator) indexed(claimID string) bool {
+	return slices.Contains(l.entries, claim.KeyEntry{TaskID: l.presentID, ClaimID: claimID})
 }
 
 // errTypeUnknown means that only a task's message could tell its type. A worker reads the message when it continues
@@ -160,29 +167,37 @@ func (l *locator) typeOfStored(ctx context.Context, c *claim.Claim) (string, err
 	return m.messageType, faultOnly(err)
 }
 
-// prepare lists a former task in the key index, and moves the placeholder's signals to it, so that a new signal cannot
-// overtake them. It returns the claim that has the signal with the given id by then, or else the task's.
-func (l *locator) prepare(ctx context.Context, task *claim.Claim, signalID string) (claim.Stored, error) {
+// prepare lists a former task in the key index, and moves the placeholder's signals to it, so that the new signal s
+// cannot overtake them. It returns the claim that has s by then, or else the task's.
+func (l *locator) prepare(ctx context.Context, task *claim.Claim, s journal.Signal) (none claim.Stored, _ error) {
 	if !l.indexed(task.ID) && !task.Stopped() {
 		if err := l.Claims.IndexKey(ctx, l.ConsumerName(), l.to.Key, claim.KeyEntry{TaskID: l.presentID, ClaimID: task.ID}, claim.EarlyRetention); err != nil {
-			return claim.Stored{}, err
+			return none, err
 		}
 	}
-	if l.present == nil {
+	if l.present == nil || l.presentStarted() {
 		return l.currentClaim(ctx, task.ID)
 	}
 	err := l.manager().MoveSignals(ctx, l.presentID, task.ID)
-	if err == nil && task.Stopped() { // the signal will be rejected, so no later task may get it
-		err = l.manager().WithdrawSignal(ctx, l.presentID, signalID)
+	if err == nil && task.Stopped() { // s will be rejected, so no later task may get it
+		err = l.withdraw(ctx, s)
+	}
+	if err == nil && l.present.Claim.FindSignal(s.ID) != nil { // a worker may have moved s to another task
+		err = l.survey(ctx)
 	}
 	if err != nil {
-		return claim.Stored{}, err
+		return none, err
 	}
-	switch receiver, err := l.receiver(ctx, signalID); { // a worker may have moved the signal to another task
-	case err != nil:
-		return claim.Stored{}, err
-	case receiver != nil:
+	if receiver := l.receiver(s); receiver != nil {
 		return *receiver, nil
 	}
 	return l.currentClaim(ctx, task.ID)
+}
+
+// withdraw removes a signal from the placeholder, if that has it.
+func (l *locator) withdraw(ctx context.Context, s journal.Signal) error {
+	if l.present == nil || l.presentStarted() || l.present.Claim.FindSignal(s.ID) == nil {
+		return nil
+	}
+	return l.manager().WithdrawSignal(ctx, l.presentID, s.ID)
 }

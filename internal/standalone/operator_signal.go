@@ -52,10 +52,10 @@ func (o *Operator) Signal(ctx context.Context, claimID string, r SignalRequest) 
 
 // recipient finds the claim that gets a signal.
 type recipient interface {
-	// find returns the claim for the signal with the given id. A placeholder need not be stored yet.
-	find(ctx context.Context, signalID string) (claim.Stored, error)
+	// find returns the claim for a signal. A placeholder need not be stored yet.
+	find(ctx context.Context, s journal.Signal) (claim.Stored, error)
 	// forward is called after the signal was stored in a placeholder, and returns the claim that has it now.
-	forward(ctx context.Context, placeholder *claim.Claim, signalID string) (*claim.Claim, error)
+	forward(ctx context.Context, placeholder *claim.Claim, s journal.Signal) (*claim.Claim, error)
 }
 
 // claimAddress is the recipient that a claim id names.
@@ -64,19 +64,19 @@ type claimAddress struct {
 	id string
 }
 
-func (a *claimAddress) find(ctx context.Context, signalID string) (claim.Stored, error) {
+func (a *claimAddress) find(ctx context.Context, s journal.Signal) (claim.Stored, error) {
 	read, err := a.Claims.Record(a.id).Read(ctx)
 	if origin := read.Claim.Origin; errors.Is(err, message.ErrNotFound) || err == nil && (origin == nil || origin.Consumer != a.ConsumerName()) {
 		return read, cannotSignal(a.id, fmt.Errorf("consumer %q has no such claim: check the source, and that the message has run", a.ConsumerName()))
 	}
 	if read.Claim.AwaitsMessage() {
-		return a.locatorOf(&read.Claim).find(ctx, signalID)
+		return a.locatorOf(&read.Claim).find(ctx, s)
 	}
 	return read, err
 }
 
-func (a *claimAddress) forward(ctx context.Context, placeholder *claim.Claim, signalID string) (*claim.Claim, error) {
-	return a.locatorOf(placeholder).forward(ctx, placeholder, signalID)
+func (a *claimAddress) forward(ctx context.Context, placeholder *claim.Claim, s journal.Signal) (*claim.Claim, error) {
+	return a.locatorOf(placeholder).forward(ctx, placeholder, s)
 }
 
 // locatorOf returns a locator for the address at which a placeholder has received its signals.
@@ -97,7 +97,7 @@ func (o *Operator) signal(ctx context.Context, r SignalRequest, to recipient) (w
 	if err := o.Claims.RequireFormat(ctx, claim.SignalFormat, claim.SignalFeature); err != nil {
 		return wire.SignalReceipt{}, err
 	}
-	read, err := to.find(ctx, s.ID)
+	read, err := to.find(ctx, s)
 	if err != nil {
 		return wire.SignalReceipt{}, err
 	}
@@ -114,7 +114,7 @@ func (o *Operator) signal(ctx context.Context, r SignalRequest, to recipient) (w
 		}
 	}
 	if c.AwaitsMessage() {
-		if c, err = to.forward(ctx, c, s.ID); err != nil {
+		if c, err = to.forward(ctx, c, s); err != nil {
 			return wire.SignalReceipt{}, SignalError{Err: fmt.Errorf("the signal may not have reached its task: %w", err), Incomplete: true}
 		}
 		warning = c.SignalWarning(s)

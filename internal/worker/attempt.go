@@ -67,7 +67,9 @@ const duplicateWait = 2 * time.Second
 // after a crash, when the redelivery arrives shortly before the dead worker's lease expires.
 func (a *attempt) acquire(ctx context.Context) (state claim.State, err error) {
 	if err := a.findFormer(ctx); err != nil {
-		a.returnPermit()
+		if a.returnPermit(); errors.Is(err, claim.ErrLeased) {
+			return claim.State{Kind: claim.Busy, Wait: a.Claims.Lease + a.Claims.ChallengerMargin}, nil
+		}
 		return state, err
 	}
 	if a.handler != nil && a.handler.Workflow != nil {

@@ -65,12 +65,19 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 		}
 		// The task may also have a claim under its present id. That claim is used instead in two cases:
 		//   - It is completed. For example, the producer has resent the message in a form that has no former id.
+		//     The former claim is then cancelled, unless it has accepted a signal.
 		//   - The former claim records no work. It may stem from a stopped worker's create request that arrived late.
 		present, err := read(ctx, t.ExecutionID)
 		corrects := t.Repair != nil // a repair changes the payload, so fingerprints cannot be compared
 		same := present != nil && !present.AwaitsMessage() && (corrects || present.Fingerprint == t.Fingerprint && message.SameDigits(present.Digits, t.digits()))
-		if err != nil || same && (present.Status == claim.StatusCompleted || onlyCreated(stored)) {
+		completed := same && present.Status == claim.StatusCompleted
+		if err != nil || same && onlyCreated(stored) || completed && !own {
 			return true, err
+		}
+		if completed {
+			if superseded, err := a.Claims.Supersede(ctx, former.ID); err != nil || superseded {
+				return true, err
+			}
 		}
 	}
 	t.ExecutionID = former.ID

@@ -144,3 +144,28 @@ func TestFormer_RecordsTheKeyOfTheFormerID(t *testing.T) {
 		}
 	})
 }
+
+// A former claim that a resend has superseded is cancelled, but not before its lease has expired (worker/W8).
+func TestFormer_IsCancelledAfterACompletedResend(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
+		b.script(timedOut, succeeded)
+		b.deliverAs("old", `{}`, 1)
+		b.deliverAs("new", `{}`, 1, Former{"resend", []byte(`{}`), true})
+		record := b.Claims.Store.Record("old")
+		stored, err := record.Read(t.Context())
+		if stored.Claim.Released, stored.Claim.Fence = false, 2; err == nil { // as if a worker had died during a retry
+			_, err = record.Replace(t.Context(), stored.Claim, stored.ETag)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []claim.Status{claim.StatusInProgress, claim.StatusCancelled} {
+			s := b.deliverAs("new", `{}`, 1, Former{"old", []byte(`{}`), true})
+			stored, err := record.Read(t.Context())
+			if err != nil || stored.Claim.Status != want || (s.Action == delivery.Complete) != (want == claim.StatusCancelled) || len(b.calls) != 2 {
+				t.Errorf("the claim is %s after %+v and %d calls, want %s: %v", stored.Claim.Status, s, len(b.calls), want, err)
+			}
+			time.Sleep(10 * time.Minute)
+		}
+	})
+}

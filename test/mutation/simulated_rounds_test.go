@@ -35,11 +35,11 @@ var roundHistoryMutants = []promiseMutant{
 		original: `return a.indexKey(ctx, a.task.ExecutionID, retention)`, replacement: `return nil`,
 	}, "worker-signals,type-from,envelopes,signal-streams"},
 	{mutant{
-		invariants: only + "TWINS", description: "a finished task hides a sleeping one with its key", file: "standalone/operator_former.go",
-		original: `if unknown && !isReceptive(best) {`, replacement: `if false {`,
+		invariants: only + "TWINS", description: "a finished task hides a sleeping one with its key", file: "standalone/operator_address.go",
+		original: `isReceptive(task) || !l.unknown ||`, replacement: `true ||`,
 	}, "twins"},
 	{mutant{
 		invariants: only + "TWINS", description: "a repeated signal reaches a second task with its key", file: "standalone/operator_address.go",
-		original: `case task == nil || task.Claim.FindSignal(signalID) == nil:`, replacement: `case true:`,
+		original: `return f.Claim.Claim.FindSignal(s.ID) != nil }); i >= 0 {`, replacement: `return false }); i >= 0 {`,
 	}, "twins"},
 }
