@@ -32,8 +32,8 @@ func (o *Operator) CheckReplay(a Action, options deadletter.ReplayOptions) error
 	return nil
 }
 
-// Replay resends dead letters to the worker, and removes them from the dead-letter queue. If the filter has neither
-// IDs nor a verdict, it replays only dead letters with the verdict "safe".
+// Replay resends dead letters to the worker, and removes them from the dead-letter queue. By default, it replays only
+// those whose replay cannot repeat an effect (the verdict "safe"). a.IDs or a verdict in a.Filter overrides that.
 func (o *Operator) Replay(ctx context.Context, a Action, options deadletter.ReplayOptions) (deadletter.Progress, error) {
 	if err := o.CheckReplay(a, options); err != nil {
 		return deadletter.Progress{}, err
