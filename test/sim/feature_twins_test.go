@@ -39,7 +39,10 @@ var twinSubjects = []string{"twin!", "twin!!", "twin!!!"}
 type twinProgram struct {
 	Sleep time.Duration
 	Waits int
+	Undo  bool // it fails instead, and its compensation is retried until the time Sleep
 }
+
+type twinPayload struct{ For string }
 
 // twinsPlan has the programs of the tasks that start before -type-from is set, by claim id.
 type twinsPlan struct{ Programs map[string]twinProgram }
@@ -89,7 +92,7 @@ func (c *choice) planTwins() {
 		name, together := fmt.Sprint("twins", n), later()
 		for i, subject := range twinSubjects[:2] {
 			// Two twins that wake at the same time compete for the signals that were stored during their sleep.
-			programs[standalone.ClaimID(message.Tasks, c.plan.typeOfSubject(subject), c.plan.keyOf(name))] = twinProgram{oneOf(c, 0, together, together, later()), c.IntN(3)}
+			programs[standalone.ClaimID(message.Tasks, c.plan.typeOfSubject(subject), c.plan.keyOf(name))] = twinProgram{oneOf(c, 0, together, together, later()), c.IntN(3), c.oneIn(5)}
 			c.add(step{Kind: sendsTwin, Target: name, N: i})
 		}
 		if c.oneIn(2) {
@@ -105,10 +108,13 @@ func (c *choice) planTwins() {
 	planning[twinsPlan](c).Programs = programs
 }
 
-func (s *simulation) runTwin(wf *oneeffect.Workflow[struct{ For string }]) (int, error) {
+func (s *simulation) runTwin(wf *oneeffect.Workflow[twinPayload]) (int, error) {
 	program, former := planned[twinsPlan](s.plan).Programs[wf.ID]
 	if !former { // the task has the present id; two in three finish at once, before the former ones
 		program.Waits = int(wf.Payload.For[len(wf.Payload.For)-1]) % 3 / 2
+	}
+	if program.Undo {
+		return 0, s.undoTwin(wf, s.start.Add(program.Sleep))
 	}
 	wf.Sleep("first", program.Sleep)
 	for range program.Waits {
@@ -117,6 +123,20 @@ func (s *simulation) runTwin(wf *oneeffect.Workflow[struct{ For string }]) (int,
 		}
 	}
 	return 0, nil
+}
+
+func (s *simulation) undoTwin(wf *oneeffect.Workflow[twinPayload], possible time.Time) error {
+	day := oneeffect.Idempotent(24 * time.Hour)
+	if _, err := oneeffect.RunStep(wf, "charge", day, func(context.Context, oneeffect.Task[twinPayload]) (int, error) { return 0, nil }); err != nil {
+		return err
+	}
+	wf.Compensate("refund", day, func(context.Context, oneeffect.Task[twinPayload]) error {
+		if time.Now().Before(possible) {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	return errors.New("out of stock")
 }
 
 func (s *simulation) signalTwins(st step) {
@@ -159,6 +179,7 @@ type twinState struct {
 	ranLater  bool     // a worker acquired one of the claims after the request
 	running   bool     // a task with the signal's type and key was in progress throughout the request
 	stranded  bool     // a task is still unfinished at the end, although a resend has completed
+	abandoned bool     // a task was cancelled after its compensations had started
 }
 
 func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
@@ -179,9 +200,10 @@ func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
 			if v.doc.hasSignal(r.value) && !slices.Contains(state.receivers, v.id) {
 				state.receivers = append(state.receivers, v.id)
 			}
+			state.abandoned = state.abandoned || v.doc.Status == "CANCELLED" && v.doc.Workflow.Undoing != ""
 			state.ranLater = state.ranLater || c.at.After(r.to) && old != nil && v.doc.held() && v.doc.Fence > old.Fence
 			if !c.at.After(r.to) {
-				running[v.id] = v.doc.Status == "IN_PROGRESS" && (running[v.id] || c.at.Before(r.from))
+				running[v.id] = v.doc.Status == "IN_PROGRESS" && v.doc.Workflow.Undoing == "" && (running[v.id] || c.at.Before(r.from))
 				waited[v.id] = waited[v.id] || v.doc.Workflow.Message.ID != "" && c.at.Before(r.from)
 			}
 		}
@@ -208,6 +230,7 @@ func (s *simulation) checkTwins() {
 		state := s.twinStateOf(r)
 		s.expect(checkTwins, len(state.receivers) <= 1, "%s has reached the tasks %v", r.value, state.receivers)
 		s.expect(checkTwins, !state.stranded || lostMessage, "a task with the key %s never finishes", r.key)
+		s.expect(checkTwins, !state.abandoned, "a task with the key %s was cancelled during its compensations", r.key)
 		if r.err == nil {
 			s.expect(checkTwins, len(state.receivers) > 0 || state.kept && !state.ranLater, "%s was accepted, but has reached no task", r.value)
 		} else if r.toAll && errors.Is(r.err, oneeffect.ErrSignalRejected) {

@@ -58,6 +58,7 @@ type document struct {
 
 	Workflow struct {
 		Carrier string
+		Undoing string
 		Message struct{ ID string }
 		Entries []journalEntry
 		Wait    struct {
