@@ -1,8 +1,10 @@
 package oneeffect_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"testing"
 	"time"
 
@@ -162,11 +164,19 @@ func TestSignal_ByClaimIDDoesNotOvertakeOneByKey(t *testing.T) {
 		r.deploy("t", "")
 		r.startWithSubject("order 7", `{}`)
 		r.Must(r.deploy("t", `"t"`).Signal(r.Context(), signalOf("cancel", "e1")))
-		operator := &standalone.Operator{Source: standalone.Source{Queue: "in"}, Claims: r.OpenCosmos("taskctl").Claims(), Timeout: time.Minute}
-		_, err := operator.Signal(r.Context(), r.claim("order 7").ID, standalone.SignalRequest{Name: "cancel", Value: []byte(`"later"`)})
+		db := r.OpenCosmos("taskctl")
+		fleet, err := db.Fleet(r.Context())
 		r.Must(err)
+		operator := &standalone.Operator{Source: standalone.Source{Queue: "in"}, Claims: db.Claims(), Records: db.Finder(), Fleet: fleet, Timeout: time.Minute}
+		for _, messageType := range []string{"order 7", "t", "order 7"} { // the task's claim, the placeholder, and the claim again
+			_, err := operator.Signal(r.Context(), r.claim(messageType).ID, standalone.SignalRequest{Name: "cancel", Value: []byte(strconv.Quote(messageType))})
+			r.Must(err)
+		}
 		time.Sleep(10 * time.Minute)
 		r.expect("order 7", " = too dear")
+		if got := r.claim("order 7").Signals; len(got) != 4 || got[1].Value != `"order 7"` || got[2].Value != `"t"` {
+			r.t.Errorf("the signals are %v", got)
+		}
 	})
 }
 
@@ -258,5 +268,32 @@ func TestSignal_PrefersTheDuplicateThatWaits(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		r.expect("order 7", " = too dear")
 		r.expect("order 7 again", " = too dear")
+	})
+}
+
+func TestTypeFrom_CompletedResendDoesNotStopACompensation(t *testing.T) { // worker/W8
+	withRenewals(t, func(r *renewals) {
+		refundable := time.Now().Add(time.Minute)
+		r.workflow = func(wf *oneeffect.Workflow[renewal]) (string, error) {
+			r.charge(wf)
+			wf.Compensate("refund", oneeffect.Idempotent(time.Hour), func(context.Context, oneeffect.Task[renewal]) error {
+				if time.Now().Before(refundable) {
+					return errors.New("not yet")
+				}
+				return nil
+			})
+			if wf.ID == standalone.ClaimID("in", "", "7") {
+				return "shipped", nil
+			}
+			return "", errors.New("out of stock")
+		}
+		r.deploy("t", "")
+		r.startUnrecorded(`{}`)
+		r.deploy("t", "none")
+		r.startWithSubject("resend", `{}`)
+		time.Sleep(5 * time.Minute)
+		if former, resend := r.claim("order 7"), r.claim(""); former.Effect() != "compensated" || resend.Status != claim.StatusCompleted {
+			r.t.Errorf("the former task is %s with the effect %s, and the resend is %s", former.Status, former.Effect(), resend.Status)
+		}
 	})
 }

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"oneeffect/internal/journal"
+	"oneeffect/internal/message"
 )
 
 // Cancel decides how to stop the task of a cancelled execution (C12). current is the stored claim, or nil, and
@@ -47,23 +50,34 @@ func cancelled(old Claim, owner string, p Policy) Claim {
 // ErrLeased means that a claim could not be superseded, because a worker may still hold it.
 var ErrLeased = errors.New("a worker holds the claim")
 
-// Supersede cancels an unfinished task whose duplicate has completed, so that it is no longer shown as waiting and
-// accepts no signals (worker/W8). A failed claim stays failed. If the task has accepted a signal, it must run to its
-// end instead: Supersede then changes nothing, and returns false.
-func (m *Manager) Supersede(ctx context.Context, id string) (superseded bool, _ error) {
-	_, err := m.update(ctx, id, func(current *Claim, age time.Duration, owner string) (Claim, bool, error) {
-		switch superseded = current == nil || current.SignalCount() == 0; {
-		case !superseded, current == nil, current.Status != StatusInProgress:
-			return Claim{}, false, nil
+// Supersede cancels a task because its duplicate, the claim with the id by, has completed (worker/W8). The task is then
+// no longer listed as waiting or overdue, and its warning names the duplicate. Supersede returns the cancelled claim.
+// It returns nil, and changes nothing, if the task must run to its end: it has accepted a signal, or has started its
+// compensations.
+func (m *Manager) Supersede(ctx context.Context, id, by string) (*Claim, error) {
+	c, err := m.update(ctx, id, func(current *Claim, age time.Duration, owner string) (Claim, bool, error) {
+		switch {
+		case current == nil:
+			return Claim{}, false, message.ErrNotFound
+		case current.Stopped(), current.SignalCount() > 0, current.Workflow != nil && current.Workflow.Undoing != "":
+			return *current, false, nil
 		case current.leased(age, m.Policy):
 			return Claim{}, false, ErrLeased
 		}
-		return cancelled(*current, owner, m.Policy), true, nil
+		next := cancelled(*current, owner, m.Policy)
+		next.Warning = fmt.Sprintf("cancelled, because a resend of its message has completed as claim %s", by)
+		if next.Effect() != journal.EffectNone {
+			next.Warning += ": check whether the downstream has the effects of both"
+		}
+		return next, true, nil
 	})
 	if err != nil {
-		return false, fmt.Errorf("cancel claim %s, whose duplicate has completed: %w", id, err)
+		return nil, fmt.Errorf("cancel claim %s, whose duplicate has completed: %w", id, err)
 	}
-	return superseded, nil
+	if c.Status != StatusCancelled {
+		return nil, nil
+	}
+	return &c, nil
 }
 
 // Cancel stops a task and returns its claim. A worker that holds the claim keeps its

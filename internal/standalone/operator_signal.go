@@ -61,7 +61,8 @@ type recipient interface {
 // claimAddress is the recipient that a claim id names.
 type claimAddress struct {
 	*Operator
-	id string
+	id      string
+	locator *locator // set once the claim is known to be a placeholder
 }
 
 func (a *claimAddress) find(ctx context.Context, s journal.Signal) (claim.Stored, error) {
@@ -70,13 +71,17 @@ func (a *claimAddress) find(ctx context.Context, s journal.Signal) (claim.Stored
 		return read, cannotSignal(a.id, fmt.Errorf("consumer %q has no such claim: check the source, and that the message has run", a.ConsumerName()))
 	}
 	if read.Claim.AwaitsMessage() {
-		return a.locatorOf(&read.Claim).find(ctx, s)
+		a.locator = a.locatorOf(&read.Claim)
+		return a.locator.find(ctx, s)
 	}
 	return read, err
 }
 
 func (a *claimAddress) forward(ctx context.Context, placeholder *claim.Claim, s journal.Signal) (*claim.Claim, error) {
-	return a.locatorOf(placeholder).forward(ctx, placeholder, s)
+	if a.locator == nil { // the task's claim has expired since find read it
+		a.locator = a.locatorOf(placeholder)
+	}
+	return a.locator.forward(ctx, placeholder, s)
 }
 
 // locatorOf returns a locator for the address at which a placeholder has received its signals.

@@ -45,8 +45,8 @@
 //	    deadline.
 //	W8  If a message has a claim under a former id, which an earlier release or configuration
 //	    derived, the task continues under that claim's id and key. The exception is a task that a
-//	    resend has completed under the present id, unless the former claim has accepted a signal. A
-//	    former claim that is still in progress is then cancelled.
+//	    resend has completed under the present id, unless the former claim has accepted a signal or
+//	    started its compensations. The former claim is then cancelled.
 //	W9  On an existing queue, no task starts after its message has expired. The task's claim stays
 //	    open for a resend or a replay. A task that has or may have an effect continues.
 //	W10 A workflow function that guards a change with Patched matches every journal that was written

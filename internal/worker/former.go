@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -65,7 +66,7 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 		}
 		// The task may also have a claim under its present id. That claim is used instead in two cases:
 		//   - It is completed. For example, the producer has resent the message in a form that has no former id.
-		//     The former claim is then cancelled, unless it has accepted a signal.
+		//     The former claim is then cancelled, unless it has a signal to read or a step to compensate.
 		//   - The former claim records no work. It may stem from a stopped worker's create request that arrived late.
 		present, err := read(ctx, t.ExecutionID)
 		corrects := t.Repair != nil // a repair changes the payload, so fingerprints cannot be compared
@@ -75,7 +76,12 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 			return true, err
 		}
 		if completed {
-			if superseded, err := a.Claims.Supersede(ctx, former.ID); err != nil || superseded {
+			closed, err := a.Claims.Supersede(ctx, former.ID, t.ExecutionID)
+			if closed != nil && stored.Status != claim.StatusCancelled {
+				a.Log.LogAttrs(ctx, slog.LevelWarn, "task cancelled: a resend has completed it", slog.String("task", former.ID), slog.String("type", t.Type),
+					slog.String("effect", closed.Effect()), slog.String("resend", t.ExecutionID))
+			}
+			if closed != nil || err != nil {
 				return true, err
 			}
 		}

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -68,6 +69,9 @@ func TestFormer_YieldsToACompletedResend(t *testing.T) {
 		b.deliverAs("new", `{}`, 1, Former{"resend", []byte(`{}`), true})
 		if s := b.deliverAs("new", `{}`, 2, Former{"old", []byte(`{}`), true}); s.Action != delivery.Complete || len(b.calls) != 2 {
 			t.Errorf("the replay gave %+v after %d calls, want a duplicate after 2", s, len(b.calls))
+		}
+		if c, err := b.Claims.Read(t.Context(), "old"); err != nil || c.Status != claim.StatusCancelled || !strings.Contains(c.Warning, "as claim new") {
+			t.Errorf("the failed claim is now %+v: %v", c, err)
 		}
 	})
 }
