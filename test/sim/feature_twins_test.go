@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"oneeffect"
-	"oneeffect/emulator/control"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 )
@@ -49,6 +48,7 @@ type twinsPlan struct{ Programs map[string]twinProgram }
 
 // twinRequest is one call of Worker.Signal.
 type twinRequest struct {
+	name       string // the name that the twins share, which is also their messages' CorrelationId
 	key, value string
 	from, to   time.Time
 	toAll      bool // the request named the type that all twins have with -type-from
@@ -73,7 +73,7 @@ func init() {
 		actions: map[string]func(*simulation, step){
 			sendsTwin: inBackground(func(s *simulation, st step) {
 				m := foreign(s.plan.format(), twinSubjects[st.N], st.Target)
-				if m.CorrelationID = new(twinType); s.tryProduce(s.plan.sourceName(), m) {
+				if m.CorrelationID = &st.Target; s.tryProduce(s.plan.sourceName(), m) {
 					s.count(st.Kind)
 				}
 			}),
@@ -89,7 +89,7 @@ func (c *choice) planTwins() {
 	later := func() time.Duration { return adopted + c.time(0, 4*time.Minute) }
 	programs := map[string]twinProgram{}
 	for n := range 3 {
-		name, together := fmt.Sprint("twins", n), later()
+		name, together := fmt.Sprint(twins, n), later()
 		for i, subject := range twinSubjects[:2] {
 			// Two twins that wake at the same time compete for the signals that were stored during their sleep.
 			programs[standalone.ClaimID(message.Tasks, c.plan.typeOfSubject(subject), c.plan.keyOf(name))] = twinProgram{oneOf(c, 0, together, together, later()), c.IntN(3), c.oneIn(5)}
@@ -161,7 +161,7 @@ func (s *simulation) signalTwin(st step, messageType string) {
 	if worker == nil {
 		return
 	}
-	r := twinRequest{key: s.plan.keyOf(st.Target), value: fmt.Sprint(st.Target, "-", st.N), from: time.Now(), toAll: st.Kind == signalsTwin}
+	r := twinRequest{name: st.Target, key: s.plan.keyOf(st.Target), value: fmt.Sprint(st.Target, "-", st.N), from: time.Now(), toAll: st.Kind == signalsTwin}
 	r.err = worker.Signal(ctx, oneeffect.Signal{Key: r.key, MessageType: messageType, Name: "go", Value: r.value, IdempotencyKey: r.value})
 	r.to = time.Now()
 	s.note(st.Kind, st.Target, fmt.Sprint(r.value, " ", r.err), 0)
@@ -222,14 +222,27 @@ func (d *document) hasSignal(value string) bool {
 	return slices.ContainsFunc(d.Signals, func(s struct{ Value string }) bool { return s.Value == strconv.Quote(value) })
 }
 
+// lostMessageOf reports whether a message of the named twins was never completed by a worker. A fault may have
+// deleted it, or it is a dead letter, which the operator does not replay for twins.
+func (s *simulation) lostMessageOf(name string) bool {
+	open := 0
+	for _, e := range s.h.events {
+		switch {
+		case e.CorrelationID != name || !s.plan.carriesTasks(e.Entity):
+		case e.Kind == "enqueued", e.Kind == "scheduled":
+			open++
+		case e.Kind == "settled" && e.Disposition == "completed" && isWorker(e.Client):
+			open--
+		}
+	}
+	return open > 0
+}
+
 func (s *simulation) checkTwins() {
-	lostMessage := s.plan.has(recreatedQueue) || slices.ContainsFunc(s.h.events, func(e control.Event) bool {
-		return e.CorrelationID == twinType && e.Kind == "dead-lettered" // the operator does not replay twins
-	})
 	for _, r := range stateOf[twinRequests](s).all {
 		state := s.twinStateOf(r)
 		s.expect(checkTwins, len(state.receivers) <= 1, "%s has reached the tasks %v", r.value, state.receivers)
-		s.expect(checkTwins, !state.stranded || lostMessage, "a task with the key %s never finishes", r.key)
+		s.expect(checkTwins, !state.stranded || s.lostMessageOf(r.name), "a task with the key %s never finishes", r.key)
 		s.expect(checkTwins, !state.abandoned, "a task with the key %s was cancelled during its compensations", r.key)
 		if r.err == nil {
 			s.expect(checkTwins, len(state.receivers) > 0 || state.kept && !state.ranLater, "%s was accepted, but has reached no task", r.value)

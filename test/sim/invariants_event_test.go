@@ -58,7 +58,7 @@ var queueOnlyReasons = []string{"MessageExpired", "UnknownTaskType", "ClaimMissi
 func (i *inspection) message(e *control.Event) {
 	id := e.CorrelationID
 	// The tasks of the feature "twins" share one CorrelationID, so the event does not identify its task.
-	if id == twinType {
+	if strings.HasPrefix(id, twins) {
 		return
 	}
 	switch e.Kind {
