@@ -155,6 +155,7 @@
 // A second search starts with both signals in a placeholder, which is a claim that holds only signals. Two workers
 // then continue or start two tasks that both have the signals' message type and key. One worker may crash. Exactly
 // one task gets the signals, even if they are sent again.
+// A third search sends a signal while a worker cancels the task, because its resend has completed (worker/W8).
 //
 // `make model` explores more than `go test` does.
 package model

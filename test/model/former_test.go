@@ -42,6 +42,8 @@ type formerCase struct {
 	// duplicate of the message, whose Subject is rival. If rival is twinSubject, that duplicate has already started a
 	// task of its own before -type-from was set.
 	rival string
+	// superseded completes a resend before the search starts. The worker then handles the timeout of the first wait.
+	superseded bool
 	// crashes lets the first worker crash before any request.
 	crashes bool
 
@@ -61,6 +63,9 @@ type formerWorld struct {
 	claims  map[string]claim.Stored
 	entries []claim.KeyEntry
 	woken   bool
+
+	finishes bool // the workflow function returns at once
+	accepted int  // the signals for which the sender got no error
 }
 
 // formerProcess is the worker or the sender of the signals. It also acts as that process's Cosmos DB and Service Bus.
@@ -217,6 +222,9 @@ func (noRecords) Claim(context.Context, string) (claim.Stored, error) {
 }
 
 func (w *formerWorld) function(ask handler.Ask, _ handler.Call) (handler.Outcome, error) {
+	if w.finishes {
+		return outcomes[succeeded], nil
+	}
 	if w.sleeps {
 		ask(handler.Request{Kind: handler.AskSleep, Step: handler.Step{Name: "pause"}, Wait: time.Hour})
 	}
@@ -249,7 +257,9 @@ func (p *formerProcess) sendSignals(names []string) {
 	for _, name := range names {
 		// Forget the responses to the previous signal's requests, because they do not affect how this one is sent.
 		p.indexReads, p.responses = 0, name
-		if _, err := o.SignalKey(p.t.Context(), formerSetup, standalone.Address{Key: "7", MessageType: "order"}, standalone.SignalRequest{Name: name, Key: name}); err != nil {
+		if _, err := o.SignalKey(p.t.Context(), formerSetup, standalone.Address{Key: "7", MessageType: "order"}, standalone.SignalRequest{Name: name, Key: name}); err == nil {
+			p.accepted++
+		} else if !p.superseded {
 			p.t.Error(err)
 		}
 	}
@@ -274,6 +284,12 @@ func (c formerCase) play(t *testing.T, choose func(state string, moves []formerM
 	if c.rival == twinSubject {
 		alone.deliver(twinSubject, "")
 	}
+	if c.superseded {
+		w.finishes = true
+		alone.deliver(resendSubject, formerSetup.TypeFrom)
+		w.finishes, compete = false, func(p *formerProcess) { p.sendSignals(formerSignals[:1]) }
+		time.Sleep(23 * time.Hour)
+	}
 	time.Sleep(time.Hour + time.Minute)
 	alone.sendSignals(formerSignals[:c.early])
 	if c.rival != "" {
@@ -281,7 +297,7 @@ func (c formerCase) play(t *testing.T, choose func(state string, moves []formerM
 	}
 
 	receiver := w.start(func(p *formerProcess) {
-		if c.sleeps {
+		if c.sleeps || c.superseded {
 			p.deliver(formerMessage.Subject, formerSetup.TypeFrom)
 		}
 	})
@@ -324,11 +340,17 @@ func (w *formerWorld) state() string {
 			claims[id] += s.Name
 		}
 	}
-	return fmt.Sprint(claims, w.entries, w.woken)
+	return fmt.Sprint(claims, w.entries, w.woken, w.accepted)
 }
 
 // violation returns the rule that the final state breaks, or "".
 func (w *formerWorld) violation() string {
+	if former := w.claims[standalone.ClaimID("q", formerMessage.Subject, "7")].Claim; w.superseded {
+		if len(former.Signals) != w.accepted || (former.Status == claim.StatusCancelled) != (w.accepted == 0) {
+			return fmt.Sprintf("%d signals were accepted, and the former task is %s with %d", w.accepted, former.Status, len(former.Signals))
+		}
+		return ""
+	}
 	var receivers []claim.Claim
 	for _, stored := range w.claims {
 		if stored.Claim.AwaitsMessage() {
@@ -397,6 +419,15 @@ func TestFormerID_OneOfTwoTasksGetsTheSignals(t *testing.T) {
 		if t.Logf("%s: %d states", rival, states); violation != "" {
 			t.Errorf("%s: %s", rival, violation)
 		}
+	}
+}
+
+// After a resend has completed, the former task either gets a signal and continues, or is cancelled and rejects it
+// (worker/W8).
+func TestFormerID_SupersededTaskAcceptsNoSignal(t *testing.T) {
+	states, violation := formerCase{superseded: true, crashes: true}.search(t)
+	if t.Logf("%d states", states); violation != "" {
+		t.Error(violation)
 	}
 }
 
