@@ -66,7 +66,7 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 		}
 		// The task may also have a claim under its present id. That claim is used instead in two cases:
 		//   - It is completed. For example, the producer has resent the message in a form that has no former id.
-		//     The former claim is then cancelled, unless it has a signal to read or a step to compensate.
+		//     The former claim is then cancelled, unless it has accepted a signal or started its compensations.
 		//   - The former claim records no work. It may stem from a stopped worker's create request that arrived late.
 		present, err := read(ctx, t.ExecutionID)
 		corrects := t.Repair != nil // a repair changes the payload, so fingerprints cannot be compared

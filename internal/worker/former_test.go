@@ -173,3 +173,30 @@ func TestFormer_IsCancelledAfterACompletedResend(t *testing.T) {
 		}
 	})
 }
+
+// The repair of a failed former task makes no call after a resend has completed. It is dead-lettered as a conflict,
+// and the former claim is cancelled (worker/W8).
+func TestFormer_RepairAfterACompletedResendMakesNoCall(t *testing.T) {
+	withEnv(t, func(t *testing.T, b *env) {
+		b.script(rejected, succeeded)
+		b.deliverAs("old", `{}`, 1)
+		b.deliverAs("new", `{}`, 1, Former{"resend", []byte(`{}`), true})
+		repaired := jsontext.Value(`{"n":2}`)
+		b.Decode = func(context.Context, delivery.Delivery) (Task, error) {
+			task := taskOfRun(2)
+			task.ExecutionID, task.Payload = "new", repaired
+			fingerprint, err := claim.Fingerprint("", repaired)
+			return Task{
+				Task: task, Fingerprint: fingerprint, Source: claim.ExistingQueue, Origin: &claim.Origin{},
+				Formers: []Former{{"old", repaired, true}}, Repair: &claim.Repair{Run: 2}, NeedsClaim: true,
+			}, err
+		}
+		for range 2 {
+			s := b.deliver(t.Context(), 1)
+			stored, err := b.Claims.Store.Record("old").Read(t.Context())
+			if err != nil || stored.Claim.Status != claim.StatusCancelled || s.Action != delivery.DeadLetter || len(b.calls) != 2 {
+				t.Errorf("the claim is %s after %+v and %d calls: %v", stored.Claim.Status, s, len(b.calls), err)
+			}
+		}
+	})
+}
