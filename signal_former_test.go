@@ -271,7 +271,8 @@ func TestSignal_PrefersTheDuplicateThatWaits(t *testing.T) {
 	})
 }
 
-func TestTypeFrom_CompletedResendDoesNotStopACompensation(t *testing.T) { // worker/W8
+// A former task that has started its compensations is not cancelled (worker/W8).
+func TestTypeFrom_CompletedResendDoesNotStopACompensation(t *testing.T) {
 	withRenewals(t, func(r *renewals) {
 		refundable := time.Now().Add(time.Minute)
 		r.workflow = func(wf *oneeffect.Workflow[renewal]) (string, error) {

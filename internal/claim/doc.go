@@ -95,7 +95,11 @@
 //	     the key. The key index lists the claims of each key. A worker adds its claim to the index before
 //	     it waits for a wake-up, and before it copies the signals that are stored under the new id. A
 //	     sender that has stored a signal under the new id reads the index again. So the worker finds the
-//	     signal, or the sender finds the claim. Several tasks may have the key, and only one gets each
-//	     signal: the placeholder names that task before the signals are copied. A signal leaves the
-//	     placeholder only after that task has it.
+//	     signal, or the sender finds the claim. If several tasks have the key, the placeholder names
+//	     one of them before its signals are copied. A signal leaves the placeholder only after that
+//	     task has it.
+//	C31  Of the tasks that -type-from gives one type and key, at most one consumes a signal that is sent
+//	     to that type and key, even if requests overlap or are repeated within RepeatWindow. Before it
+//	     consumes a signal, a worker with the flag creates a record that only one task can own. A worker
+//	     without the flag lists its claim in the key index instead, where a later sender finds it.
 package claim

@@ -91,6 +91,7 @@ func entryOf(stored journal.Entry, resolutions []journal.Resolution) wire.Workfl
 	e := wire.WorkflowEntry{
 		Name: stored.Name, Kind: entryKinds[stored.Kind].kind, Outcome: entryKinds[stored.Kind].outcome,
 		At: time.Unix(stored.At, 0).UTC(), ResultRef: stored.Ref, Value: jsonValue(stored.Value), Problem: stored.Problem, Signal: stored.Signal,
+		ConsumedBy: stored.ConsumedBy,
 	}
 	if r := stored.Rejection; r != nil {
 		e.Outcome, e.Rejection = outcomeRejected, wire.Rejection{Status: r.Status, Description: r.Description, Excerpt: r.Detail}

@@ -63,7 +63,7 @@ func entryRow(e wire.WorkflowEntry, number int) Row {
 	if row.Data == `"`+e.ResultRef+`"` { // do not show the same string as both data and result reference
 		row.Data = ""
 	}
-	notes = append(notes, prefixed("unusable value: ", e.Problem), e.ResultRef)
+	notes = append(notes, prefixed("unusable value: ", e.Problem), prefixed("consumed by duplicate task ", e.ConsumedBy), e.ResultRef)
 	row.Note = strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), " · ")
 	return row
 }

@@ -28,6 +28,9 @@ type Signal struct {
 	By    string    `json:"by,omitzero"`  // who sent the signal
 	Run   int       `json:"run,omitzero"` // the task's run when the signal was accepted
 
+	// Shared is set if the sender named a key and a type from -type-from, which several tasks may have (claim/C31).
+	Shared bool `json:"shared,omitzero"`
+
 	removedValue string // for a removed signal, the digest of its former Value; see SignalByID
 }
 
@@ -146,7 +149,7 @@ func (j *Journal) Unconsumed() (signals []Signal) {
 // values.
 func (j *Journal) Ignored() (names []string) {
 	for _, e := range j.entries() {
-		if e.Kind == KindIgnored {
+		if e.Kind == KindIgnored && e.ConsumedBy == "" {
 			names = append(names, e.Consumes())
 		}
 	}

@@ -91,11 +91,14 @@ type Entry struct {
 
 	// Signal is the name of the signal that a wait has consumed or ignored. It is empty if the wait has the same name.
 	Signal string `json:"signal,omitzero"`
+	// ConsumedBy is set if a signal was ignored because a task with the same type and key consumes it. It is the id
+	// of that task's claim.
+	ConsumedBy string `json:"consumedBy,omitzero"`
 
 	// KeepsPath is set on a step that an operator resolved, if the step's value cannot change which steps follow.
 	KeepsPath bool `json:"keepsPath,omitzero"`
 
-	// Problem says why an applied step lacks its value, or why a signal was ignored.
+	// Problem says why an applied step lacks its value, or why an ignored signal does not decode.
 	Problem string `json:"problem,omitzero"`
 	// Expects is an example of the step's value. It is set only if an operator has supplied the value, or may do so.
 	Expects Example `json:"expects,omitzero"`
@@ -112,7 +115,7 @@ const (
 	KindSleep   Kind = "sleep"
 	KindSignal  Kind = "signal"  // a wait that consumed a signal
 	KindTimeout Kind = "timeout" // a wait for a signal that did not arrive
-	KindIgnored Kind = "ignored" // a signal that the workflow function could not decode; the wait continued
+	KindIgnored Kind = "ignored" // a signal that does not decode, or that a duplicate task consumes; the wait continued
 	KindPatch   Kind = "patch"
 )
 

@@ -198,6 +198,7 @@ func (c *Consumer) Decode(ctx context.Context, d delivery.Delivery) (worker.Task
 		Origin:      &claim.Origin{Consumer: c.options.Consumer, Type: storable(m.messageType), Key: storable(key), MessageID: storable(d.OriginalID)},
 		Key:         key,
 		Formers:     formers,
+		HasTypeFrom: c.options.TypeFrom != "",
 		Advice:      advice,
 		Body:        m.d.Body,
 	}

@@ -203,6 +203,8 @@ func (l *locator) receiver(s journal.Signal) *claim.Stored {
 	return nil
 }
 
+func (l *locator) shared() bool { return l.setup.TypeFrom != "" }
+
 func (l *locator) presentStarted() bool { return l.present != nil && !l.present.Claim.AwaitsMessage() }
 
 // currentClaim reads a claim from the primary replica, or returns message.ErrNotFound.

@@ -42,8 +42,8 @@ func (r surveyedRecords) KeyEntries(context.Context, string, string) ([]claim.Ke
 }
 
 // searchIfNeeded searches for running tasks that have neither a recorded type nor an index entry. That loads every
-// running claim, so it is done only if the signal would otherwise be rejected. A completed task with the present id
-// needs no search either, because it replaces its sleeping duplicates (worker/W8).
+// running claim, so it is done only if the signal would otherwise be rejected, or if taskctl has found no task.
+// A completed task with the present id needs no search either, because it replaces its sleeping duplicates (worker/W8).
 func (l *locator) searchIfNeeded(ctx context.Context) error {
 	running := l.unknown || slices.ContainsFunc(l.tasks, func(f Found) bool { return isReceptive(f.Claim) })
 	if running || l.setup.TypeFrom == "" || len(l.tasks) == 0 && !l.thorough || l.presentStarted() && l.present.Claim.Stopped() {
@@ -152,10 +152,13 @@ func (l *locator) hasType(ctx context.Context, f Found) (bool, error) {
 	return slices.Contains(l.handlersOf(l.messageType), c.TaskType) && (f.Type == "" || l.setup.Type == ""), nil
 }
 
-// typeOfStored returns the type that -type-from gives the message that a workflow stored for its last wait, or "".
-// The error is message.ErrNotFound if no message is stored.
+// typeOfStored returns the type that -type-from gives the message that a workflow stored for its last wait or
+// signal, or "". The error is message.ErrNotFound if no message is stored.
 func (l *locator) typeOfStored(ctx context.Context, c *claim.Claim) (string, error) {
 	stored, err := l.lastStoredMessage(ctx, c)
+	if errors.Is(err, message.ErrNotFound) && c.SignalCount() > 0 {
+		stored, err = l.readMessage(ctx, claim.SignalledMessageID(c.ID))
+	}
 	if err != nil {
 		return "", err
 	}

@@ -56,6 +56,8 @@ type recipient interface {
 	find(ctx context.Context, s journal.Signal) (claim.Stored, error)
 	// forward is called after the signal was stored in a placeholder, and returns the claim that has it now.
 	forward(ctx context.Context, placeholder *claim.Claim, s journal.Signal) (*claim.Claim, error)
+	// shared reports, after find, whether the recipient may stand for several tasks.
+	shared() bool
 }
 
 // claimAddress is the recipient that a claim id names.
@@ -84,6 +86,8 @@ func (a *claimAddress) forward(ctx context.Context, placeholder *claim.Claim, s 
 	return a.locator.forward(ctx, placeholder, s)
 }
 
+func (a *claimAddress) shared() bool { return a.locator != nil && a.locator.shared() }
+
 // locatorOf returns a locator for the address at which a placeholder has received its signals.
 func (o *Operator) locatorOf(placeholder *claim.Claim) *locator {
 	setup, _ := o.WorkflowSetup()
@@ -107,7 +111,7 @@ func (o *Operator) signal(ctx context.Context, r SignalRequest, to recipient) (w
 		return wire.SignalReceipt{}, err
 	}
 	c := &read.Claim
-	s.At, s.Run = read.WrittenAt.Add(read.Age), c.Run
+	s.At, s.Run, s.Shared = read.WrittenAt.Add(read.Age), c.Run, to.shared()
 	repeated, warning := c.FindSignal(s.ID) != nil, ""
 	if !repeated {
 		if c, err = o.storeSignal(ctx, c, s, r); err != nil {
@@ -163,7 +167,11 @@ func (o *Operator) lastStoredMessage(ctx context.Context, c *claim.Claim) (deliv
 	if c.Workflow == nil || c.Workflow.Message.ID == "" {
 		return delivery.Dead{}, message.ErrNotFound
 	}
-	encoded, err := o.Claims.Message(ctx, c.Workflow.Message.ID)
+	return o.readMessage(ctx, c.Workflow.Message.ID)
+}
+
+func (o *Operator) readMessage(ctx context.Context, id string) (delivery.Dead, error) {
+	encoded, err := o.Claims.Message(ctx, id)
 	if err != nil {
 		return delivery.Dead{}, err
 	}

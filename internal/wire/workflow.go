@@ -43,6 +43,7 @@ type WorkflowEntry struct {
 	Resolution    StepResolution `json:"resolution,omitzero"`     // set if an operator supplied the step's result
 	SentBy        string         `json:"sentBy,omitzero"`         // for a signal: who sent it
 	Signal        string         `json:"signal,omitzero"`         // the name of the signal, if it differs from that of the wait
+	ConsumedBy    string         `json:"consumedBy,omitzero"`     // for an ignored signal: the claim id of the duplicate task that consumes it
 }
 
 // Rejection is the error that a workflow got from a step.

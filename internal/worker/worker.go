@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -33,6 +34,8 @@ type Worker struct {
 	StoreMessage func(ctx context.Context, id string, encoded []byte, retention time.Duration) error
 	// IndexKey records a workflow's claim id under its message key, where the sender of a signal finds it (claim/C30).
 	IndexKey func(ctx context.Context, consumer, key string, entry claim.KeyEntry, retention time.Duration) error
+	// RecordConsumption decides which of several tasks with one type and key consumes a signal (claim/C31).
+	RecordConsumption func(ctx context.Context, task claim.KeyEntry, s journal.Signal) (claim.Consumption, error)
 	// Peers returns how many live workers of the same queue or subscription have a handler for taskType, and how
 	// many are live in total. The counts are no older than since, and include a worker that may be restarting.
 	// While the registrations cannot be read, it returns its last counts and an error.
@@ -105,6 +108,9 @@ type Task struct {
 	// Formers lists the ids and payloads that an earlier release or configuration derived from this message. A claim
 	// may already exist under one of those ids.
 	Formers []Former
+	// HasTypeFrom is set if the worker runs with -type-from. Tasks that started without that flag may then have this
+	// task's type and key too.
+	HasTypeFrom bool
 	// Repair is set if an operator or another tool has edited the payload, which may then replace that of a failed
 	// claim (claim/C20).
 	Repair *claim.Repair

@@ -3,7 +3,6 @@ package worker
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"time"
 
 	"oneeffect/internal/claim"
@@ -53,12 +52,10 @@ func (f *flow) wait(ctx context.Context, r handler.Request) (handler.Reply, jour
 			continue
 		}
 		if kind == journal.KindSignal {
-			if err := r.ReadSignal(signal.Name, signal.Value); err != nil {
-				// Ignore a signal that does not decode. It must neither block the workflow nor start its compensations.
-				f.logStep(ctx, slog.LevelWarn, "signal ignored", signal.Name, slog.String("remedy", "send the signal again, with a value that decodes into the type that the workflow expects"))
-				ignored := w.Entry(journal.KindIgnored, signal)
-				ignored.Problem = message.Clip(err.Error(), journal.MaxSummary)
-				f.append(ignored)
+			switch consumed, err := f.consume(ctx, r, w, signal); {
+			case err != nil:
+				return handler.Reply{}, retryWait(err)
+			case !consumed:
 				continue
 			}
 		}

@@ -156,6 +156,8 @@
 // then continue or start two tasks that both have the signals' message type and key. One worker may crash. Exactly
 // one task gets the signals, even if they are sent again.
 // A third search sends a signal while a worker cancels the task, because its resend has completed (worker/W8).
+// Two more let one signal reach two claims: by a repeat after -type-from was set, and by two overlapping requests
+// while a second task starts. Exactly one task consumes it (claim/C31).
 //
 // `make model` explores more than `go test` does.
 package model

@@ -14,6 +14,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
 	"oneeffect/internal/handler"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 	"oneeffect/internal/registry"
 	"oneeffect/internal/standalone"
@@ -54,6 +55,9 @@ type formerCase struct {
 	// This mutant never stores Claim.MovingTo. That field names the one task that may take the signals from a
 	// placeholder, which is a claim that holds only signals.
 	noMovingTo bool
+
+	// This mutant never stores which task consumes a signal.
+	noConsumption bool
 }
 
 // formerWorld is the stored state that the worker and the sender of the signals share.
@@ -63,6 +67,9 @@ type formerWorld struct {
 	claims  map[string]claim.Stored
 	entries []claim.KeyEntry
 	woken   bool
+
+	// consumptions is indexed by signal id. It is nil in the searches that check that only one task has a signal.
+	consumptions map[string]claim.Consumption
 
 	finishes bool // the workflow function returns at once
 	accepted int  // the signals for which the sender got no error
@@ -137,6 +144,20 @@ func (p *formerProcess) IndexKey(_ context.Context, _, _ string, e claim.KeyEntr
 		p.entries = append(p.entries, e)
 		return "indexed"
 	})
+}
+
+func (p *formerProcess) RecordConsumption(_ context.Context, task claim.KeyEntry, s journal.Signal) (first claim.Consumption, err error) {
+	if p.consumptions == nil {
+		return claim.Consumption{ClaimID: task.ClaimID}, nil
+	}
+	err = p.request(func() string {
+		if _, exists := p.consumptions[s.ID]; !exists || p.noConsumption {
+			p.consumptions[s.ID] = claim.Consumption{ClaimID: task.ClaimID, Shared: s.Shared, At: time.Now()}
+		}
+		first = p.consumptions[s.ID]
+		return first.ClaimID
+	})
+	return first, err
 }
 
 type formerRecord struct {
@@ -246,6 +267,7 @@ func (p *formerProcess) deliver(subject, typeFrom string) {
 		Handlers:  map[string]*handler.Handler{s.Type: {Workflow: p.function, Retry: handler.RetryPolicy{Attempts: 3, BackoffMax: time.Second}}},
 		KeyMargin: time.Minute, CleanupTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 		StoreMessage: func(context.Context, string, []byte, time.Duration) error { return nil }, IndexKey: p.IndexKey,
+		RecordConsumption: p.RecordConsumption,
 	}
 	d := delivery.Delivery{Metadata: formerMessage.Metadata, Body: formerMessage.Body, Count: 2, Message: p, LockedAt: time.Now(), Received: time.Now()}
 	d.Subject, d.OriginalEnqueuedAt = subject, time.Now()
@@ -275,10 +297,17 @@ const (
 	workerCrashes
 )
 
+// formerChooser picks which of the possible moves happens next.
+type formerChooser func(state string, moves []formerMove) formerMove
+
+func (c formerCase) newWorld(t *testing.T) *formerWorld {
+	return &formerWorld{formerCase: c, t: t, claims: map[string]claim.Stored{}}
+}
+
 // play runs the worker and another process until both finish, and returns the violated rule or "". The other process
-// is the sender of the signals, or the rival's worker. At each step, choose picks which of the possible moves happens next.
-func (c formerCase) play(t *testing.T, choose func(state string, moves []formerMove) formerMove) string {
-	w := &formerWorld{formerCase: c, t: t, claims: map[string]claim.Stored{}}
+// is the sender of the signals, or the rival's worker.
+func (c formerCase) play(t *testing.T, choose formerChooser) string {
+	w := c.newWorld(t)
 	alone, compete := &formerProcess{formerWorld: w}, func(p *formerProcess) { p.sendSignals(formerSignals[c.early:]) }
 	alone.deliver(formerMessage.Subject, "")
 	if c.rival == twinSubject {
@@ -301,7 +330,19 @@ func (c formerCase) play(t *testing.T, choose func(state string, moves []formerM
 			p.deliver(formerMessage.Subject, formerSetup.TypeFrom)
 		}
 	})
-	other := w.start(compete)
+	w.interleave(receiver, w.start(compete), choose)
+	if receiver.crashed { // Service Bus delivers the message again
+		time.Sleep(time.Hour)
+		alone.deliver(formerMessage.Subject, formerSetup.TypeFrom)
+	}
+	if c.rival != "" {
+		alone.sendSignals(formerSignals) // repeats must change nothing
+	}
+	return w.violation()
+}
+
+// interleave lets two processes make their requests until both are done. Only the first can crash.
+func (w *formerWorld) interleave(receiver, other *formerProcess, choose formerChooser) {
 	for !receiver.done || !other.done {
 		var moves []formerMove
 		if !other.done {
@@ -310,7 +351,7 @@ func (c formerCase) play(t *testing.T, choose func(state string, moves []formerM
 		if !receiver.done {
 			moves = append(moves, workerRequests)
 		}
-		if !receiver.done && c.crashes {
+		if !receiver.done && w.crashes {
 			moves = append(moves, workerCrashes)
 		}
 		move, p := choose(fmt.Sprint(w.state(), receiver.responses, receiver.crashed, other.responses, other.done), moves), receiver
@@ -320,14 +361,6 @@ func (c formerCase) play(t *testing.T, choose func(state string, moves []formerM
 		p.proceed <- move != workerCrashes
 		<-p.paused
 	}
-	if receiver.crashed { // Service Bus delivers the message again
-		time.Sleep(time.Hour)
-		alone.deliver(formerMessage.Subject, formerSetup.TypeFrom)
-	}
-	if c.rival != "" {
-		alone.sendSignals(formerSignals) // repeats must change nothing
-	}
-	return w.violation()
 }
 
 // state summarises what is stored.
@@ -340,7 +373,7 @@ func (w *formerWorld) state() string {
 			claims[id] += s.Name
 		}
 	}
-	return fmt.Sprint(claims, w.entries, w.woken, w.accepted)
+	return fmt.Sprint(claims, w.entries, w.woken, w.accepted, w.consumptions)
 }
 
 // violation returns the rule that the final state breaks, or "".
@@ -373,11 +406,15 @@ func (w *formerWorld) violation() string {
 
 // search tries every order of the two processes' requests, and stops at the first violation.
 func (c formerCase) search(t *testing.T) (states int, violation string) {
+	return searchOrders(t, c.play)
+}
+
+func searchOrders(t *testing.T, play func(*testing.T, formerChooser) string) (states int, violation string) {
 	seen := map[string]bool{}
 	for queue := [][]formerMove{nil}; len(queue) > 0 && violation == "" && !t.Failed(); queue = queue[1:] {
 		path, step := queue[0], 0
 		synctest.Test(t, func(t *testing.T) {
-			violation = c.play(t, func(state string, moves []formerMove) formerMove {
+			violation = play(t, func(state string, moves []formerMove) formerMove {
 				if step == len(path) {
 					for _, other := range moves[1:] {
 						if !seen[state] {

@@ -39,6 +39,11 @@ var authorityMutants = []mutant{
 		"claim.TestMoveSignals_InterruptedMoveKeepsItsTarget",
 	},
 	{
+		"C31", "a task consumes a signal whose repeat another task has consumed", "claim/consumption.go",
+		`(c.Shared || s.Shared)`, `s.Shared`,
+		"claim.TestConsumption_Excludes",
+	},
+	{
 		"C29", "a message drops the signals that preceded it", "claim/acquire.go",
 		`c.Signals = early.Signals`, `c.Signals = nil`,
 		"claim.TestAcquire_TakesTheSignalsThatPrecedeItsMessage",

@@ -196,6 +196,8 @@ func (s *Service) newWorker(t constraints.Timing) *worker.Worker {
 		StoreMessage: s.conns.Cosmos.Claims().StoreMessage,
 		IndexKey:     s.conns.Cosmos.Claims().IndexKey,
 
+		RecordConsumption: s.conns.Cosmos.Claims().RecordConsumption,
+
 		BusyWait: t.BusyWait, PublishTimeout: t.PublishTimeout, CleanupTimeout: t.SettleTimeout, KeyMargin: t.KeyMargin,
 		Log:      s.deps.Log,
 		Counters: s.counters,

@@ -1,0 +1,88 @@
+package model
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"oneeffect/internal/claim"
+	"oneeffect/internal/journal"
+	"oneeffect/internal/standalone"
+)
+
+// playRepeat signals one of two sleeping duplicates, and repeats the signal after -type-from was set. Two workers then
+// continue the two tasks at the same time.
+func (c formerCase) playRepeat(t *testing.T, choose formerChooser) string {
+	c.sleeps = true
+	w := c.newWorld(t)
+	w.consumptions = map[string]claim.Consumption{}
+	alone := &formerProcess{formerWorld: w}
+	alone.deliver(formerMessage.Subject, "")
+	alone.deliver(twinSubject, "")
+	o := &standalone.Operator{Source: standalone.Source{Queue: "q"}, Bus: alone, Claims: alone, Timeout: time.Minute}
+	request := standalone.SignalRequest{Name: formerSignals[0], Key: formerSignals[0]}
+	if _, err := o.Signal(t.Context(), standalone.ClaimID("q", formerMessage.Subject, "7"), request); err != nil {
+		t.Error(err)
+	}
+	alone.sendSignals(formerSignals[:1])
+	if !*deep { // an early delivery fetches the repeat, so that the workers compete only to consume it
+		alone.deliver(twinSubject, formerSetup.TypeFrom)
+	}
+	time.Sleep(time.Hour + time.Minute)
+	w.interleave(
+		w.start(func(p *formerProcess) { p.deliver(formerMessage.Subject, formerSetup.TypeFrom) }),
+		w.start(func(p *formerProcess) { p.deliver(twinSubject, formerSetup.TypeFrom) }), choose)
+	return w.consumedOnce(twinSubject)
+}
+
+// playOverlap sends a signal to a waiting task. Meanwhile a resend starts a second task, and the signal is sent again.
+func (c formerCase) playOverlap(t *testing.T, choose formerChooser) string {
+	w := c.newWorld(t)
+	w.consumptions = map[string]claim.Consumption{}
+	(&formerProcess{formerWorld: w}).deliver(formerMessage.Subject, "")
+	w.interleave(
+		w.start(func(p *formerProcess) { p.sendSignals(formerSignals[:1]) }),
+		w.start(func(p *formerProcess) {
+			p.deliver(resendSubject, formerSetup.TypeFrom)
+			p.sendSignals(formerSignals[:1])
+		}), choose)
+	return w.consumedOnce(resendSubject)
+}
+
+// consumedOnce continues the first task and its duplicate. It returns a violation unless exactly one signal was consumed.
+func (w *formerWorld) consumedOnce(duplicate string) string {
+	time.Sleep(time.Hour)
+	for _, subject := range []string{duplicate, formerMessage.Subject} {
+		(&formerProcess{formerWorld: w}).deliver(subject, formerSetup.TypeFrom)
+	}
+	consumed := 0
+	for _, stored := range w.claims {
+		if stored.Claim.AwaitsMessage() {
+			return "the signal remains in a placeholder"
+		}
+		for _, e := range stored.Claim.Workflow.Entries {
+			if e.Kind == journal.KindSignal {
+				consumed++
+			}
+		}
+	}
+	if consumed != 1 {
+		return fmt.Sprintf("the signal was consumed %d times", consumed)
+	}
+	return ""
+}
+
+// One signal can reach two tasks with the same type and key. Exactly one of them consumes it (claim/C31).
+func TestFormerID_OneOfTwoTasksConsumesARepeatedSignal(t *testing.T) {
+	for _, mutant := range []bool{false, true} {
+		for name, play := range map[string]func(*testing.T, formerChooser) string{
+			"repeat":  formerCase{noConsumption: mutant, crashes: *deep}.playRepeat,
+			"overlap": formerCase{noConsumption: mutant}.playOverlap,
+		} {
+			states, violation := searchOrders(t, play)
+			if t.Logf("%s, mutant %t: %d states %s", name, mutant, states, violation); (violation != "") != mutant {
+				t.Errorf("%s, mutant %t: violation %q", name, mutant, violation)
+			}
+		}
+	}
+}
