@@ -18,8 +18,8 @@ import (
 // each copy starts a task of its own. Afterwards, those tasks share one type and key, and so one address for signals.
 const twins = "twins"
 
-// checkTwins names the check that, of several tasks with the same type and key, exactly one gets each signal
-// (claim/C30).
+// checkTwins names the check that, of several tasks with the same type and key, one gets each signal (claim/C30),
+// and no second one consumes it (claim/C31).
 const checkTwins = "TWINS"
 
 const (
@@ -50,8 +50,10 @@ type twinsPlan struct{ Programs map[string]twinProgram }
 type twinRequest struct {
 	name       string // the name that the twins share, which is also their messages' CorrelationId
 	key, value string
+	addressed  string // the claim id that the request's type and key give
 	from, to   time.Time
 	toAll      bool // the request named the type that all twins have with -type-from
+	unlisted   bool // the request went to a twin that had never waited, which the key index need not list
 	err        error
 }
 
@@ -98,10 +100,12 @@ func (c *choice) planTwins() {
 		if c.oneIn(2) {
 			c.add(step{At: oneOf(c, together, later()), Kind: sendsTwin, Target: name, N: 2})
 		}
-		c.add(step{At: adopted - 20*second, Kind: signalsOne, Target: name})
+		c.add(step{At: oneOf(c, 0, adopted-20*second, adopted-20*second), Kind: signalsOne, Target: name})
 		for i := range 4 {
-			at := later()
-			c.add(step{At: at, Kind: signalsTwin, Target: name, N: i})
+			at := oneOf(c, together, later(), later())
+			for range oneOf(c, 1, 1, 2) { // two requests at one time overlap
+				c.add(step{At: at, Kind: signalsTwin, Target: name, N: i})
+			}
 			c.add(step{At: at + c.time(30*second, time.Minute), Kind: signalsTwin, Target: name, N: i})
 		}
 	}
@@ -141,27 +145,28 @@ func (s *simulation) undoTwin(wf *oneeffect.Workflow[twinPayload], possible time
 
 func (s *simulation) signalTwins(st step) {
 	if stateOf[typeFrom](s).adopted.Load() {
-		s.signalTwin(st, twinType+"/")
+		s.signalTwin(st, twinType+"/", false)
 	}
 }
 
-// signalFirstTwin signals the first twin by its own type, if it is waiting.
+// signalFirstTwin signals the first twin by the type that it has without -type-from.
 func (s *simulation) signalFirstTwin(st step) {
 	messageType := s.plan.typeOfSubject(twinSubjects[0])
 	c := s.h.claim(standalone.ClaimID(message.Tasks, messageType, s.plan.keyOf(st.Target)))
-	if c != nil && c.doc != nil && c.doc.Workflow.Message.ID != "" && !stateOf[typeFrom](s).adopted.Load() {
-		s.signalTwin(st, messageType)
+	if !stateOf[typeFrom](s).adopted.Load() {
+		s.signalTwin(st, messageType, c == nil || c.doc == nil || c.doc.Workflow.Message.ID == "")
 	}
 }
 
-func (s *simulation) signalTwin(st step, messageType string) {
+func (s *simulation) signalTwin(st step, messageType string, unlisted bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
 	defer cancel()
 	worker := s.signaller(st.N%2 == 0)
 	if worker == nil {
 		return
 	}
-	r := twinRequest{name: st.Target, key: s.plan.keyOf(st.Target), value: fmt.Sprint(st.Target, "-", st.N), from: time.Now(), toAll: st.Kind == signalsTwin}
+	r := twinRequest{name: st.Target, key: s.plan.keyOf(st.Target), value: fmt.Sprint(st.Target, "-", st.N), from: time.Now(), toAll: st.Kind == signalsTwin, unlisted: unlisted}
+	r.addressed = standalone.ClaimID(message.Tasks, messageType, r.key)
 	r.err = worker.Signal(ctx, oneeffect.Signal{Key: r.key, MessageType: messageType, Name: "go", Value: r.value, IdempotencyKey: r.value})
 	r.to = time.Now()
 	s.note(st.Kind, st.Target, fmt.Sprint(r.value, " ", r.err), 0)
@@ -175,6 +180,8 @@ func (s *simulation) signalTwin(st step, messageType string) {
 // twinState is what the stored claims with a request's key show about the request.
 type twinState struct {
 	receivers []string // the started claims that have ever had the signal
+	consumers []string // those of them whose workflow function got the signal
+	skipped   bool     // a workflow has skipped the signal
 	kept      bool     // a placeholder still has the signal at the end
 	ranLater  bool     // a worker acquired one of the claims after the request
 	running   bool     // a task with the signal's type and key was in progress throughout the request
@@ -200,8 +207,13 @@ func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
 			if v.doc.hasSignal(r.value) && !slices.Contains(state.receivers, v.id) {
 				state.receivers = append(state.receivers, v.id)
 			}
+			use := v.doc.useOf(r.value)
+			if use == "signal" && !slices.Contains(state.consumers, v.id) {
+				state.consumers = append(state.consumers, v.id)
+			}
+			state.skipped = state.skipped || use == "ignored"
 			state.abandoned = state.abandoned || v.doc.Status == "CANCELLED" && v.doc.Workflow.Undoing != ""
-			state.ranLater = state.ranLater || c.at.After(r.to) && old != nil && v.doc.held() && v.doc.Fence > old.Fence
+			state.ranLater = state.ranLater || (r.toAll || v.id == r.addressed) && c.at.After(r.to) && old != nil && v.doc.held() && v.doc.Fence > old.Fence
 			if !c.at.After(r.to) {
 				running[v.id] = v.doc.Status == "IN_PROGRESS" && v.doc.Workflow.Undoing == "" && (running[v.id] || c.at.Before(r.from))
 				waited[v.id] = waited[v.id] || v.doc.Workflow.Message.ID != "" && c.at.Before(r.from)
@@ -214,12 +226,37 @@ func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
 		state.running = state.running || is && (id == present || !replaced || waited[id])
 		state.stranded = state.stranded || last[id].Status == "IN_PROGRESS" && last[id].Released && last[present] != nil && last[present].Status == "COMPLETED"
 	}
-	state.kept = last[present].awaitsMessage() && last[present].hasSignal(r.value)
+	addressed := last[r.addressed]
+	state.kept = addressed.awaitsMessage() && addressed.hasSignal(r.value)
 	return state
 }
 
 func (d *document) hasSignal(value string) bool {
 	return slices.ContainsFunc(d.Signals, func(s struct{ Value string }) bool { return s.Value == strconv.Quote(value) })
+}
+
+// useOf returns the kind of the journal entry that has consumed or skipped a twin's signal, or "". A twin's signals
+// have one name, so the nth such entry belongs to the nth signal.
+func (d *document) useOf(value string) string {
+	uses := slices.DeleteFunc(slices.Clone(d.Workflow.Entries), func(e journalEntry) bool { return e.Kind != "signal" && e.Kind != "ignored" })
+	for i, e := range uses {
+		if d.Signals[i].Value == strconv.Quote(value) {
+			return e.Kind
+		}
+	}
+	return ""
+}
+
+// mayMissCopy reports whether a sender of a signal could miss that a task has it already. That is so if the task was
+// not in the key index, or if two requests for the signal overlapped.
+func (t *twinRequests) mayMissCopy(value string) bool {
+	for i, r := range t.all {
+		overlaps := func(o twinRequest) bool { return o.value == value && !o.from.After(r.to) && !r.from.After(o.to) }
+		if r.value == value && (r.unlisted || slices.ContainsFunc(t.all[:i], overlaps)) {
+			return true
+		}
+	}
+	return false
 }
 
 // lostMessageOf reports whether a message of the named twins was never completed by a worker. A fault may have
@@ -239,9 +276,12 @@ func (s *simulation) lostMessageOf(name string) bool {
 }
 
 func (s *simulation) checkTwins() {
-	for _, r := range stateOf[twinRequests](s).all {
+	requests := stateOf[twinRequests](s)
+	for _, r := range requests.all {
 		state := s.twinStateOf(r)
-		s.expect(checkTwins, len(state.receivers) <= 1, "%s has reached the tasks %v", r.value, state.receivers)
+		s.expect(checkTwins, len(state.receivers) <= 1 || requests.mayMissCopy(r.value), "%s has reached the tasks %v", r.value, state.receivers)
+		s.expect(checkTwins, len(state.consumers) <= 1, "%s was consumed by the tasks %v", r.value, state.consumers)
+		s.expect(checkTwins, !state.skipped || len(state.consumers) > 0 || s.lostMessageOf(r.name), "%s was skipped, although no task has consumed it", r.value)
 		s.expect(checkTwins, !state.stranded || s.lostMessageOf(r.name), "a task with the key %s never finishes", r.key)
 		s.expect(checkTwins, !state.abandoned, "a task with the key %s was cancelled during its compensations", r.key)
 		if r.err == nil {
