@@ -61,7 +61,7 @@ func (s watchedSender) NewMessageBatch(ctx context.Context, o *azservicebus.Mess
 		batch, err = s.sdk.NewMessageBatch(ctx, o)
 		return err
 	}); err != nil {
-		return nil, err // do not read batch: an abandoned call may still assign it
+		return nil, err // do not read batch: an SDK call that is still running may assign it
 	}
 	return batch, nil
 }

@@ -70,8 +70,8 @@ func (t *taskType) untested() *breaker {
 }
 
 // nextOffer returns when this worker may again return a task to the queue, so that another worker can test whether
-// the downstream has recovered. The intervals grow, but restart when a worker joins: Service Bus may deliver the
-// task to any worker, so reaching the new worker can take several tries.
+// the downstream has recovered. The intervals grow, but restart when a new worker registers: Service Bus may
+// deliver the task to any worker, so reaching the new worker can take several tries.
 func (t *taskType) nextOffer(b *breaker) time.Time {
 	return b.offeredAt.Add(trialInterval(b.offeredAt.Sub(message.Latest(b.openedAt, t.joinedAt)), true))
 }
@@ -91,8 +91,8 @@ func (t *taskType) hasPeers(ctx context.Context) bool {
 	return having > 1
 }
 
-// reviewWaiting checks whether another worker has joined while this worker's calls fail and its tasks wait with
-// their messages locked. For a minute after a join, it wakes those tasks whenever one of them may be released to
+// reviewWaiting checks whether a new worker has registered while this worker's calls fail and its tasks wait with
+// their messages locked. For a minute after one has, it wakes those tasks whenever one of them may be released to
 // the other workers.
 func (c *Controller) reviewWaiting(ctx context.Context) error {
 	c.mu.Lock()

@@ -96,8 +96,8 @@ func TestAcquire_RetriesUnappliedWrite(t *testing.T) {
 	}
 }
 
-// An abandoned write may still be applied, before or after its retry. Either way there is one acquisition, and its
-// owner recognises it (claim/C9, C3).
+// A write that timed out may still be applied, before or after its retry. Either way there is one acquisition, and
+// its owner recognises it (claim/C9, C3).
 func TestAcquire_RecognisesLateWrite(t *testing.T) {
 	for _, g := range acquisitions {
 		for _, landing := range []string{"before the second", "after the second"} {
@@ -152,7 +152,7 @@ func TestAcquire_HoldsNothingAfterGivingUp(t *testing.T) {
 				if got := taking(); !errors.Is(got.err, stopping) || got.lease != nil || got.state.Kind != 0 {
 					t.Fatalf("%s, lease %t, %v, want only the error", got.state.Kind, got.lease != nil, got.err)
 				}
-				// Another worker acquires the claim before the abandoned write reaches Cosmos DB.
+				// Another worker acquires the claim before worker-1's delayed write reaches Cosmos DB.
 				lease := w.acquire(w.manager("worker-2"), req)
 				before := w.stored()
 				w.release(late, "go")

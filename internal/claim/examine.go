@@ -76,8 +76,8 @@ func Examine(current *Claim, age time.Duration, e Execution, owner string, p Pol
 	next.enterRun(max(e.Run, old.Run))
 	if next.Workflow != nil {
 		// The orchestrator or an operator writes this failure, so no worker has reported it yet. Therefore no message
-		// of the workflow may be dropped as superseded (claim/C18). With an empty Carrier, Claim.Superseded returns
-		// false for every message.
+		// of the workflow may be dropped as superseded (claim/C18). Carrier is the id of the message that continues
+		// the workflow. If it is empty, Claim.Superseded returns false for every message.
 		next.Edit().Carrier = ""
 	}
 	return next, FoundFailed, true

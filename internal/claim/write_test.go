@@ -81,7 +81,7 @@ func TestWrite_RetriedIfNotApplied(t *testing.T) {
 	}
 }
 
-// An abandoned write may still be applied, before or after its retry. Either way it counts once (claim/C9).
+// A write that timed out may still be applied, before or after its retry. Either way it counts once (claim/C9).
 func TestWrite_AppliedLateCountsOnce(t *testing.T) {
 	for _, write := range writes {
 		for _, landing := range []string{"before the second", "after the second"} {

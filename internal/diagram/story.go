@@ -350,8 +350,8 @@ func (s *story) silent(w who, m Moment) {
 	s.add(w, w, Arrow{Label: "stopped before recording a result", Mark: Crash, Inferred: true})
 }
 
-// finder returns the process that found attempt m abandoned and ended it. The claim names only its latest writer,
-// so after a later write that process is unknown. finder then returns the diagram's participant for the claims.
+// finder returns the process that ended attempt m because its worker was gone. The claim names only its latest
+// writer, so after a later write that process is unknown. finder then returns the diagram's participant for the claims.
 func (s *story) finder(m Moment) who {
 	switch c := s.t.Claim; {
 	case c == nil || c.Fence != m.Fence+1:
@@ -397,7 +397,7 @@ func (s *story) resultOf(m Moment) string {
 	return ""
 }
 
-// stands adds remarks for a stalled run that was resent, and for task messages that are still in the outbox.
+// stands adds remarks for a run that the reconciler resent, and for task messages that are still in the outbox.
 func (s *story) stands() {
 	if r := s.t.Redispatch; r != nil {
 		s.remark(orchestrator, time.Time{}, fmt.Sprintf("run %d stalled: resent %s, most recently %s ago", r.Run, times(r.Times), seconds(r.AgeSeconds)))

@@ -26,7 +26,7 @@ type Timeline struct {
 	Failure     *execution.Failure `json:"failure,omitzero"`
 	Claim       *Claim             `json:"claim,omitzero"` // nil if the task has no claim yet
 	Dispatches  []Dispatch         `json:"dispatches"`
-	Redispatch  *Redispatch        `json:"redispatched,omitzero"` // nil unless a stalled run was resent
+	Redispatch  *Redispatch        `json:"redispatched,omitzero"` // nil unless the reconciler resent a run
 	Entries     []Moment           `json:"entries"`
 
 	// Standalone is set for a task of an existing queue, which has a claim and no execution.

@@ -1,5 +1,5 @@
 // Package embedded runs the Service Bus and Cosmos DB emulators inside a process, for the
-// test fixture, the test kit and "oneeffect dev". It works in a testing/synctest bubble.
+// test fixture, package oneeffecttest and "oneeffect dev". It works in a testing/synctest bubble.
 package embedded
 
 import (

@@ -8,7 +8,7 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The reconciler sends a stalled task again, and doubles the wait each time (orchestrator/E5).
+// The reconciler resends a task that no worker is running, and doubles the wait each time (orchestrator/E5).
 func TestRedispatch_WaitDoubles(t *testing.T) {
 	const first = 15 * time.Minute
 	current := execution.Execution{ExecutionID: "82f3", Run: 2}

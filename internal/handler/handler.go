@@ -67,7 +67,7 @@ type Step struct {
 	// Skips, if set, reports whether the payload alone shows that a task skips the step.
 	Skips func(Call) bool
 
-	// Body lets the test kit see the body of the Service Bus message that the step sends. It is nil for other steps.
+	// Body lets oneeffecttest see the body of the Service Bus message that the step sends. It is nil for other steps.
 	Body *[]byte
 	// Entity is the queue or topic that the step sends to, if any.
 	Entity string
@@ -81,7 +81,7 @@ type Step struct {
 	Expects shape.Example
 
 	// HonoursContext promises that the functions below return as soon as their context is
-	// cancelled. Otherwise each runs in its own goroutine, so that it can be abandoned.
+	// cancelled. Otherwise each runs in its own goroutine, so that the worker can stop waiting for it.
 	HonoursContext bool
 
 	Call Func

@@ -102,8 +102,8 @@ func (j *Journal) Supersede() {
 // StartAttempt records that a worker may now call the pending step.
 func (j *Journal) StartAttempt() { j.Pending.Unrecorded = max(j.Pending.Unrecorded, 1) }
 
-// Finish stores the result of the pending step, so that none of its calls is in doubt any more. The running
-// attempt may then call the next step.
+// Finish stores the result of the pending step, so that none of its calls has an unknown outcome any more. The
+// running attempt may then call the next step.
 func (j *Journal) Finish(step string, r message.StepResult) {
 	steps := make(Steps, len(j.Steps)+1)
 	maps.Copy(steps, j.Steps)

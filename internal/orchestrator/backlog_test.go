@@ -36,7 +36,7 @@ func TestRelay_ReplicasShareABacklog(t *testing.T) {
 		var items string
 		_, requests := c.Cost(func() { items = itemRequests(c, func() { time.Sleep(59 * time.Second) }) })
 		// During the outage, each of the two replicas may try one page of 100 entries, with two requests per
-		// entry: a reservation and a read.
+		// entry: a write that hides it from the other replica, and a read.
 		if n := strings.Count(items, ",") + 1; n > 2*2*100+2 || requests-n > 120 {
 			t.Errorf("a round during the outage made %d requests for items and %d queries, want one page per replica", n, requests-n)
 		}

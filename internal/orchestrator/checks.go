@@ -90,7 +90,8 @@ func (r *reconciler) checkOld(ctx context.Context, id string) error {
 		err = r.extendWorkflow(ctx, current, &c)
 	}
 	if found != claim.FoundAbandoned || current.At.Before(c.SuspendedUntil().Add(r.ReconcileAge)) {
-		// Resend only an abandoned task. If a workflow's wait has just ended, its message is probably still queued.
+		// Resend only a task that no worker is running. If a workflow's wait has just ended, its message is probably
+		// still queued.
 		return err
 	}
 	current.Execution = Extended(current.Execution, &c)

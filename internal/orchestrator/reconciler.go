@@ -26,7 +26,7 @@ const DefaultReconcileRU = 500
 
 const (
 	deadLetterPage = 100       // dead letters requested at once
-	recheckEvery   = 12        // a dead letter is checked again after this many sweeps
+	recheckEvery   = 12        // a dead letter is checked again after this many sweeps (scans of its queue)
 	maxRemembered  = 1_000_000 // how many checked dead letters are remembered; others are checked in every sweep
 	maxOutages     = 3         // a sweep ends after this many consecutive checks without a response
 )
@@ -35,8 +35,8 @@ const (
 // claims of three groups of executions: those with a dead letter (E4), those that have run for a long time (E5), and
 // FAILED ones (E4). Any number of processes may reconcile at once: every write is conditional, and a task that is
 // sent twice runs once.
-// The scans of the three groups alternate page by page, and together use at most ReconcileRU request units per
-// second. A finished scan starts again after ReconcilePeriod.
+// A sweep is one scan of a group. The three sweeps alternate page by page, and together use at most ReconcileRU
+// request units per second. A finished sweep starts again after ReconcilePeriod.
 func (o *Orchestrator) Reconcile(ctx context.Context) error {
 	r := &reconciler{Orchestrator: o, checked: map[int64]bool{}}
 	ctx = delivery.WithRequestUnits(delivery.InBackground(ctx), &r.cost)

@@ -84,7 +84,7 @@ func TestTelemetry_OutboxAge(t *testing.T) {
 	})
 }
 
-// The reconciler's resends of a stalled task (orchestrator/E5) are counted.
+// The reconciler's resends of a task that no worker is running (orchestrator/E5) are counted.
 func TestTelemetry_CountsResends(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		reader := withMetrics(t, env)

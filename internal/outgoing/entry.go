@@ -39,13 +39,13 @@ type Pending struct {
 	Wait         int64  `json:"wait,omitzero"` // Wait is the number of seconds after the entry's last write, by Cosmos DB's clock, until a relay may send it.
 	Rejections   int    `json:"rejections,omitzero"`
 	Error        string `json:"error,omitzero"` // the error of the first rejection
-	Keep         bool   `json:"keep,omitzero"`  // after the send, leave a tombstone instead of deleting the entry
+	Keep         bool   `json:"keep,omitzero"`  // after the send, leave a tombstone, which makes a repeat of the batch fail
 
 	Position Position `json:"position,omitzero"`
 	// OrderedWait is used instead of Wait for the entries of an ordered commit. A relay of release 0.3.0 ignores the
 	// order, but selects entries only by Wait, so it never sends these entries (outgoing/Q4).
 	OrderedWait int64 `json:"orderedWait,omitzero"`
-	Reserved    bool  `json:"reserved,omitzero"` // a relay has started to send the stream from this entry
+	Reserved    bool  `json:"reserved,omitzero"` // a relay has started to send this entry and those ordered after it
 }
 
 func (e Entry) waitPath() string {

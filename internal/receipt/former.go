@@ -62,7 +62,7 @@ func (e Event) presentRef(original Ref) Ref {
 
 // moveChain handles the repair of an event whose key has changed since the event was rejected, as after setting
 // -type-from. Duplicates and later dead letters have only the new key, yet the event may be applied only once
-// (receipt/R13). So unless the event or a repair is already recorded, moveChain writes a placeholder receipt that
+// (receipt/R13). So unless the event or a repair is already recorded, moveChain writes a receipt that only
 // points to the new key.
 func (r *chainReader) moveChain(ctx context.Context, original, present Ref, d Delivery) (Chain, error) {
 	for range maxAttempts {

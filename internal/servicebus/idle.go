@@ -8,7 +8,8 @@ import (
 )
 
 // A link can fail without an error, and after a failover the old namespace may keep its open links alive. So a receiver
-// that gets no messages regularly checks its connection, by attaching a new standby link (servicebus/S14).
+// that gets no messages regularly checks its connection, by attaching a new standby link: the link without credit
+// on which it would settle messages during a shutdown (servicebus/S14).
 
 const (
 	// pingAfter is the longest wait of one receive call. A receiver must recover within a minute (servicebus/S8),

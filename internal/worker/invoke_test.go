@@ -59,7 +59,7 @@ func TestPanic_EndsOnlyItsCall(t *testing.T) {
 	}
 }
 
-// A handler that ignores cancellation is abandoned. Its claim is not released: the lease expires,
+// The worker stops waiting for a handler that ignores cancellation. The claim is not released: the lease expires,
 // and the attempt counts as interrupted. A non-idempotent call is not repeated.
 // Invariant claim/C8: attempts are counted when they start, so even a task that kills its worker eventually fails.
 // Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.

@@ -104,8 +104,8 @@
 //   - A function that guards a change with Patched can continue and finish every workflow that
 //     it or its earlier version has started (worker/W10).
 //   - A resolve or a corrected value neither repeats nor skips a step. A list of steps completes when
-//     its last step is resolved, and accepts a corrected value if no call is in doubt (claim/C15). That
-//     also holds for a list that is stored as a workflow.
+//     its last step is resolved, and accepts a corrected value if no call has an unknown outcome
+//     (claim/C15). That also holds for a list that is stored as a workflow.
 //   - An unfinished workflow has a message, unless its worker lost the lock and died before it scheduled
 //     the next one. The reconciler then resends the task (claim/C18). A claim never expires before
 //     the end of its wait.

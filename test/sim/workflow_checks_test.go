@@ -119,7 +119,7 @@ func (r *workflowRecord) checkRequests() {
 }
 
 // checkRejection checks a step for which RunStep returned an error. The downstream must have rejected the step
-// permanently, and no call of it may have been applied or be in doubt.
+// permanently, and no call of it may have been applied or have an unknown outcome.
 func (r *workflowRecord) checkRejection(n, rev int) {
 	s := r.program[n].Step
 	var responses []behaviour

@@ -112,7 +112,7 @@ func (c *Config) check() error {
 type overrideKey struct{}
 
 // WithOverride returns a context under which the Go library passes its finished Config to
-// change. The test kit uses it for settings that the public API does not expose.
+// change. Package oneeffecttest uses it for settings that the public API does not expose.
 func WithOverride(ctx context.Context, change func(*Config)) context.Context {
 	return context.WithValue(ctx, overrideKey{}, change)
 }

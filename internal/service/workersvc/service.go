@@ -1,5 +1,5 @@
 // Package workersvc assembles a worker from its configuration. The worker command, the
-// Go library, the test kit, the simulation and the benchmarks all use New.
+// Go library, package oneeffecttest, the simulation and the benchmarks all use New.
 package workersvc
 
 import (
