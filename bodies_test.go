@@ -57,7 +57,7 @@ type parcels struct {
 	bus *azservicebus.Client
 
 	mu             sync.Mutex
-	tried, shipped []string // request bodies
+	tried, shipped []string // bodies of the requests that got a 503, and of those that succeeded
 }
 
 func (p *parcels) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -215,8 +215,8 @@ func TestBodies_ProjectionAppliesEveryFormOnce(t *testing.T) {
 		}, func(n int, _ parcel) (int, error) { return n + 1, nil })
 	}, func(t *testing.T, p *parcels) {
 		p.send(bodiesOf("Zürich")...)
-		// The first body, an AMQP data section, gets the garbled key that release 0.2.0 derived from an AMQP string. The
-		// second body is that string, and must be recognised as a duplicate.
+		// p.send declares the wrong charset, which garbles the key of the first body, an AMQP data section. Release
+		// 0.2.0 derived the same garbled key from the second body, an AMQP string, so that must count as a duplicate.
 		p.send(dataBody(`{"city":"Malmö"}`), amqpBody{Value: `{"city":"Malmö"}`})
 		p.want(t, 0)
 		if n, _, err := counts.Get(t.Context(), "all"); n != 2 || err != nil {

@@ -46,9 +46,9 @@ type Config struct {
 	Subscription string // -subscription
 	RetryQueue   string // -retry-queue: receives a subscription's retries and replays
 	Type         string // -type: the handler for every message; default: by message type
-	TypeFrom     string // -type-from: jq expression, or "none" to deduplicate by key alone; default: the format's type
-	Consumer     string // -consumer: scope of the keys; default: the source's path
-	Key          string // -key: jq expression; default: the format's message id
+	TypeFrom     string // -type-from: jq expression for a message's type, or "none" to deduplicate by key alone; default: the format's type
+	Consumer     string // -consumer: name within which keys are deduplicated; default: the source's path
+	Key          string // -key: jq expression for the deduplication key; default: the format's message id
 	// KeyFunc replaces Key. It must be deterministic. An error or an empty key
 	// dead-letters the message.
 	KeyFunc func(Message) (string, error)
@@ -114,9 +114,9 @@ func (c *Config) bindings(s *workersvc.Config) []binding {
 }
 
 type binding struct {
-	load  func() // copies the service's value to the public field
-	store func() // copies the field of Config to the internal service configuration
-	fill  func() // calls load if the public field is zero
+	load  func() // copies the internal configuration's value to the field of Config
+	store func() // copies the field of Config to the internal configuration
+	fill  func() // like load, but only if the field of Config is zero
 }
 
 func bind[T comparable](public, service *T) binding {

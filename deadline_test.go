@@ -61,7 +61,7 @@ func TestWithDeadline_RestartsWithAReplayAndAResume(t *testing.T) {
 // A replay's start time comes from Cosmos DB, which rounds it down to a whole second. The task must still
 // get its full deadline.
 func TestWithDeadline_IsNotShortenedByAReplayLateInASecond(t *testing.T) {
-	const deadline = 2500 * time.Millisecond // calls are a second apart
+	const deadline = 2500 * time.Millisecond // spans a few retries, which are a second apart despite the shorter backoff
 	o := oneeffecttest.Options{Downstream: responds(429), Register: func(w *oneeffect.Worker) {
 		oneeffect.Handle(w, "t", idempotent, postPayload, oneeffect.WithDeadline(deadline), oneeffect.WithBackoff(100*time.Millisecond, 100*time.Millisecond))
 	}}
@@ -87,7 +87,9 @@ func TestWithDeadline_AppliesToAnExistingQueue(t *testing.T) {
 	o := oneeffecttest.Options{Config: existingQueue, Register: withDeadline(2*time.Minute, idempotent), Downstream: responds(429)}
 	oneeffecttest.Run(t, o, func(t *testing.T, sys *oneeffecttest.System) {
 		enqueued := time.Now().UTC().Format(time.RFC3339)
-		for run := 1; run <= 3; run++ { // each replayed message keeps the original's enqueue time
+		// Runs 2 and 3 are replays. Each must get the full deadline, although its message keeps the original's enqueue
+		// time.
+		for run := 1; run <= 3; run++ {
 			wantDeadline(t, func() oneeffecttest.Result {
 				sys.Send(oneeffecttest.Message{Body: "1", Properties: map[string]any{"oneeffect-run": fmt.Sprint(run), "oneeffect-original-enqueued-at": enqueued}})
 				sys.Drain()

@@ -50,7 +50,7 @@ func (c *Client) DeadLettersWithKey(ctx context.Context, key string, from int64)
 // deadLetters iterates over all pages of dead letters. first is the query for the first page.
 func (c *Client) deadLetters(ctx context.Context, first string) iter.Seq2[DeadLetter, error] {
 	return func(yield func(DeadLetter, error) bool) {
-		for query := first; query != ""; { // a filtered page may be empty although more follow
+		for query := first; query != ""; { // do not stop at an empty page: with a filter, more pages may follow
 			page, err := call[DeadLetterPage](ctx, c, request{path: "/v1/dead-letters?" + query, retry: true})
 			_, query, _ = strings.Cut(page.Next, "?")
 			if err != nil {

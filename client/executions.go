@@ -70,7 +70,7 @@ type Execution struct {
 	RemainingSteps []string `json:"remainingSteps,omitzero"` // the steps that run after a resolve
 
 	Sent     []StepSent `json:"sent,omitzero"`     // each step's latest call, if recorded; the downstream may have received it
-	Expected *Expected  `json:"expected,omitzero"` // Expected is an example of the value to supply in a resolve or in the awaited signal, if one is recorded.
+	Expected *Expected  `json:"expected,omitzero"` // an example of the value to supply in a resolve or in the awaited signal; nil if none is recorded
 
 	Response Response `json:"-"`
 }

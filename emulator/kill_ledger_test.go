@@ -278,7 +278,7 @@ func (l *ledger) auditOne(m *fate, found []place) {
 		if m.sent == yes && m.gone == no {
 			fail("is lost")
 		}
-		m.sent, m.gone, m.held = yes, yes, nil // treat "never sent" as "completed" from now on
+		m.sent, m.gone, m.held = yes, yes, nil // the message must stay absent, so count it as completed even if its send failed
 		return
 	}
 	p := found[0]

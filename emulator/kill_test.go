@@ -63,7 +63,7 @@ func (l *ledger) load(v *victim, round int) (all []func(context.Context) error, 
 		}
 		all = append(all, func(ctx context.Context) error { return work(ctx, client, l, id) })
 	}
-	return all, func() { _ = client.Close(l.t.Context()) } // the emulator is already dead
+	return all, func() { _ = client.Close(l.t.Context()) } // may fail, because the emulator was killed
 }
 
 func TestDiskFull_ServiceBusSendExitsEmulator(t *testing.T) {
@@ -81,7 +81,7 @@ func TestDiskFull_ServiceBusSendExitsEmulator(t *testing.T) {
 				answered++
 			}
 		}
-		_ = client.Close(t.Context()) // the emulator has already exited
+		_ = client.Close(t.Context()) // may fail, because the emulator has exited
 	})
 	client := startVictim(t, "-data", data).client("auditor")
 	defer func() { _ = client.Close(t.Context()) }()

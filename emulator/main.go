@@ -148,7 +148,8 @@ func assemble(s settings, log *slog.Logger) (*emulators, error) {
 	config.Log = log
 	hub := control.New()
 	issuer := identity.New(hub.Now)
-	config.TokenCheck = func(token, _ string) (time.Time, error) { // the audience is the service, not an entity
+	// Ignore the audience argument, which names an entity: a token is issued for Service Bus as a whole.
+	config.TokenCheck = func(token, _ string) (time.Time, error) {
 		return issuer.Check(token, serviceBusResource)
 	}
 	account := s.account

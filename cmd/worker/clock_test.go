@@ -13,8 +13,8 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// A lease's age is measured with the Date header of Cosmos DB's responses (claim/C6). Without that header, no
-// worker would ever see a lease expire.
+// The worker does not start if Cosmos DB's responses have no Date header. A lease's age is measured with that header
+// (claim/C6), so without it no worker would ever see a lease expire.
 func TestWorker_RequiresCosmosDateHeader(t *testing.T) {
 	f := fixture.New(t, fixture.Options{})
 	direct, err := url.Parse(f.ListenHTTP(f.Cosmos))

@@ -84,8 +84,8 @@ func (l *Link) onFlow(p *Flow) bool {
 		return false
 	}
 	if p.LinkCredit.Set {
-		// The peer omits delivery-count until it has seen our attach; ours starts at 0. Credit is capped
-		// because serial numbers can be compared only within half of their range.
+		// The peer omits delivery-count until it has seen our attach. Value is then 0, which is our initial count.
+		// Credit is capped because the counts wrap around, and so can be compared only within half of their range.
 		l.limit = p.DeliveryCount.Value + min(p.LinkCredit.Value, math.MaxInt32)
 	}
 	l.draining = p.Drain

@@ -155,7 +155,8 @@ func TestCredit_GrantedBeforeAccept(t *testing.T) {
 	})
 }
 
-// The server limits how much data it queues for a peer (amqp/A7).
+// If the peer stops reading, Send returns ErrNoCredit once MaxQueued bytes are queued (amqp/A7). The link has credit
+// again after the peer has read them.
 func TestBackpressure_LimitsWriteQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const room = 64 << 10
@@ -200,7 +201,7 @@ func TestBackpressure_LimitsWriteQueue(t *testing.T) {
 	})
 }
 
-// The server limits how much data it queues for a peer (amqp/A7).
+// Messages that wait for the peer's session window also count towards MaxQueued (amqp/A7).
 func TestBackpressure_LimitsPendingMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const room = 64 << 10
@@ -245,7 +246,7 @@ func TestBackpressure_LimitsPendingMessages(t *testing.T) {
 	})
 }
 
-// A peer that stops reading cannot hold the server's resources for ever (amqp/A7).
+// If the peer stops reading, Serve fails after WriteTimeout (amqp/A7).
 func TestConn_WriteTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serveOn(t, &testHandler{}, Options{WriteTimeout: 30 * time.Second})
@@ -322,7 +323,7 @@ func TestBackpressure_PausesReader(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		if received < 100 || received > 300 { // the reader stops at 4 kB of queued dispositions
+		if received < 100 || received > 300 { // the server stops reading at 4 * MaxQueued bytes of queued dispositions
 			t.Errorf("%d messages were read from a peer that reads nothing", received)
 		}
 		for answered := 0; answered < 2_000; {

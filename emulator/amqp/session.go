@@ -175,8 +175,8 @@ func (s *session) onFlow(p *Flow) *Error {
 	c := s.c
 	c.mu.Lock()
 	s.nextIncomingID = p.NextOutgoingID
-	// The remaining window is the peer's window minus the frames that it had not received when it sent p. The
-	// peer omits next-incoming-id until it has seen our begin; our ids start at 0.
+	// The remaining window is the peer's window minus the frames that it had not received when it sent p. The peer
+	// omits next-incoming-id until it has seen our begin. Value is then 0, which is our first id.
 	s.remoteWindow = p.NextIncomingID.Value + p.IncomingWindow - s.nextOutgoingID
 	if int32(s.remoteWindow) < 0 && p.IncomingWindow < 1<<31 {
 		s.remoteWindow = 0 // the peer has shrunk its window

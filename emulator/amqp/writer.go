@@ -30,7 +30,9 @@ func (c *Conn) write() {
 			return
 		}
 		if len(buf) == 0 {
-			c.resume() // the reading goroutine also writes, which may have made room in the write queue
+			// The reader goroutine also writes, and may have emptied the write queue. Notify the links that were
+			// waiting for room in it.
+			c.resume()
 			if !c.idle(beat, last, heartbeat) {
 				continue
 			}

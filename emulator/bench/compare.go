@@ -24,7 +24,7 @@ type variant struct {
 	client
 	server *measure.Server
 	name   string // prefix of its row names in the result table
-	base   string // name of the baseline variant, or ""
+	base   string // name of the variant that its results are compared with; "" for none
 }
 
 // durable is the name suffix of variants that run the emulator with -data, so that it writes to disk.

@@ -18,7 +18,7 @@ type account struct {
 	*documents
 	server *measure.Server
 	name   string // prefix of its row names in the result table
-	base   string // name of the baseline account, or ""
+	base   string // name of the account that its results are compared with; "" for none
 	share  float64
 }
 

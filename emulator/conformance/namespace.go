@@ -60,7 +60,8 @@ func (n namespace) run(ctx context.Context, stdout, stderr io.Writer, args ...st
 	command := append(append([]string{}, n.unshare...), self)
 	cmd := exec.CommandContext(ctx, command[0], append(command[1:], args...)...)
 	cmd.Stdout, cmd.Stderr = stdout, stderr
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // unshare execs the child, so they share a PID
+	// The signal reaches the child itself, because unshare execs it instead of forking.
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 20 * time.Second
 	life, err := cmd.StdinPipe()
 	if err != nil {

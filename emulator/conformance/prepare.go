@@ -60,7 +60,8 @@ func prepare(ctx context.Context, s settings, work string, stderr io.Writer) (st
 	if p.Test2json, err = tools.output(ctx, root, "go", "tool", "-n", "test2json"); err != nil {
 		return "", err
 	}
-	for _, name := range []string{"azcosmos", "azservicebus"} { // The faster suite runs first, because one timeout (-limit) covers both.
+	// One timeout (-limit) covers both suites. The faster one runs first, so that the slower cannot use up its time.
+	for _, name := range []string{"azcosmos", "azservicebus"} {
 		if !s.wants(name) {
 			continue
 		}
@@ -135,7 +136,8 @@ func (s *suite) build(ctx context.Context, tools toolchain, root, folder string)
 	if err := json.Unmarshal([]byte(said), &module); err != nil {
 		return fmt.Errorf("parse output of go mod download: %w", err)
 	}
-	all, err := readSuite(s.Name) // build every package, not only those that -run selected
+	// Build every package, not only those that -run selected, because later runs reuse the directory.
+	all, err := readSuite(s.Name)
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,8 @@ func (h *Hub) After(ctx context.Context, op Op) Decision { return h.ask(ctx, "af
 
 func (h *Hub) ask(ctx context.Context, when string, op Op) Decision {
 	h.mu.Lock()
-	rules := h.rules // needs no copy: arming appends, and disarming replaces the slice
+	// The slice is safe to read after unlocking: adding a rule only appends, and removing one replaces the slice.
+	rules := h.rules
 	i, known := h.isolation[op.Client]
 	isolated := known && i.isolated
 	h.mu.Unlock()

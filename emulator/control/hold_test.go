@@ -175,7 +175,7 @@ func TestHold_LateAppliedAfterDisconnect(t *testing.T) {
 	})
 }
 
-// A disconnect discards an operation only while the operation is still held (control/H2).
+// An operation that was already released proceeds, even if its client then disconnects (control/H2).
 func TestRelease_WinsOverLaterDisconnect(t *testing.T) {
 	for range 50 { // both select cases in Hub.wait are ready and Go picks one at random, so repeat
 		h := New()

@@ -105,7 +105,7 @@ func dateTimeAdd(_ *work, a []value) value {
 		}
 		return inCalendar(t.Add(time.Duration(n) * unit))
 	}
-	if n > 4e6 || n < -4e6 { // more than the number of days in 10,000 years
+	if n > 4e6 || n < -4e6 { // even in days, this exceeds 10,000 years, so the result would be out of range
 		return undefined{}
 	}
 	switch longUnit(name) {

@@ -20,7 +20,7 @@ type continuation struct {
 	ordinal uint64 // creation number of the last item examined or, with ORDER BY, of the last item returned
 	keys    []value
 	taken   int       // number of results returned so far
-	within  *keyRange // hash range being read, which stays valid after a split; nil means all
+	within  *keyRange // range of partition key hashes being read, still valid after a partition split; nil means all
 }
 
 // token encodes the continuation for the x-ms-continuation header. It returns "" after the last page.

@@ -230,7 +230,7 @@ func (p *parser) from(s *selection) error {
 func (p *parser) source(place int) (source, error) {
 	root := p.root && place == 0
 	if p.take("(") {
-		src := source{alias: fmt.Sprintf("\x00%d", place)} // a placeholder that no query can refer to
+		src := source{alias: fmt.Sprintf("\x00%d", place)} // the default alias, which no query can refer to
 		var err error
 		if src.query, err = p.subquery(root); err != nil {
 			return src, err

@@ -146,7 +146,8 @@ func (s *Server) serveQuery(c *call) reply {
 	if f != nil {
 		return s.record(c, reply{failure: f, session: k.session})
 	}
-	// A page never spans partitions, so even an empty page can have a continuation token.
+	// If this physical partition is finished, the next page starts at the next partition. A page never spans
+	// partitions, so even an empty page can have a continuation token.
 	if !page.next.more && k.across != nil && at.within != nil && at.within.Max < hashSpace {
 		page.next = continuation{bound: at.bound, more: true, within: rangeAt(k.across, at.within.Max)}
 	}

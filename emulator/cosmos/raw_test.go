@@ -228,7 +228,8 @@ func TestResponses_HaveRequiredHeaders(t *testing.T) {
 	}
 }
 
-// A request without valid credentials is rejected (cosmos/V5).
+// A request is rejected unless it has a recent signature of its own method, path and date (cosmos/V5). The item does
+// not exist, so 404 means that authorization passed.
 func TestAuth_RequiresValidSignature(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -271,7 +272,8 @@ func TestAuth_RequiresValidSignature(t *testing.T) {
 	})
 }
 
-// A request without valid credentials is rejected (cosmos/V5).
+// A token in the format of the SDK's emulator test credential is accepted only if it has the account key and has not
+// expired (cosmos/V5). The item does not exist, so 404 means that authorization passed.
 func TestAuth_ValidatesTestToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

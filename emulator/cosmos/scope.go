@@ -71,7 +71,7 @@ func (c *container) cheapest(base *sequence[*document], demanded []bound) items 
 		if least < indexAt {
 			break
 		}
-		if b.undefined { // items that lack the property have no index entry
+		if b.undefined { // an index would miss the items that lack the property, which b also allows
 			continue
 		}
 		x := c.indexOf(b.path)

@@ -59,7 +59,7 @@ func (s *sequence[E]) put(e E) {
 		c := s.own(i)
 		c.held = slices.Insert(c.held, j, e)
 	case j == chunkSize && i == len(s.chunks)-1:
-		s.insert(i+1, []E{e}) // start a new chunk, so that appending leaves full chunks
+		s.insert(i+1, []E{e}) // e goes last: start a new chunk, because a split would leave this one half empty
 	default:
 		c := s.own(i)
 		s.insert(i+1, slices.Clone(c.held[chunkSize/2:]))

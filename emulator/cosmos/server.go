@@ -65,7 +65,8 @@ func serve(h *control.Hub, o Options, held *store) *Server {
 		o.Consistency = "Session"
 	}
 	held.hub, held.committed = h, o.Committed
-	s := &Server{hub: h, options: o, store: held, signer: newSigner(o.Key)} // authorizeKey reports an invalid key
+	// If the key is invalid, the signer is nil, and authorizeKey reports that when a request arrives.
+	s := &Server{hub: h, options: o, store: held, signer: newSigner(o.Key)}
 	s.transport = inprocess.Transport(s)
 	return s
 }

@@ -214,7 +214,7 @@ func must2[T any](v T, err error) func(*testing.T) T {
 	}
 }
 
-// A request without valid credentials is rejected (cosmos/V5).
+// A request that is signed with the wrong account key is rejected (cosmos/V5).
 func TestAuth_RejectsWrongKey(t *testing.T) {
 	w := newWorld(t)
 	w.container("claims", "/id")

@@ -28,7 +28,7 @@ type store struct {
 	off func(rule string) bool // reports whether a test has switched off a guarantee; see control.Hub.Off
 	hub *control.Hub           // provides the clock and replica lag settings
 
-	committed func(container string, versions []Version) // committed, if set, is called with every item change, in commit order.
+	committed func(container string, versions []Version) // Options.Committed: called with every item change, in commit order, unless nil
 
 	scratch []byte // reusable buffer for encoding items
 }
@@ -54,7 +54,7 @@ type container struct {
 	kept     keeper   // persists changes to disk; nil for an in-memory account
 	bucket   string   // name of the container's bucket in the disk store
 
-	ranges []keyRange // physical partitions, sorted by position and ID; the slice is never modified in place
+	ranges []keyRange // physical partitions, sorted by hash range and ID; the slice is never modified in place
 
 	lsn      uint64 // LSN of the latest commit
 	ordinals uint64 // number of items ever created

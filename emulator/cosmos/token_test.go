@@ -13,7 +13,8 @@ import (
 	"oneeffect/emulator/identity"
 )
 
-// A request without valid credentials is rejected (cosmos/V5).
+// With Options.TokenCheck set, a bearer token is rejected if it is for another audience, is forged or has expired
+// (cosmos/V5).
 func TestAuth_ValidatesIssuedToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hub := control.New()
@@ -31,7 +32,7 @@ func TestAuth_ValidatesIssuedToken(t *testing.T) {
 			"https://cosmos.azure.com":     404,
 			"https://cosmos.test:8081":     401,
 			"https://other.test":           401,
-			"https://localhost":            401, // the account's host is not a loopback address
+			"https://localhost":            401, // valid only for an account whose host is a loopback address
 			"https://servicebus.azure.net": 401,
 		} {
 			token, _ := issuer.Token(audience)

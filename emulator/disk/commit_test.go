@@ -17,7 +17,7 @@ func slow(t *testing.T, folder string, segment int64) (s *Store, d *device, disk
 	d = newDevice()
 	s = mustOpen(t, folder, d.medium(segment, 512))
 	disk = make(chan struct{})
-	d.sync = func() error { <-disk; return nil } // no race: the commit goroutine has not written yet
+	d.sync = func() error { <-disk; return nil } // needs no lock: the store's goroutine has nothing to sync yet
 	return s, d, disk
 }
 
@@ -91,7 +91,7 @@ func TestBegin_BlocksWhileBufferIsFull(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		if most := 2 * (maxPending/len(value) + 2); begun > most { // one group being written and one pending
+		if most := 2 * (maxPending/len(value) + 2); begun > most { // two full buffers: one being written, one waiting
 			t.Errorf("%d values of 200 KiB wait for the disk, want at most %d", begun, most)
 		}
 		close(disk)

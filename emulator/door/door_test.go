@@ -64,7 +64,7 @@ func TestDetection_HandlerReadsFromFirstByte(t *testing.T) {
 	}
 }
 
-// The protocol's handler reads the connection from its first byte, including the bytes used for detection (door/D2).
+// HEAD, CONNECT and PRI requests are detected as HTTP, and reach the handler with their method intact (door/D2).
 //
 // These methods need raw requests. A HEAD response has no body to echo the method in, CONNECT has no path, and
 // PRI starts an HTTP/2 connection without negotiation.

@@ -13,7 +13,7 @@ const (
 	entriesKept = 1 << 18 // at this many keys the ledger rejects new ones; it never evicts
 	repliesKept = 32      // number of recent responses retained per entry
 
-	// keyWindow is how long an idempotency key is valid at the CRM, from its first call.
+	// keyWindow is how long POST /customers remembers an idempotency key, from the key's first call.
 	keyWindow = 24 * time.Hour
 )
 

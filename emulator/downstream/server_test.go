@@ -14,7 +14,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// The CRM applies one effect per idempotency key, even for repeated or concurrent calls (downstream/S1).
+// A call to /customers that repeats an idempotency key gets the first call's result and has no new effect
+// (downstream/S1).
 func TestIdempotencyKey_HasOneEffect(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		first := w.mustSend("/customers", `{"name":"Ada","n":1.50}`, key)
@@ -44,7 +45,7 @@ func TestIdempotencyKey_HasOneEffect(t *testing.T) {
 	})
 }
 
-// The CRM applies one effect per idempotency key, even for repeated or concurrent calls (downstream/S1).
+// Concurrent calls to /customers with the same idempotency key have one effect (downstream/S1).
 func TestIdempotencyKey_ConcurrentCallsHaveOneEffect(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		const n = 64
@@ -63,7 +64,7 @@ func TestIdempotencyKey_ConcurrentCallsHaveOneEffect(t *testing.T) {
 	})
 }
 
-// The CRM rejects a key whose first call is still in progress, or had a different payload (downstream/S2).
+// POST /customers rejects a key whose first call is still in progress, or had a different payload (downstream/S2).
 func TestIdempotencyKey_RejectedInProgressOrWithOtherPayload(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		rule := w.arm(control.Rule{Match: control.Match{Service: "downstream", Operation: "call", Entity: "/customers", Key: "82f3"}, When: "after", Do: "hold", Nth: 1})
@@ -155,8 +156,8 @@ func TestIdempotencyKey_RejectsRepeatedHeader(t *testing.T) {
 	})
 }
 
-// Every call that the print shop accepts has a new effect (downstream/S3). A rejected call has no effect
-// (downstream/S4).
+// Every call that /letters accepts has a new effect, even if it repeats an idempotency key (downstream/S3). A rejected
+// call has no effect (downstream/S4).
 func TestLetters_EveryCallHasAnEffect(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		for i := range 3 {
@@ -178,7 +179,7 @@ func TestLetters_EveryCallHasAnEffect(t *testing.T) {
 	})
 }
 
-// A call has an effect only once it is applied, whether or not its response arrives (downstream/S4).
+// A call that a fault rule fails has no effect, unless the rule sets When to "after" (downstream/S4).
 func TestFaultRule_TimingDecidesEffect(t *testing.T) {
 	for _, test := range []struct {
 		name    string
@@ -224,7 +225,8 @@ func TestFaultRule_TimingDecidesEffect(t *testing.T) {
 	}
 }
 
-// A call has an effect only once it is applied, whether or not its response arrives (downstream/S4).
+// A call has no effect while a fault rule holds it (downstream/S4). If its client disconnects, releasing the call
+// applies it only if the rule sets Late.
 func TestFaultRule_HoldBeforeApplyHasNoEffectYet(t *testing.T) {
 	for _, test := range []struct {
 		name          string

@@ -12,8 +12,8 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// The CRM stores a failure under its key, and returns it again for that key (downstream/S4). A key expires after 24
-// hours, and the next call with that key counts as its first (downstream/S5).
+// POST /customers stores a failure under the call's key, and returns it again for that key (downstream/S4). A key
+// expires after 24 hours, and the next call with that key counts as its first (downstream/S5).
 func TestIdempotencyKey_ReplaysFailureUntilExpiry(t *testing.T) {
 	bubble(t, func(t *testing.T, w world) {
 		const failing = `{"name":"Ada","fail":500}`

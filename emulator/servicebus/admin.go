@@ -43,7 +43,7 @@ func (s *Server) Admin() http.Handler { return http.HandlerFunc(s.admin) }
 
 // resource is the target of a management API request, parsed from its URL path.
 type resource struct {
-	list         string // "queues" or "topics"
+	list         string // "queues" or "topics" if the request lists those; otherwise empty
 	info         bool   // the path is $namespaceinfo
 	entity       string // name of the queue or topic
 	nested       bool   // the path continues with /Subscriptions
@@ -140,7 +140,8 @@ func (s *Server) admin(w http.ResponseWriter, r *http.Request) {
 // whether to send the response, never respond, or drop the connection.
 func (s *Server) adminRuled(w http.ResponseWriter, r *http.Request) (answer, control.Kind) {
 	if s.hub.Isolated(clientName(r.UserAgent())) {
-		// net/http notices that a client has gone only after its body has been read.
+		// The caller will wait for the client to disconnect, which net/http notices only after the request body has
+		// been read.
 		_, _ = io.Copy(io.Discard, http.MaxBytesReader(w, r.Body, maxAdminBody))
 		return answer{}, control.Silence
 	}

@@ -19,7 +19,7 @@ func (q *adminRequest) authorize() (bool, error) {
 	if token == "" {
 		return false, refuse(http.StatusUnauthorized, "MissingToken: The authorization header was not found.")
 	}
-	// Clients sign the URL either with or without its query string.
+	// Clients sign the URL either with or without its query string, so try both.
 	audience := q.base() + q.URL.EscapedPath()
 	g, err := q.server.checkToken(token, audience)
 	if err != nil {

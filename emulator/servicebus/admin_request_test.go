@@ -120,7 +120,7 @@ func TestAdmin_MissingQueueReturnsEmptyFeed(t *testing.T) {
 	})
 }
 
-// Every management request requires a valid token with the Manage right (servicebus/M8).
+// A management request is rejected if its key lacks the Manage right (servicebus/M8).
 func TestAdmin_RequiresManageClaim(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createQueue(a, "q", nil)
@@ -154,7 +154,7 @@ func TestAdmin_RequiresManageClaim(t *testing.T) {
 	})
 }
 
-// Every management request requires a valid token with the Manage right (servicebus/M8).
+// A management request is rejected if its token is missing, forged, expired or for another entity (servicebus/M8).
 func TestAdmin_ValidatesToken(t *testing.T) {
 	managed(t, func(t *testing.T, w *world, a *admin.Client) {
 		w.createQueue(a, "q", nil)

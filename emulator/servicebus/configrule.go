@@ -59,7 +59,7 @@ func (w *walk) compile(d *atom.Rule, filterNode, actionNode node) broker.Rule {
 	}{
 		{filterNode, func() error {
 			if d.Filter == nil || d.Filter.Type == atom.SQLFilter && d.Filter.SQLExpression == nil {
-				return nil // already reported
+				return nil // walk.rule has already reported the missing filter or expression
 			}
 			_, err := filterOf(d.Filter)
 			return err

@@ -109,7 +109,8 @@ func peekOnce(w *world, o *azservicebus.ReceiverOptions) error {
 	return r.Close(w.ctx)
 }
 
-// An entity with AutoDeleteOnIdle is deleted, with its messages, after being idle for that long (broker/B17).
+// An idle subscription or topic is deleted after its own AutoDeleteOnIdle (broker/B17). Using a subscription also
+// resets its topic's idle time.
 func TestAutoDelete_IdleTopicAndSubscription(t *testing.T) {
 	c := servicebus.Config{Namespace: broker.Config{Topics: []broker.TopicConfig{{
 		Name: "t", AutoDelete: 2 * idle,

@@ -164,7 +164,7 @@ func TestJournal_PendingCommitDoesNotBlockLink(t *testing.T) {
 			_, err := other.AcceptSessionForQueue(w.ctx, "steps", "s", nil)
 			return err
 		})
-		if attached() { // the put-token response also waits for the journal
+		if attached() { // a new connection must first send a token to $cbs, and that response also waits for the journal
 			t.Error("an answer was given")
 		}
 		p.Start()

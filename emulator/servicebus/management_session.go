@@ -38,7 +38,7 @@ func (n *management) sessionState(q *broker.Queue, body amqp.Map) (plan, error) 
 		if err != nil {
 			return refused(err)
 		}
-		var value any // a nil []byte must be encoded as AMQP null
+		var value any // a missing state must be AMQP null, but a nil []byte would be encoded as empty binary
 		if state != nil {
 			value = state
 		}

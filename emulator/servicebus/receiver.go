@@ -25,7 +25,7 @@ type receiver struct {
 
 	held      atomic.Int64 // deliveries held by fault rules; each reserves one link credit
 	unsent    atomic.Int64 // deliveries waiting to be persisted; each reserves one link credit
-	swallowed atomic.Int64 // deliveries that fault rules suppressed; each uses one link credit until the next flow
+	swallowed atomic.Int64 // deliveries that fault rules suppressed; each uses one link credit until the client's next flow frame
 
 	mu      sync.Mutex
 	ended   bool
@@ -145,7 +145,9 @@ func (r *receiver) run() {
 func (r *receiver) deliver() {
 	if !r.resend() {
 		if r.unsent.Load() == 0 {
-			r.connection.log("drain", r.link.Drained()) // the client may have revoked its credit with a drain
+			// The link has no credit for the queued deliveries. The client may have revoked it with a drain request,
+			// which still needs a response. Drained does nothing if there is no such request.
+			r.connection.log("drain", r.link.Drained())
 		}
 		return
 	}

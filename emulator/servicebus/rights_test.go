@@ -22,7 +22,7 @@ func signedBy(key string) string {
 	return strings.Replace(connectionString, servicebus.DefaultKeyName, key, 1)
 }
 
-// Every link and request requires a valid token with the necessary right (servicebus/D1).
+// Sending and scheduling require a key with the Send right. Receiving and peeking require Listen (servicebus/D1).
 func TestAuth_EnforcesKeyRights(t *testing.T) {
 	send := func(w *world, c *azservicebus.Client) error {
 		return w.sender(c, "tasks").SendMessage(w.ctx, message("b"), nil)
@@ -72,7 +72,7 @@ func TestAuth_EnforcesKeyRights(t *testing.T) {
 	}
 }
 
-// Every link and request requires a valid token with the necessary right (servicebus/D1).
+// A $management request is rejected if the token lacks the right for its operation (servicebus/D1).
 //
 // Either Send or Listen allows attaching to $management, so each operation must check its own right.
 func TestAuth_ManagementOperationRequiresItsClaim(t *testing.T) {
@@ -227,7 +227,7 @@ func TestIdleTimeout_DetachesLink(t *testing.T) {
 	})
 }
 
-// An idle link is detached after ten minutes (servicebus/D3).
+// Lock renewals reset the ten-minute idle timeout of the receiver link (servicebus/D3).
 //
 // A worker with a slow handler only renews its lock. Those $management requests must keep its receiver link
 // attached.

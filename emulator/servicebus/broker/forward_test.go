@@ -57,7 +57,8 @@ func TestForward_DeadLettersAfterFourHops(t *testing.T) {
 	})
 }
 
-// A message is dead-lettered instead of being forwarded a fifth time (broker/B15).
+// If two queues forward to each other, the limit of four hops ends the cycle by dead-lettering the message
+// (broker/B15).
 func TestForward_CycleEndsInDeadLetterQueue(t *testing.T) {
 	c := chain("a", "b")
 	c.Queues[1].ForwardTo = "a"

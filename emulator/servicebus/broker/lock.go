@@ -84,7 +84,9 @@ func (q *Queue) fail(e *entry, now time.Time) {
 
 // giveBack returns a reserved or locked message to its original position, unless it has expired meanwhile.
 func (q *Queue) giveBack(e *entry, now time.Time) {
-	if e.state != Reserved { // a reserved message is already persisted as available
+	// A Reserved message was assigned to a consumer but not delivered. It is still persisted as available, so there is
+	// no change to write.
+	if e.state != Reserved {
 		defer q.note(Altered, e)
 	}
 	q.unlock(e)

@@ -38,7 +38,7 @@ type Message struct {
 	ID            string
 	CorrelationID string
 	Subject       string
-	SessionID     string        // may be empty even if InSession is true
+	SessionID     string        // "" is a valid session ID if InSession is true
 	InSession     bool          // SessionID is set
 	TimeToLive    time.Duration // 0 uses the entity's TTL
 	ScheduledFor  time.Time     // zero enqueues immediately

@@ -20,7 +20,7 @@ type Queue struct {
 	hub       *control.Hub
 	keeper    *timekeeper
 	config    QueueConfig // config.Name is the entity's full path
-	entity    string      // the path in lower case, for rules and events
+	entity    string      // the path in lower case, for fault rules and events
 	quota     *quota
 
 	source       *Queue                                     // source is a dead-letter queue's parent queue. For a subscription, it is the topic's input queue.
@@ -284,7 +284,8 @@ func (q *Queue) place(p passage, kind string, m *Message, now time.Time) *entry 
 	case !q.config.RequiresSession:
 	case m.InSession:
 		q.enter(e)
-	default: // no SessionID: the message came from a topic or by forwarding, because Enqueue rejects a direct send
+	default:
+		// The message has no SessionID. Enqueue rejects such a message, so this one came from a topic or by forwarding.
 		q.deadLetter(e, "Session ID is null.", "Session enabled entity doesn't allow a message whose session identifier is null.")
 	}
 	q.note(Added, e)

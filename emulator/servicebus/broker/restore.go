@@ -57,7 +57,7 @@ func (n *Namespace) restoreEntity(d Description, contents map[string]*Contents) 
 
 func (n *Namespace) refillAll(was times, contents map[string]*Contents, queues ...*Queue) {
 	for _, q := range queues {
-		q.times = was // the last activity is not persisted, so the AutoDelete period restarts
+		q.times = was // excludes q.used (the last activity), which is not persisted, so the AutoDelete period restarts
 		q.wind()
 		if c := contents[q.entity]; c != nil {
 			q.refill(c)
@@ -77,7 +77,9 @@ func (q *Queue) refill(c *Contents) {
 		q.history.add(s)
 	}
 	q.shelf.entries = make([]*entry, 0, len(c.Messages))
-	taken := 0 // becomes shelf.cursor; available messages before that index go into shelf.returned
+	// taken is the index after the last locked message, where the search for available messages resumes (shelf.cursor).
+	// q.resume puts the available messages before it into shelf.returned, so that they are still delivered.
+	taken := 0
 	for i := range c.Messages {
 		e := q.entryOf(&c.Messages[i])
 		q.sequence = max(q.sequence, e.seq)

@@ -64,7 +64,8 @@ func TestSession_DeliversInOrder(t *testing.T) {
 	})
 }
 
-// Sessions are assigned in order, and only to receivers that are still waiting (broker/B11).
+// The next available session goes to the receiver that has waited longest, and never to one that has stopped waiting
+// (broker/B11).
 func TestSession_NextGoesToLongestWaiter(t *testing.T) {
 	bubble(t, steps(nil), func(t *testing.T, r *rig) {
 		q := r.queue("tasks")

@@ -123,7 +123,7 @@ func TestWrite_EncodingErrorStopsJournal(t *testing.T) {
 	})
 }
 
-// Load restores the state as it was last written, so deleted data must not return (journal/J3).
+// Deleting a queue or topic also deletes its contents from disk, so Load does not return them (journal/J3).
 func TestDelete_RemovesEntityFromDisk(t *testing.T) {
 	bubble(t, everything(), func(t *testing.T, r *rig) {
 		r.send("doomed", message("one"))

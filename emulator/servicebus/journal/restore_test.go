@@ -83,7 +83,7 @@ func TestRestore_KeepsEveryKindOfState(t *testing.T) {
 		r.send("doomed", message("lost"))
 		r.must(r.ns.Delete("doomed"))
 
-		consumer.Close() // a process exit would close it too
+		consumer.Close() // a restart unlocks the session, so unlock it before recording the expected state
 		before := r.picture(everywhere...)
 		r.again()
 		r.wantSame(before, r.picture(everywhere...))
@@ -220,7 +220,7 @@ func TestRestore_ResumesForwarding(t *testing.T) {
 	})
 }
 
-// Load restores the state as it was last written, so deleted data must not return (journal/J3).
+// A queue that was deleted and created again has only its new messages after a restart (journal/J3).
 func TestDelete_RecreatedQueueStartsEmpty(t *testing.T) {
 	bubble(t, everything(), func(t *testing.T, r *rig) {
 		r.send("doomed", message("one"), message("two"))
@@ -228,8 +228,8 @@ func TestDelete_RecreatedQueueStartsEmpty(t *testing.T) {
 		r.must(r.ns.Delete("doomed"))
 		r.must(r.ns.CreateQueue(broker.QueueConfig{Name: "doomed"}))
 		r.send("doomed", message("three"))
-		// The reserved message of the deleted queue has the same sequence number as "three". Cancelling its
-		// reservation must not affect "three" on disk.
+		// held is the deleted queue's message "one", which was assigned to a consumer but not delivered. It has the
+		// same sequence number as "three", but giving it back must not affect "three" on disk.
 		held.Cancel()
 		r.again()
 		got := r.queue("doomed").Peek(0, 10)

@@ -20,7 +20,7 @@ func act(t *testing.T, expression string) (letter, error) {
 	return l, a.Apply(l)
 }
 
-// An action modifies its own copy of the message, one statement at a time (rule/R8).
+// An action's SET and REMOVE statements run in order, and each sees the changes of the earlier ones (rule/R8).
 func TestAction_SetsAndRemovesProperties(t *testing.T) {
 	for expression, want := range map[string]map[string]any{
 		"SET color = 'red'":                             {"Color": "red"},
