@@ -36,7 +36,7 @@ func TestChangelog_QueryFindsTheVerdictsOfGatewayErrors(t *testing.T) {
 	fixture.Run(t, o, func(t *testing.T, f *fixture.Fixture) {
 		api := inprocess.Transport(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			var status int
-			_, _ = fmt.Sscanf(r.URL.Path, "/%d", &status) // the handler below writes the path
+			_, _ = fmt.Sscanf(r.URL.Path, "/%d", &status) // cannot fail: HandlersYAML below puts a status in the path
 			if w.WriteHeader(status); status != http.StatusNoContent {
 				fmt.Fprint(w, `{}`)
 			}

@@ -135,7 +135,8 @@ func (v *gatewayVendor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if v.effects[effect] > 0 && reply.status != 202 {
 			intervene(afterEffect)
 		} else {
-			// Skip status 200. Here the gateway's empty 200 would wrongly look like a success.
+			// Leave out status 200. The step was not applied, or was only accepted, so an empty 200 from the gateway
+			// would wrongly look like a success.
 			intervene(afterEffect[1:])
 		}
 		return
@@ -175,8 +176,9 @@ var gatewaySeeds = flag.Int("gateway-seeds", 4, "random handlers in TestGateway_
 // also requires every kind of effect to have occurred.
 const enoughGatewaySeeds = 32
 
-// Invariant yamlhandler/D7: a condition that tests only the body is not trusted on a response that a gateway may have
-// written.
+// Random YAML handlers call a downstream through a faulty gateway. The effect that a task reports must never contradict
+// what the downstream has applied. For that, a condition that tests only the body must not be trusted on a response
+// that the gateway may have written (yamlhandler/D7).
 func TestGateway_NoVerdictContradictsTheLedger(t *testing.T) {
 	outcomes := map[string]int{}
 	for seed := range uint64(*gatewaySeeds) {
@@ -196,7 +198,9 @@ func playGateway(t *testing.T, seed uint64, outcomes map[string]int) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	v := &gatewayVendor{dialect: dialects[seed%uint64(len(dialects))], seed: seed, random: map[int]*rand.Rand{}, effects: map[string]int{}, log: map[int][]string{}}
 	v.polls = seed%uint64(len(dialects)) == 0 && r.IntN(2) == 0
-	throttled := v.polls || r.IntN(2) == 0 // Unless the handler declares response.throttled, a poll that exceeds the quota looks like a failure.
+	// A handler that polls always declares response.throttled. Without it, a poll that exceeds the quota would look
+	// like a failure.
+	throttled := v.polls || r.IntN(2) == 0
 	steps, file := []string{"charge"}, "[{type: t, "+v.call(r, "charge", throttled)+"}]"
 	if seed%3 == 0 {
 		steps = []string{"charge", "ship"}

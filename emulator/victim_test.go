@@ -141,7 +141,7 @@ type survivor interface {
 	in(t *testing.T) // sets the test that receives failures
 	load(v *victim, round int) (all []func(context.Context) error, end func())
 	audit(v *victim)
-	counts() map[string]int // how often each case occurred
+	counts() map[string]int // how often the load exercised each case; after 10 or more kills, none may be 0
 }
 
 // survive repeatedly puts load on the emulator, kills it at a random event, restarts it with the same data

@@ -95,7 +95,7 @@ var aggregates = map[string]func([]any) float64{
 		}
 		return sum
 	},
-	"max": func(values []any) (most float64) { // no metric is negative
+	"max": func(values []any) (most float64) { // starting at 0 is safe, because no metric is negative
 		for _, v := range values {
 			most = max(most, v.(float64))
 		}

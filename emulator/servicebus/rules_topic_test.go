@@ -48,7 +48,9 @@ func inBubbleOfPaints(t *testing.T, test func(t *testing.T, w *world)) {
 			m.Subject, m.ApplicationProperties = &id, map[string]any{"litres": litres}
 			w.must(s.SendMessage(w.ctx, m, nil))
 		}
-		unmeasured := message("unmeasured") // comparing a missing property yields unknown, not false
+		// This message has no property litres. The filter "litres > 10" then yields unknown (not false), which is no
+		// match.
+		unmeasured := message("unmeasured")
 		w.must(s.SendMessage(w.ctx, unmeasured, nil))
 		test(t, w)
 	})

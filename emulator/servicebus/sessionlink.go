@@ -69,7 +69,8 @@ func (r *receiver) acceptSession(wish *sessionWish) {
 		r.startSession(consumer, wish)
 		return
 	}
-	changed := r.queue.Changed() // before AwaitSession, so that no update is missed
+	// Watch for changes to the entity before calling AwaitSession, so that no change during the wait is missed.
+	changed := r.queue.Changed()
 	applicant, err := r.queue.AwaitSession(c.client, r.mode, r.wake)
 	if err != nil {
 		c.refuse(r.link, wireError(err))

@@ -75,7 +75,8 @@ func TestBicep_FailsWithoutCompiler(t *testing.T) {
 func TestBicep_AcceptsLoopsAndRejectsMisspellings(t *testing.T) {
 	compiled(t)
 	t.Setenv("BICEPCHECK", "")
-	// The typed parameter makes the compiler emit symbolic resource names.
+	// The type string[] makes the compiler emit the resources as an object keyed by symbolic name, so this test also
+	// covers that form of template.
 	const source = `param names string[] = ['A', 'B']
 param location string = 'here'
 var lower = [for n in names: toLower(n)]

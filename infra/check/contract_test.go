@@ -166,7 +166,8 @@ func (s *site) consume(entity string) error {
 
 // playEveryIncident causes everything that an alert, the workbook or a documented query looks for.
 func (s *site) playEveryIncident() {
-	s.control("clock", `{"jump":"-24h"}`) // so that Service Bus tokens outlast the jumps below
+	// Set the emulator's clock back, so that the forward jumps below do not expire the Service Bus access tokens.
+	s.control("clock", `{"jump":"-24h"}`)
 	s.start("orchestrator", "orchestrator")
 	s.start("projector", "projector")
 	_, err := s.request("GET", s.api(), "", "")

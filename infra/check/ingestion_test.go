@@ -40,7 +40,8 @@ func newMeter(t *testing.T, d deployment, services ...string) meter {
 	for _, name := range services {
 		variables := d.containers[name].variables
 		variables["OTEL_TRACES_SAMPLER_ARG"] = "1"
-		variables["ONEEFFECT_"+strings.ToUpper(name)+"_ID"] = "0000001-0123456789-abcde" // the same length as the suffix of a real replica's name
+		// The ID counts towards the billed bytes, so make it as long as the suffix of a real replica's name.
+		variables["ONEEFFECT_"+strings.ToUpper(name)+"_ID"] = "0000001-0123456789-abcde"
 		m.start(name, name)
 	}
 	return m

@@ -87,7 +87,7 @@ func (r *report) all(ctx context.Context, stdout io.Writer) error {
 		{"bicep", r.bicep}, {"manifests", r.manifests}, {"chart", r.chart}, {"Dockerfile", r.dockerfile}, {"compose", r.compose}, {"workflows", r.workflows},
 		{"agreement", r.agreement},
 	}
-	if r.templates != nil { // the tests have already compiled the templates
+	if r.templates != nil { // skip "bicep" if a test has supplied compiled templates
 		parts = parts[1:]
 	}
 	for _, part := range parts {

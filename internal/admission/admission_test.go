@@ -241,7 +241,7 @@ func TestBreaker_AdmitsAHealthyTaskAfterTheTrialOfAKnownPoisonTask(t *testing.T)
 		}
 		call(refused, 1, 2, 3)
 		call(applied, 100)
-		call(refused, 1, 2, 1, 2, 1) // opens the breaker without task 3
+		call(refused, 1, 2, 1, 2, 1) // opens the breaker; task 3 has failed only before the success above
 		time.Sleep(2 * time.Minute)
 		call(refused, 3)
 		call(applied, 101)

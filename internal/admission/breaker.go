@@ -37,7 +37,7 @@ type breaker struct {
 	suspects map[string]bool // tasks that have failed, and have not succeeded since
 
 	openedAt   time.Time // when the breaker opened; zero while it is closed
-	epoch      int       // counts openings and closings
+	epoch      int       // counts openings and closings, to recognise a call that started before the last one
 	due        time.Time // when the next trial call may start
 	suspectDue time.Time // when a task that has already failed may make the next trial call
 	trial      *permit   // the task that is testing the downstream, if any
@@ -48,7 +48,9 @@ type breaker struct {
 	// a task runs them in order to reach this step and test its downstream.
 	riskedAt time.Time
 	testedAt time.Time // when a trial call by a task in suspects last failed
-	outageAt time.Time // when the last outage started, if a poll has closed the breaker and no call has succeeded since
+	// outageAt saves openedAt when a successful poll of a long-running operation closes the breaker. If the breaker
+	// reopens before a call has succeeded, the outage still counts from this time.
+	outageAt time.Time
 
 	evidence
 	shared    *outage   // this step's outage as stored in Cosmos DB, or nil if no worker has stored one
@@ -97,9 +99,9 @@ func (b *breaker) succeed(task string) {
 	b.first, b.several = "", false
 	delete(b.suspects, task)
 	if !b.step.Idempotent {
-		// A failed non-idempotent call dead-letters its task, which returns only if it is replayed. A task in
-		// b.suspects has its own trial schedule (b.suspectDue), so replayed tasks would make extra trial calls. Each
-		// of those could dead-letter a task.
+		// Forget the other failed tasks. A failed non-idempotent call has dead-lettered them, so they return only if
+		// they are replayed. If they were still in b.suspects then, they would make extra trial calls on their own
+		// schedule (b.suspectDue), and each such call could dead-letter a task.
 		clear(b.suspects)
 	}
 }

@@ -228,7 +228,8 @@ func TestFleet_KeepsItsOwnStateIfSharingFails(t *testing.T) {
 
 func TestFleet_FollowsAPauseWhileItCannotStoreItsBreaker(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		// This creates the item ~paused, which also stores the outages.
+		// Pause any type, to create the item ~paused. Outages are stored in that item too, so the worker must replace
+		// it to store its breaker, and the rule below makes that write fail.
 		w.must(w.conns.Cosmos.Types().SetPause(t.Context(), typestate.Pause{Type: "other", Paused: true}))
 		w.emulators.Arm(control.Rule{
 			Match: control.Match{Service: "cosmos", Key: "~paused", Operation: "replace", Client: "worker"}, Do: "answer", Status: http.StatusServiceUnavailable,

@@ -33,7 +33,7 @@ type permit struct {
 
 	inPlace    bool            // the task's retries wait in this process, with the message locked
 	releasable bool            // despite inPlace, the message may be released to another worker
-	offerable  bool            // the message may be released for another worker to test the downstream, even if that may fail
+	offerable  bool            // like releasable, but for a trial call that may fail on the other worker too
 	wakeHeld   <-chan struct{} // closed by the first taskType.wakeWaiting after this task arrived; ends its wait for a breaker
 
 	requests int       // how many downstream requests this delivery has made
@@ -191,7 +191,8 @@ func (p *permit) observe(step handler.Step, o handler.Outcome, poll bool) (free 
 	defer p.c.notify()
 	b, now := p.breakerOf(step), time.Now()
 	if o.Class != "" && !slices.Contains(p.needed, b) {
-		// Several steps can share this breaker. Use the failed step's probe, which checks the address that failed.
+		// Several steps can share this breaker. Use the failed step's probe, so that the downstream that failed is the
+		// one that is checked.
 		b.step.Probe = step.Probe
 	}
 	if o.Cause != handler.NotSent {

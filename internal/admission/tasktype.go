@@ -81,7 +81,8 @@ func newTaskType(c *Controller, name string, h *handler.Handler) *taskType {
 	// A Go workflow declares no steps. Count it as one call for the rate limit, because it may make one call and
 	// then sleep.
 	t.limiter = newLimiter(h.Limits, max(len(t.always), 1))
-	// Admit no more tasks than can run at once. A rate-limit token would expire while its task waits for a slot.
+	// With a fleet-wide rate limit, admit no more tasks than can run at once. Otherwise a task's rate-limit token would
+	// expire while the task waits for a slot.
 	if t.tokens != nil {
 		t.limit = min(t.limit, c.options.Slots)
 	}

@@ -24,7 +24,9 @@ var masked = map[string]string{
 // mask respells the AMQP error condition when the broker closes a connection, a session or a receiving link,
 // so that the SDK does not enter a busy loop. A rejected attach and a rejected operation keep their conditions.
 type mask struct {
-	receivers map[uint16]uint64 // the handles of accepted receiving links, by channel; the SDK has one per session
+	// receivers has the handle of each receiving link that the broker has accepted, by channel. One handle per channel
+	// is enough, because the SDK opens one receiving link per AMQP session.
+	receivers map[uint16]uint64
 }
 
 // apply inspects an AMQP frame from the broker. If its error condition would make the SDK loop, apply returns the

@@ -281,7 +281,7 @@ func checkEscape(t *testing.T, message []byte) {
 		t.Fatalf("%x became %x: %v", message, escaped, err)
 	}
 	if m.ApplicationProperties[PropertyUndecodable] != nil {
-		return // a message that is marked undecodable is never sent again
+		return // skip the round trip, because a message that is marked undecodable is never sent again
 	}
 	restored := or(restoreTransfer(0, escaped), escaped)
 	if len(restored) > len(escaped) {

@@ -51,7 +51,7 @@ type releases struct {
 }
 
 type receiver struct {
-	entity   string              // empty if the link's deliveries are not tracked
+	entity   string              // the link's source address; empty if its deliveries are not tracked
 	tags     map[uint32][16]byte // by delivery id
 	released map[uint32][16]byte // the deliveries whose release the broker has not confirmed yet
 }
@@ -74,7 +74,7 @@ func (r *releases) sent(channel uint16, kind uint64, fields performativeFields) 
 	case kind == attach && fields[fieldRole].Unsigned() != 0:
 		*link = receiver{entity: entityOf(fields[fieldSource]), tags: map[uint32][16]byte{}, released: map[uint32][16]byte{}}
 	case kind == disposition:
-		id := uint32(fields[fieldFirst].Unsigned()) // go-amqp settles one delivery at a time
+		id := uint32(fields[fieldFirst].Unsigned()) // go-amqp settles one delivery at a time, so ignore fieldLast
 		tag, known := link.tags[id]
 		if known && outcomeOf(fields) == outcomeReleased {
 			link.released[id] = tag

@@ -178,7 +178,7 @@ func (v Value) Elements() (elements []Value, ok bool) {
 	if !v.Is(Array8, Array32) || count < 0 || count > int64(len(rest)) {
 		return nil, false
 	}
-	for len(rest) > 0 && rest[0] == Described { // the descriptor is left out
+	for len(rest) > 0 && rest[0] == Described { // skip the elements' shared descriptor, which the result omits
 		var descriptor Value
 		if descriptor, rest = Cut(rest[1:]); descriptor == nil {
 			return nil, false

@@ -152,7 +152,9 @@ func (srv *Server) limitBody(limit int64, next handlerFunc) handlerFunc {
 			return readProblem(err)
 		}
 		if size > smallBody {
-			size = min(size, int64(srv.MaxRequestBytes)) // a body above this limit reserves all of it, excluding other large requests
+			// A body larger than MaxRequestBytes could never reserve its size. It reserves the whole limit instead, so
+			// no other large request runs at the same time.
+			size = min(size, int64(srv.MaxRequestBytes))
 			ctx, cancel := context.WithTimeout(r.Context(), budgetWait)
 			defer cancel()
 			if err := srv.bodyBytes.Acquire(ctx, size); err != nil {

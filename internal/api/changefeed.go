@@ -20,7 +20,7 @@ const (
 	// Limits on how much of the change feed is read to load the in-memory index of executions, or to catch up after
 	// reading was suspended.
 	historyEnough  = 1000 // ever longer periods of the feed are loaded until one has this many executions
-	historyLimit   = 5000 // a time window with more executions than this is abandoned
+	historyLimit   = 5000 // with more executions than this, a shorter period is loaded instead
 	historyTimeout = 3 * time.Second
 )
 
@@ -228,7 +228,9 @@ func (srv *Server) loadWindow(ctx context.Context, window time.Duration) (*loade
 const (
 	backfillTimeout = 1500 * time.Millisecond
 	backfillRetry   = 5 * time.Second
-	minSkew         = 5 * time.Second // the least allowance for the difference between the clocks of createdAt and of the change feed
+	// An execution's createdAt and the change feed use different clocks. So that no execution is missed, the feed is
+	// read from at least minSkew before the time that is needed.
+	minSkew = 5 * time.Second
 )
 
 // backfill queries Cosmos DB for older executions and adds them to an in-memory index, until the index can fill
@@ -249,8 +251,8 @@ func (srv *Server) backfill(ctx context.Context, x *index) (added bool) {
 		step = max(min(step, x.floor.Sub(oldest)).Truncate(time.Second), time.Second)
 		since, limit := x.floor.Add(-step), followPage
 		if step == time.Second {
-			// x.floor must be a whole second, so this period cannot be split further. Accept as many as fit in the
-			// index.
+			// x.floor must be a whole second, so this period cannot be split further. Accept as many of its executions
+			// as fit in the index.
 			limit = maxIndexed - len(x.entries)
 		}
 		var found []execution.Summary

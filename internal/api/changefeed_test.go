@@ -162,7 +162,7 @@ func TestList_FiltersByTypeAndTimeUseTheIndex(t *testing.T) {
 	})
 }
 
-// Server.Changed receives only the changes after the index was loaded, not the loaded history (api/O3).
+// Server.Changed receives only new changes, not the history that the server loads into memory at startup (api/O3).
 func TestFollow_ReportsOnlyChangesAfterLoading(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		var mu sync.Mutex

@@ -54,7 +54,8 @@ func (srv *Server) readExpiries(ctx context.Context, taskType string) ([]wire.Ex
 		var recent []execution.Summary
 		var floor time.Time
 		if recent, floor, indexErr = srv.recent(ctx, filter); indexErr == nil {
-			// Query again for tasks that are older than the index. The first page is unordered, and may have none of them.
+			// The in-memory index has only the tasks created since floor, so query for the older ones. The page above
+			// is unordered, and may have none of them.
 			page, indexErr = srv.older(ctx, filter, continuation{Below: floor}, maxListPage)
 			rows = append(rows, page.Executions...)
 		}

@@ -52,7 +52,8 @@ func (srv *Server) withKey(ctx context.Context, key string, also []string) ([]ex
 			return nil, err
 		}
 	}
-	// The parent is checked because an unrelated execution may have the ID that a child would have.
+	// Add the children of the executions found so far. Check each one's ParentID, because an unrelated execution may
+	// have the ID that a child would have.
 	err = s.add(ctx, s.children, func(e *execution.Execution) bool { return s.read[e.ParentID] })
 	return s.found, err
 }

@@ -27,7 +27,9 @@ const (
 	maxListPage     = 200
 	maxFilters      = 20
 	maxAfter        = 8 << 10
-	maxEmptyPages   = 64 // consecutive empty pages: a Cosmos DB query may return one although more results follow
+	// A Cosmos DB query may return an empty page although more results follow. Server.older reads at most this many
+	// such pages in a row.
+	maxEmptyPages = 64
 )
 
 // The values of ListPage.Order.

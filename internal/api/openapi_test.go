@@ -44,7 +44,7 @@ func fromAuth(r apitest.Response) bool {
 	switch r.Status {
 	case http.StatusUnauthorized, http.StatusMisdirectedRequest:
 		return true
-	case http.StatusForbidden: // the API itself rejects a cross-origin POST
+	case http.StatusForbidden: // a POST can also get 403 from the API itself, if it is cross-origin
 		return r.Method != http.MethodPost
 	case http.StatusServiceUnavailable:
 		return r.Path == "/" || r.Path == "/openapi.json"

@@ -166,7 +166,7 @@ func TestReplay_UnknownOutcomeNeedsDelayAndAssertion(t *testing.T) {
 				t.Errorf("%.40s: %d %s, want %d", body, status, text, want)
 			}
 		}
-		time.Sleep(env.ReplaySettle + time.Second) // the Cosmos DB clock has whole seconds
+		time.Sleep(env.ReplaySettle + time.Second) // one more second, because the Cosmos DB clock has whole seconds
 		if status, text := replay(asserted); status != http.StatusOK {
 			t.Fatalf("%d %s", status, text)
 		}
@@ -298,7 +298,8 @@ func TestOperate_RecordsFractionsButDecidesByTheStoreClock(t *testing.T) {
 		if v := env.View("a"); !v.History[2].At.Equal(time.Now()) || !v.EndedAt.Equal(failedAt) {
 			t.Errorf("ended at %v, history %+v", v.EndedAt, v.History)
 		}
-		time.Sleep(env.ReplaySettle) // the delay has passed by the local clock, but not by the clock of Cosmos DB
+		// The delay now passes by the local clock, but not by the clock of Cosmos DB, which has only whole seconds.
+		time.Sleep(env.ReplaySettle)
 		env.Post("/v1/executions/a/replay", `{"reason":"x","assertNothingApplied":true}`, 409, "may still take effect")
 	})
 }

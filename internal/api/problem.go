@@ -142,7 +142,7 @@ func (srv *Server) problemFor(ctx context.Context, path string, err error) probl
 	service := "Cosmos DB"
 	if _, ok := errors.AsType[orchestrator.BrokerError](err); ok {
 		service = "Service Bus"
-	} else if errors.Is(err, message.ErrNotFound) { // not logged, because taskctl tries every key as an id
+	} else if errors.Is(err, message.ErrNotFound) { // routine, so not logged: taskctl tries every key as an id
 		return problem{NoSuchResource, "no execution has this id"}
 	}
 	srv.Orchestrator.Log.LogAttrs(ctx, slog.LevelWarn, "request failed", slog.String("path", path), slog.Any("err", err))

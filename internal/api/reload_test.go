@@ -53,7 +53,8 @@ func wantBody(env *apitest.Env, path string, status int, want string) {
 	}
 }
 
-// A task type and its warnings stay listed after a reload has dropped its executions from the index (api/O3).
+// A task type and its warnings stay listed after a reload of the in-memory index has dropped the type's executions
+// (api/O3).
 func TestReload_KeepsTypesAndTheirWarnings(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Views = &burstViews{Views: env.Views}
@@ -89,7 +90,8 @@ func TestReload_KeepsTypesAndTheirWarnings(t *testing.T) {
 	})
 }
 
-// If the queries of a reload fail, the server repeats them later and completes the index (api/O3).
+// If queries fail while the server reloads its in-memory index of executions, it repeats them later and completes the
+// index (api/O3).
 func TestReload_IsCompletedAfterItsQueriesFailed(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		views := &burstViews{Views: env.Views}

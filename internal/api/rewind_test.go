@@ -36,8 +36,8 @@ func followThrough(t *testing.T, f *fixture.Fixture, transport roundTrip) (env *
 	return env, loads
 }
 
-// The Cosmos DB account is replaced by a copy that lacks the last writes. The server must reload its index
-// (api/O3).
+// The Cosmos DB account is replaced by a copy that lacks the last writes. The server must reload its in-memory index of
+// executions (api/O3).
 func TestFollow_ReloadsAfterLostWrites(t *testing.T) {
 	for name, c := range map[string]struct {
 		written int    // executions written to the replacement account before the next read of the change feed

@@ -44,7 +44,7 @@ type Options struct {
 	Workers registry.Monitor // the server sets Workers.Tasks itself
 
 	FollowPeriod time.Duration // the interval between reads of the change feed
-	FollowWindow time.Duration // the most history that the index loads at startup
+	FollowWindow time.Duration // how far back the in-memory index of executions is loaded at startup, at most
 	MessageTTL   time.Duration // the task queue's message TTL, used to warn that a paused task type's messages will expire
 
 	MaxRequestBytes int // 0: DefaultRequestBytes

@@ -34,7 +34,7 @@ type Offers struct {
 	Assert       bool   // a replay accepts the assertion that the call was not applied
 	AssertNewKey bool   // a replay with the assertion needs a new idempotency key
 	AssertLater  string // why an operator cannot yet assert that the call was not applied
-	Barred       bool   // no action starts another run
+	Barred       bool   // no replay or resolve can start another run
 	Wake         bool   // repeating the stored signal would resend its wake-up message, which may be lost
 	CannotSend   error  // why no action that sends a message is offered
 
@@ -75,7 +75,7 @@ func SituationOf(v View) Situation {
 type Source struct {
 	Now         time.Time
 	ReplayDelay time.Duration // ReplayDelay is how long after a failure an operator must wait before asserting that nothing was applied.
-	CannotSend  error         // why no message can be sent to its workers, if that is so
+	CannotSend  error         // why no message can be sent to the queue's workers; nil if sending is possible
 }
 
 // SituationOfMessage derives the possible actions on a dead letter of an existing queue, by checking the

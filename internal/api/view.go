@@ -249,7 +249,7 @@ func (srv *Server) parentView(ctx context.Context, v View) (View, error) {
 	case len(slices.Compact(slices.Clone(effects))) == 1:
 		v.setEffect(effects[0])
 	case !slices.Contains(effects, journal.EffectApplied) && !slices.Contains(effects, journal.EffectPartial):
-		v.setEffect(journal.EffectCompensated) // the other children had no effect
+		v.setEffect(journal.EffectCompensated) // some children were compensated, and the rest had no effect
 	default:
 		v.setEffect(journal.EffectPartial)
 	}

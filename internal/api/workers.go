@@ -65,7 +65,9 @@ func (srv *Server) dueTasks(ctx context.Context, fleet registry.Fleet) ([]regist
 	}
 	var work []registry.Work
 	for _, row := range sample {
-		if w := row.Waiting; w == nil { // the task is not waiting, so an unregistered worker must be running it
+		// No registered worker serves the sampled types. If a task is not waiting, an unregistered worker must be
+		// running it, which counts as progress for its type.
+		if w := row.Waiting; w == nil {
 			finished[row.Type] = now
 		} else if w.Reason != WaitPaused && !isSuspension(w.Reason) {
 			since, err := srv.waitingSince(ctx, row)

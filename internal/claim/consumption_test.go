@@ -7,7 +7,8 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// At most one task consumes a signal that was sent to a type and key (claim/C31).
+// Task "a" has consumed a signal. Another task must skip its copy if either copy was sent to a type and key that
+// several tasks may share. A copy that is accepted after RepeatWindow counts as a new signal (claim/C31).
 func TestConsumption_Excludes(t *testing.T) {
 	at := time.Unix(1e9, 0)
 	for name, c := range map[string]struct {

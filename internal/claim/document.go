@@ -221,7 +221,7 @@ func (c *Claim) UnmarshalJSONFrom(in *jsontext.Decoder) error {
 func (c *Claim) ForStorage() Document {
 	stored := c.document()
 	stored.Steps = maps.Clone(c.Steps)
-	stored.NotBefore = c.NotBefore.UTC() // the search for overdue claims compares it as text
+	stored.NotBefore = c.NotBefore.UTC() // UTC, because the query for overdue claims compares times as text
 	preserve := func(name string, value jsontext.Value) jsontext.Value {
 		if stored.Exact == nil {
 			stored.Exact = map[string]string{}

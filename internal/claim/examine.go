@@ -75,9 +75,9 @@ func Examine(current *Claim, age time.Duration, e Execution, owner string, p Pol
 	next.Status, next.Failure = StatusFailed, &failure
 	next.enterRun(max(e.Run, old.Run))
 	if next.Workflow != nil {
-		// The orchestrator or an operator writes this failure, so no worker has reported it yet. Therefore no message
-		// of the workflow may be dropped as superseded (claim/C18). Carrier is the id of the message that continues
-		// the workflow. If it is empty, Claim.Superseded returns false for every message.
+		// Clear Carrier, the id of the message that continues the workflow, so that Claim.Superseded drops none of the
+		// workflow's messages (claim/C18). The orchestrator or an operator writes this failure, so no worker has
+		// reported it yet.
 		next.Edit().Carrier = ""
 	}
 	return next, FoundFailed, true
@@ -104,8 +104,8 @@ func abandoned(c *Claim, e Execution) (journal.Failure, bool) {
 	switch {
 	case c.Workflow == nil && (e.DeadLetter == message.ClaimMissing || e.Suspended && c.Fence == 0):
 		return journal.Failure{Reason: message.ClaimMissing, Description: "the workflow's claim was deleted, so its finished steps are not known", Outcome: journal.EffectUnknown}, true
-	// A worker found no claim, but it exists now. Either the worker read a lagging replica, or the claim was
-	// restored.
+	// A worker found no claim, but it exists now, so the task need not fail. Either the worker read a lagging replica,
+	// or the claim was restored.
 	case e.DeadLetter == message.ClaimMissing:
 		return journal.Failure{}, false
 	case c.Status == StatusInProgress && c.Pending.CallStarted && (!c.CanLookUp() || e.DeadLetter != "" || tooOld):

@@ -165,7 +165,8 @@ func TestExamine_FencesHolder(t *testing.T) {
 	})
 }
 
-// A lost response must not cause a second write (claim/C9, C10, orchestrator/E4).
+// Examine stores the failure of a dead-lettered task exactly once, even if its create is lost, gets no response or gets
+// an error (claim/C9, C10, orchestrator/E4).
 func TestExamine_WritesOnceDespiteLostResponse(t *testing.T) {
 	for _, fault := range []control.Rule{
 		{When: "after", Do: "drop", Times: 1}, {Do: "drop", Times: 1}, {When: "after", Do: "answer", Status: http.StatusServiceUnavailable, Times: 1}, {Do: "answer", Status: http.StatusConflict, Times: 1},

@@ -47,7 +47,9 @@ func (s *Stored) Overdue(c Circumstances) (due time.Time, overdue bool) {
 	due = c.Now.Add(-s.Age)
 	if waiting := task.WaitingFor(); waiting == nil && task.Status == StatusInProgress {
 		due = due.Add(task.lease())
-	} else if waiting != nil && waiting.Reason == WaitHandlerChanged { // while the task waits up to HandlerWait for a compatible handler, deliveries do not write the claim
+	} else if waiting != nil && waiting.Reason == WaitHandlerChanged {
+		// While a task waits for a compatible handler, deliveries do not write its claim. So up to HandlerWait without
+		// a write is no sign of a lost message.
 		due = due.Add(HandlerWait)
 	}
 	due = message.Latest(due, task.NotBefore)

@@ -56,7 +56,9 @@ func (m *Manager) finishMove(ctx context.Context, early *Stored) error {
 		return err
 	}
 	next := early.Claim
-	// A full target stays named. It may make room, and then get the signals from a slower process.
+	// Cancel the move only if the target can never store another signal. If the target is merely full, keep MovingTo,
+	// so that no other task gets the remaining signals. The target may have room later, and a slower process that is
+	// making the same move may then copy them to it.
 	if target.Status == StatusCompleted || target.Status == StatusCancelled {
 		next.MovingTo = ""
 	}
@@ -118,7 +120,9 @@ func (m *Manager) removeSignals(ctx context.Context, early *Stored, next Claim, 
 func CopySignals(current, early *Claim, p Policy) (next Claim, write bool) {
 	e := Execution{ID: early.MovingTo, TaskType: early.TaskType, Origin: early.Origin, Run: 1}
 	for _, s := range early.Signals {
-		if current != nil { // the signal was accepted after the last repair, because a worker moves signals before it repairs
+		// Give the signal the target's run, because waits ignore a signal from a run before the last repair. This
+		// signal was accepted after that repair, because a worker moves signals before it repairs.
+		if current != nil {
 			s.Run = max(s.Run, current.Run)
 		}
 		var added bool
@@ -127,8 +131,9 @@ func CopySignals(current, early *Claim, p Policy) (next Claim, write bool) {
 		}
 		current, write = &next, write || added
 	}
-	// If both claims are placeholders, early has the former id, so its signals are the older ones. A repeated request
-	// may already have stored one of them in the target, behind newer signals.
+	// If the target is a placeholder too, put the signals of early first. They are the older ones, because early has
+	// the task's former id. That includes any that a repeated request has already stored in the target, behind newer
+	// signals.
 	if next.AwaitsMessage() {
 		older := slices.DeleteFunc(slices.Clone(early.Signals), func(s journal.Signal) bool { return next.FindSignal(s.ID) == nil })
 		newer := slices.DeleteFunc(slices.Clone(next.Signals), func(s journal.Signal) bool { return early.FindSignal(s.ID) != nil })

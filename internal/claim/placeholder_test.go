@@ -36,7 +36,7 @@ func (w *env) signalsOf(m *claim.Manager, claimID string) string {
 	return fmt.Sprint(ids[max(len(ids)-3, 0):])
 }
 
-// A signal leaves a placeholder only after the target has it (claim/C30).
+// MoveSignals removes from a placeholder claim only the signals that the target claim has stored (claim/C30).
 func TestMoveSignals_RemovesOnlyWhatTheTargetHas(t *testing.T) {
 	for _, c := range []struct{ target, wantTarget, wantLeft string }{
 		{"running", "[a b]", "none"},
@@ -69,7 +69,8 @@ func TestMoveSignals_RemovesOnlyWhatTheTargetHas(t *testing.T) {
 	}
 }
 
-// Once a move has started, no other task gets its signals (claim/C30).
+// A move of signals from a placeholder claim fails halfway. The signals must still reach that move's target, even if
+// another task then requests them (claim/C30).
 func TestMoveSignals_InterruptedMoveKeepsItsTarget(t *testing.T) {
 	for _, failing := range []control.Match{{Operation: "replace", Key: task().ID}, {Operation: "delete"}} {
 		for _, rival := range []string{"twin", placeholderID} {

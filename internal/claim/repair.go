@@ -23,7 +23,7 @@ type Repair struct {
 	Run int       `json:"run"` // the first run with the new payload
 	At  time.Time `json:"at"`  // when a worker stored the repair
 
-	// These identify the replaced payload. They are empty if it never had a claim.
+	// The next two fields identify the replaced payload. They are empty if the task had no claim before the repair.
 
 	Fingerprint string `json:"fingerprint,omitzero"` // Claim.Fingerprint before the repair
 	Digits      string `json:"digits,omitzero"`      // the former Claim.Digits

@@ -76,7 +76,8 @@ func TestReplica_ResultIsFound(t *testing.T) {
 	})
 }
 
-// After a lost response, the session token guarantees that the read-back sees the write (claim/C9).
+// The response to a holder's write is lost while a replica lags by an hour. The holder reads the claim back with the
+// session token of its create, which that replica cannot serve, and so finds the write (claim/C9).
 func TestReplica_HolderReadsOwnWrites(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		w.lagging(time.Hour)

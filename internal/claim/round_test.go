@@ -72,7 +72,8 @@ func TestContinue_RemembersTheLastSignalsInALimitedSize(t *testing.T) {
 		t.Error("a consumed signal was stored again")
 	}
 	var early claim.Claim
-	early.Signals = []journal.Signal{signal("skip", 400), {ID: "new", At: requested}} // as old as the consumed signals
+	// The signal "new" must be copied, although it is as old as the consumed signals.
+	early.Signals = []journal.Signal{signal("skip", 400), {ID: "new", At: requested}}
 	if next, _ := claim.CopySignals(c, &early, policy); len(next.Signals) != len(c.Signals)+1 || next.FindSignal("new") == nil {
 		t.Errorf("after a consumed and a new signal were copied from another id: %v", next.Signals)
 	}

@@ -89,7 +89,8 @@ func (a *acquisition) carry(c *Claim) {
 // be dropped may be the only one left.
 func (c *Claim) Superseded(originalID string, signals int, now time.Time) bool {
 	w := c.Workflow
-	// If the claim has fewer signals than the message's count, it was read from a lagging replica.
+	// signals is the claim's SignalCount when the message was sent. A claim with fewer was read from a lagging replica,
+	// so it cannot show that the message is superseded.
 	if w == nil || w.Carrier == "" || w.Carrier == originalID || c.SignalCount() < signals {
 		return false
 	}

@@ -307,7 +307,9 @@ func kind(v any) string {
 // of an escape matches nothing.
 func like(s, pattern []rune, escape rune, escapes bool) bool {
 	at, p := 0, 0
-	retryAt, retryPattern := -1, -1 // backtracking point: the last % consumes one more character
+	// The positions in s and in pattern just after the last %, or -1 before any %. After a mismatch, that % consumes
+	// one more character, and matching resumes from there.
+	retryAt, retryPattern := -1, -1
 	for at < len(s) {
 		step, ok := 0, false
 		if p < len(pattern) {

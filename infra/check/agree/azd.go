@@ -39,7 +39,7 @@ func Deploy(tree Tree, templates map[string]arm.Object) ([]arm.Resource, error) 
 	env := inputs()
 	for _, m := range substitution.FindAllStringSubmatch(tree["infra/worker.parameters.json"], -1) {
 		if !platformVariable.MatchString(m[1]) && m[2] == "" {
-			env[m[1]] = "<" + m[1] + ">" // a variable that the user defines
+			env[m[1]] = "<" + m[1] + ">" // the user defines this variable, so use a placeholder value
 		}
 	}
 	apps, err := Up(tree, templates, env)

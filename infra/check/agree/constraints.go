@@ -96,7 +96,7 @@ func (w *world) constraintSettings(t *target) (group, error) {
 // cooldown returns the shortest time that an autoscaler waits before it scales the service in.
 func (p *process) cooldown() time.Duration {
 	if len(p.cooldowns) == 0 {
-		return 24 * time.Hour // this target has no autoscaler
+		return 24 * time.Hour // stands for "never", because this deployment has no autoscaler
 	}
 	return slices.Min(p.cooldowns)
 }

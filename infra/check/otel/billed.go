@@ -15,7 +15,7 @@ import (
 const (
 	exampleTime    = "2026-01-01T00:00:00.0000000Z"
 	exampleGUID    = "00000000-0000-0000-0000-000000000000"
-	exampleVersion = "v1.0.0" // the real one depends on how the test was built
+	exampleVersion = "v1.0.0" // replaces service.version, whose length depends on how the test was built
 
 	// Example values for these columns of the Application Insights tables: TimeGenerated, IKey, ResourceGUID,
 	// SourceSystem, ClientType, ClientIP and ItemCount.

@@ -144,7 +144,9 @@ func follow(c *exec.Cmd, log io.Reader, ready chan<- struct{}, stderr io.Writer)
 			fmt.Fprintln(stderr, "collector:", lines.Text())
 		}
 	}
-	_, _ = io.Copy(io.Discard, log) // the scanner stops early at a line that is too long
+	// The scanner stops early at a line that is too long. Drain the rest, so that the collector does not block on its
+	// log.
+	_, _ = io.Copy(io.Discard, log)
 	if err := c.Wait(); err != nil {
 		return fmt.Errorf("%w; last lines of its log:\n%s", err, strings.Join(last, "\n"))
 	}

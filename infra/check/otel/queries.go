@@ -113,8 +113,8 @@ func (in *Ingestion) DeadLetters(reason string) (sum float64, final bool) {
 			case m.Name == "oneeffect.servicebus.dead_letters" && properties["oneeffect.reason"] == reason:
 				sum, role = sum+m.Value, e.role()
 			case sum > 0 && e.role() == role && properties["oneeffect.state"] == "configured":
-				// Count the rows of a metric that every export contains. An export has at most two of them: one for
-				// the source entity, and one for the retry queue.
+				// Detect later exports by counting the rows for the configured number of slots, which every export
+				// contains. An export has at most two: one for the source entity, and one for the retry queue.
 				exports++
 			}
 		}
