@@ -30,8 +30,8 @@ func (l *letters) whyNoDeadLetter(ctx context.Context, op *standalone.Operator, 
 		return get
 	}
 	defer db.Close()
-	// Peek at the queue before reading the claim. If a worker has already taken a replayed message from the queue, the
-	// claim then shows the replay.
+	// Peek at the queue before reading the claim. In the other order, a worker could start a queued replay between the
+	// two reads, and neither would show it.
 	backlog, backlogErr := op.Bus.Oldest(ctx, op.Source.Entity(), op.Source.RetryQueue)
 	found, err := l.app.recordsOfKey(ctx, db, op, name, "", true)
 	switch _, notID := deadletter.ParseID(strings.TrimPrefix(name, standalone.RetryPrefix)); {
@@ -77,7 +77,8 @@ const peekTimeout = 10 * time.Second
 // lacksDeadLetter reports whether a search of the source has shown that a claim has no dead letter.
 func (a *app) lacksDeadLetter(ctx context.Context, db *cosmos.Database, op *standalone.Operator, c *claim.Claim) bool {
 	_, localStore := process.OnLoopback(a.Endpoint)
-	// A local Service Bus (the default) and a remote Cosmos DB belong to different deployments.
+	// Do not search a local Service Bus (the default) for a claim from a remote Cosmos DB: they belong to different
+	// deployments.
 	if _, localBus := process.OnLoopback(a.BrokerHost()); localBus && !localStore {
 		return false
 	}

@@ -41,7 +41,7 @@ lines. The variables and secret files that it names must exist. No request is se
 				return command.FileError(err)
 			}
 			defer f.Close()
-			unused := func() (azcore.TokenCredential, error) { return nil, nil } // no call is made
+			unused := func() (azcore.TokenCredential, error) { return nil, nil } // validation makes no call, so needs no token
 			loaded, err := yamlhandler.Load(name, f, yamlhandler.Options{Getenv: a.Env.Get, NewCredential: unused})
 			if err != nil {
 				return command.Failed(err, "correct these lines; docs/reference/yaml-handlers.md describes every field")

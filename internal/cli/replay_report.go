@@ -162,7 +162,7 @@ func (b *replayBatch) resume(r *replayReport, row *replayRow) string {
 	switch {
 	case b.all:
 		return b.commandLine([]string{"--all", "--from", strconv.FormatInt(row.Sequence, 10), "--through", strconv.FormatInt(r.Through, 10)}, nil)
-	case len(b.sequences) > 0: // safe to repeat, because each dead letter identifies one run
+	case len(b.sequences) > 0: // repeating this row is safe: its dead letter can replay only the run that it names
 		return b.commandLine([]string{"--sequence", strings.Join(b.sequences[r.rows.count:], ",")}, nil)
 	}
 	ids := append([]string{row.ExecutionID}, b.named[min(r.rows.count+1, len(b.named)):]...)

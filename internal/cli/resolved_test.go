@@ -143,7 +143,8 @@ func TestGet_ShowsTheReasonOfAResolveOnAnExistingQueue(t *testing.T) {
 	s.expectOnly(t, "resolve 7 --queue=shop --result-ref=r --reason=at-the-carrier", command.ExitOK, "resolved")
 	s.expectOnly(t, "get 7 --queue=shop", command.ExitOK, "resolved at-the-carrier")
 
-	// A handler's own result is not an operator's reason.
+	// A resolve stores its reason in the result's field "resolved". If a handler's own result has such a field, get
+	// must not show it as an operator's reason.
 	result, err := claim.NewResult("r", []byte(`{"resolved":"yes"}`), "")
 	s.Must(err)
 	s.putShopClaim(t, "8", claim.Claim{Status: claim.StatusCompleted, Result: &result, Attempts: []claim.Attempt{{Fence: 1, End: claim.EndCompleted}}})

@@ -68,7 +68,8 @@ see "taskctl help connection" for any other.
 		PersistentPreRunE: a.prepare,
 	}
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		if c.HasSubCommands() && c.Flags().NArg() > 0 { // the flag belongs to the mistyped subcommand
+		// After a mistyped subcommand, its flags are unknown too. Report the subcommand, not the flag.
+		if c.HasSubCommands() && c.Flags().NArg() > 0 {
 			return command.UnknownSubcommand(c, c.Flags().Arg(0))
 		}
 		return command.Usage(err, c.CommandPath()+" --help lists the flags; put an id that starts with a hyphen last, after --")
@@ -138,7 +139,7 @@ var apiCommands = []string{"cancel", "dead-letters", "find", "get", "list", "pau
 func (a *app) checkQueue(c, top *cobra.Command) error {
 	const fix = "omit --queue; for an existing queue, use taskctl find, get, list or dead-letters"
 	switch {
-	// A command that has the flag --topic selects its source with --queue or --topic, so both are valid.
+	// The commands that have a --topic flag can work on an existing queue, so they do not ignore --queue.
 	case c.Flags().Lookup("topic") != nil && (c.Flags().Changed("queue") || c.Flags().Changed("topic")):
 	case c.Flags().Changed("queue") && slices.Contains([]string{"pause", "resume", "types"}, top.Name()):
 		return command.Usage(fmt.Errorf("--queue does not apply to %s, which covers every worker of the database", c.CommandPath()), "omit --queue; without an orchestrator, set --cosmos-endpoint")

@@ -96,9 +96,9 @@ func (t *target) signalTask(ctx context.Context, to standalone.Address, request 
 		}
 	}
 	var r client.SignalReceipt
-	// Signal the claim that was found, if the argument was its id or if messages have types. With -type-from none, a
-	// task that started before that flag was set may have the same key and another claim. SignalRegistered searches all
-	// claims with the key.
+	// Signal the claim that was found, if the argument was its id or if messages have types. Otherwise let
+	// SignalRegistered search all claims with the key: with -type-from none, a task that started before that flag was
+	// set may have the same key and another claim.
 	if setup, _ := op.WorkflowSetup(); id == to.Key || id != "" && (setup.TypeFrom != standalone.NoType || to.MessageType != "") {
 		r, err = op.Signal(ctx, id, request)
 	} else {

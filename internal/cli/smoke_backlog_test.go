@@ -25,7 +25,7 @@ func TestBacklog_InARetryQueue(t *testing.T) {
 	s := startExisting(t)
 	s.register("w1", registry.Setup{Topic: "sales", Subscription: "shipping", RetryQueue: "retry", Format: "json"})
 	s.enqueue("retry")
-	s.Hub.Jump(30*time.Minute + 2*time.Second) // the clock of Cosmos DB has whole seconds
+	s.Hub.Jump(30*time.Minute + 2*time.Second) // a little extra, because the clock of Cosmos DB has whole seconds
 	s.expect(t, "smoke", command.ExitFailed, "the oldest active message has waited 30m")
 	s.enqueue("sales") // a new message in the subscription must not hide the old one in the retry queue
 	s.expect(t, "workers", command.ExitOK, "has messages waiting for 30m")

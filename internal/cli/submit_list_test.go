@@ -145,7 +145,8 @@ func TestSubmit_FindsElementsUnderAnyKeyColumn(t *testing.T) {
 		// The quantity 1 equals another task's key only by chance.
 		{submit(`{"lines":[{"sku":"a","quantity":1}]}`) + " --idempotency-key=p", command.ExitOK, "1 created"},
 	})
-	// A caller without the role "read" cannot see the type of the existing task with that key.
+	// A caller without the role "read" cannot compare a list element with the existing task that has its key. The equal
+	// key is then enough to reject page, which looks like an API's response, but not order.
 	o, _ := startOrchestrator(t)
 	runCases(t, serveWithRole(t, o, api.Submit), []commandCase{
 		{submit(list) + " --key-column=n", command.ExitOK, "2 created"},

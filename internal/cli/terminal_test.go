@@ -236,7 +236,7 @@ func (p *binaries) replayInATerminal(t *testing.T) {
 	if shown, code := c.run(resume); code != "0" || !strings.Contains(shown, ids[3]) || !strings.Contains(shown, "dead-letters: 1 replayed, ") || !strings.Contains(shown, ", 0 rejected") {
 		t.Errorf("%s\ncode %s: %q", resume, code, shown)
 	}
-	ids = p.wantLetters(t, ids, 2) // now in order of failure
+	ids = p.wantLetters(t, ids, 2) // sorts ids into the order of their new dead letters
 
 	var through string
 	p.holdReplayOf(t, ids[1], "peer-gone", func() {

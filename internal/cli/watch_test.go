@@ -75,7 +75,7 @@ type watchTest struct {
 	t         *testing.T
 	dashboard *dashboard.Server
 	network   *pipeListener
-	intercept func(w http.ResponseWriter, r *http.Request) (done bool) // optional
+	intercept func(w http.ResponseWriter, r *http.Request) (done bool) // optional; returns true if it has handled the request
 
 	mu      sync.Mutex
 	current diagram.Timeline
@@ -260,7 +260,7 @@ func TestWatch_ReplacesExpiredAndSilentStreams(t *testing.T) {
 // prints how to resume.
 func TestWatch_PollsWithoutAStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := startWatch(t, 0, nil) // no subscribers are allowed
+		s := startWatch(t, 0, nil) // with a limit of 0 subscribers, the server rejects every event stream
 		defer s.close()
 		time.Sleep(10500 * time.Millisecond)
 		if reads, streams := s.requests(); reads != 11 || len(streams) < 3 || len(streams) > 5 {

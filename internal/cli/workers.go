@@ -71,7 +71,8 @@ func (a *app) workersFromStore(ctx context.Context) (registry.Report, error) {
 	}
 	defer db.Close()
 	monitor := registry.Monitor{Fleet: db.Fleet}
-	if bus, err := a.OpenBus(telemetry.Providers{}); err == nil { // Service Bus is optional for this list
+	// Without Service Bus, the report still lists the workers, but does not check for waiting messages.
+	if bus, err := a.OpenBus(telemetry.Providers{}); err == nil {
 		defer bus.Close(ctx)
 		monitor.Oldest = bus.Oldest
 	}

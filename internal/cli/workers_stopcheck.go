@@ -60,7 +60,8 @@ func (s *stopCheck) poll(ctx context.Context) ([]registry.Activity, error) {
 	// longer be applied. It certainly exists if a lease remains after all registered workers have stopped. It may also
 	// exist if the database is below format version 3, or has no registrations.
 	if first := s.since.IsZero(); s.leased || first && (fleet.Format < message.Format3 || len(fleet.Registrations) == 0) {
-		s.quietAt = fleet.Now.Add(s.storeTimeout + time.Second) // the clock of Cosmos DB has whole seconds
+		// Add a second, because fleet.Now comes from the clock of Cosmos DB, which has only whole seconds.
+		s.quietAt = fleet.Now.Add(s.storeTimeout + time.Second)
 	}
 	if active, err = s.leases(ctx, fleet); err != nil {
 		return nil, err

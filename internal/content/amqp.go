@@ -44,7 +44,8 @@ func (c *conversion) toJSON(v any) (jsontext.Value, error) {
 // plainValue converts a decoded AMQP value to a Go value that json.Marshal can encode. For example, a timestamp
 // becomes an RFC 3339 string.
 func (c *conversion) plainValue(v any) (any, error) {
-	if c.values++; c.values > MaxSize/2 { // in JSON, each value needs at least one character and a separator
+	// In JSON, each value needs at least one character and a separator, so more values than this cannot fit in MaxSize.
+	if c.values++; c.values > MaxSize/2 {
 		return nil, errValueTooLarge
 	}
 	switch v := v.(type) {

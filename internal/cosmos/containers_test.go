@@ -67,7 +67,8 @@ func TestSetup_CreatesContainersAndIsIdempotent(t *testing.T) {
 	})
 }
 
-// A claim expires by its own TTL. That is why fences grow only while the claim exists (claim/C3).
+// A claim is readable until its own TTL has passed, and is then gone. Its fence goes with it, which is why claim/C3
+// promises growing fences only while the claim exists.
 func TestClaimStore_ClaimExpiresByItsTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -123,7 +123,8 @@ func TestErrors_NameTheFix(t *testing.T) {
 	}
 }
 
-// A wrong key fails the account discovery, before any item is read (cosmos/K1).
+// A wrong account key already fails the SDK's read of the account's properties, before any item is read. That error too
+// is ErrRefused, and names the setting to correct (cosmos/K1).
 func TestErrors_WrongKeyNamesTheFix(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -178,7 +178,8 @@ var plainETag = regexp.MustCompile(`^"[0-9a-f-]{1,64}"$`)
 func guardedPatch(change execution.Change, unchanged execution.ETag) conditionalPatch {
 	p := patchFor(change)
 	if change.Marked && plainETag.MatchString(string(unchanged)) {
-		etag := strings.ReplaceAll(string(unchanged), `"`, `\"`) // the SDK puts a condition into JSON unescaped
+		// Escape the ETag's quotes, because the SDK puts the condition into the request's JSON without escaping it.
+		etag := strings.ReplaceAll(string(unchanged), `"`, `\"`)
 		inState := p.holds
 		p.where += " AND (c._etag = '" + etag + "' OR c.markedETag = '" + etag + "')"
 		p.holds = func(c guarded) bool { return inState(c) && (c.ETag == unchanged || c.MarkedETag == unchanged) }

@@ -111,7 +111,9 @@ func TestFailover_ResumesWithinAMinute(t *testing.T) {
 					var logged bytes.Buffer
 					endpoint := a.CosmosOptions("").Endpoint
 					db := a.open(func(o *cosmos.Options) { o.Endpoint, o.Log = endpoint, slog.New(slog.NewTextHandler(&logged, nil)) })
-					idle := a.open(func(o *cosmos.Options) { o.Endpoint = endpoint }) // keeps the SDK's shared caches alive
+					// The SDK's clients of one endpoint share caches. This second client keeps them alive when db
+					// replaces its own clients after the failover.
+					idle := a.open(func(o *cosmos.Options) { o.Endpoint = endpoint })
 					a.Must(createClaim(t.Context(), idle, "idle"))
 					a.Must(createClaim(t.Context(), db, "before"))
 					if name == "change feed" { // the outage starts with the SDK's request for partition key ranges

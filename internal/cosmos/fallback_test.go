@@ -134,7 +134,7 @@ func TestFallback_RetainsEveryCondition(t *testing.T) {
 						t.Errorf("%s has the history %v, want %d notes", id, history, want)
 					}
 				}
-				w.wantFallbacksLogged(min(status, 3)) // one warning for each kind of rejected request
+				w.wantFallbacksLogged(min(status, 3)) // one warning for each of three rejected kinds of request; none for status 0
 			})
 		})
 	}

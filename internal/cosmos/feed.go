@@ -74,7 +74,7 @@ type feedCursor struct {
 	Since     time.Time      // the time from which changes are read while Positions is empty
 	Query     string         // the continuation token of the query that is used if the account rejects the change feed
 	NextSince time.Time      // becomes Since once the fallback query has returned its last page
-	Region    string         // the write region at the first read
+	Region    string         // the write region at the first read; a different one later reveals a failover
 }
 
 // Changed reads the next page of the executions that were written since the given time. The result "end" is true

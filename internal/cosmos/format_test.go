@@ -65,7 +65,7 @@ func TestFormat_ExistingDataStaysAt1UntilUpgrade(t *testing.T) {
 			if err := w.db.Setup(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(time.Hour) // the container's item expires, so the database is empty again
+			time.Sleep(time.Hour) // the old item expires; the format must stay 1 although the database is empty again
 			api := w.open(nil)
 			if err := api.RequireFormat(t.Context(), message.Format2, "runAt"); !errors.Is(err, message.ErrUpgradeRequired) {
 				t.Fatalf("got %v, want ErrUpgradeRequired", err)

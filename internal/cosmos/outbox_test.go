@@ -88,7 +88,7 @@ func TestOutbox_DeletingMissingEntrySucceeds(t *testing.T) {
 
 		w.Arm(control.Rule{Match: control.Match{Service: "cosmos", Operation: "delete"}, Do: "answer", Status: 404, Condition: "NotFound/1002"})
 		err := w.db.Executions().DeleteEntry(t.Context(), entry)
-		wantError(t, err, message.ErrTransient) // this 404 comes from a lagging replica
+		wantError(t, err, message.ErrTransient) // substatus 1002 means that a replica lags, not that the entry is gone
 	})
 }
 

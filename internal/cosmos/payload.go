@@ -20,7 +20,7 @@ import (
 const maxInlinePayload = 8 << 10
 
 const (
-	payloadID   = "~payload" // no execution ID contains "~"
+	payloadID   = "~payload" // cannot collide with an execution's ID, which never contains "~"
 	kindPayload = "payload"
 )
 
@@ -103,7 +103,8 @@ func (s *ExecutionStore) documents(ctx context.Context, d executionDocument) (ma
 	if slices.Max(d.Numbers) == "" {
 		d.Numbers = nil
 	}
-	format := message.Format1 // a small execution is stored the same way in formats 1 and 2
+	// Read the database's format only for a large execution. A small one is stored the same way in formats 1 and 2.
+	format := message.Format1
 	if size > maxInlinePayload || len(e.Children) > execution.GroupSize {
 		if format, err = s.d.Format(ctx, message.Format2); err != nil {
 			return nil, nil, err

@@ -16,7 +16,7 @@ type Outbox func(ctx context.Context, entity string, r receipt.Receipt) (Entries
 // Entries adds outbox entries to the transactional batch that stores a projection's receipt.
 type Entries struct {
 	Add    func(*azcosmos.TransactionalBatch) error
-	Finish func(committed bool) // called once; committed is false if the outcome is unknown
+	Finish func(committed bool) // called once; committed is false if the batch failed or its outcome is unknown
 }
 
 func (s *ReceiptStore) entriesOf(ctx context.Context, entity string, r receipt.Receipt) (Entries, error) {

@@ -18,7 +18,8 @@ type reservedRepair struct {
 // dropped: a digest matters only until its dead letter is removed.
 func (f Finder) ReserveRepair(ctx context.Context, deadLetter, digest string) (stored string, err error) {
 	if claims, err := f.d.readContainer(ctx, f.d.options.Containers.Claims); err != nil || claims == nil {
-		return digest, err // no claims container exists if the workers run only projections
+		// Workers that run only projections have no claims container. The digest is then accepted without being stored.
+		return digest, err
 	}
 	if err := f.d.requireFormatMarker(ctx); err != nil {
 		return "", err

@@ -132,7 +132,7 @@ func TestSession_ReplacesRejectedToken(t *testing.T) {
 				w.recreate()
 				w.Must(w.Hub.SetLag("", control.Lag{Commits: 100}))
 				w.Must(open(w.open(nil), "key").write())
-				wantError(t, open(w.open(nil), "key").read(), message.ErrNotFound) // the replica lags
+				wantError(t, open(w.open(nil), "key").read(), message.ErrNotFound) // a new client has no token, so it reads a lagging replica
 
 				w.rejectTokens(c.rejection)
 				for range c.failures {

@@ -20,7 +20,7 @@ func newPool(concurrency int) pool {
 		Proxy:               http.ProxyFromEnvironment,
 		DialContext:         (&net.Dialer{Timeout: 5 * time.Second, KeepAlive: 30 * time.Second}).DialContext,
 		ForceAttemptHTTP2:   true,
-		MaxIdleConnsPerHost: minPool + 2*concurrency, // a handler's write can overlap its lease renewal
+		MaxIdleConnsPerHost: minPool + 2*concurrency, // two per handler, because its write can overlap its lease renewal
 		IdleConnTimeout:     90 * time.Second,
 		TLSHandshakeTimeout: 10 * time.Second,
 		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS12, Renegotiation: tls.RenegotiateFreelyAsClient},

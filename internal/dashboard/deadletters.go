@@ -140,7 +140,8 @@ func (p deadLettersPage) Within(group deadletter.Filter, count int) bulkTarget {
 	whole := p.Next == "" && p.Query.Get("from") == "" || len(rows) == count && !p.Groups.Truncated
 	inert := whole && len(rows) > 0 && !slices.ContainsFunc(rows, func(l letterRow) bool { return l.Verdict != deadletter.Inert })
 	if !whole && group.Reason == message.InvalidMessage && (group.Verdict == "" || group.Verdict == deadletter.Inert) {
-		inert = true // an unreadable message never has the verdict Safe
+		// Not every verdict of the group is known here, but an unreadable message never has the verdict Safe.
+		inert = true
 	}
 	spent := slices.ContainsFunc(rows, func(l letterRow) bool { return l.isSpent(p.Source) })
 	return bulkTarget{p.Source, group, inert, inert && !spent && p.Source != ""}

@@ -59,7 +59,8 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 	var response api.ListPage
 	err := s.get(r, "/v1/executions?"+apiQuery.Encode(), &response)
 	data.AsOf, data.Warning = response.AsOf, response.Warning
-	if next := response.Next; err == nil && len(response.Executions) == 0 && next != "" { // older executions may match
+	// If the page is empty, older executions may still match, so read one more page.
+	if next := response.Next; err == nil && len(response.Executions) == 0 && next != "" {
 		response = api.ListPage{}
 		err = s.get(r, next, &response)
 	}

@@ -285,7 +285,7 @@ func TestLive_SubscribersShareOneChangeFeed(t *testing.T) {
 			time.Sleep(time.Minute)
 			return len(b.Fixture.Hub.Events(last))
 		}
-		time.Sleep(500 * time.Millisecond) // between two polls of the change feed
+		time.Sleep(500 * time.Millisecond) // so that each measured minute starts between two polls of the change feed
 		ctx, disconnect := context.WithCancel(t.Context())
 		var all []*subscriber
 		var done []chan struct{}

@@ -32,7 +32,8 @@ func (s *Server) submitMessage(w http.ResponseWriter, r *http.Request, name stri
 	}
 	a, err := s.actions.start(r, false, func(r *http.Request, a *action) error { return s.changeMessage(r, name, a) })
 	if err == nil {
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Time{}) // a removal from a long queue takes a while
+		// Lift the response's deadline, because removing a dead letter from a long queue takes a while.
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 		<-a.finished
 		err = a.tally.err
 	}

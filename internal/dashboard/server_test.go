@@ -128,7 +128,8 @@ func TestList_FiltersAndSearches(t *testing.T) {
 	})
 }
 
-// Every change goes through the API and its rules (dashboard/P2).
+// The cancel, replay and resolve forms go through the API, so its checks of the ETag, the status and the required
+// fields apply to them (dashboard/P2).
 func TestForms_GoThroughTheAPI(t *testing.T) {
 	withDashboard(t, func(t *testing.T, b *testDashboard) {
 		for _, id := range []string{"cancelled", "sure", "unsure", "resolved"} {

@@ -50,7 +50,9 @@ func (m Message) Replay(o ReplayOptions) (delivery.Dead, error) {
 	case o.Asserted:
 		setRun(out, m.Run+1, ReplayOptions{})
 		if _, resumes := out.Properties[delivery.PropertyNotAfter]; resumes {
-			out.Properties[delivery.PropertyNotAfter] = "" // a workflow without a claim starts again
+			// The message continued a workflow whose claim is gone. Clear the property, so that the workflow starts
+			// again.
+			out.Properties[delivery.PropertyNotAfter] = ""
 		}
 		if out.Text(delivery.PropertyWakeUp) != "" {
 			out.Properties[delivery.PropertyWakeUp] = ""

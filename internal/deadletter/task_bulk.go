@@ -69,7 +69,7 @@ func runBulk(ctx context.Context, s Source, req BulkRequest, describe func(error
 	}
 	b := Bulk[Task]{
 		DryRun: req.DryRun, Discard: discard, Plan: plan, Ref: func(t Task) delivery.Ref { return t.ref },
-		Remove: func(done []delivery.Ref) ([]delivery.Ref, error) { return s.RemoveAll(ctx, done) }, // the source logs the cause
+		Remove: func(done []delivery.Ref) ([]delivery.Ref, error) { return s.RemoveAll(ctx, done) }, // RemoveAll logs why a removal failed
 	}
 	b.Report = func(r Result[Task], p Progress) error {
 		t := r.Item
@@ -125,7 +125,8 @@ func continuation(ctx context.Context, q Queue, req BulkRequest, next int64, sel
 			return nil, 0, scanErr
 		}
 		if complete {
-			total, until = selected+rest.Count, rest.Newest.Add(time.Millisecond) // by the clock of Service Bus
+			// End just after the newest dead letter. Unlike time.Now, its enqueue time is by the clock of Service Bus.
+			total, until = selected+rest.Count, rest.Newest.Add(time.Millisecond)
 		}
 	}
 	if filter.Until.IsZero() || until.Before(filter.Until) && req.From == 0 {

@@ -53,7 +53,7 @@ func TestVerdict_WarnsThatAConflictWasRecordedAsARepair(t *testing.T) {
 	}
 }
 
-// A message of an earlier run must not end a later run of its claim (claim/C24).
+// A dead letter of run 1 must not make Judge show the claim as FAILED while run 2 is only held back (claim/C24).
 func TestVerdict_AnEarlierRunsDeadLetterDoesNotFailARunThatIsHeldBack(t *testing.T) {
 	now := time.Now()
 	for _, reason := range []string{message.OutcomeUnknown, message.KeyWindowPassed, message.ClaimMissing} {

@@ -12,10 +12,10 @@ const PropertyPrefix = "oneeffect-"
 // Application properties that oneeffect adds to retries and dead letters.
 const (
 	PropertyOriginalID         = "oneeffect-original-id"
-	PropertyOriginalEnqueuedAt = "oneeffect-original-enqueued-at" // RFC 3339
+	PropertyOriginalEnqueuedAt = "oneeffect-original-enqueued-at" // Metadata.OriginalEnqueuedAt, in RFC 3339
 	PropertyOriginalIDType     = "oneeffect-original-id-type"     // ulong, uuid or binary; absent for a string
-	PropertyExpiresAt          = "oneeffect-expires-at"           // RFC 3339
-	PropertyNotAfter           = "oneeffect-not-after"            // RFC 3339
+	PropertyExpiresAt          = "oneeffect-expires-at"           // Metadata.ExpiresAt, in RFC 3339
+	PropertyNotAfter           = "oneeffect-not-after"            // Delivery.NotAfter, in RFC 3339
 	PropertyClaim              = "oneeffect-claim"
 	PropertyFailedRun          = "oneeffect-failed-run"    // the run that failed, as an encoded FailedRun
 	PropertyType               = "oneeffect-type"          // the task type of a dead letter without a claim

@@ -10,7 +10,7 @@ import (
 // the message's lock expire.
 type Settlement struct {
 	Action              Action
-	Delay               time.Duration   // ScheduleRetry: from now
+	Delay               time.Duration   // ScheduleRetry: the time from now until the retry
 	ConsecutiveFailures int             // ScheduleRetry: passed to the next delivery, for backoff
 	Hops                int             // ScheduleRetry: how many workers in a row lacked the handler; passed to the next delivery
 	NotAfter            time.Time       // for ScheduleRetry: no attempt starts after this time; later deliveries inherit it, if set
@@ -24,7 +24,7 @@ type Settlement struct {
 	Type, Key           string          // DeadLetter: the task's type and key; if set, stored on a message that has no claim
 	Reason              string          // DeadLetter: a reason code
 	Description         string          // DeadLetter: free text
-	Private             bool            // DeadLetter: the description may repeat the payload
+	Private             bool            // DeadLetter: keep Description out of logs and traces; it may quote the payload
 
 	// Finished and Err do not affect the message. They only feed the process's health status.
 	Finished bool  // the delivery finished a task or applied an event

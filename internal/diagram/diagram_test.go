@@ -283,7 +283,7 @@ func spoiled() diagram.Timeline {
 	return line
 }
 
-// Untrusted input is rendered only as plain text (diagram/G3).
+// Control characters in untrusted input never reach the text diagram (diagram/G3).
 func TestText_ReplacesControlCharacters(t *testing.T) {
 	for _, columns := range []int{0, 80} {
 		for _, r := range diagram.Text(diagram.Of(spoiled()), columns) {

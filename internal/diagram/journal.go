@@ -122,7 +122,8 @@ func entryAt(w *wire.Workflow, position int) *wire.WorkflowEntry {
 func pendingOf(w *wire.Workflow, c *claim.Claim) wire.PendingEntry {
 	step, pending := c.PendingStep()
 	switch wait := c.Workflow.Wait; {
-	case c.Status == claim.StatusCompleted: // resolving the entire workflow does not clear the stored pending step
+	// A completed task has no pending step. One may still be stored, if an operator resolved the entire workflow.
+	case c.Status == claim.StatusCompleted:
 		return wire.PendingEntry{}
 	case wait != nil && c.Status == claim.StatusInProgress:
 		return wire.PendingEntry{Name: wait.Name, Kind: entryKinds[wait.Kind].kind, State: stateWaiting, Until: wait.Until}

@@ -268,7 +268,7 @@ func (s *story) ended(w who, i int) {
 	recorded := s.recorded(w, m) || s.workflow() != nil
 	switch {
 	case m.End == claim.EndCompleted:
-		if !recorded { // release 0.1.0 records no calls
+		if !recorded { // release 0.1.0 records no calls, so infer the call from the completion
 			s.add(w, downstream, Arrow{Label: s.t.Type, Inferred: true})
 			s.add(downstream, w, Arrow{Reply: true, Inferred: true, Label: "applied" + detail("", s.resultOf(m))})
 		}
@@ -283,7 +283,7 @@ func (s *story) ended(w who, i int) {
 	case strings.HasPrefix(m.End, claim.EndFailed):
 		s.failed(w, i, recorded)
 	case m.End == claim.EndCancelled:
-		if s.nextFence(i) > m.Fence+1 { // another process cancelled the claim
+		if s.nextFence(i) > m.Fence+1 { // the fence rose without a new attempt, so another process cancelled the claim
 			s.silent(w, m)
 			w = s.finder(m)
 		}

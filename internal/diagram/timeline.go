@@ -102,7 +102,8 @@ type Moment struct {
 	// LeaseSeconds is the attempt's lease if it differs from that of the next attempt, and otherwise 0.
 	LeaseSeconds int    `json:"leaseSeconds,omitzero"`
 	Detail       string `json:"detail,omitzero"`
-	// KeyRun is the run that chose the attempt's idempotency keys, or 0.
+	// KeyRun is the run in which a replay or repair chose the attempt's idempotency keys. It is 0 for the original
+	// keys.
 	KeyRun int `json:"keyRun,omitzero"`
 	// Wait is set if the attempt ended because its workflow had to sleep or wait for a signal, and identifies that
 	// wait.

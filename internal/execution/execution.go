@@ -175,7 +175,7 @@ type Entry struct {
 
 // OutboxEntry returns the entry for one run of an execution.
 func OutboxEntry(executionID, messageID string, run int) Entry {
-	// An item id may not contain "/", which a MessageID may.
+	// The id is not built from messageID, which may contain "/". Cosmos DB does not allow that in an item id.
 	id := KindOutbox + ":" + executionID
 	if run > 1 {
 		id += ":" + strconv.Itoa(run)

@@ -8,7 +8,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// The reconciler resends a task that no worker is running, and doubles the wait each time (orchestrator/E5).
+// The wait between the reconciler's resends of a task doubles each time, up to a day. A new run starts a new count
+// (orchestrator/E5).
 func TestRedispatch_WaitDoubles(t *testing.T) {
 	const first = 15 * time.Minute
 	current := execution.Execution{ExecutionID: "82f3", Run: 2}
@@ -17,7 +18,7 @@ func TestRedispatch_WaitDoubles(t *testing.T) {
 		what    string
 		counted *execution.Redispatch
 		age     time.Duration
-		want    int // the count that is written; 0: it is not due
+		want    int // the new count of resends; 0 if no resend is due
 	}{
 		{"the first, when the caller finds it due", nil, 0, 1},
 		{"the second, too soon", counted(2, 1), first - time.Second, 0},

@@ -79,7 +79,7 @@ type order struct {
 	count       int
 	from, until time.Time
 	gap         time.Duration // the least average time between two tokens
-	slack       time.Duration // a token may follow the previous one this much sooner than gap, if that one was late
+	slack       time.Duration // after a token that was later than planned, the next gap may shrink by this much
 }
 
 // reserve takes up to o.count of the earliest free rate-limit tokens between o.from and o.until. Each token is

@@ -53,7 +53,7 @@ type Tokens struct {
 	callTook time.Duration // the average duration of a call; zero until the first response
 
 	nextReturn time.Time     // the earliest time to schedule the retry of the next task that the rate limit postpones
-	booked     time.Duration // the time that the tasks postponed since the last write of the schedule need at the rate limit
+	booked     time.Duration // interval × the calls of the tasks that were postponed since the schedule's last write
 
 	offset   time.Duration // the broker's clock minus this process's
 	offsetAt time.Time

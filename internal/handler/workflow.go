@@ -100,7 +100,7 @@ func (r *Rejection) Error() string { return "step " + r.Step + " was rejected: "
 // first colon, so reserve:1 and reserve:2 are one group. Steps that send a message are grouped by queue or topic.
 func (s Step) Group() string {
 	if s.Entity != "" {
-		return "send:" + s.Entity // no other group has a colon
+		return "send:" + s.Entity // cannot collide with a group from a step's name, which has no colon
 	}
 	group, _, _ := strings.Cut(s.Name, ":")
 	return group

@@ -137,7 +137,7 @@ func (c *Call) start(r *request, own bool) (*record, bool) {
 	c.urls = append(c.urls[max(len(c.urls)-maxURLs+1, 0):], r.URL)
 	if own && r.effectful {
 		if name, key := r.key(); key != "" || c.effect.Key == "" {
-			c.effect = handler.Sent{Key: key, KeyIn: name, Downstream: r.URL.Host} // the path may be secret
+			c.effect = handler.Sent{Key: key, KeyIn: name, Downstream: r.URL.Host} // only the host: the path may be secret
 		}
 	}
 	return &record{call: c, entry: c.evidence.start(r.identity, r.effectful)}, true

@@ -108,7 +108,7 @@ func Classify(raw *http.Response, err error) (_ handler.Outcome, body []byte) {
 	r, _, _ := ReadResponse(raw, maxErrorBody, nil) // an unreadable body does not change what the status means
 	o := Rules{ReplayedHeader: "Idempotent-Replayed"}.Failure(&r, StatusText(r.Status))
 	if redirected := raw.Request != nil && raw.Request.Response != nil; redirected && o.Kind == handler.NotApplied {
-		o.Kind = handler.Unknown // the status is not that of the original request
+		o.Kind = handler.Unknown // the status is from the redirect's target; the original request may have been applied
 	}
 	o.Status = r.Status
 	o.Report = Clean(o.Report, secretsOf(raw.Request).redact)

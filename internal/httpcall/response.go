@@ -34,7 +34,8 @@ type Response struct {
 func ReadResponse(raw *http.Response, limit int, wrap func(io.Reader) io.Reader) (r Response, rest io.Reader, err error) {
 	r = Response{Status: raw.StatusCode, Header: raw.Header}
 	if r.Status == http.StatusSwitchingProtocols || raw.Body == nil || raw.Body == http.NoBody {
-		return r, nil, nil // after 101 the body is the connection, which outlives the call's context
+		// After a 101, the body is the connection itself. Do not read it: the call's context could not stop the read.
+		return r, nil, nil
 	}
 	if rest, err = decompress(raw); err != nil {
 		return r, nil, fmt.Errorf("decompress the body: %w", err)

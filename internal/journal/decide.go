@@ -102,7 +102,8 @@ var lookupBackoff = backoff.Policy{Min: 2 * time.Second, Max: time.Minute, Early
 // Decide returns what the worker does after a call or poll of the pending step, such as continue with the next
 // step, complete the task or wait for a retry.
 func Decide(j *Journal, step handler.Step, o Observation, c Conditions) Decision {
-	rejected := o.Definite() && o.Class == "" // read before interpret, which makes other failures final too
+	// Check for a rejection before calling interpret, which marks other failures as Final too.
+	rejected := o.Definite() && o.Class == ""
 	o.ownWait = o.Cause == handler.NotSent
 	o.Outcome = j.interpret(step, o)
 	if o.Prevented && o.Retry == handler.Counted {

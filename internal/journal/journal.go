@@ -40,7 +40,7 @@ type Journal struct {
 
 	Plan        Plan         // the steps of the handler that last ran the task
 	Resolutions []Resolution // the finished steps whose results an operator supplied
-	KeyRun      int          // the run that chose new idempotency keys, or 0
+	KeyRun      int          // the run in which a replay or repair chose new idempotency keys; 0 for the original keys
 }
 
 // Steps are results by step name.
@@ -122,7 +122,8 @@ func (j *Journal) Pause(p Pause) {
 			pending.Lookups++
 		}
 	case !j.earlierDoubt():
-		// No non-idempotent call was made. CallStarted may still be set, for example if its write was not confirmed.
+		// No non-idempotent call was made, so let the next attempt make it. CallStarted can be set without a call, for
+		// example if its write was not confirmed.
 		pending.CallStarted = false
 		if p.NothingApplied {
 			pending.Unrecorded = 0

@@ -83,7 +83,7 @@ func (z *zombie) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer log.Close() // the worker has its own descriptor
+	defer log.Close() // the worker process keeps writing through its own file descriptor
 	flags, variables := z.Reach()
 	z.cmd = exec.Command(z.worker, slices.Concat([]string{"-id=" + z.id, "-handlers=" + handlers, "-lock=" + z.lock.String()}, zombieFlags, flags)...)
 	z.cmd.Env = slices.Concat(z.Env, variables, []string{"CRM_URL=" + z.downstream, "PRINT_URL=" + z.downstream})

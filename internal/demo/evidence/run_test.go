@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A run has one writer and its own directory (evidence/V5), and its records form a hash chain (V3).
+// Two runs get separate directories, and each serialises concurrent appends (evidence/V5), so that its records still
+// form a valid hash chain (V3).
 func TestRun_SerialisesAppendsInItsOwnDirectory(t *testing.T) {
 	dir := t.TempDir()
 	all := records(t)
