@@ -28,7 +28,8 @@ type Signal struct {
 	By    string    `json:"by,omitzero"`  // who sent the signal
 	Run   int       `json:"run,omitzero"` // the task's run when the signal was accepted
 
-	// Shared is set if the sender named a key and a type from -type-from, which several tasks may have (claim/C31).
+	// Shared is set if the sender addressed the signal by a business key and a type from -type-from. Several tasks may
+	// match those, and at most one of them may consume the signal (claim/C31).
 	Shared bool `json:"shared,omitzero"`
 
 	removedValue string // for a removed signal, the digest of its former Value; see SignalByID

@@ -57,7 +57,8 @@ func parse(source string) (*gojq.Query, error) {
 	if name, _ := lookalike(last); name != "" && cause.Token == string(last) {
 		return nil, CharacterError{last, utf8.RuneCountInString(before)}
 	}
-	// If a curly quote was meant to close a string, the parser fails further on.
+	// If a curly quote was meant to close a string, the parser's error points to a later position. So blame the first
+	// curly quote if the source parses with straight quotes.
 	if i := strings.IndexAny(source, "“”"); i >= 0 {
 		if _, err := gojq.Parse(strings.NewReplacer("“", `"`, "”", `"`).Replace(source)); err == nil {
 			quote, _ := utf8.DecodeRuneInString(source[i:])

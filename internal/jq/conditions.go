@@ -53,7 +53,8 @@ type Compared struct {
 // Compares returns the expression's comparisons of an input field with integer literals, such as
 // ".status == 409".
 func (e *Expr) Compares(field string) (c Compared) {
-	// A field with the same name may belong to another object, as status does in ".body | .status".
+	// The search below matches by name alone, so it would take ".body | .status" for the input's status. Skip it if the
+	// expression cannot read the input's field.
 	if !e.MayRead(field) {
 		return c
 	}

@@ -83,7 +83,8 @@ func estimatorOf(name string) estimator {
 // copyCost estimates the cost of a jq builtin that makes at most a shallow copy of its operands.
 func copyCost(_ *program, v Value, args []Value) cost {
 	c := copied(v)
-	if len(args) > 1 { // as in pow(a; b), which ignores its input
+	// A builtin with several arguments, such as pow(a; b), ignores its input, so count only the arguments.
+	if len(args) > 1 {
 		c = cost{}
 	}
 	for _, argument := range args {
@@ -156,7 +157,7 @@ func multiplyCost(_ *program, _ Value, args []Value) cost {
 			return cost{}
 		}
 	}
-	if c := read(args[1]); c.steps < tooMuch { // this also limits the recursion below
+	if c := read(args[1]); c.steps < tooMuch { // this check also limits the recursion of mergeCost
 		return c.plus(mergeCost(args[0], args[1]))
 	}
 	return cost{memory: tooMuch}
@@ -254,7 +255,7 @@ func rangeCost(_ *program, _ Value, args []Value) cost {
 }
 
 func timeCost(_ *program, _ Value, args []Value) cost {
-	const widest = 1024 // of one directive
+	const widest = 1024 // the bytes allowed for the output of one strftime directive, such as %Y
 	format, _ := args[0].(string)
 	return cost{memory: len(format) + times(strings.Count(format, "%"), widest)}
 }
@@ -374,7 +375,8 @@ func setPathCost(_ *program, v Value, args []Value) cost {
 	}
 	path, _ := args[0].([]Value)
 	c := updateCost(v, path, 0, allocator)
-	if len(path) > 0 && TypeOf(path[len(path)-1]) == "object" { // the new elements replace a slice
+	// A path that ends in an object assigns to a slice, as in .[1:3] = x. That also copies the elements of x.
+	if len(path) > 0 && TypeOf(path[len(path)-1]) == "object" {
 		c = c.plus(copied(args[1]))
 	}
 	return c
@@ -392,7 +394,7 @@ func deletePathsCost(_ *program, v Value, args []Value) cost {
 			break
 		}
 		path, _ := path.([]Value)
-		shared := 0 // containers that the previous path has copied
+		shared := 0 // how many arrays and objects along this path were already copied for the previous path
 		for shared < min(len(path), len(previous)) && (shared == 0 || gojq.Compare(path[shared-1], previous[shared-1]) == 0) {
 			shared++
 		}

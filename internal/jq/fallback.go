@@ -66,7 +66,7 @@ const probeMemory = 64 << 10
 
 var probes = []probe{
 	{`{a: [1, 2, 3], b: 1} | .a[] |= . + 1 | .a[0] = 7 | del(.b) | map_values(.[:2])`, `{"a":[7,3]}`},
-	{`reduce range(20) as $i (0; "x" * 10000 | length)`, `10000`}, // garbage does not count
+	{`reduce range(20) as $i (0; "x" * 10000 | length)`, `10000`}, // discarded strings do not count towards the limit
 	{`"x" * 100000 | length`, ""},
 	{`[range(20) | "x" * 10000] | length`, ""},
 	{`.[10000] = 1 | length`, ""},
@@ -209,7 +209,9 @@ func chargeOperands(query *gojq.Query) {
 	for _, q := range queries {
 		switch {
 		case !computes(q):
-		case slices.Contains(assignments, q.Op): // the left side is a path into the input
+		case slices.Contains(assignments, q.Op):
+			// The left side is a path, not a value. Charge for the input, and for a new object at each step of the
+			// path.
 			steps := 0
 			visit(reflect.ValueOf(q.Left), func(*gojq.Index) { steps++ })
 			chargePath, _ := gojq.Parse(fmt.Sprintf("%s(%d)", chargeFunc, steps)) // cannot fail: the call is valid jq

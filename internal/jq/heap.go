@@ -12,10 +12,10 @@ import (
 // neither on addresses nor on the order of an object's fields.
 type heap struct {
 	bytes, steps int
-	counted      *heap           // memory to leave out
+	counted      *heap           // memory that is already counted elsewhere, and is left out; may be nil
 	blocks       map[uintptr]int // the size of each counted block by its last address, so s and s[i:] share an entry
-	pending      []Value         // a stack, because values can be nested very deeply
-	sliced       []block         // sorted, and without overlaps
+	pending      []Value         // arrays and objects still to visit; avoids recursion on deeply nested values
+	sliced       []block         // the strings and arrays of which a slice may exist; sorted, and without overlaps
 	allocators   []reflect.Value // gojq's sets of the copies made by jq assignments; see releaseCopies
 }
 
@@ -131,7 +131,7 @@ func (h *heap) visit(v Value) {
 		}
 	default:
 		switch internal := reflect.ValueOf(v); {
-		case internal.Kind() == reflect.Slice: // the rest of an iteration
+		case internal.Kind() == reflect.Slice: // gojq's list of the elements that an iteration has yet to visit
 			h.addInternal(internal)
 		case internal.Kind() == reflect.Map && internal.Type().Key().Kind() == reflect.UnsafePointer:
 			if h.claim(internal.Pointer(), 1) > 0 {
@@ -144,7 +144,7 @@ func (h *heap) visit(v Value) {
 var valueType = reflect.TypeFor[Value]()
 
 func (h *heap) text(s string) {
-	if len(s) <= arrayBytes { // cheaper to count again than to remember
+	if len(s) <= arrayBytes { // counting a short string twice is cheaper than tracking it in h.blocks
 		h.bytes += len(s)
 		return
 	}

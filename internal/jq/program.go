@@ -81,8 +81,10 @@ func (p *program) instrument() (err error) {
 			}
 		}
 	}
-	codes.Set(reflect.Append(codes, codes.Index(n-1))) // gojq expects the final return last
-	new(heap).addMachine(p.code.Run(nil))              // fails now if machineState is outdated
+	// gojq expects the last bytecode instruction to be the program's return, so repeat that after the appended code.
+	codes.Set(reflect.Append(codes, codes.Index(n-1)))
+	// Measure gojq's interpreter once, to fail now and not during an evaluation if its fields differ from machineState.
+	new(heap).addMachine(p.code.Run(nil))
 	return nil
 }
 
@@ -110,7 +112,8 @@ func (p *program) appending(add native) native {
 func instruction(like any, name string, operand any) any {
 	i := reflect.New(reflect.TypeOf(like).Elem())
 	field(i, "v").Set(reflect.ValueOf(operand))
-	for op := field(i, "op"); opName(op) != name; { // String panics after the last opcode
+	// Try each opcode until one has this name. If none does, gojq's String method panics, which ends the loop.
+	for op := field(i, "op"); opName(op) != name; {
 		op.SetInt(op.Int() + 1)
 	}
 	return i.Interface()

@@ -24,7 +24,7 @@ type Message struct {
 	ID            string // MessageID
 	CorrelationID string // the execution's id
 	Subject       string // the event type
-	Session       string // SessionID, for ordered delivery; may be empty
+	Session       string // SessionID, for ordered delivery; empty for a message without a session
 	Body          []byte
 }
 

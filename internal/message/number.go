@@ -109,7 +109,7 @@ func canonicalNumber(literal string) string {
 		return string(rounded)
 	}
 	sign, digits, exponent := splitNumber(literal)
-	point := int(exponent.Int64()) // 16 to 309, since the number is in range
+	point := int(exponent.Int64()) // digits before the decimal point: 16 to 309 for a large integer in float64's range
 	if point < len(digits) {
 		return sign + digits[:point] + "." + digits[point:]
 	}

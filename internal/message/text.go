@@ -27,7 +27,7 @@ func UTF8(text []byte) []byte {
 	}
 	runes := utf16.Decode(units)
 	if !slices.Equal(utf16.Encode(runes), units) {
-		return text // an unpaired surrogate
+		return text // damaged UTF-16: it has an unpaired surrogate
 	}
 	return []byte(string(runes))
 }

@@ -60,7 +60,9 @@ func (r *reconciler) checkDeadLetter(ctx context.Context, d delivery.Dead) error
 		return fmt.Errorf("load %s: %w: run %d, but the execution is at run %d", e.ExecutionID, errLaterRun, task.Run, e.Run)
 	}
 	if !deadletter.IsTaskOf(task, current.Execution) {
-		return nil // another payload under the same ID, which a worker would reject (claim/C7)
+		// The dead letter has this execution's ID but another payload. A worker would reject it (claim/C7), so it must
+		// not fail the execution.
+		return nil
 	}
 	_, _, err = r.checkClaim(ctx, current, deadletter.ReasonOf(d))
 	return err
@@ -144,7 +146,7 @@ func (r *reconciler) checkParent(ctx context.Context, parent execution.Stored) e
 		children = append(children, stored)
 		switch child := stored.Execution; {
 		case errors.Is(err, message.ErrNotFound) && !recorded.Unreported():
-			continue // the child has expired, and must not start again
+			continue // the parent has heard from this child, so it existed and has expired: do not start it again
 		case errors.Is(err, message.ErrNotFound):
 			if stored, err = withPayloads(); err == nil {
 				err = r.startChild(ctx, stored.Execution, execution.ChildEntry(id, recorded.ExecutionID))

@@ -41,7 +41,7 @@ func (p pass) full() bool { return p.only.By == 0 }
 
 // passes tracks the reconciler's paged queries (passes) for the executions that are due for a check.
 type passes struct {
-	open      []pass    // the unfinished passes; the first reads the next page
+	open      []pass    // the unfinished passes, which take turns to read a page; open[0] is next
 	startedAt time.Time // when the newest pass started
 	yielded   bool      // a pass was left to another replica since startedAt
 

@@ -69,7 +69,8 @@ func (r *reconciler) extendParent(ctx context.Context, parent execution.Stored, 
 }
 
 func (r *reconciler) extend(ctx context.Context, current execution.Stored, wanted execution.Extension, always bool) error {
-	if allowed, _ := r.mayIdle(); !allowed { // without IdleUntil, every sweep checks the execution
+	// Omit IdleUntil unless the database format is known to allow it. Every sweep then checks the execution.
+	if allowed, _ := r.mayIdle(); !allowed {
 		wanted.IdleUntil = time.Time{}
 	}
 	x, write := execution.Extend(current.Execution, wanted, current.At)
@@ -83,5 +84,5 @@ func (r *reconciler) extend(ctx context.Context, current execution.Stored, wante
 	if changed, err := r.Store.LoadState(ctx, id); err == nil && r.justMadeIdle(changed) {
 		return errCheckedElsewhere
 	}
-	return nil // the reconciler's next check of the execution sees the change
+	return nil // the execution has changed since it was read; leave it to the reconciler's next check
 }

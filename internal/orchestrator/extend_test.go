@@ -73,7 +73,7 @@ func TestReconcile_SkipsAWaitingWorkflowUntilItIsSignalled(t *testing.T) {
 	apitest.RunCluster(t, 1, func(t *testing.T, c *apitest.Cluster) {
 		env := c.Replica()
 		sweep := func() int {
-			env.ReconcileFor(apitest.OneSweep) // refreshes the SDK's caches
+			env.ReconcileFor(apitest.OneSweep) // refresh the SDK's caches first, so that those requests are not counted
 			_, requests := c.Cost(func() { env.ReconcileFor(apitest.OneSweep) })
 			return requests
 		}

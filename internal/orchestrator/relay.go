@@ -105,7 +105,9 @@ func (o *Orchestrator) relayEntry(ctx context.Context, entry execution.Entry, cu
 		return o.relaySignal(ctx, current, entry)
 	case entry.Child != "":
 		return o.startChild(ctx, e, entry)
-	case e.Run < entry.Run: // a stale read; the outbox entry may be the only record of the task (orchestrator/E6)
+	case e.Run < entry.Run:
+		// The read of the execution was stale. Keep the outbox entry, which may be the only record of the task
+		// (orchestrator/E6).
 		return fmt.Errorf("relay run %d of %s: %w: read a stale version at run %d", entry.Run, entry.ExecutionID, message.ErrTransient, e.Run)
 	case e.Run > entry.Run || e.Status != execution.Running: // the run no longer needs its task
 		return o.Store.DeleteEntry(ctx, entry)

@@ -37,7 +37,7 @@ type resolving struct {
 
 	completed bool // the failed run's claim is now COMPLETED, so the execution must complete too
 
-	repairable bool           // the payload could still be replaced, so execution.BarRepair must be written first
+	repairable bool           // a repair could still replace the payload, so the resolve must first forbid that
 	barred     execution.ETag // the execution's ETag after the write that forbids a repair of its payload
 }
 

@@ -22,7 +22,7 @@ import (
 type SignalRequest struct {
 	Name  string
 	Value jsontext.Value // an empty Value means JSON null
-	Key   string         // an idempotency key that identifies a repeated request; may be empty
+	Key   string         // an idempotency key; if it is empty, a repeated request is a second signal
 	By    string
 
 	// Check, if set, compares a new signal's value with what the workflow expects. An error rejects the signal.

@@ -140,7 +140,8 @@ func (o *Orchestrator) sendable(e execution.Execution, entry execution.Entry) er
 	if len(e.Payload)+maxEnvelope <= o.MaxMessage {
 		return nil
 	}
-	m, err := taskFor(e, entry, execution.ETag(make([]byte, 64))) // longer than any real ETag
+	// Measure the message with a placeholder that is longer than any real ETag.
+	m, err := taskFor(e, entry, execution.ETag(make([]byte, 64)))
 	if err != nil {
 		return Rejection{InvalidTask, err.Error()}
 	}

@@ -293,7 +293,7 @@ func remedy(err error) (slog.Level, string) {
 	if sdk, ok := errors.AsType[*azservicebus.Error](err); ok {
 		code = sdk.Code
 	}
-	_, network := errors.AsType[net.Error](err) // includes an expired context
+	_, network := errors.AsType[net.Error](err) // context.DeadlineExceeded is a net.Error too
 	_, closed := errors.AsType[*amqp.ConnError](err)
 	switch condition := condition(err); {
 	case closed, condition == "" && (network || code == azservicebus.CodeConnectionLost || code == azservicebus.CodeTimeout):

@@ -78,7 +78,8 @@ func (d *Dispatcher) OldestAge(ctx context.Context) (time.Duration, error) {
 			break
 		}
 		oldest = slices.Min(older)
-		age = max(time.Since(time.UnixMilli(int64(oldest))), time.Millisecond) // the writer's clock may be ahead
+		// Keep the age positive even if the writer's clock is ahead, because 0 means that there is no entry.
+		age = max(time.Since(time.UnixMilli(int64(oldest))), time.Millisecond)
 	}
 	return age, nil
 }

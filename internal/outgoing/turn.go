@@ -55,8 +55,8 @@ type Turn struct {
 	timeout      *time.Timer // calls unlock after maxTurn
 	d            *Dispatcher
 	partitionKey string
-	// previous tracks the sends of this process's previous commit, and may be nil. The counts in the field
-	// "before" include that commit.
+	// previous tracks the sends of this process's previous commit to the partition. If it is nil, there are none to
+	// wait for. The counts in the field "before" include that commit.
 	previous *sending
 	before   counts
 	token    string

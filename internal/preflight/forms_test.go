@@ -69,7 +69,8 @@ func TestRun_FailsOnARequestWithoutAPlainForm(t *testing.T) {
 	}
 }
 
-// Invariant preflight/F6: a rejected request fails its probe, unless oneeffect can fall back to a simpler one.
+// If Cosmos DB ignores a patch's condition, the probes that send one fail. Only a rejected condition has a fallback
+// (preflight/F6).
 func TestRun_FailsIfAConditionIsIgnored(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.Must(w.Hub.Switch("cosmos.patch-condition", true))
@@ -80,7 +81,8 @@ func TestRun_FailsIfAConditionIsIgnored(t *testing.T) {
 	})
 }
 
-// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
+// The probe "primary-token" fails if a batch returns an outdated session token, or none. Its result quotes the token
+// (preflight/F1).
 func TestPrimaryToken_FailsIfABatchReturnsAnOlderToken(t *testing.T) {
 	for name, test := range map[string]struct {
 		status int

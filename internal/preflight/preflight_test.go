@@ -81,7 +81,7 @@ func TestRun_StandaloneProbesWithoutARightAreNotChecked(t *testing.T) {
 				t.Errorf("unexpected verdicts: %+v", verdicts)
 			}
 		}
-		count(14, 17) // the container "preflight" is missing
+		count(14, 17) // the Cosmos DB probes are not checked, because the container "preflight" is missing
 		db, err := w.CosmosSDK("template").NewDatabase(cosmos.DefaultDatabase)
 		w.Must(err)
 		_, err = db.CreateContainer(t.Context(), azcosmos.ContainerProperties{
@@ -106,9 +106,8 @@ func fail(verdicts map[string]preflight.Verdict) (names []string) {
 	return names
 }
 
-// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
-// Invariant preflight/F2: a probe touches only the items and entities that it has created.
-// Invariant preflight/F3: a probe deletes what it has created, even if it is interrupted.
+// On the emulators, every probe that can run passes (preflight/F1). The probes write only to the expected container,
+// queues and topics (preflight/F2), and leave nothing behind (preflight/F3).
 func TestRun_PassesOnEmulators(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for _, queue := range []string{"", "probes"} {
@@ -354,7 +353,7 @@ func (w *world) send(queue, id string) {
 	}
 }
 
-// Invariant preflight/F2: a probe touches only the items and entities that it has created.
+// If the container "preflight" exists, the probes need no access to the container "inventory" (preflight/F2).
 func TestRun_PrefersItsOwnContainer(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		options := w.options.Store
@@ -374,7 +373,7 @@ func TestRun_PrefersItsOwnContainer(t *testing.T) {
 	})
 }
 
-// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
+// If Service Bus rejects peeks, only the two probes of peeking fail (preflight/F1).
 func TestRun_RejectedPeeksFail(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		time.AfterFunc(time.Second, func() { // after the check that the queue is empty

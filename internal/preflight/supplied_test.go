@@ -89,7 +89,8 @@ func TestSuppliedQueue_RejectedBeforeTheFirstProbe(t *testing.T) {
 	})
 }
 
-// Invariant preflight/F2: the probes stop at the first sign that an application uses the supplied queue.
+// Without the Manage right, preflight cannot read the supplied queue's settings. It must still reject a queue with a
+// long lock or with sessions, but accept one that has only an earlier run's dead letter (preflight/F2).
 func TestSuppliedQueue_WithoutTheManageRight(t *testing.T) {
 	t.Run("a scratch queue with an earlier run's dead letter", func(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {

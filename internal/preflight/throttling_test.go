@@ -25,15 +25,15 @@ func TestRun_NamesThrottling(t *testing.T) {
 	}
 }
 
-// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
-// Invariant preflight/F6: a rejected request fails its probe, unless oneeffect can fall back to a simpler one.
+// If the peek beyond the last message is throttled, its probe fails and names throttling (preflight/F1). It must not
+// pass as a rejected request for which oneeffect has a fallback (preflight/F6).
 func TestRun_ThrottledEndPeekIsNoFallback(t *testing.T) {
 	end := control.Match{Service: "servicebus", Operation: "peek", Body: map[string]any{"/from-sequence-number": servicebus.LastSequence}}
 	wantUnavailable(t, control.Rule{Match: end, Do: "answer", Status: 503, Condition: "com.microsoft:server-busy", Times: 1}, "throttled")
 }
 
-// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
-// Invariant preflight/F4: every probe has a timeout.
+// If every delivery detaches the link, a probe gives up after three links (preflight/F4) and reports why
+// (preflight/F1).
 func TestRun_DoesNotReattachWithoutLimit(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.Arm(control.Rule{Match: control.Match{Service: "servicebus", Operation: "deliver"}, Do: "detach", Condition: "amqp:link:detach-forced"})
@@ -43,7 +43,8 @@ func TestRun_DoesNotReattachWithoutLimit(t *testing.T) {
 	})
 }
 
-// Invariant preflight/F1: each result reports what was observed, and a probe that could not run does not pass.
+// A failed probe reports its endpoint as unavailable after throttling or closed connections, but not after a 400
+// (preflight/F1).
 func TestRun_TellsAnUnavailableEndpointFromABrokenOne(t *testing.T) {
 	for want, rule := range map[string]control.Rule{
 		"Cosmos DB is throttled": {Match: control.Match{Service: "cosmos", Operation: "create"}, Do: "answer", Status: 429},

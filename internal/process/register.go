@@ -32,7 +32,9 @@ func (s *Settings) KeepRegistered(ctx context.Context, db *cosmos.Database, setu
 		defer cancel()
 		err := registrar.Renew(limited)
 		if err == nil {
-			if time.Since(renewed) > registry.LiveFor { // the registration had lapsed, and Cosmos DB now accepts writes again
+			if time.Since(renewed) > registry.LiveFor {
+				// The registration had lapsed, and Cosmos DB now accepts writes again. Deliveries may have failed for
+				// the same reason, so stop reporting them as a stall.
 				health.recovered()
 			}
 			hosts := registrar.Namespaces()

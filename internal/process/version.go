@@ -63,7 +63,8 @@ func buildOf(info *debug.BuildInfo, library, linked string) Build {
 			}
 		}
 	}
-	if b.Library == "" || strings.Trim(b.Library, "()") == "devel" { // "devel" is the placeholder of Go and of the Dockerfile
+	// Go and the Dockerfile use "devel" for a build that has no version.
+	if b.Library == "" || strings.Trim(b.Library, "()") == "devel" {
 		b.Library = SourceVersion
 	}
 	var changed string

@@ -89,7 +89,7 @@ func TestHandle_DeadLettersWithReason(t *testing.T) {
 	})
 }
 
-// Invariant projector/P3: an event with an unknown result is retried, and its webhook gets a 503.
+// An event waits for its missing stock item, and is retried throughout a long Cosmos DB outage (projector/P3).
 func TestHandle_RetriesMissingItemAndOutage(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		creation := count(t, 9, 100)

@@ -14,9 +14,8 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/data/azcosmos"
 )
 
-// Invariant projector/P2: an event that cannot be applied is dead-lettered with its reason, and changes nothing.
-// Invariant projector/P3: an event with an unknown result is retried, and its webhook gets a 503.
-// Invariant projector/P6: a webhook whose content Cosmos DB refuses gets 422.
+// If Cosmos DB refuses a write's content (400 or 413), the event is dead-lettered (projector/P2), and a webhook gets
+// 422 (projector/P6). After the other errors, the event is retried, and a webhook gets 503 (projector/P3).
 func TestRefusedWrite_OnlyInvalidContentIsFinal(t *testing.T) {
 	for status, final := range map[int]bool{400: true, 413: true, 401: false, 403: false, 404: false, 408: false, 429: false, 503: false} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
@@ -61,7 +60,8 @@ func (w *world) useContainer(uniqueKey, document string) {
 	w.projector.Recorder.Store = w.db.Receipts(receipt.Layout{Container: "own", KeyField: "sku", StateField: inventory.Layout.StateField, Custom: true})
 }
 
-// Invariant projector/P2: an event that cannot be applied is dead-lettered with its reason, and changes nothing.
+// In a user's container, an event is dead-lettered as WriteRefused if its write violates a unique key, or if another
+// program's document is in the place of its item (projector/P2).
 func TestRefusedWrite_UserContainer(t *testing.T) {
 	for name, test := range map[string]struct {
 		uniqueKey, document string

@@ -292,7 +292,8 @@ func TestWebhook_FinishesAfterSenderDisconnects(t *testing.T) {
 	})
 }
 
-// Invariant projector/P4: a MessageId or webhook delivery id is stored for diagnosis, and affects no decision.
+// A webhook's delivery id is stored for diagnosis (projector/P4), truncated and without control or non-ASCII
+// characters.
 func TestWebhook_SanitizesDeliveryID(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.post(attemptOf(paid, "d\n\x00é-"+strings.Repeat("x", 200)))

@@ -87,8 +87,7 @@ func TestDecide_AppliesOnlyGreaterVersion(t *testing.T) {
 	}
 }
 
-// Invariant receipt/R8: the function that applies an event decides whether the event may create the state
-// document.
+// A reservation above version 1 cannot create a missing stock item (receipt/R8).
 func TestDecide_ReservationCreatesItemOnlyAtVersion1(t *testing.T) {
 	for _, version := range []int64{2, 10, message.MaxVersion} {
 		if _, _, err := receipt.Decide(nil, reservation(t, version)); !errors.Is(err, receipt.ErrNoItem) {
@@ -145,8 +144,8 @@ func TestClassify_ByDigestAndNonce(t *testing.T) {
 	}
 }
 
-// Invariant receipt/R4: an event is identified only by its key, and is applied once however often it arrives.
-// Invariant receipt/R5: the same key with different content is a conflict, and nothing is written.
+// An event's digest depends on its values, not on its JSON formatting. So a reformatted event is a duplicate
+// (receipt/R4), and only one with other values is a conflict (receipt/R5).
 func TestDigest_IgnoresJSONFormatting(t *testing.T) {
 	read := func(data string) receipt.Event {
 		t.Helper()
@@ -184,7 +183,8 @@ func TestID_IsUniqueAndValid(t *testing.T) {
 	}
 }
 
-// Invariant receipt/R1: an event has one receipt, which is stored under its key and never changes.
+// Webhooks that differ in source, resource or request id get different keys, so each has its own receipt (receipt/R1).
+// Those that differ in source or resource also get different entities.
 func TestFromWebhook_KeysAndEntitiesAreUnique(t *testing.T) {
 	keys, entities := map[string]string{}, map[string]string{}
 	for _, source := range []string{"a", "a-b"} {

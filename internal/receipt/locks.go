@@ -36,7 +36,7 @@ func (l *entityLocks) lock(ctx context.Context, entity string, version int64) (*
 	l.mu.Lock()
 	waiting := l.remove(entity, w)
 	l.mu.Unlock()
-	if !waiting { // the lock was granted meanwhile
+	if !waiting { // the lock was granted meanwhile, so pass it on
 		l.unlock(entity, <-w.granted)
 	}
 	return nil, context.Cause(ctx)

@@ -129,13 +129,13 @@ func TestRecord_StoresGapInNextReceipt(t *testing.T) {
 		if _, receipts := w.documents("sku-42"); receipts[key].Gap != 3 || receipts[key].Found != 9 {
 			t.Errorf("the receipt is %+v, want a gap of 3 after version 9", receipts[key])
 		}
-		w.record(b, count(t, 14, 80), "B", receipt.Applied) // a count corrects the stock
+		w.record(b, count(t, 14, 80), "B", receipt.Applied) // a stock count sets the stock, which corrects for the gap
 		w.wantStock(80, 14, 3)
 	})
 }
 
-// Invariant receipt/R8: the function that applies an event decides whether the event may create the state
-// document.
+// If the stock item is missing, a reservation at version 2 writes nothing. One at version 1 creates the item
+// (receipt/R8).
 func TestRecord_LaterVersionDoesNotCreateItem(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		b := w.recorder("projector-1")
@@ -224,8 +224,8 @@ func TestRecord_NoResultUntilReceiptIsRead(t *testing.T) {
 	})
 }
 
-// Invariant receipt/R3: an event whose version is not above the item's is stale, and changes nothing.
-// Invariant receipt/R7: an outdated read can delay a decision, but cannot make it wrong.
+// Another process updates the item between Record's read and its write. Record must decide again (receipt/R7): its
+// event is now stale unless its version is still above the item's (receipt/R3).
 func TestRecord_DecidesAgainAfterWriteConflict(t *testing.T) {
 	for _, test := range []struct {
 		name     string
@@ -255,8 +255,8 @@ func TestRecord_DecidesAgainAfterWriteConflict(t *testing.T) {
 	}
 }
 
-// Invariant receipt/R2: an item is written only in one atomic batch with an "applied" receipt.
-// Invariant receipt/R7: an outdated read can delay a decision, but cannot make it wrong.
+// Two processes race to create an item. The loser's whole batch fails (receipt/R2), so it reads the winner's item and
+// applies its event to that (receipt/R7).
 func TestRecord_ConcurrentCreatesMakeOneItem(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		rule := w.arm(control.Rule{Match: control.Match{Operation: "batch", Client: "projector-1"}, Do: "hold", Nth: 1})
@@ -295,7 +295,7 @@ func TestRecord_CorrectWithLaggingReplica(t *testing.T) {
 	})
 }
 
-// Invariant receipt/R9: recording an event takes a limited number of attempts.
+// Record's attempts are limited (receipt/R9), but they outlast 30 throttled writes.
 func TestRecord_RetriesThrottledWrites(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.arm(control.Rule{Match: control.Match{Client: "projector-1", Operation: "batch"}, Do: "answer", Status: http.StatusTooManyRequests, RetryAfter: control.Duration(20 * time.Millisecond), Times: 30})
@@ -377,7 +377,8 @@ func TestRecord_RejectsUnknownReceiptOutcome(t *testing.T) {
 	})
 }
 
-// Invariant receipt/R3: an event whose version is not above the item's is stale, and changes nothing.
+// After its receipt has expired, a duplicate still changes nothing, because its version is not above the item's
+// (receipt/R3).
 func TestRecord_DuplicateIsStaleAfterReceiptExpires(t *testing.T) {
 	withStock(t, func(t *testing.T, w *world, b *receipt.Recorder) {
 		w.record(b, reservation(t, 10), "A", receipt.Applied)

@@ -130,7 +130,8 @@ func TestRepair_SurvivesALostResponseAtEveryBatch(t *testing.T) {
 	}
 }
 
-// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+// After several rejected repairs (edited replays), an event can still be repaired, to an entity and key that were tried
+// before or to new ones. Only that repair is applied (receipt/R13).
 func TestRepair_RejectedOneCanBeRepairedAnywhere(t *testing.T) {
 	for _, last := range []receipt.Event{original, addTo("b", "t1", 1), addTo("c", "t1", 1), addTo("c", "t9", 1)} {
 		inWorld(t, func(t *testing.T, w *world) {
@@ -146,9 +147,9 @@ func TestRepair_RejectedOneCanBeRepairedAnywhere(t *testing.T) {
 	}
 }
 
-// Invariant receipt/R12: an event is not applied again if it has a receipt under the key that an earlier release or
-// setting gave it.
-// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+// A repair (edited replay) leaves a mark under the original's key: a receipt that points to the repair (receipt/R13).
+// Here that key is also the repair's former key. The mark must not count as a sign that the repair was already applied
+// under that key (receipt/R12).
 func TestRepair_IgnoresItsMarkUnderAFormerKey(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		renamed := original
@@ -158,7 +159,8 @@ func TestRepair_IgnoresItsMarkUnderAFormerKey(t *testing.T) {
 	})
 }
 
-// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+// A repair (edited replay) that has another event's entity and key is rejected. The original can then still be replayed
+// (receipt/R13).
 func TestRepair_OntoAnotherEventWritesNothing(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.record(w.recorder("projector"), addTo("b", "t2", 100), "other", receipt.Applied)
@@ -168,7 +170,8 @@ func TestRepair_OntoAnotherEventWritesNothing(t *testing.T) {
 	})
 }
 
-// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+// Once repairs (edited replays) have moved an event to another entity or key MaxMarks times, only a repair that the
+// projection accepts may move it again (receipt/R13).
 func TestRepair_LimitsItsMarks(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for i := range receipt.MaxMarks {
@@ -198,7 +201,8 @@ func TestRepair_OvertakenIsUndecided(t *testing.T) {
 	})
 }
 
-// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+// The producer has sent a corrected event under the rejected event's key. Once that correction or a repair of it is
+// applied, a repair of the rejected event is a conflict (receipt/R13).
 func TestRepair_RefusedAfterTheProducersCorrection(t *testing.T) {
 	correction := addTo("a", "t1", 10)
 	for _, moved := range []bool{false, true} {
@@ -232,7 +236,8 @@ func TestRepair_SharesTheChainOfAnIdenticalEvent(t *testing.T) {
 	})
 }
 
-// Invariant receipt/R13: of a rejected event and its repairs (edited replays), at most one is applied.
+// Rejected repairs (edited replays) have moved an event MaxMarks times, and another event then takes the last repair's
+// entity and key. A valid repair to another entity must still be applied (receipt/R13).
 func TestRepair_AtItsLimitLeavesATakenPlace(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for i := range receipt.MaxMarks {

@@ -97,7 +97,9 @@ func (f Fleet) withCurrentConsumer() []Registration {
 // replaces reports whether r's workers have replaced old's workers, as in a deployment.
 func (r Registration) replaces(old Registration, now time.Time) bool {
 	started := r.Workers[0].StartedAt
-	if old.Live(now) { // a killed worker still counts as live for a while, but its LastSeen no longer advances
+	if old.Live(now) {
+		// old's workers may have been killed: they then count as live for a while, but their LastSeen no longer
+		// advances. So r replaces them if it started after they were last seen.
 		return r.Live(now) && started.After(old.Workers[0].LastSeen)
 	}
 	return r.Live(now) || started.After(old.Workers[0].StartedAt)

@@ -49,7 +49,8 @@ func (f Fleet) Expects(own Setup, taskType string) bool {
 	return slices.ContainsFunc(f.having(source, taskType), func(r Registration) bool {
 		last := r.Workers[0].LastSeen
 		ranBeside := slices.ContainsFunc(others, func(other Registration) bool {
-			return last.Sub(other.Since) > time.Second // the clock of Cosmos DB has whole seconds
+			// Require an overlap of more than a second, because the clock of Cosmos DB has only whole seconds.
+			return last.Sub(other.Since) > time.Second
 		})
 		return ranBeside && f.Now.Sub(message.Latest(last, r.Resumed)) <= Grace
 	})

@@ -18,7 +18,7 @@ var notRetriedBySDK = []string{
 	"amqp:link:message-size-exceeded", "amqp:unauthorized-access",
 }
 
-// Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
+// A replay succeeds if one attach is rejected, even with an error that the SDK does not retry (servicebus/S14).
 func TestReplay_OutlastsOneRejectedAttach(t *testing.T) {
 	for _, condition := range notRetriedBySDK {
 		// A replay attaches four links: to browse, to send, to plan the removal, and to remove. Reject each in turn.

@@ -70,7 +70,8 @@ func briefly(t *testing.T) context.Context {
 	return ctx
 }
 
-// Invariant servicebus/S13: a blocked SDK call is abandoned, and its connection is replaced if it stays blocked.
+// A send that blocks in the SDK is abandoned (servicebus/S13). It returns ErrUnknown, because the message may still
+// arrive.
 func TestBlocked_SendIsUnknownAndMayArrive(t *testing.T) {
 	// Cancel the send only once its frame is being written. go-amqp drops a frame whose context is done before its
 	// write starts, and the message would then never arrive.

@@ -145,7 +145,8 @@ func receiving(sessions, cold bool, calls int32, first func() delivery.Settlemen
 			s.finished("after")
 		})
 		start()()
-		if n := called.Load(); n != calls && !sessions { // a session's unsettled message is redelivered (S11)
+		// With sessions there may be more calls, because a session's unsettled message is redelivered (S11).
+		if n := called.Load(); n != calls && !sessions {
 			s.t.Errorf("the handler was called %d times, want %d", n, calls)
 		}
 	}

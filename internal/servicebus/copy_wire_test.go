@@ -34,7 +34,8 @@ func (c wire) transfer(address string, m *goamqp.Message) {
 }
 
 func (c wire) request(node string, body any, properties map[string]any) any {
-	// With automatic credit, go-amqp may send a flow after its detach, which ends the session.
+	// Issue credit manually. With automatic credit, go-amqp may send a flow frame after it has detached the link, which
+	// ends the AMQP session.
 	replies, err := c.session.NewReceiver(c.w.Context(), node, &goamqp.ReceiverOptions{TargetAddress: "replies", Credit: -1})
 	c.w.Must(err)
 	c.w.Must(replies.IssueCredit(1))

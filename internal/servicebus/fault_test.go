@@ -140,7 +140,7 @@ func TestLock_LossDoesNotCancelHandler(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S2: a lock is renewed from the time that the message is received.
+// A message stays locked even if one lock renewal gets no response (servicebus/S2).
 func TestLock_SurvivesOneFailedRenewal(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "silence", Match: control.Match{Operation: "renew-lock"}, Times: 1})
@@ -227,7 +227,8 @@ func TestSettle_SurvivesLostConnection(t *testing.T) {
 	}
 }
 
-// Invariant servicebus/S3: a settlement has a timeout, and redelivery repairs one that fails.
+// If the response to a settlement is lost, the receiver logs a warning and continues with the next message
+// (servicebus/S3).
 func TestSettle_SurvivesLostResponse(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "silence", When: "after", Match: control.Match{Operation: "complete"}, Times: 1})
@@ -282,7 +283,7 @@ func TestSettle_TimesOut(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S6: the receiver keeps running after any Service Bus error.
+// A link that stops delivering without any error is replaced, and receiving continues (servicebus/S6).
 func TestLink_IsReplacedWhenIdle(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		// The first link silently drops its delivery.
@@ -327,7 +328,7 @@ func TestReceiver_WaitsForDisabledOrMissingEntity(t *testing.T) {
 	}
 }
 
-// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
+// Attachment.Check succeeds only while the receiver is running and can reach Service Bus (servicebus/S8).
 func TestAttachment_FollowsReceiver(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()

@@ -11,7 +11,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
+// If its subscription has ForwardTo set, a receiver warns once and names that setting. It recovers once the setting is
+// cleared (servicebus/S8).
 func TestForwarding_ReceiverNamesItAndRecovers(t *testing.T) {
 	for _, sessions := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, w *world) {

@@ -100,7 +100,8 @@ func TestIdleReceiver_FollowsItsSender(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S14: an idle receiver keeps its link until another one attaches.
+// An idle link is replaced after a failed ping, while a message from it is still being handled. That message must be
+// completed without a redelivery (servicebus/S14).
 func TestIdleReceiver_SettlesRunningMessagesAfterAFailedPing(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()

@@ -26,7 +26,7 @@ func (w *world) runRemote(roundTrip time.Duration, r Receiver, handle Handle) (s
 	}
 }
 
-// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+// A receiver with many free slots accepts sessions concurrently, and accepts each session only once (servicebus/S11).
 func TestSession_AcceptsConcurrently(t *testing.T) {
 	for _, roundTrip := range []time.Duration{20 * time.Millisecond, 300 * time.Millisecond} {
 		inBubble(t, func(t *testing.T, w *world) {
@@ -53,7 +53,8 @@ func TestSession_AcceptsConcurrently(t *testing.T) {
 	}
 }
 
-// Invariant servicebus/S1: a message frees its concurrency slot while it waits, or once its work is recorded.
+// A message frees its concurrency slot before it is settled (servicebus/S1). So it costs the slot one round trip, for
+// the receive, and no second one for the settlement.
 func TestSlots_ReceiveOverlapsSettlement(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		const roundTrip, work, window = 10 * time.Millisecond, 70 * time.Millisecond, 2 * time.Second

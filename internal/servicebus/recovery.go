@@ -62,7 +62,8 @@ func (u use) failed(err error) bool {
 		return true
 	case u == useSend && (errors.Is(err, azservicebus.ErrMessageTooLarge) || rejectsMessage[conditionOf(err)]):
 		return false
-	case u == useSettle && errors.Is(err, context.DeadlineExceeded): // the SDK's backoff after throttling outlasts the timeout
+	case u == useSettle && errors.Is(err, context.DeadlineExceeded):
+		// The link may be fine: after throttling, the SDK's backoff outlasts a settlement's timeout.
 		return false
 	}
 	return !busy(err)

@@ -32,7 +32,8 @@ func (r *receiveLoop) vacate(work context.Context, late []*azservicebus.Received
 			return
 		}
 		quiet, cancel := context.WithTimeout(context.WithoutCancel(work), vacateQuiet)
-		late, _ = l.sdk.ReceiveMessages(quiet, l.credit, &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: Linger}) // after an error, the caller closes the link
+		// An error can be ignored, because the caller closes the link anyway.
+		late, _ = l.sdk.ReceiveMessages(quiet, l.credit, &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: Linger})
 		cancel()
 		if l.credit -= len(late); len(late) == 0 {
 			return

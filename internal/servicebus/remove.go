@@ -21,8 +21,8 @@ const (
 	removeWait     = 2 * time.Second  // how long a receive waits; a queue that has messages delivers them at once
 	settleParallel = 20
 
-	// overshoot is how many messages are received past the position of the last one wanted. A
-	// partitioned queue does not deliver in the order of its sequence numbers.
+	// overshoot is how many more messages a removal may receive after the position at which a peek showed the last dead
+	// letter to remove. It is needed because a partitioned queue does not deliver in the order of its sequence numbers.
 	overshoot = 10_000
 )
 
@@ -82,8 +82,8 @@ type lockedLetter struct {
 type sweep struct {
 	q           *DeadLetterQueue
 	wanted      map[delivery.Ref]bool     // the dead letters that are still to be removed
-	reach       int                       // the position in the queue of the last wanted dead letter that can be reached
-	obstacle    error                     // why some wanted dead letters cannot be reached, or nil
+	reach       int                       // the queue position of the last wanted dead letter before any obstacle
+	obstacle    error                     // set if a message ahead of a wanted one must not be locked; see checkAbandon
 	locks       map[delivery.Ref][16]byte // lock tokens of the messages that were received and not settled
 	interrupted bool                      // a receive or a completion has failed
 	unconfirmed bool                      // a completion has failed, and may have been applied

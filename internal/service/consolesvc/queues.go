@@ -44,7 +44,8 @@ type Queues struct {
 // registered.
 func (q *Queues) Sources(ctx context.Context) ([]dashboard.Source, error) {
 	fleet, err := q.Cosmos.Fleet(ctx)
-	// The registrations are in the claims container, which need not exist if the worker has only projections.
+	// If only the given queues are served, continue without the registrations. They are in the claims container, which
+	// need not exist if the worker has only projections.
 	if !q.Registered && errors.Is(err, message.ErrRefused) {
 		q.warnedOfFleet.Do(func() {
 			q.Log.Warn("only the flags describe the worker, because its registration cannot be read", "err", err)
@@ -85,7 +86,8 @@ func (q *Queues) source(fleet registry.Fleet, g Given) dashboard.Source {
 
 // Find returns the claims and receipts that the source's workers have stored under a key.
 func (q *Queues) Find(ctx context.Context, source dashboard.Source, key string) ([]standalone.Found, error) {
-	setups := []registry.Setup{{Consumer: source.ConsumerName()}} // workers of earlier releases do not register
+	// Always search under the source's own consumer name, because workers of earlier releases do not register.
+	setups := []registry.Setup{{Consumer: source.ConsumerName()}}
 	for _, r := range source.Fleet.Of(source.Name) {
 		setups = append(setups, r.Setup)
 	}

@@ -23,7 +23,9 @@ var jqFallback = jq.Fallback
 
 // Dashboard returns a dashboard that serves only these queues. It does not authenticate.
 func (q *Queues) Dashboard() (*dashboard.Server, error) {
-	if err := jqFallback(); err != nil { // the dashboard evaluates the workers' -key and -type-from on dead letters
+	// jq's limits matter here too: the dashboard evaluates the workers' -key and -type-from expressions on dead
+	// letters.
+	if err := jqFallback(); err != nil {
 		q.Log.LogAttrs(context.Background(), slog.LevelWarn, "jq expressions run with lower limits, so a large message may fail", slog.Any("err", err))
 	}
 	workers := registry.Monitor{Fleet: q.Cosmos.Fleet, Oldest: q.ServiceBus.Oldest}

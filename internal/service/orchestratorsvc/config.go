@@ -48,7 +48,7 @@ type Config struct {
 	// These fields have no flags: tests use them.
 	Clock    claim.Clock // nil: the system clock
 	NoEvents bool        // the orchestrator receives no completion events
-	NoList   bool        // do not follow the change feed, which lists need
+	NoList   bool        // do not follow the change feed, which is needed to list executions
 }
 
 // Defaults returns the default configuration. It lacks only the connection settings.

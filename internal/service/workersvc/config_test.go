@@ -249,7 +249,7 @@ func TestParse_ReportsAllErrors(t *testing.T) {
 	}
 }
 
-// Invariant constraints/H27: IDs, messages and documents are within Azure's size limits.
+// A handler is rejected if it has so many steps that their results might not fit in a claim (constraints/H27).
 func TestHandlers_StepResultsMustFitInAClaim(t *testing.T) {
 	for steps, fits := range map[int]bool{8: true, 200: false} {
 		d := ordinary

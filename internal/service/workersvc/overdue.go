@@ -78,7 +78,8 @@ func (s *Service) countOverdue(ctx context.Context) (*int64, error) {
 	if reserved, err := db.Finder().ReserveSearch(ctx, op.ConsumerName(), overdueReserved); !reserved {
 		return nil, err
 	}
-	overdue, err := op.OverdueWith(ctx, claim.StatusInProgress) // FAILED claims have already raised the dead-letter alert
+	// Leave out FAILED claims, which have already raised the dead-letter alert.
+	overdue, err := op.OverdueWith(ctx, claim.StatusInProgress)
 	if len(overdue) > 0 {
 		s.deps.Log.LogAttrs(ctx, slog.LevelWarn, "overdue claims", slog.Int("count", len(overdue)),
 			slog.String("remedy", "send their messages again; taskctl dead-letters list "+op.Source.Flags()+" shows the keys"))

@@ -117,6 +117,6 @@ func (c *sendChecker) attachAll(ctx context.Context) []error {
 	attaching.Wait()
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendCheckTimeout)
 	defer cancel()
-	_ = client.Close(closing) // Service Bus detects a lost peer by itself
+	_ = client.Close(closing) // a failure is harmless: Service Bus detects a lost connection by itself
 	return errs
 }

@@ -63,7 +63,8 @@ func New(cfg Config, deps process.Deps) (*Service, error) {
 		cfg.ChangeDeps(&deps)
 	}
 	if len(cfg.Handlers) == 0 && cfg.HandlersFile == "" && cfg.HandlersYAML == nil {
-		cfg.PausePoll = 0 // projections are not paused, and need no claims container
+		// The worker has only projections, which cannot be paused. Without the poll, it needs no claims container.
+		cfg.PausePoll = 0
 	}
 	s := &Service{cfg: cfg, deps: deps.WithDefaults()}
 	if deps.HTTPTransport == nil {
