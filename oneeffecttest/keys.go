@@ -45,7 +45,7 @@ func (s *System) waitForKey(key string, reached func(claim.Claim) bool) Result {
 	var c claim.Claim
 	started := func() bool { return c.ID != "" && !c.AwaitsMessage() }
 	finished := s.await(func() bool {
-		drained := s.drained() // check this before the claim, because the task may finish in between
+		drained := s.drained() // check this first, or a task that runs between the two reads would seem not to exist
 		c = s.claimOfKey(key)
 		return started() && (c.Status != claim.StatusInProgress || reached(c)) || !started() && drained
 	})
@@ -55,6 +55,6 @@ func (s *System) waitForKey(key string, reached func(claim.Claim) bool) Result {
 	if !finished {
 		s.giveUp(fmt.Sprintf("%s (%s) is still running", key, c.TaskType))
 	}
-	s.pause(time.Millisecond) // the worker settles the message after it has written the claim
+	s.pause(time.Millisecond) // let the worker settle the message, which it does after writing the claim
 	return resultOf(c)
 }

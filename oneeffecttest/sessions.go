@@ -57,7 +57,7 @@ func (s *System) inferSessions(next []Message) {
 	if s.options.RequiresSession != nil || len(next) == 0 || sessions == source.sessions {
 		return
 	}
-	s.pause(time.Millisecond) // the worker finishes starting
+	s.pause(time.Millisecond) // let the worker finish starting before it is stopped
 	s.suspend()
 	s.connect()
 	var waiting []*azservicebus.Message

@@ -28,7 +28,7 @@ func TestWorker_ResumesSoonAfterTheLockExpires(t *testing.T) {
 		for _, after := range []time.Duration{10 * time.Millisecond, lease/3 + 10*time.Millisecond, lock/3 + 10*time.Millisecond} {
 			t.Run(fmt.Sprint(lock, "/", after), func(t *testing.T) {
 				Run(t, slowCall(lock, lock, oneeffect.Idempotent(time.Hour)), func(t *testing.T, s *System) {
-					time.Sleep(900 * time.Millisecond) // Cosmos DB timestamps are whole seconds
+					time.Sleep(900 * time.Millisecond) // start late in a second, because Cosmos DB timestamps drop the fraction
 					id := s.Submit("t", "a")
 					time.Sleep(after)
 					s.crash(nil)

@@ -30,9 +30,9 @@ type Batch struct {
 	// ensure that, because another writer can delete or recreate the item in between.
 	guarded bool
 
-	keyPath   string           // empty until Commit has built the entries
+	keyPath   string           // the container's partition key path; empty until Commit has built the entries
 	entries   []outgoing.Entry // the messages' outbox entries; they are the batch's first operations
-	turn      *outgoing.Turn   // orders the last request among the partition's commits; nil unless the outbox is ordered
+	turn      *outgoing.Turn   // the latest request's place in the partition's commit order; nil unless the outbox is ordered
 	lost      bool             // a request's outcome is unknown: Cosmos DB may have applied it, or may yet apply it
 	since     time.Time        // since is the send time of the first request whose response was lost, or of the last request if none was lost.
 	committed bool

@@ -100,7 +100,8 @@ func TestRecovery_MissingEntityDoesNotDisturbOtherLinks(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
+// Once a missing queue exists, its link works again (servicebus/S14). The log must name the queue's error, and must not
+// report a replaced connection.
 func TestRecovery_DoesNotBlameTheConnectionForAMissingEntity(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		rule := w.arm(control.Rule{Do: "answer", Condition: "amqp:not-found", Match: control.Match{Operation: "attach", Entity: "tasks"}})
@@ -240,8 +241,8 @@ func TestRecovery_FailedManagementLinkKeepsTheReceivingLink(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
-// Invariant servicebus/S14: a failed link is replaced, whatever the error, without interrupting other links.
+// While every delivery closes its link, the receiver warns once and is not ready (servicebus/S8). It keeps replacing
+// the link (servicebus/S14), and so recovers when the fault ends.
 func TestReceiver_IsNotReceivingWhileItsLinksKeepClosing(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()

@@ -40,8 +40,8 @@ func (w *world) sdkSend(m *azservicebus.AMQPAnnotatedMessage) {
 	}
 }
 
-// Invariant servicebus/S4: a scheduled retry does not raise the delivery count.
-// Invariant servicebus/S7: the trace context is sent as traceparent, tracestate and Diagnostic-Id.
+// Each of 100 successive retries has a new MessageID, a delivery count of 1 (servicebus/S4), and the original's body,
+// CorrelationID and trace context (servicebus/S7).
 func TestRetry_KeepsTraceAndIdentityHundredTimes(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		const retries = 100
@@ -84,7 +84,7 @@ func TestRetry_KeepsTraceAndIdentityHundredTimes(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S4: a retry is a new scheduled message, which is sent before the original is completed.
+// A retry is a new message (servicebus/S4), so it must be given the original's body and properties.
 func TestRetry_KeepsBodyAndProperties(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		stop := w.run(w.receiver(), func(context.Context, delivery.Delivery) delivery.Settlement { return delivery.RetryAfter(time.Minute) })

@@ -114,8 +114,8 @@ func TestRetry_InPlaceSpendsNoDeliveryAndNoSlot(t *testing.T) {
 	}
 }
 
-// If a retry is scheduled but the original message cannot be completed, the queue grows by one message.
-// Invariant servicebus/S4: if a retry cannot be scheduled, the message stays locked and is handled again.
+// If a retry is scheduled but the original message cannot be completed, the queue grows by one message. To limit that
+// growth, the receiver retries in place instead (servicebus/S4), for longer after each failure.
 func TestRetry_PausesLongerWhileOriginalsAreNotCompleted(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		failure := control.Rule{Do: "answer", Condition: "com.microsoft:message-lock-lost", Match: control.Match{Operation: "complete"}}
@@ -146,8 +146,8 @@ func TestRetry_PausesLongerWhileOriginalsAreNotCompleted(t *testing.T) {
 	})
 }
 
-// Without duplicate detection, each attempt to send a retry adds a message.
-// Invariant servicebus/S4: if a retry cannot be scheduled, the message stays locked and is handled again.
+// Each send of a retry arrives, but is not acknowledged. Without duplicate detection, each adds a message. To limit
+// that growth, the receiver retries in place instead (servicebus/S4), for longer after each failure.
 func TestRetry_PausesLongerWhileSendsAreNotAcknowledged(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.send("orders", "82f3")
@@ -168,7 +168,7 @@ func TestRetry_PausesLongerWhileSendsAreNotAcknowledged(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+// While a1 waits for a retry, another session's message runs, but a2 of the same session does not (servicebus/S11).
 func TestRetry_KeepsOrderOnSessionQueue(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		for _, id := range []string{"a1", "a2", "b1"} {
@@ -192,7 +192,8 @@ func TestRetry_KeepsOrderOnSessionQueue(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S1: a message frees its concurrency slot while it waits, or once its work is recorded.
+// A waiting message frees its concurrency slot (servicebus/S1), but only MaxParked messages may do so at a time. After
+// its wait, a message needs a slot again.
 func TestWait_LimitsWaitingAndRunningMessages(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()
@@ -219,7 +220,8 @@ func TestWait_LimitsWaitingAndRunningMessages(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S2: a lock is renewed from the time that the message is received.
+// The queue's lock duration is shorter than the receiver assumes. The receiver must detect that, and renew the lock in
+// time (servicebus/S2).
 func TestLock_FollowsShorterDuration(t *testing.T) {
 	for name, c := range map[string]struct{ age, skew time.Duration }{
 		"new message":             {},
@@ -251,7 +253,7 @@ func TestLock_FollowsShorterDuration(t *testing.T) {
 	}
 }
 
-// Invariant servicebus/S8: a receiver reports an outage once, with its remedy, and recovers without a restart.
+// If the queue does not exist, the receiver's readiness check fails with an error that names it (servicebus/S8).
 func TestAttachment_NamesMissingEntity(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.receiver()

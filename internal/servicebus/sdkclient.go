@@ -29,8 +29,8 @@ type sdkClient struct {
 	current      atomic.Pointer[connection] // changed under mu
 	replacements atomic.Int64               // how many stuck connections were replaced
 
-	// endPeekFailure is the error with which a connection check failed to peek at the highest sequence number. It is
-	// kept until a check has tried the fallback, which is a peek at the first message.
+	// A ping checks the connection by peeking at LastSequence, the highest sequence number. If that gets no response,
+	// endPeekFailure holds the error, which makes the next ping peek at the first message instead.
 	endPeekFailure atomic.Pointer[error]
 	// endPeekStrikes rises when a ping's peek at LastSequence fails, but its peek at the first message succeeds.
 	// From maxStrikes on, pings peek only at the first message.
@@ -176,7 +176,8 @@ func (c *sdkClient) dropSpare(conn *connection) {
 
 // replaceCurrent makes a new connection the current one. The caller holds the mutex.
 func (c *sdkClient) replaceCurrent() {
-	c.dropSpare(c.spare)                   // the spare would be older than the new current connection
+	// A spare can become current only if it is newer than the current connection, so the existing spare is now useless.
+	c.dropSpare(c.spare)
 	if conn, err := c.open(); err == nil { // open should not fail: it has accepted the same options before
 		c.releaseLocked(c.current.Swap(conn))
 	}
@@ -309,7 +310,7 @@ func (c *connection) dial(ctx context.Context, args azservicebus.NewWebSocketCon
 	}
 	socket := &watchedSocket{Conn: opened}
 	c.socket.Store(socket)
-	if c.isStuck() { // Close may have missed this socket
+	if c.isStuck() { // given up during the dial, so c.Close may have run before this socket was stored
 		return nil, errors.Join(errStuck, socket.Close())
 	}
 	return socket, nil

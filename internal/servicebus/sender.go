@@ -25,7 +25,7 @@ type Sender struct {
 	sending atomic.Int32 // sends in progress
 
 	mu          sync.Mutex // guards the fields below; never held over I/O
-	open        *batch     // accepts more messages; may be nil
+	open        *batch     // the batch that further messages may join; nil if there is none
 	batchFailed time.Time
 }
 

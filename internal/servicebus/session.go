@@ -312,7 +312,8 @@ func (r *receiveLoop) switchMode(err error) (untried bool) {
 		return false
 	}
 	r.bySession = !r.bySession
-	r.triedOtherMode = !r.triedOtherMode // If Service Bus rejects receiving both with and without sessions, the error has another cause.
+	// A second rejection in a row resets the flag: if Service Bus rejects both modes, the error has another cause.
+	r.triedOtherMode = !r.triedOtherMode
 	if r.triedOtherMode && r.bySession && r.outage.since.IsZero() {
 		r.setAttachment(nil) // report ready now: the entity exists, and the first accept may take sessionWait
 	}

@@ -51,8 +51,8 @@ func TestSession_UnsettledMessageIsRedeliveredFirst(t *testing.T) {
 	}
 }
 
-// A handler that returns no settlement must not cause a hot loop.
-// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+// If a handler returns no settlement, its session's message is redelivered (servicebus/S11) only about once per lock
+// duration, not in a busy loop.
 func TestSession_IsKeptWhileLockExpires(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		var calls atomic.Int32
@@ -160,8 +160,8 @@ func TestSession_SurvivesLostConnection(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S5: Run returns once its context is cancelled and everything that it started has stopped.
-// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+// At shutdown, a receiver settles the current message, releases its session (servicebus/S11) and returns in time
+// (servicebus/S5).
 func TestSession_ShutdownIsTimely(t *testing.T) {
 	for name, c := range map[string]struct {
 		works  time.Duration
@@ -208,8 +208,8 @@ func TestSession_ShutdownIsTimely(t *testing.T) {
 	}
 }
 
-// The receiver detects again whether sessions are required each time that the subscription is recreated.
-// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+// Each time that the subscription is recreated, the receiver detects again whether it requires sessions
+// (servicebus/S11).
 func TestSession_RequirementIsDetected(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		stop := w.run(w.sessions(1), complete)

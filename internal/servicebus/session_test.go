@@ -146,7 +146,9 @@ func TestSession_IsReleasedWhenEmpty(t *testing.T) {
 		if took := time.Since(start); took > 2*sessionIdle {
 			t.Errorf("an empty session kept the slot for %v", took)
 		}
-		time.Sleep(20 * time.Minute) // Service Bus closes the sender's idle link, which leaves the connection without links
+		// Wait until Service Bus closes the sender's idle link. That leaves the connection without links, which must
+		// cause no warning.
+		time.Sleep(20 * time.Minute)
 		stop()
 		if n := w.count("session-released", nil); n != 2 {
 			t.Errorf("%d sessions were released, want 2", n)
@@ -177,8 +179,7 @@ func TestSession_BusyOneYieldsToOthers(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S2: a lock is renewed from the time that the message is received.
-// Invariant servicebus/S11: each concurrency slot handles one session, one message at a time.
+// A session's lock is renewed for as long as the handler of its message runs (servicebus/S2, servicebus/S11).
 func TestSession_LockIsRenewed(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		// One failed renewal must not lose the session.

@@ -76,7 +76,7 @@ func (r *receiveLoop) repeatSettlement(ctx context.Context, d *lockedMessage, ac
 		}
 		again := r.sendSettlement(ctx, d, action, s)
 		if errors.Is(again, errLockLost) && !busy(err) {
-			return err // the earlier attempt may have settled the message
+			return err // the lock may be gone because the earlier attempt did settle the message
 		}
 		err = again
 	}

@@ -11,7 +11,8 @@ import (
 	"oneeffect/internal/delivery"
 )
 
-// Invariant servicebus/S1: a message frees its concurrency slot while it waits, or once its work is recorded.
+// A handler may free its concurrency slot before its message is settled. At most Slots unsettled messages may have done
+// so, which lets twice that number start (servicebus/S1).
 func TestRelease_FreesSlotUpToLimit(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		const slots, messages = 3, 30
@@ -44,7 +45,7 @@ func TestRelease_FreesSlotUpToLimit(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S1: a message frees its concurrency slot while it waits, or once its work is recorded.
+// A message that has freed its concurrency slot must get a slot again before it is retried in place (servicebus/S1).
 func TestRelease_RetryInPlaceNeedsSlotAgain(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		const slots, messages = 2, 12

@@ -75,6 +75,6 @@ func (*Client) ReadStored(encoded []byte) (delivery.Dead, error) {
 	received := &azservicebus.ReceivedMessage{ApplicationProperties: m.ApplicationProperties, Subject: p.Subject, ContentType: p.ContentType, SessionID: p.GroupID, RawAMQPMessage: raw}
 	d := delivery.Dead{Metadata: metadataOf(received), CorrelationID: correlationIDOf(received), Raw: raw}
 	d.OriginalEnqueuedAt = timeProperty(received, delivery.PropertyOriginalEnqueuedAt)
-	d.Body, _ = anyBodyOf(received) // the worker could read this body before it stored the message
+	d.Body, _ = anyBodyOf(received) // no error is expected: the worker read this body before it stored the message
 	return d, nil
 }

@@ -119,7 +119,8 @@ func TestThrottle_SettlementIsRepeatedBeforeMoreIsReceived(t *testing.T) {
 	}
 }
 
-// Invariant servicebus/S9: a throttled settlement is repeated for one lock duration, or until shutdown.
+// A throttled settlement times out, and its repeat (servicebus/S9) finds the lock lost. The first attempt may have
+// settled the message, so the result must be "unconfirmed", not "lock lost".
 func TestThrottle_UnconfirmedSettlementStaysUnknownWhenItsLockIsLost(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		w.arm(control.Rule{Do: "answer", Condition: "com.microsoft:server-busy", Match: control.Match{Operation: "complete"}})

@@ -189,7 +189,8 @@ func TestTrace_ContinuesThroughRetry(t *testing.T) {
 		if len(got["send tasks"]) != 2 || len(got["process tasks"]) != 2 || len(got["complete tasks"]) != 2 {
 			t.Fatalf("spans: %v", got)
 		}
-		// Spans are listed in the order in which they ended, and a delivery's span may end before that of its send.
+		// Find each span by its parent, not by its position. Spans are listed in the order in which they ended, and a
+		// delivery's span may end before that of its send.
 		var before trace.SpanID // the first span has no parent
 		for i, name := range []string{"send tasks", "process tasks", "send tasks", "process tasks"} {
 			child := slices.IndexFunc(got[name], func(s sdktrace.ReadOnlySpan) bool { return s.Parent().SpanID() == before })
@@ -201,7 +202,7 @@ func TestTrace_ContinuesThroughRetry(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S3: a failed settlement is reported, and redelivery repairs it.
+// If a handler returns no settlement, the delivery's span reports an error, and the lock expires (servicebus/S3).
 func TestTrace_ZeroSettlementFailsSpan(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		spans := w.traced()

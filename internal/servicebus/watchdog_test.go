@@ -56,7 +56,8 @@ func TestWatchdog_KeepsTheConnectionOfASlowCall(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S13: a blocked SDK call is abandoned, and its connection is replaced if it stays blocked.
+// Once the watchdog has given up a connection as stuck (servicebus/S13), a call's error means an unknown outcome, even
+// if it looks like a rejection.
 func TestWatchdog_DoesNotReportARejectionAfterGivingUp(t *testing.T) {
 	w := NewWatchdog()
 	err := translate("send", w.Call(t.Context(), func() error {

@@ -52,8 +52,8 @@ type yielder struct {
 // yieldAfter lets other receivers get the next messages, if the settlement or Receiver.Yield asks for that.
 func (r *receiveLoop) yieldAfter(d *lockedMessage, s delivery.Settlement) {
 	if d.session == nil && r.releases() {
-		// A yield replaces the link. But this receiver keeps messages locked while they wait for a retry, and only the
-		// link that delivered them can give them back without raising their delivery count.
+		// Do not yield, because that replaces the link. This receiver keeps messages locked while they wait for a
+		// retry, and only the link that delivered them can give them back without raising their delivery count.
 		return
 	}
 	if !s.Yield {

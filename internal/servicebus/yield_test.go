@@ -139,9 +139,8 @@ func TestRelease_LeavesAnIdleLinkUnlessTheMessageWouldExpire(t *testing.T) {
 }
 
 // Messages that are settled quickly keep the receiving link open, but need no renewals. So Service Bus closes the
-// management link as idle.
-// Invariant servicebus/S15: without a retry queue, a waiting message is given back by an AMQP release. That does not
-// raise its delivery count, unless the release fails.
+// management link as idle. A message that then waits in place must still be given back at shutdown by an AMQP release,
+// which does not raise its delivery count (servicebus/S15).
 func TestRelease_OutlivesAnIdleManagementLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		r := w.subscriber()

@@ -48,7 +48,7 @@ type level struct {
 
 // node returns the Node for type t. outer lists the struct, slice and array types in which t is nested.
 func (d describer) node(t reflect.Type, outer []reflect.Type) *Node {
-	for i := 0; i < MaxDepth && t.Kind() == reflect.Pointer; i++ { // a pointer type may refer to itself
+	for i := 0; i < MaxDepth && t.Kind() == reflect.Pointer; i++ { // the limit ends the loop for "type P *P"
 		t = t.Elem()
 	}
 	implements := reflect.PointerTo(t).Implements

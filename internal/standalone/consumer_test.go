@@ -272,7 +272,8 @@ func TestHandle_LogsTheCauseWithoutThePayload(t *testing.T) {
 	}
 }
 
-// Invariant servicebus/S15: a worker may release a message to another worker, which does not raise its delivery count.
+// With retries in place, another worker may have started the task and released its message, which leaves the delivery
+// count at 1 (servicebus/S15). So a worker that lacks the handler must put the claim's id on the dead letter.
 func TestHandle_NamesTheClaimOfAMessageThatMayHaveBeenReleased(t *testing.T) {
 	for _, inPlace := range []bool{false, true} {
 		d := newDelivery(massTransit, "", nil)

@@ -51,7 +51,7 @@ func NewRegistered(fleet registry.Fleet, source string) Registered {
 func readerOf(s registry.Setup, handlers []string) (*Consumer, error) {
 	o := Options{Format: s.Format, Key: s.Key, Type: s.Type, TypeFrom: s.TypeFrom, Consumer: s.Consumer}
 	if s.KeyFunc || len(s.Types) == 0 && s.Key == "" {
-		o.Key = ".messageId" // a placeholder: only the type is used
+		o.Key = ".messageId" // a stand-in for the real key, which is unknown here; callers use only the message's type
 	}
 	return NewConsumer(o, handlers)
 }

@@ -42,7 +42,8 @@ type Operator struct {
 
 // Bus is the part of Service Bus that an Operator uses.
 type Bus interface {
-	// FindDeadLetters returns the queue that holds the dead letters of an entity. errorQueue may be empty.
+	// FindDeadLetters returns the queue that holds the dead letters of an entity. That is errorQueue if it is set, or
+	// else the entity's dead-letter queue or the queue to which it forwards dead letters.
 	FindDeadLetters(ctx context.Context, entity, errorQueue string) (delivery.DeadLetterQueue, error)
 	// Resubmit sends a copy of a dead letter to a queue.
 	Resubmit(ctx context.Context, queue string, d delivery.Dead) error

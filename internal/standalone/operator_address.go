@@ -31,7 +31,8 @@ func (o *Operator) SignalKey(ctx context.Context, setup registry.Setup, to Addre
 // signal sends a signal to the task at the address.
 func (l *locator) signal(ctx context.Context, r SignalRequest) (wire.SignalReceipt, error) {
 	receipt, err := l.Operator.signal(ctx, r, l)
-	if e, _ := errors.AsType[SignalError](err); e.overtaken { // another task may have the same address
+	if e, _ := errors.AsType[SignalError](err); e.overtaken {
+		// The chosen task has just finished or run out of room. Try again: another may have the same key and type.
 		return l.Operator.signal(ctx, r, l)
 	}
 	return receipt, err
@@ -61,7 +62,7 @@ func (o *Operator) HasStarted(ctx context.Context, to Address) (bool, error) {
 	if err == nil {
 		err = l.searchIfNeeded(ctx)
 	}
-	if e, rejected := errors.AsType[SignalError](err); rejected && !e.Incomplete { // the address is incomplete
+	if e, rejected := errors.AsType[SignalError](err); rejected && !e.Incomplete { // such as for a missing message type
 		return false, nil
 	}
 	return len(l.tasks) > 0 || l.unknown, err
@@ -92,13 +93,13 @@ type locator struct {
 	to          Address
 	messageType string // the message type from which the workers' current settings derive the claim id
 	presentID   string
-	thorough    bool // search for running tasks even if no task was found, as an operator can afford to
+	thorough    bool // search all running claims if no task is found by id; costly, so only for operators
 
 	// What survey has read last.
 	present *claim.Stored    // the claim with presentID, or nil
-	entries []claim.KeyEntry // the key index
-	tasks   []Found          // the started tasks that have the address
-	unknown bool             // a further task may be running that has the address
+	entries []claim.KeyEntry // the claims that the key index lists for to.Key
+	tasks   []Found          // the started tasks with the requested key and message type
+	unknown bool             // a task that is not in tasks may be running with that key and type
 }
 
 func (o *Operator) locate(setup registry.Setup, to Address) *locator {
@@ -125,7 +126,7 @@ func (l *locator) find(ctx context.Context, s journal.Signal) (none claim.Stored
 		return none, err
 	}
 	if receiver := l.receiver(s); receiver != nil {
-		return *receiver, l.withdraw(ctx, s) // so that no other task gets it too
+		return *receiver, l.withdraw(ctx, s) // remove the placeholder's copy of s, or another task could get it too
 	}
 	if err := l.searchIfNeeded(ctx); err != nil {
 		return none, err
@@ -148,7 +149,7 @@ func (l *locator) find(ctx context.Context, s journal.Signal) (none claim.Stored
 // survey reads the claim with the present id, and finds the started tasks that have the address.
 func (l *locator) survey(ctx context.Context) (err error) {
 	l.present, l.entries, l.tasks, l.unknown = nil, nil, nil, false
-	if l.setup.TypeFrom == "" { // no former task can share the address with this one
+	if l.setup.TypeFrom == "" { // without -type-from, a started task with the present id is the only match
 		switch present, err := l.Claims.Record(l.presentID).Read(ctx); {
 		case err == nil && !present.Claim.AwaitsMessage():
 			l.present, l.tasks = &present, []Found{{Type: l.messageType, Key: l.to.Key, Claim: &present}}
@@ -163,7 +164,8 @@ func (l *locator) survey(ctx context.Context) (err error) {
 	if l.present == nil && l.messageType == "" && l.setup.TypeFrom != NoType {
 		return l.reject("its message type is required: pass it or, if the messages have none, run the workers with -type-from none")
 	}
-	// Read the index second: a task is listed there before a signal leaves the placeholder for it.
+	// Read the key index after the placeholder claim (l.present). A task is indexed before signals move to it from the
+	// placeholder, so in this order a signal that is being moved is found in one of the two claims.
 	if l.entries, err = l.Claims.KeyEntries(ctx, l.ConsumerName(), l.to.Key); err != nil {
 		return err
 	}
@@ -222,7 +224,9 @@ func (o *Operator) currentClaim(ctx context.Context, id string) (claim.Stored, e
 // forward is called after a signal was stored in a placeholder, and returns the claim that has the signal now. A worker
 // may have just continued the task under a former id, and missed the signal. That worker has written the key index first.
 func (l *locator) forward(ctx context.Context, placeholder *claim.Claim, s journal.Signal) (*claim.Claim, error) {
-	// Signals are ordered by the second in which they were accepted. A later one, sent by claim id, needs a later second.
+	// The signal may stay in the placeholder while its task runs unidentified. Signals are ordered by the second in
+	// which they were accepted, so wait a second. The caller's next signal, if sent by claim id, could otherwise
+	// overtake it.
 	if l.unknown {
 		if err := message.Pause(ctx, time.Second); err != nil {
 			return nil, err

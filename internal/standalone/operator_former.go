@@ -85,7 +85,7 @@ func rank(task *claim.Stored, s journal.Signal) int {
 		return 1
 	case isReceptive(task):
 		return 2
-	case !c.Stopped() && !c.Discarded(): // a replay may continue it
+	case !c.Stopped() && !c.Discarded(): // the task reads no signals now, but may after a replay
 		return 3
 	}
 	return 4
@@ -98,7 +98,7 @@ func isReceptive(task *claim.Stored) bool {
 		return false
 	}
 	if c.Workflow == nil {
-		return c.Plan.Steps == nil // no worker with its handler has run it yet
+		return c.Plan.Steps == nil // no worker with its handler has run the task yet, so it may be a workflow
 	}
 	return c.Workflow.Undoing == ""
 }
@@ -148,7 +148,8 @@ func (l *locator) hasType(ctx context.Context, f Found) (bool, error) {
 	if c.Status == claim.StatusInProgress {
 		return false, errTypeUnknown
 	}
-	// The handler identifies a stopped task, unless one handler runs every type.
+	// The task is not running and has no stored message, so infer its message type from its handler's name. With -type,
+	// one handler runs every type, so the task then matches only if it has recorded no type.
 	return slices.Contains(l.handlersOf(l.messageType), c.TaskType) && (f.Type == "" || l.setup.Type == ""), nil
 }
 
@@ -182,7 +183,7 @@ func (l *locator) prepare(ctx context.Context, task *claim.Claim, s journal.Sign
 		return l.currentClaim(ctx, task.ID)
 	}
 	err := l.manager().MoveSignals(ctx, l.presentID, task.ID)
-	if err == nil && task.Stopped() { // s will be rejected, so no later task may get it
+	if err == nil && task.Stopped() { // s will be rejected, so it must not stay in the placeholder for a later task
 		err = l.withdraw(ctx, s)
 	}
 	if err == nil && l.present.Claim.FindSignal(s.ID) != nil { // a worker may have moved s to another task

@@ -52,7 +52,7 @@ func (o *Operator) Signal(ctx context.Context, claimID string, r SignalRequest) 
 
 // recipient finds the claim that gets a signal.
 type recipient interface {
-	// find returns the claim for a signal. A placeholder need not be stored yet.
+	// find returns the claim for a signal. That may be a new placeholder claim, which is not in Cosmos DB yet.
 	find(ctx context.Context, s journal.Signal) (claim.Stored, error)
 	// forward is called after the signal was stored in a placeholder, and returns the claim that has it now.
 	forward(ctx context.Context, placeholder *claim.Claim, s journal.Signal) (*claim.Claim, error)
@@ -80,7 +80,7 @@ func (a *claimAddress) find(ctx context.Context, s journal.Signal) (claim.Stored
 }
 
 func (a *claimAddress) forward(ctx context.Context, placeholder *claim.Claim, s journal.Signal) (*claim.Claim, error) {
-	if a.locator == nil { // the task's claim has expired since find read it
+	if a.locator == nil { // find read the task's own claim, which has since expired; a placeholder has replaced it
 		a.locator = a.locatorOf(placeholder)
 	}
 	return a.locator.forward(ctx, placeholder, s)

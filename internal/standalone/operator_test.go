@@ -98,7 +98,7 @@ func inShop(t *testing.T, forwarding bool, test func(*testing.T, *shop)) {
 		f.CloseClient(bus)
 		s.db = f.OpenCosmos("operator")
 		s.op = &standalone.Operator{Source: source, Name: "ada", Bus: bus, Claims: s.db.Claims(), Records: s.db.Finder(), Timeout: 5 * time.Second}
-		time.Sleep(time.Second) // the worker starts
+		time.Sleep(time.Second) // let the worker start
 		test(t, s)
 	})
 }

@@ -43,7 +43,7 @@ func (c *conflicts) check(r Row) error {
 	}
 	values, valid := c.hashValues(r.Identity())
 	if !valid {
-		return nil // the API rejects the row
+		return nil // a payload is invalid, which is left for the API to report
 	}
 	id := maphash.Comparable(c.seed, [2]string{name, value})
 	switch first := cmp.Or(c.recent[id], c.older[id]); {

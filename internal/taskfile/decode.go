@@ -45,7 +45,7 @@ func decode(file io.Reader, name string, ends *lineEnds) (*bufio.Reader, error) 
 	if wide := content.WideEncoding(head); wide != nil {
 		charset = wide
 	} else if charset == unicode.UTF8 || bytes.HasPrefix(head, bom) {
-		charset = encoding.Nop // the UTF-8 decoder would replace invalid bytes
+		charset = encoding.Nop // keeps invalid bytes, which the UTF-8 decoder would silently replace
 	} else if name != "" {
 		all, err := readAll(raw)
 		if err != nil {

@@ -132,7 +132,8 @@ func (t table) records(visit func(record) (more bool, err error)) error {
 		line, _ := reader.FieldPos(0)
 		line += above
 		all := strings.Join(values, "")
-		if t.bareQuotes && strings.Contains(all, "\n") { // the lenient reader lets an open quote swallow rows
+		// With LazyQuotes, an unclosed quote silently makes the next rows part of its value. So reject a line break.
+		if t.bareQuotes && strings.Contains(all, "\n") {
 			return quoteError(line, csv.ErrQuote)
 		}
 		if strings.TrimSpace(all) == "" {

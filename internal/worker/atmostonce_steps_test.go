@@ -32,8 +32,8 @@ func eachNonIdempotentStep(t *testing.T, lookup bool, test func(t *testing.T, b 
 	}
 }
 
-// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
-// Invariant claim/C11: a worker continues a task only if the steps that may have been applied are unchanged.
+// After a crash in any of several non-idempotent steps, the task fails at that step. Only a replay with an operator's
+// assertion calls the step again (worker/W1, claim/C11).
 func TestSeveralAtMostOnce_TakeoverRepeatsNone(t *testing.T) {
 	eachNonIdempotentStep(t, false, func(t *testing.T, b *env, step string, called int) {
 		c := b.wantEnd(taskOfRun(1), message.OutcomeUnknown, journal.EffectUnknown, called)
@@ -58,7 +58,7 @@ func TestSeveralAtMostOnce_LookupFindsEach(t *testing.T) {
 	})
 }
 
-// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+// After a crash, an idempotent step between two non-idempotent ones is repeated with the same key (worker/W2).
 func TestSeveralAtMostOnce_IdempotentStepBetweenIsRepeated(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("-charge", "record", "-post")
@@ -68,7 +68,8 @@ func TestSeveralAtMostOnce_IdempotentStepBetweenIsRepeated(t *testing.T) {
 	})
 }
 
-// Invariant claim/C13: the effect is "none" or "partial" only if no call of the pending step can have been applied.
+// If the second non-idempotent step is rejected, the effect is "partial" (claim/C13). A replay is safe, and calls only
+// that step.
 func TestSeveralAtMostOnce_RejectionIsSafeToReplay(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("-charge", "-post")

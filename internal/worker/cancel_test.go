@@ -70,7 +70,8 @@ func TestCancel_BeforeCallStartedPreventsTheCall(t *testing.T) {
 	})
 }
 
-// Invariant claim/C12: after a cancel, no new call starts, but a running call may still record its result.
+// A cancel interrupts a running idempotent call. A non-idempotent call ("-") finishes and records its result
+// (claim/C12).
 func TestCancel_InterruptsOnlyAnIdempotentCall(t *testing.T) {
 	for steps, effect := range map[string]string{"": journal.EffectUnknown, "-": journal.EffectApplied} {
 		withEnv(t, func(t *testing.T, b *env) {

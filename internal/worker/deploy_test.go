@@ -103,8 +103,8 @@ func TestDeploy_HarmlessChangeGoesThrough(t *testing.T) {
 	}
 }
 
-// Invariant claim/C11: a worker continues a task only if the steps that may have been applied are unchanged.
-// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
+// If a claim has no stored list of steps, a changed handler may continue the task (claim/C11). It makes no call if it
+// has renamed a finished step, or made the pending step non-idempotent (worker/W1).
 func TestDeploy_ClaimWithoutAPlan(t *testing.T) {
 	for after, adopted := range map[string]bool{"a:v2 b:v2 -c": true, "renamed b -c": false, "a -b c": false} {
 		withEnv(t, func(t *testing.T, b *env) {

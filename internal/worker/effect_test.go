@@ -57,7 +57,8 @@ func TestEffect_AccountsForEveryAttempt(t *testing.T) {
 	}
 }
 
-// Invariant claim/C13: the effect is "none" or "partial" only if no call of the pending step can have been applied.
+// An older worker's attempt has recorded no outcome, so its call may have been applied. The effect is then "unknown",
+// although the downstream has refused every recorded call (claim/C13).
 func TestEffect_AttemptOfAnOlderWorkerMayHaveApplied(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.script(throttled, rejected)
@@ -209,7 +210,7 @@ func TestDuplicates_SettleTogether(t *testing.T) {
 	})
 }
 
-// Invariant claim/C14: a replay gets a new key only on request, and only if the failed step was not applied.
+// If a replay requests a new key (claim/C14), a non-idempotent step gets it in Call.NewKey. Call.Key stays empty.
 func TestReplay_NewKeyReachesANonIdempotentStep(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.nonIdempotent()

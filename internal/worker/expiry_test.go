@@ -162,7 +162,7 @@ func TestExpiry_DoesNotBypassAPause(t *testing.T) {
 	})
 }
 
-// Invariant worker/W9: on an existing queue, no task starts after its message has expired.
+// The clock of Service Bus, not the worker's, decides whether a message has expired (worker/W9).
 func TestExpiry_UsesBrokerTime(t *testing.T) {
 	for ahead, want := range map[time.Duration]delivery.Action{time.Minute: delivery.DeadLetter, -time.Minute: delivery.Complete} {
 		withEnv(t, func(t *testing.T, b *env) {

@@ -106,8 +106,8 @@ func TestReject_NamesTheFormerClaim(t *testing.T) {
 	})
 }
 
-// Invariant worker/W8: if a message has a claim under the id that an earlier release or setting gave it, that claim is
-// used.
+// A stopped worker's late request creates a claim under the former id, after the task has started under its present id.
+// That claim records no work, so the task keeps its present id and key, although worker/W8 prefers a former claim.
 func TestFormer_LateCreateDoesNotRestartTheTask(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.script(timedOut, succeeded)
@@ -131,8 +131,8 @@ func TestFormer_LateCreateDoesNotRestartTheTask(t *testing.T) {
 	})
 }
 
-// Invariant claim/C25: operators are shown a step's idempotency key only if a worker has recorded the key
-// itself or its format, such as UUID.
+// If a task continues under a former id, its claim shows operators the idempotency key that was really sent
+// (claim/C25).
 func TestFormer_RecordsTheKeyOfTheFormerID(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.script(timedOut, succeeded)

@@ -51,10 +51,8 @@ func TestPublish_RepeatedByNextDelivery(t *testing.T) {
 	}
 }
 
-// The process stops during a call. The call is cancelled, the claim released, and the next
-// delivery calls with the same key.
-// Invariant claim/C8: attempts are counted when they start, so even a task that kills its worker eventually fails.
-// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+// The process stops during a call. The call is cancelled and the claim released, so the attempt counts as a try, not as
+// an interruption (claim/C8). A scheduled retry (worker/W3) calls with the same key.
 func TestShutdown_CancelsCallAndReleasesClaim(t *testing.T) {
 	inBothWays(t, func(t *testing.T, b *env) {
 		ctx, stop := context.WithCancelCause(t.Context())
@@ -126,10 +124,8 @@ func TestTakeover_CancelsCallAndDropsResult(t *testing.T) {
 	})
 }
 
-// By the time the first worker writes, a second worker has acquired and released the claim. The first worker
-// writes nothing more, and leaves the task to a scheduled retry.
-// Invariant claim/C4: only the newest holder can complete, fail, renew or release a claim.
-// Invariant claim/C8: attempts are counted when they start, so even a task that kills its worker eventually fails.
+// By the time the first worker writes, a second worker has acquired and released the claim. The first worker writes
+// nothing more (claim/C4), and leaves the task to a scheduled retry. Its attempt counts as interrupted (claim/C8).
 func TestRecord_FencedWorkerDoesNotAcquireAgain(t *testing.T) {
 	inBothWays(t, func(t *testing.T, b *env) {
 		other := b.another("worker-2").Claims

@@ -40,7 +40,7 @@ func (a *attempt) invoke(ctx context.Context, step handler.Step, kind string, f 
 	input := a.input(step)
 	if step.Idempotent || kind != claim.KindCall {
 		a.lease.OnCancel(func() { cancel(ErrCancelled) })
-	} else { // cutting off a non-idempotent call would lose its outcome
+	} else { // a cancel request may stop a non-idempotent call only before it is sent, or its outcome would be lost
 		input.Barred = func() string { return cmp.Or(a.barred(ctx), a.tooLate()) }
 	}
 	if step.Idempotent && kind == claim.KindCall && !a.delivery.ExpiresAt.IsZero() {

@@ -136,10 +136,8 @@ func TestResults_OversizedValueBecomesDigest(t *testing.T) {
 	})
 }
 
-// A handler's description may be any text, but the claim, the event and the dead letter store one
-// line.
-// Invariant worker/D1: a failure is stored in the claim first, then published, and then dead-lettered.
-// Invariant claim/C8: attempts are counted when they start, so even a task that kills its worker eventually fails.
+// A handler's description may be any text, but the claim, the event and the dead letter store one short line. So no
+// description keeps a task from failing (claim/C8), or its failure from being stored and published (worker/D1).
 func TestInvoke_TruncatesDescriptions(t *testing.T) {
 	for name, words := range map[string]string{"no text": "\xff\xfe", "megabytes": strings.Repeat("x", 3<<20), "lines": "one\r\ntwo"} {
 		for how, answer := range map[string]func() message.Outcome{
@@ -165,8 +163,8 @@ func TestInvoke_TruncatesDescriptions(t *testing.T) {
 	}
 }
 
-// An applied effect must not be lost because its result cannot be stored.
-// Invariant claim/C2: a completed claim is never acquired again, and its result never changes.
+// If a call was applied but its result cannot be stored, the task still completes, and the call is not repeated
+// (claim/C2).
 func TestResults_UnstorableValueStillCompletes(t *testing.T) {
 	for name, o := range map[string]message.Outcome{
 		"a value that is no JSON":  {Ref: "/c/1", Value: jsontext.Value(`{"a":1,"a":2}`)},

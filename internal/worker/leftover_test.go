@@ -23,9 +23,8 @@ func (f *flowEnv) failBeforeItsTimer() (timer message.Task) {
 	return f.task
 }
 
-// Invariant claim/C24: a message of an earlier run neither sets a later run's deadline nor reports its own run as
-// failed.
-// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+// The message that run 1 scheduled for a wait's timeout arrives while run 2 waits for a retry. It is completed without
+// a write to the claim (claim/C24), and does not wait too (worker/W3).
 func TestLeftover_ChangesNothingInALaterRun(t *testing.T) {
 	withFlow(t, "@s a", func(t *testing.T, f *flowEnv) {
 		timer := f.failBeforeItsTimer()
@@ -82,8 +81,8 @@ func TestLeftover_OnAnExistingQueueKeepsTheDeadlineOfTheReplay(t *testing.T) {
 	})
 }
 
-// Invariant claim/C18: a workflow's message is dropped only if another message continues the task or reports its
-// failure.
+// The reconciler fails run 2 before that run's message arrives. No other message reports the failure, so this message
+// must be dead-lettered, not dropped (claim/C18).
 func TestLeftover_ReportsAFailureOfTheReconciler(t *testing.T) {
 	withFlow(t, "a", func(t *testing.T, f *flowEnv) {
 		f.outcomes["a"] = refusal

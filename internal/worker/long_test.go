@@ -17,8 +17,8 @@ func withShortLease(w *Worker) *Worker {
 	return w
 }
 
-// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
-// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+// A call that takes much longer than the lease succeeds at its first attempt, because the lease is renewed. That holds
+// for a non-idempotent call (worker/W1) and for an idempotent one (worker/W2).
 func TestLongCall_RunsUnderARenewedLease(t *testing.T) {
 	for _, steps := range []string{"", "-"} {
 		withEnv(t, func(t *testing.T, b *env) {
@@ -39,8 +39,8 @@ func TestLongCall_RunsUnderARenewedLease(t *testing.T) {
 	}
 }
 
-// Invariant claim/C5: a holder stops trusting its lease before another worker may take over.
-// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
+// A worker loses its connection during a long call. It cancels the call before its lease expires (claim/C5, worker/W2),
+// and another worker takes over without waiting for the call's timeout.
 func TestLongCall_IsTakenOverWithinTheLeasePlusSevenSeconds(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		withShortLease(b.Worker)

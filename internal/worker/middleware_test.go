@@ -15,7 +15,7 @@ import (
 
 type nextFunc = func(context.Context) handler.Outcome
 
-// Invariant worker/W6: a stopping worker starts no call, and releases the claim between steps.
+// A shutdown that begins while a middleware runs starts no further call (worker/W6), and does not fail the task.
 func TestMiddleware_GracefulStopFailsNoTask(t *testing.T) {
 	const grace = 15 * time.Second
 	for name, test := range map[string]struct {

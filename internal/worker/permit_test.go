@@ -37,8 +37,8 @@ func (g *fakeGate) Observe(_ handler.Step, o handler.Outcome) bool {
 	return o.Class == message.FailureTimeout
 }
 
-// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
-// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+// Neither a wait that Admission imposes (worker/W3) nor a timeout that its Permit excuses counts towards the retry
+// limit. A non-idempotent call that times out is still not repeated (worker/W1).
 func TestPermit_SpendsNoAttemptAndNeverRepeatsANonIdempotentCall(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		gate, from := &fakeGate{closed: true, wait: 10 * time.Minute}, b.hub.Last()

@@ -46,7 +46,8 @@ func TestPoll_NeverRepeatsTheCall(t *testing.T) {
 	}
 }
 
-// Invariant worker/W4: once the downstream's acceptance of an operation is saved, the call is not repeated.
+// A handler that polls makes no call at database format 1. After the upgrade, its step is called once (worker/W4), and
+// the next step gets the poll's result.
 func TestPoll_WaitsForTheUpgradeThenFeedsTheNextStep(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("-a", "b")

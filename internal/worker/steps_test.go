@@ -91,9 +91,8 @@ func TestSteps_RunInOrderWithOwnKeys(t *testing.T) {
 	})
 }
 
-// However a step fails, the finished ones are not called again.
-// Invariant worker/W2: an idempotent call is made only within its key window, and under a valid lease.
-// Invariant claim/C8: attempts are counted when they start, so even a task that kills its worker eventually fails.
+// A failed step is retried with the same key (worker/W2), whether or not its failure is counted (claim/C8). The
+// finished steps are not called again.
 func TestSteps_FinishedStepIsNotRepeated(t *testing.T) {
 	for name, first := range map[string]message.Outcome{
 		"unknown":     {Effect: message.EffectUnknown, Retry: true},
@@ -193,8 +192,8 @@ func TestSteps_CallStartedOnlyForNonIdempotentStep(t *testing.T) {
 	})
 }
 
-// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
-// Invariant worker/D1: a failure is stored in the claim first, then published, and then dead-lettered.
+// A failed task's claim records the effect of all its steps together: none, partial or unknown (worker/D1). The
+// non-idempotent step's failure is final even if its handler asks for a retry (worker/W1).
 func TestSteps_FinalFailureReportsTheEffect(t *testing.T) {
 	for _, test := range []struct {
 		fails   string
@@ -254,8 +253,8 @@ func TestSteps_LostWriteResponseCausesNoSecondCall(t *testing.T) {
 	}
 }
 
-// Invariant worker/W1: a non-idempotent call is made at most once, and only after callStarted is saved.
-// Invariant claim/C9: after a write with an unknown outcome, the holder reads the claim back before it continues.
+// Every write of a non-idempotent step's result is lost, so reading the claim back (claim/C9) never finds the result.
+// The step must not be called again (worker/W1), so the task fails as OutcomeUnknown.
 func TestSteps_UnsavedNonIdempotentResultFailsTask(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("-letter", "mail")

@@ -31,7 +31,7 @@ func TestShutdown_ReleasesTheClaimBetweenSteps(t *testing.T) {
 	}
 }
 
-// Invariant worker/W3: retries back off after consecutive failures.
+// The backoff (worker/W3) starts again at each step: the retries and polls of an earlier step do not lengthen it.
 func TestBackoff_CountsOnlyThePendingStep(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("a", "b")
@@ -84,7 +84,8 @@ func TestResentMessage_DoesNotWaitWithItsOriginal(t *testing.T) {
 	}
 }
 
-// Invariant worker/W3: a message that the reconciler has resent does not wait in addition to its original.
+// A message that the reconciler has resent is dropped if its original is waiting (worker/W3). Here the original is
+// lost, so the resent message runs the task and must be retried.
 func TestResentMessage_ReplacesALostOriginal(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.script(throttled, succeeded)

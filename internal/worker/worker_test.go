@@ -16,8 +16,8 @@ import (
 
 // These tests cover cases that test/sim cannot reach individually.
 
-// Invariant worker/D1: a failure is stored in the claim first, then published, and then dead-lettered.
-// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+// Each state of a claim has its settlement. A failure is dead-lettered only once it is published (worker/D1), and
+// retries after an error end at notAfter (worker/W3).
 func TestSettlement_CoversEveryState(t *testing.T) {
 	failure := claim.Document{Failure: &journal.Failure{Reason: message.OutcomeUnknown, Description: "cut off"}}.Claim()
 	for _, test := range []struct {
@@ -106,7 +106,7 @@ func TestLog_ExplainsRetry(t *testing.T) {
 	}
 }
 
-// Invariant worker/D1: a failure is stored in the claim first, then published, and then dead-lettered.
+// Only a completed or failed claim has an event (worker/D1). The event names the claim's run, not the message's.
 func TestEvent_OnlyForCompletedOrFailed(t *testing.T) {
 	c := claim.Document{ID: "82f3", Run: 3, Fence: 7, Result: &claim.Result{Ref: "/c/1", Digest: "sha256:00"}, Failure: &journal.Failure{Reason: "r", Outcome: "none"}}.Claim()
 	task := Task{Task: message.Task{Run: 2, ExecutionETag: `"e"`}}

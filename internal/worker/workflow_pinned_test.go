@@ -9,7 +9,8 @@ import (
 	"oneeffect/internal/journal"
 )
 
-// Invariant claim/C11: a worker continues a task only if the steps that may have been applied are unchanged.
+// If a workflow runs a declared list of steps (pinned), a change to a finished step makes the task wait for the
+// previous handler (claim/C11). Any other workflow continues.
 func TestWorkflow_PinnedStepMustNotChange(t *testing.T) {
 	for _, pinned := range []bool{false, true} {
 		withEnv(t, func(t *testing.T, b *env) {

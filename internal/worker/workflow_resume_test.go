@@ -50,7 +50,8 @@ func TestWorkflow_ValueThatACorrectedFunctionReadsCannotBeResolved(t *testing.T)
 	})
 }
 
-// Invariant claim/C17: a wait times out only after a write has shown that no signal arrived in time.
+// A signal arrives during step a, so the worker's copy of the claim lacks it. The next wait (#s) has a timeout of zero,
+// but must still get the signal: a wait writes the claim before it times out, which reveals the signal (claim/C17).
 func TestWorkflow_SignalDuringAStepEndsAWaitWithoutTimeout(t *testing.T) {
 	withFlow(t, "a #s", func(_ *testing.T, f *flowEnv) {
 		f.during = func(string) { f.signal("s", "true") }

@@ -311,7 +311,8 @@ func TestWorkflow_ReplayRetriesARejectionOnlyBeforeCompensations(t *testing.T) {
 		f.replay()
 		f.expect("dead-letter, DownstreamRejected partial: a b b c d undoC undoB")
 		f.replay()
-		f.expect("dead-letter, DownstreamRejected partial: a b b c d undoC undoB undoB") // a has no compensation
+		// Now undoB succeeds. The effect stays partial, because step a has no compensation.
+		f.expect("dead-letter, DownstreamRejected partial: a b b c d undoC undoB undoB")
 		f.replay()
 		f.expect("dead-letter, DownstreamRejected partial: a b b c d undoC undoB undoB")
 	})
@@ -343,7 +344,7 @@ func TestWorkflow_SignalsAreConsumedOnceAndInOrder(t *testing.T) {
 		f.last = timer
 		f.last.Delay -= time.Minute
 		f.retry("m")
-		f.expect("complete, signal: a") // the timer of the ended wait is dropped
+		f.expect("complete, signal: a") // the message for the second wait's timeout is dropped: that wait has ended
 		time.Sleep(2 * time.Minute)
 		f.signal("x", "true") // too late for the third wait
 		f.last, f.last.Delay = second, 0

@@ -183,7 +183,8 @@ func TestAuth_RequestsATokenForTheDeclaredScope(t *testing.T) {
 	}
 }
 
-// Invariant yamlhandler/D3: a call is "not applied" only if it was never sent or its response rejects it.
+// A call that times out or is cancelled in flight has an unknown outcome (yamlhandler/D3), whose description gives the
+// cause.
 func TestCall_ReportsItsTimeoutOrCancellation(t *testing.T) {
 	errLost := errors.New("the lease is lost")
 	hang := roundTripFunc(func(r *http.Request) (*http.Response, error) {

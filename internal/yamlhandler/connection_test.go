@@ -91,7 +91,8 @@ func TestConnection_RefusedIsNotApplied(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer outgoing.Close()
-	url := "http://" + outgoing.LocalAddr().String() // no process can listen on the source port of an open connection
+	// This address is sure to refuse connections: no process can listen on the source port of an open connection.
+	url := "http://" + outgoing.LocalAddr().String()
 	for name, given := range map[string]http.RoundTripper{"own": nil, "pooled": httpcall.NewPool(0), "wrapped": pooled(t)} {
 		t.Run(name, func(t *testing.T) {
 			o := call(t, idempotentAt(url), Options{Transport: given})
@@ -228,8 +229,8 @@ func TestConnection_NonIdempotentCallOpensItsOwn(t *testing.T) {
 	}
 }
 
-// HTTP/2 shares its connections, and net/http resends a request whose stream was refused.
-// Invariant yamlhandler/D2: a non-idempotent call carries no idempotency key, and uses a new connection.
+// A non-idempotent call needs a new connection (yamlhandler/D2), so it must use HTTP/1. HTTP/2 shares its connections,
+// and net/http resends a request whose stream was refused.
 func TestConnection_NonIdempotentCallUsesHTTP1(t *testing.T) {
 	var major atomic.Int64
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { major.Store(int64(r.ProtoMajor)) }))

@@ -62,7 +62,9 @@ func (p *parser) idempotency(item *yaml.Node, e idempotencyEntry, d *Request) {
 		if slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace}, d.Method) {
 			p.errorf(at(item, "request", "method"), "%s without a key may be sent twice by the HTTP client: declare another method", d.Method)
 		}
-		if e.Form == UUID { // expressions can still send .key as a UUID, for a lookup to search for
+		// Allow "form: uuid" although the API ignores keys: an expression can still send .key, for a lookup to search
+		// for.
+		if e.Form == UUID {
 			d.Form = UUID
 		}
 		for _, name := range []string{"header", "bodyField", "scheme", "form", "window", "inProgress", "replayedHeader"} {

@@ -162,7 +162,9 @@ func (s *oauth2Source) renew(ctx context.Context, startBy time.Time, atMostOnce 
 		if s.calls.Acquire(waiting, allCalls) != nil {
 			return "", errTokenPending
 		}
-		s.calls.Release(allCalls) // safe, because s.refreshing keeps new calls from starting
+		// Acquire has waited for the running non-idempotent calls. No new one can start while s.refreshing is held, so
+		// the semaphore is not needed during the refresh.
+		s.calls.Release(allCalls)
 		token, err := s.refresh(ctx)
 		if err == nil {
 			return token, nil

@@ -159,7 +159,8 @@ func TestOAuth2_FailedRefreshMayHaveRevokedTheToken(t *testing.T) {
 	}
 }
 
-// Invariant yamlhandler/D8: a match of response.throttled or response.unauthorized is treated as a 429 or 401.
+// The API rejects a revoked token with a 403 that matches response.unauthorized. That counts as a 401 (yamlhandler/D8),
+// so the next call gets a new token.
 func TestOAuth2_UnauthorizedReplacesTheToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := &issuer{}

@@ -104,7 +104,7 @@ func TestReadHandlers_ExplicitValuesOverrideDefaults(t *testing.T) {
 	}
 }
 
-// Invariant yamlhandler/D5: all errors in a handlers file are reported at once, each with its line.
+// An entry with "go: true" may have only a type. Any other field is an error that names its line (yamlhandler/D5).
 func TestReadHandlers_GoEntryHasNoOtherFields(t *testing.T) {
 	read := func(file string) ([]Declared, error) { return ReadHandlers(strings.NewReader(file), env()) }
 	declared, err := read("- type: report.write\n  go: true\n")

@@ -41,7 +41,7 @@ func (d *duration) UnmarshalYAML(n *yaml.Node) error {
 		count, _ := strconv.ParseFloat(strings.TrimSuffix(text, "d"), 64) // the pattern matched a number
 		return strconv.FormatFloat(24*count, 'f', -1, 64) + "h"
 	})
-	// Months and years have no fixed length, and P1M is often a mistyped PT1M.
+	// Accept ISO 8601, except months and years: they have no fixed length, and P1M is often a mistyped PT1M.
 	if iso, err := iso8601.Parse(text); strings.HasPrefix(text, "P") && err == nil && iso.Years == 0 && iso.Months == 0 {
 		text = fmt.Sprintf("%fh%fm%fs", (iso.Weeks*7+iso.Days)*24+iso.Hours, iso.Minutes, iso.Seconds)
 	}

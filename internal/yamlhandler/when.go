@@ -24,7 +24,8 @@ func (p *parser) when(step *yaml.Node, s scalar, r *Request) {
 		p.errorf(s.line, "when is one jq expression: remove {{ and }}")
 	case strings.TrimSpace(source) != "":
 		if r.when = p.compileExpr(s.line, source, whenInputs, jq.Compile); r.when != nil {
-			// A step name that does not exist always evaluates to null, so every task would get the same result from "when".
+			// An unknown step name is an error: it evaluates to null, so every task would get the same result from
+			// "when".
 			p.checkStepNames(s.line, source, r.when, p.errorf)
 		}
 		r.secrets = p.secrets
