@@ -65,7 +65,8 @@ func project[S, E any](w *Worker, p Projection[E], sends bool, event func(jsonte
 	projection := standalone.Projection{
 		Type: p.Type, Container: p.Container, PartitionKeyPath: p.PartitionKeyPath, CreateContainer: p.CreateContainer, OwnKey: p.EventKey != nil, Sends: sends,
 	}
-	if p.PartitionKey != nil { // Worker.Run returns an error if PartitionKey is nil
+	// Without PartitionKey, leave Event nil, which makes Worker.Run return an error.
+	if p.PartitionKey != nil {
 		projection.Event = event
 	}
 	w.projections = append(w.projections, projection)

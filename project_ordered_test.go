@@ -63,7 +63,8 @@ func TestProjectAndSend_OrderedCostsOneRequestPerEvent(t *testing.T) {
 	requests := map[bool]int{}
 	for _, ordered := range []bool{false, true} {
 		inRelayWorld(t, sendsNumbers(ordered, new("s")), func(w *relayWorld) {
-			time.Sleep(200 * time.Millisecond) // the relay's next poll is over a second away
+			// Start between two polls of the outbox relay, so that no poll is counted. The next is over a second away.
+			time.Sleep(200 * time.Millisecond)
 			w.fault("servicebus send", control.Rule{Do: "delay", Delay: control.Duration(10 * time.Millisecond)})
 			from := w.Hub.Last()
 			// The events are 3 ms apart. That is less than the 10 ms that a send takes, but more than the millisecond

@@ -144,7 +144,7 @@ func TestProjectAndSend_WorksWithoutTheIndex(t *testing.T) {
 		w.Must(err)
 		read, err := container.Read(w.Context(), nil)
 		w.Must(err)
-		// This is the indexing policy of earlier releases.
+		// Use the indexing policy of earlier releases, which does not index the outbox entries.
 		read.ContainerProperties.IndexingPolicy.IncludedPaths = []azcosmos.IncludedPath{{Path: "/state/*"}}
 		_, err = container.Replace(w.Context(), *read.ContainerProperties, nil)
 		w.Must(err)

@@ -129,7 +129,8 @@ func (w *inPlaceWorld) finished() int {
 	return dead + completed
 }
 
-// Invariant worker/W3: a worker may release a waiting message, to leave its task to a worker that can run it.
+// A worker whose calls get 401 releases its waiting messages, and the other workers run those tasks. No delivery count
+// rises (worker/W3).
 func TestInPlace_BrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) {
 	const tasks = 30
 	for handler := range inPlaceHandlers {
@@ -173,7 +174,8 @@ func TestInPlace_BrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) {
 	}
 }
 
-// Invariant worker/W3: a worker may release a waiting message, to leave its task to a worker that can run it.
+// A worker whose calls get 401 still leaves its tasks to the other workers after it has restarted several times
+// (worker/W3).
 func TestInPlace_RestartedBrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) {
 	for _, handler := range []string{"idempotent", "health check"} {
 		for _, restarts := range []int{2, 4} {
@@ -198,7 +200,8 @@ func TestInPlace_RestartedBrokenWorkerLeavesItsTasksToTheOthers(t *testing.T) {
 	}
 }
 
-// Invariant worker/W3: a worker may release a waiting message, to leave its task to a worker that can run it.
+// Tasks have waited for minutes on a worker whose calls get 401. Once a healthy worker starts, they all finish within
+// 45 seconds (worker/W3).
 func TestInPlace_NewWorkerGetsTheBacklogOfABrokenOne(t *testing.T) {
 	const tasks = 40
 	// Workflows are left out, because their claims record a backoff that the new worker must wait for.
@@ -229,7 +232,7 @@ func TestInPlace_NewWorkerGetsTheBacklogOfABrokenOne(t *testing.T) {
 	}
 }
 
-// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+// Waiting out a 20-minute downstream outage raises no delivery count, and dead-letters no message (worker/W3).
 func TestInPlace_OutageSpendsNoDelivery(t *testing.T) {
 	for _, workers := range []int{1, 3} {
 		inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
@@ -253,7 +256,7 @@ func (w *inPlaceWorld) replaceWorkers(d time.Duration) {
 	}
 }
 
-// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+// Replacing workers during a downstream outage raises no delivery count, and all tasks complete afterwards (worker/W3).
 func TestInPlace_WorkersThatComeAndGoLeaveDeliveries(t *testing.T) {
 	const tasks = 20
 	for name, c := range map[string]struct{ second, sessions bool }{"one type": {false, false}, "two types": {true, false}, "sessions": {true, true}} {
@@ -278,7 +281,8 @@ func TestInPlace_WorkersThatComeAndGoLeaveDeliveries(t *testing.T) {
 	}
 }
 
-// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+// Replacing workers while a pause or a rate limit holds tasks back raises no delivery count, and all tasks complete
+// afterwards (worker/W3).
 func TestInPlace_PauseAndRateLimitLeaveDeliveries(t *testing.T) {
 	for name, holdBack := range map[string]func(*inPlaceWorld){
 		"pause": func(w *inPlaceWorld) { w.pause("other", true) },
@@ -303,7 +307,7 @@ func TestInPlace_PauseAndRateLimitLeaveDeliveries(t *testing.T) {
 	}
 }
 
-// Invariant worker/W3: waiting for a retry does not raise the delivery count, and always ends.
+// Restarting a worker while its tasks wait for a retry raises no delivery count (worker/W3).
 func TestInPlace_RetriesLeaveDeliveries(t *testing.T) {
 	inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
 		w.produce(10)
@@ -351,8 +355,8 @@ func TestInPlace_FleetRateHoldsDuringRestarts(t *testing.T) {
 	})
 }
 
-// Invariant servicebus/S15: without a retry queue, a waiting message is given back by an AMQP release. That does not
-// raise its delivery count, unless the release fails.
+// The messages of a paused type keep their delivery count when the worker replaces its idle link or stops. Without a
+// retry queue, it gives them back by an AMQP release, which raises the count only if it fails (servicebus/S15).
 func TestInPlace_RareRestartsSpendNoDelivery(t *testing.T) {
 	inPlace(t, "idempotent", false, func(w *inPlaceWorld) {
 		w.second = true

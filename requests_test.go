@@ -97,7 +97,8 @@ func sendsThenFails(requests ...string) func(context.Context, intTask) (int, err
 	}
 }
 
-// Invariant httpcall/H2: a call is not reported as "not applied" if one of its requests may have been applied.
+// A handler makes some requests and returns a Permanent error. If one of the requests may have been applied, the task's
+// effect is "unknown" instead of "none" (httpcall/H2).
 func TestPermanent_IsCheckedAgainstTheRequests(t *testing.T) {
 	for name, test := range map[string]struct {
 		requests []string
@@ -153,7 +154,8 @@ func TestPermanent_IsCheckedAgainstTheRequests(t *testing.T) {
 	}
 }
 
-// Invariant httpcall/H2: a call is not reported as "not applied" if one of its requests may have been applied.
+// A handler returns RetryAfter after a lost response. The retry waits that long and is rejected, but the effect stays
+// "unknown", because the first request may have been applied (httpcall/H2).
 func TestRetryAfter_StillWaitsButLeavesTheEffectUnknown(t *testing.T) {
 	var calls atomic.Int32
 	result, requests := runOne(t, oneeffecttest.Options{Downstream: scripted()}, `1`, idempotent, func(ctx context.Context, t intTask) (int, error) {
@@ -206,7 +208,8 @@ func TestAtMostOnce_RefusesARepeat(t *testing.T) {
 	}
 }
 
-// Invariant httpcall/H3: an at-most-once call does not repeat a request whose outcome is unknown.
+// An at-most-once call cannot repeat a multipart upload whose outcome is unknown, even with another boundary in its
+// body (httpcall/H3).
 func TestAtMostOnce_RefusesARepeatedUpload(t *testing.T) {
 	result, calls := runOne(t, oneeffecttest.Options{Downstream: scripted()}, `1`, oneeffect.AtMostOnce(), func(_ context.Context, t intTask) (_ int, err error) {
 		for range 2 {
@@ -224,8 +227,8 @@ func TestAtMostOnce_RefusesARepeatedUpload(t *testing.T) {
 	}
 }
 
-// Invariant httpcall/H2: a call is not reported as "not applied" if one of its requests may have been applied.
-// Invariant httpcall/H3: an at-most-once call does not repeat a request whose outcome is unknown.
+// A request that is sent without the handler's context still counts as part of the call. If its response is lost, the
+// effect is "unknown" (httpcall/H2), and an at-most-once call cannot repeat the request (httpcall/H3).
 func TestHTTPClient_FindsTheCallOfARequestWithoutItsContext(t *testing.T) {
 	for name, test := range map[string]struct {
 		shared       bool

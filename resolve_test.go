@@ -131,8 +131,8 @@ var chargeFound = client.ResolveOptions{ResultRef: "ch_1", Value: json.RawMessag
 
 const shipCall = "ship paid /ship"
 
-// Invariant claim/C15: a resolve stores the result of the failed step, and repeating it never resolves another step.
-// Invariant execution/E7: a replay or a resolve can start one more run of a FAILED execution.
+// A resolve stores the failed step's result (claim/C15), and starts a second run for the remaining steps
+// (execution/E7). Repeating the resolve causes no further call.
 func TestResolve_RunsTheRemainingSteps(t *testing.T) {
 	withLostCharge(t, false, func(o *order) {
 		if e := o.wantEnd(client.Failed, "unknown", "charge"); !strings.Contains(e.Replay.Why, `step "charge"`) {

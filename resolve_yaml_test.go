@@ -24,7 +24,8 @@ const yamlOrder = `
     - {name: mail, request: {url: "https://api.example/mail", json: ".steps.charge.value.id"}, idempotency: {honoured: false}%s}
 `
 
-// Invariant claim/C15: a resolve stores the result of the failed step, and repeating it never resolves another step.
+// Resolving a step and correcting its value work alike in a plain YAML list of steps, and in a list that uses "when" or
+// "compensate" (claim/C15).
 func TestResolve_DoesNotDependOnHowAListIsDeclared(t *testing.T) {
 	for name, yaml := range map[string]string{
 		"plain":      fmt.Sprintf(yamlOrder, "", ""),
@@ -73,7 +74,7 @@ func TestResolve_DoesNotDependOnHowAListIsDeclared(t *testing.T) {
 	}
 }
 
-// Invariant claim/C15: a resolve stores the result of the failed step, and repeating it never resolves another step.
+// A resolved step's value cannot be corrected once a "when" condition has read it and later steps have run (claim/C15).
 func TestResolve_ValueThatChoseTheStepsIsNotCorrectedLater(t *testing.T) {
 	yaml := strings.Replace(fmt.Sprintf(yamlOrder, "", ""), "    - {name: pack,", `    - {name: gift, when: .steps.charge.value.vip, request: {url: "https://api.example/gift"}, idempotency: {honoured: true}}
     - {name: pack,`, 1)

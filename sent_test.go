@@ -105,8 +105,8 @@ func yamlOptions(yaml string, downstream http.Handler) oneeffecttest.Options {
 	return oneeffecttest.Options{Config: oneeffect.Config{HandlersYAML: []byte(yaml)}, Downstream: downstream}
 }
 
-// Invariant claim/C25: once a replay or repair has replaced an idempotency key, the old key is never reported as
-// the key of a later call.
+// After a repair, and after a replay with a new key, the execution shows the idempotency keys that the downstream
+// received, and not the replaced ones (claim/C25).
 func TestSent_FollowsRepairAndNewKey(t *testing.T) {
 	for _, form := range []string{"bare", "quoted", "uuid"} {
 		for kind, when := range map[string]string{"list": "", "workflow": ", when: .payload > 0"} {

@@ -209,7 +209,8 @@ func TestSignal_FailedResendDoesNotHideTheFormerTask(t *testing.T) {
 	}
 }
 
-// After a resend has completed, the former task either reads its signal or is cancelled (worker/W8).
+// A task waits under its former claim id, and a resend of its message completes under the present id. The waiting task
+// then completes if it gets a signal, and is cancelled otherwise (worker/W8).
 func TestSignal_FormerTaskIsNotStrandedByACompletedResend(t *testing.T) {
 	for signalled, want := range map[bool]claim.Status{true: claim.StatusCompleted, false: claim.StatusCancelled} {
 		withRenewals(t, func(r *renewals) {
@@ -271,7 +272,8 @@ func TestSignal_PrefersTheDuplicateThatWaits(t *testing.T) {
 	})
 }
 
-// A former task that has started its compensations is not cancelled (worker/W8).
+// A task under a former claim id has started its compensations. It is not cancelled when a resend of its message
+// completes under the present id (worker/W8).
 func TestTypeFrom_CompletedResendDoesNotStopACompensation(t *testing.T) {
 	withRenewals(t, func(r *renewals) {
 		refundable := time.Now().Add(time.Minute)

@@ -17,7 +17,8 @@ func (r *renewals) signalType(typeFrom, messageType string) {
 	r.Must(r.newWorker("t", typeFrom).Signal(r.Context(), s))
 }
 
-// A sender cannot see that a sleeping task has the signal, and stores it again. One task consumes it (claim/C31).
+// Two sleeping tasks have the same key, and one has a signal. The signal is repeated after -type-from was set. Its
+// sender cannot see the first copy, and stores a second. Only one task may consume the signal (claim/C31).
 func TestSignal_RepeatForASleepingTaskIsConsumedOnce(t *testing.T) {
 	for _, typeFrom := range []string{"none", `"t"`} {
 		withRenewals(t, func(r *renewals) {
@@ -38,8 +39,9 @@ func TestSignal_RepeatForASleepingTaskIsConsumedOnce(t *testing.T) {
 	}
 }
 
-// A task has consumed a signal without waiting for it, before -type-from was set. The repeat reaches the second task
-// only if the flag gives that task another type (claim/C31).
+// Two tasks have the same key. The first gets a signal during its sleep, and so consumes it without waiting. The signal
+// is repeated after -type-from was set. It reaches the second task only if that flag gives the two tasks different
+// types (claim/C31).
 func TestSignal_RepeatFindsATaskThatNeverWaited(t *testing.T) {
 	for typeFrom, want := range map[string]string{"none": "", `"t"`: "", `if .body.month == 0 then "t" else "other" end`: " = too dear"} {
 		withRenewals(t, func(r *renewals) {
@@ -69,7 +71,8 @@ func TestSignal_SentToEachTaskIsConsumedByEach(t *testing.T) {
 	}
 }
 
-// The first request has chosen the former task, and its write is slow. The second finds a new task (claim/C31).
+// Two requests send the same signal. While the first is still writing it to a claim with a former id, a new task with
+// the same key starts, and gets the signal from the second. Only one task may consume it (claim/C31).
 func TestSignal_OverlappingRequestsAreConsumedOnce(t *testing.T) {
 	withRenewals(t, func(r *renewals) {
 		r.startTwins(0, time.Minute)

@@ -167,7 +167,9 @@ func TestSignal_FindsAClaimUnderItsFormerID(t *testing.T) {
 			r.deploy("t", "")
 			r.start()
 			w, s := r.deploy("t", typeFrom), signalOf("skip", "e1")
-			if s.MessageType = "new.other"; messageType != "" { // another task with the same key and handler
+			// If messages have a type, first signal another type with the same key and handler. The running task must
+			// not get that signal.
+			if s.MessageType = "new.other"; messageType != "" {
 				r.Must(w.Signal(r.Context(), s))
 			}
 			s.Name, s.MessageType = "cancel", messageType
@@ -177,13 +179,15 @@ func TestSignal_FindsAClaimUnderItsFormerID(t *testing.T) {
 	}
 }
 
-// Invariant claim/C29: on an existing queue, a signal that precedes its message is stored until the message arrives.
+// A signal that precedes its message reaches the task (claim/C29), even if a different -type-from setting has stored it
+// under another claim id than the task's.
 func TestSignal_WaitingUnderAnotherIDReachesTheTask(t *testing.T) {
 	withRenewals(t, func(r *renewals) {
 		r.Must(r.deploy("t", "").Signal(r.Context(), signalOf("skip", "e1")))
 		r.deploy("t", "none")
 		r.start()
-		r.start() // a resend must neither start a task under the signal's id, nor copy the signal again
+		// A resend must neither start a task under the claim id where the signal waited, nor copy the signal again.
+		r.start()
 		r.expect("", "1/charge 2/charge/round/2")
 	})
 	withRenewals(t, func(r *renewals) {

@@ -9,7 +9,7 @@ import (
 	"oneeffect/emulator/control"
 )
 
-// Invariant claim/C28: the write that ends a workflow's round keeps every signal that a wait may still consume.
+// A signal that is stored while the write that ends a round is in flight reaches the next round (claim/C28).
 func TestContinue_KeepsASignalThatArrivesDuringItsWrite(t *testing.T) {
 	withRenewals(t, func(r *renewals) {
 		r.deploy("", "")

@@ -76,7 +76,8 @@ func (w *world) expectCounter(n int) {
 
 func TestCommit_CostsOneBatchAndOneMoreWrite(t *testing.T) {
 	run(t, func(w *world) {
-		w.Must(w.order("first").Commit(w.ctx)) // the first commit also reads the container's properties
+		// Commit once before counting requests, because the first commit also reads the container's properties.
+		w.Must(w.order("first").Commit(w.ctx))
 		one, many := w.order("one"), w.order("many")
 		for range 98 {
 			many.Send("invoices", &azservicebus.Message{})
@@ -243,11 +244,12 @@ func TestCommit_RepeatedAfterTheRelayHasNoSecondEffect(t *testing.T) {
 		w.expect("orders", 2, 0)
 
 		err := create.Commit(w.ctx)
-		w.expectError(err, outbox.ErrOutcomeUnknown) // the batch conflicts with its own first request
+		// The item exists, but this batch's first Commit may have created it, so the conflict is no rejection.
+		w.expectError(err, outbox.ErrOutcomeUnknown)
 		w.expectFailedOperation(err, 0, http.StatusConflict)
 		w.expectError(patch.Commit(w.ctx), outbox.ErrOutcomeUnknown, "could be applied twice")
 		w.Must(upsert.Commit(w.ctx))
-		err = w.order("o-1").Commit(w.ctx) // built again, as by a new request
+		err = w.order("o-1").Commit(w.ctx) // a new batch has no earlier Commit, so its conflict is a rejection
 		w.expectError(err, outbox.ErrRejected)
 		w.expectFailedOperation(err, 0, http.StatusConflict)
 

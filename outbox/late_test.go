@@ -88,7 +88,8 @@ func TestCommit_TombstoneProvesTheOutcomeForAnHour(t *testing.T) {
 
 func TestCommit_PatchWithoutALostRequestLeavesNoTombstone(t *testing.T) {
 	run(t, func(w *world) {
-		w.Must(w.order("first").Commit(w.ctx)) // the first commit also reads the container's properties
+		// Commit once before counting requests, because the first commit also reads the container's properties.
+		w.Must(w.order("first").Commit(w.ctx))
 		b := w.increment()
 		if got := w.requests(func() { w.Must(b.Commit(w.ctx)) }); !maps.Equal(got, map[string]int{"batch": 1, "delete": 1}) {
 			t.Errorf("requests: %v, want one batch and one delete", got)

@@ -79,7 +79,8 @@ func TestOrdered_CostsOneRequestAndNothingWhenOff(t *testing.T) {
 	for on, each := range map[bool]int{false: 2, true: 3} {
 		run(t, func(w *world) {
 			boxes := []*outbox.Outbox{w.open("shop", outbox.Options{Ordered: on}), w.open("shop", outbox.Options{Ordered: on})}
-			for _, box := range boxes { // a first commit, which also reads the container's properties
+			// Commit once before counting requests, because the first commit also reads the container's properties.
+			for _, box := range boxes {
 				b := box.NewBatch(customer)
 				b.UpsertItem(item("i"), nil)
 				w.Must(b.Commit(w.ctx))

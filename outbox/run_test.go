@@ -233,7 +233,7 @@ func TestRun_ClosesTheSenders(t *testing.T) {
 		w.Must(b.Commit(w.ctx))
 		open := links()
 		stop()
-		if left := links(); open != 2 || left != 0 { // the SDK adds a management link
+		if left := links(); open != 2 || left != 0 { // the two are the sender's link and the SDK's management link
 			t.Errorf("%d links during Run and %d after it, want 2 and 0", open, left)
 		}
 		w.Must(w.order("o-2").Commit(w.ctx))

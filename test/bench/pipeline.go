@@ -25,7 +25,9 @@ func (b *bench) measurePipeline(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.close(ctx)) }()
-	c.entity = subscription // the orchestrator settles an event after it has stored COMPLETED
+	// Count a task as finished when the orchestrator settles its completion event, which it does after storing
+	// COMPLETED.
+	c.entity = subscription
 	api, err := openOrchestrator(ctx, c.site, b.orchestrator, concurrency)
 	if err != nil {
 		return err

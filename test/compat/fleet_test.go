@@ -79,7 +79,9 @@ func testWorkersWait(t *testing.T, release version) {
 	s.fail(nil)
 	s.await(api, "COMPLETED", "first")
 	s.stop(worker)
-	if release == third { // a worker of release 0.3.0 registers as stopped before it has drained
+	// A worker of release 0.3.0 registers as stopped before it has drained, and never records its exit. So it counts as
+	// draining until expireLocks advances the clock.
+	if release == third {
 		s.wantRejected("workers wait --timeout=2s", "worker-3 of tasks, which is draining")
 		s.expireLocks()
 	}

@@ -58,7 +58,8 @@ func testStandalone(t *testing.T, release, from, to version) {
 	config := "-config=" + tempFile(t, "config.json", queues)
 	s.startEmulator(from, config)
 	s.taskctl(release, "setup")
-	s.stop(s.start(release, "worker")) // the first worker stores its release's format version in the database
+	// Run a worker briefly, so that the database has this release's format version: the first worker stores it.
+	s.stop(s.start(release, "worker"))
 	s.fail(map[string]int{
 		"pay/rejected": 400, "pay/retrying": 503, "pay/steps": 503, "shipments/retrying": 503, "status/polling": pending,
 		"pay/in-flight": noResponse, "print/in-flight": noResponse, "shipments/in-flight": noResponse,

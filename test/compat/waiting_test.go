@@ -33,7 +33,8 @@ func testWaiting(t *testing.T, release, from, to version) {
 	s.handlers += polling
 	s.startEmulator(from)
 	s.taskctl(release, "setup")
-	s.stop(s.start(release, "worker")) // the first worker stores its release's format version in the database
+	// Run a worker briefly, so that the database has this release's format version: the first worker stores it.
+	s.stop(s.start(release, "worker"))
 	api := s.start(from, "orchestrator").HTTP
 	s.want(200, api, "POST /v1/types/print/pause", `{"reason":"maintenance"}`)
 	s.fail(map[string]int{"status/polling": pending})

@@ -112,7 +112,7 @@ func (s *stage) takenOver(ctx context.Context) error {
 	// The task was already sent, so wait for its completion event and not for the outbox relay.
 	case p.at.Entity == subscription || p.at.Operation == "patch" || p.at.Operation == "send" && p.after:
 		last = settledOf(subscription, s.id+"/completed")
-	default: // the outbox relay has sent the message and deleted its entry
+	default: // wait until the outbox relay has sent the message and deleted its entry
 		last = func(e event) bool {
 			return e.Entity == "executions" && e.Operation == "delete" && e.Status == http.StatusNoContent
 		}

@@ -41,8 +41,8 @@ func TestScaler_DecidesLikeKEDA(t *testing.T) {
 	}
 }
 
-// The autoscaler's cooldown must cover an attempt plus a lock, and the grace period (constraints/H24). The
-// services validate their other settings themselves, but they do not know the cooldown.
+// The drill's autoscaler cooldown must cover an attempt plus a message lock, and also the grace period
+// (constraints/H24). It is checked here because the services, which validate the other settings, do not know it.
 func TestDrill_CooldownSatisfiesItsConstraint(t *testing.T) {
 	for cooldown, broken := range map[time.Duration]bool{drillRule.cooldown: false, loadGrace - time.Second: true} {
 		s := constraints.Defaults()

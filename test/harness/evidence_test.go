@@ -103,7 +103,9 @@ func withoutVersionRule(t *testing.T, good string) (bin string) {
 	bin = buildBroken(t, "./cmd/taskctl", map[string][2]string{
 		"receipt/receipt.go": {"e.Version <= current.Version", "false"},
 	})
-	for _, program := range []string{"emulator", "local"} { // hard links, because os.Executable resolves a symbolic link
+	// Use hard links. "local" runs the binaries next to os.Executable, which would resolve a symbolic link to the
+	// directory without the bug.
+	for _, program := range []string{"emulator", "local"} {
 		if err := os.Link(filepath.Join(good, program), filepath.Join(bin, program)); err != nil {
 			t.Fatal(err)
 		}

@@ -25,7 +25,9 @@ func (c formerCase) playRepeat(t *testing.T, choose formerChooser) string {
 		t.Error(err)
 	}
 	alone.sendSignals(formerSignals[:1])
-	if !*deep { // an early delivery fetches the repeat, so that the workers compete only to consume it
+	// To shorten the search, let the second task copy the repeated signal into its claim now. The workers then compete
+	// only to consume it.
+	if !*deep {
 		alone.deliver(twinSubject, formerSetup.TypeFrom)
 	}
 	time.Sleep(time.Hour + time.Minute)

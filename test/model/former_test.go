@@ -43,7 +43,8 @@ type formerCase struct {
 	// duplicate of the message, whose Subject is rival. If rival is twinSubject, that duplicate has already started a
 	// task of its own before -type-from was set.
 	rival string
-	// superseded completes a resend before the search starts. The worker then handles the timeout of the first wait.
+	// If superseded is set, a resend of the message completes under the present id before the search starts. The worker
+	// then handles the timeout of the original task's first wait.
 	superseded bool
 	// crashes lets the first worker crash before any request.
 	crashes bool
@@ -68,7 +69,8 @@ type formerWorld struct {
 	entries []claim.KeyEntry
 	woken   bool
 
-	// consumptions is indexed by signal id. It is nil in the searches that check that only one task has a signal.
+	// consumptions records which task consumes each signal, by signal id. If it is nil, a task may consume any signal
+	// that it has. The searches that check that only one task gets a signal leave it nil.
 	consumptions map[string]claim.Consumption
 
 	finishes bool // the workflow function returns at once
@@ -365,7 +367,7 @@ func (w *formerWorld) interleave(receiver, other *formerProcess, choose formerCh
 
 // state summarises what is stored.
 func (w *formerWorld) state() string {
-	claims := map[string]string{} // fmt prints a map in the order of its keys
+	claims := map[string]string{} // fmt sorts a map's keys, so equal states give equal strings
 	for id, stored := range w.claims {
 		c := &stored.Claim
 		claims[id] = fmt.Sprint(stored.ETag, c.Status, c.Released, c.MovingTo)
@@ -398,7 +400,8 @@ func (w *formerWorld) violation() string {
 		return fmt.Sprintf("%d tasks have signals", len(receivers))
 	case len(receivers[0].Signals) != 2 || receivers[0].Signals[0].Name != "first":
 		return fmt.Sprintf("the claim has the signals %v", receivers[0].Signals)
-	case receivers[0].Status != claim.StatusCompleted && !w.woken && receivers[0].ID != standalone.ClaimID("q", "order", "7"): // a new task sleeps first
+	// A task with the present id needs no wake-up: it has only just started, and sleeps before it waits for a signal.
+	case receivers[0].Status != claim.StatusCompleted && !w.woken && receivers[0].ID != standalone.ClaimID("q", "order", "7"):
 		return "the workflow has no wake-up"
 	}
 	return ""
@@ -459,8 +462,8 @@ func TestFormerID_OneOfTwoTasksGetsTheSignals(t *testing.T) {
 	}
 }
 
-// After a resend has completed, the former task either gets a signal and continues, or is cancelled and rejects it
-// (worker/W8).
+// A task waits under its former claim id, and a resend of its message has completed under the present id. The waiting
+// task either accepts a signal and continues, or is cancelled and rejects the signal (worker/W8).
 func TestFormerID_SupersededTaskAcceptsNoSignal(t *testing.T) {
 	states, violation := formerCase{superseded: true, crashes: true}.search(t)
 	if t.Logf("%d states", states); violation != "" {

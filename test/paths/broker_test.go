@@ -48,7 +48,9 @@ var brokerScenarios = []scenario{
 			s.exhaustDeliveries()
 			verdict := safe
 			if s.path.queue {
-				verdict = needsCheck // a search by message id cannot prove that the task has no claim
+				// Service Bus puts no claim id in its dead letter, and a search by message id cannot prove that the
+				// task has no claim.
+				verdict = needsCheck
 			}
 			s.expect("a", outcome{failed, maxDeliveries, none, verdict, ""})
 			s.startWorker()

@@ -123,8 +123,8 @@ var replayScenarios = []scenario{
 			s.await("a")
 			repeat := s.interruptReplay(replay{newKey: true})
 			s.rejected("a new key for the earlier run", repeat())
-			// On an existing queue, only the first run's dead letter is left, and it cannot request a new key. A
-			// plain replay of it makes no call, and leaves a dead letter of the last run, which can.
+			// On an existing queue, a new key requires the last run's dead letter, but only the first run's is left. A
+			// plain replay of that one makes no call, and produces a dead letter of the last run.
 			if s.path.queue {
 				s.must(s.replay("a", replay{}))
 				time.Sleep(time.Minute)

@@ -168,7 +168,8 @@ func (s *simulation) checkMessages(task string) {
 			}
 			queued += queueChange(&e)
 			switch {
-			case e.Kind == "delivered" && e.Delivery > 1: // a redelivery shows that an original message was not settled
+			// A redelivery shows that an original message was not settled, so count the retry messages as waiting.
+			case e.Kind == "delivered" && e.Delivery > 1:
 				clear(retried)
 			case isWorker(e.Client):
 				retried[e.Client] = max(retried[e.Client]+queueChange(&e), 0)

@@ -185,7 +185,7 @@ func (c queueConsole) get(id string) (taskReport, bool) {
 		r.status = string(current.Status)
 	}
 	if current.Failure != nil {
-		r.reason = current.Failure.Reason // the dead letter may be an earlier run's
+		r.reason = current.Failure.Reason // prefer the claim's reason, because the dead letter may be an earlier run's
 	}
 	r.effect, r.run, r.steps = current.Effect(), current.Run, slices.Sorted(maps.Keys(current.Steps))
 	if current.Workflow != nil {

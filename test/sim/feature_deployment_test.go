@@ -41,7 +41,7 @@ func init() {
 	// This feature throttles the namespace by credits, as the Standard tier of Service Bus does.
 	register(feature{
 		name: "credits", chance: 0.08, causes: azureFails, ambient: true, stage: stageSteps, counts: []string{outOfCredits},
-		// One task costs five credits.
+		// Allow 2 to 6 credits per second for every eight tasks. For comparison, one task costs five credits.
 		generate: func(c *choice) { planning[deploymentPlan](c).Credits = (2 + c.IntN(5)) * max(len(c.plan.Specs), 8) / 8 },
 		entities: func(p *plan, c *brokeremulator.Config) { c.Credits = planned[deploymentPlan](p).Credits },
 		resume:   func(s *simulation) { time.AfterFunc(lastingThrottle, s.ServiceBus.EndThrottling) },

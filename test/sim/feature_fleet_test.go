@@ -333,7 +333,7 @@ func (s *simulation) checkCredential() {
 			if v.did != isDown || v.sent.After(at) {
 				continue
 			}
-			// After this many rejections the worker's circuit breaker is already open.
+			// After this many rejections the worker's circuit breaker is already open, so later ones excuse no delay.
 			if rejected[v.worker]++; rejected[v.worker] > max(min(s.plan.Slots, 5), 2) {
 				continue
 			}

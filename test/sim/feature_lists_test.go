@@ -96,7 +96,8 @@ func (s *simulation) checkListAge(l listing) {
 // Azure the check is looser, because the list's last read may have been slow, and older executions may be missing.
 func (s *simulation) checkListRows(l listing) {
 	lags := slices.ContainsFunc(s.plan.Steps, func(st step) bool { return st.Entity == "executions" })
-	// Without a change feed, changes are found by their _ts, so replica lag or a clock jump may hide one.
+	// Skip the check after replica lag or a clock jump. Without a change feed, the list finds changes by their _ts, so
+	// either fault may hide a change.
 	if lags || s.clockJumped() {
 		return
 	}

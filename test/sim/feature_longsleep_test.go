@@ -20,7 +20,8 @@ func init() {
 			c.eachProgram(func(c *choice, t *taskSpec) {
 				if !c.oneIn(3) {
 					t.Dormant = true
-					// Without a retry queue a sleep keeps its message locked, and is therefore limited to an hour.
+					// Without a retry queue this sleep fails the task: a sleep then keeps its message locked, and is
+					// limited to an hour.
 					t.MayFail = t.MayFail || c.plan.has(noRetryQueue)
 					t.Program[c.insert(t, instruction{Op: opSleep, Wait: night + c.time(0, 5*time.Minute)})].Branch = false
 				}

@@ -45,7 +45,7 @@ type typeFrom struct {
 func init() {
 	onQueue := []string{existingQueue}
 	register(feature{
-		// With sessions a sleep keeps its message locked, and is therefore limited to an hour.
+		// longSleep is excluded: with sessions a sleep keeps its message locked, and is therefore limited to an hour.
 		name: sessions, chance: 0.25, steady: true, requires: onQueue, excludes: []string{longSleep}, ambient: true,
 		entities: func(p *plan, c *brokeremulator.Config) { c.Namespace.Queues[0].RequiresSession = !p.has(subscriptions) },
 	})
@@ -81,7 +81,9 @@ func (s *simulation) adoptTypeFromIn(slots []string, flag *typeFrom, st step) {
 	for _, slot := range slots {
 		s.mu.Lock()
 		r := s.slots[slot]
-		s.hub.Isolate(r.id) // a worker that is already stopping may still be finishing its tasks
+		// Disconnect the worker here, because endProcess skips one that is already stopping. Such a worker may still be
+		// finishing its tasks.
+		s.hub.Isolate(r.id)
 		s.mu.Unlock()
 		s.endProcess(r, r.generation, kills, second)
 	}

@@ -38,7 +38,7 @@ var twinSubjects = []string{"twin!", "twin!!", "twin!!!"}
 type twinProgram struct {
 	Sleep time.Duration
 	Waits int
-	Undo  bool // it fails instead, and its compensation is retried until the time Sleep
+	Undo  bool // the twin fails instead, and its compensation fails until the simulation has run for Sleep
 }
 
 type twinPayload struct{ For string }
@@ -53,7 +53,7 @@ type twinRequest struct {
 	addressed  string // the claim id that the request's type and key give
 	from, to   time.Time
 	toAll      bool // the request named the type that all twins have with -type-from
-	unlisted   bool // the request went to a twin that had never waited, which the key index need not list
+	unlisted   bool // the twin had never waited for a signal, so a search by key may not find its claim
 	err        error
 }
 
@@ -103,7 +103,7 @@ func (c *choice) planTwins() {
 		c.add(step{At: oneOf(c, 0, adopted-20*second, adopted-20*second), Kind: signalsOne, Target: name})
 		for i := range 4 {
 			at := oneOf(c, together, later(), later())
-			for range oneOf(c, 1, 1, 2) { // two requests at one time overlap
+			for range oneOf(c, 1, 1, 2) { // sometimes send the signal twice at once, so that the requests overlap
 				c.add(step{At: at, Kind: signalsTwin, Target: name, N: i})
 			}
 			c.add(step{At: at + c.time(30*second, time.Minute), Kind: signalsTwin, Target: name, N: i})
@@ -114,7 +114,9 @@ func (c *choice) planTwins() {
 
 func (s *simulation) runTwin(wf *oneeffect.Workflow[twinPayload]) (int, error) {
 	program, former := planned[twinsPlan](s.plan).Programs[wf.ID]
-	if !former { // the task has the present id; two in three finish at once, before the former ones
+	// A twin that starts after -type-from was set has no planned program. Two in three such twins get no wait, so they
+	// finish at once, before the older twins.
+	if !former {
 		program.Waits = int(wf.Payload.For[len(wf.Payload.For)-1]) % 3 / 2
 	}
 	if program.Undo {
@@ -220,7 +222,8 @@ func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
 			}
 		}
 	}
-	// A completed task with the present id replaces a sleeping duplicate, which then reads no signal.
+	// If a task with the present id exists, a twin that has never waited for a signal does not count as running. Once
+	// that task completes, it replaces the sleeping twin, which then reads no signal.
 	_, replaced := running[present]
 	for id, is := range running {
 		state.running = state.running || is && (id == present || !replaced || waited[id])

@@ -97,7 +97,7 @@ func (s *simulation) rollOut() (pending bool) {
 	waiting := slices.ContainsFunc(s.tasks(), func(t *taskSpec) bool {
 		return s.plan.typeOf(t.ID).Versioned && !s.ended(s.report(t.ID)) && !s.dormant(s.report(t.ID)) && !s.cancelledWith(t.ID)
 	})
-	// Eight minutes are longer than any retry delay.
+	// Run each version for eight minutes, which is longer than any retry delay, so that every waiting task meets it.
 	if waiting && s.recovered.Load() && time.Since(r.last) > 8*time.Minute {
 		r.rounds.Add(1)
 		s.stopAll()

@@ -85,7 +85,8 @@ func (s *simulation) signalByKey(sent sentSignal, value string) (status int, det
 	if s.lacksPresentType(sent) {
 		present := s.h.claim(standalone.ClaimID(message.Tasks, signal.MessageType, signal.Key))
 		s.expect(checkReached, present != nil && present.doc != nil && claimVersion{document: present.doc}.copiesOf(sent) > 0, "Worker.Signal has accepted %s, but no claim has it", sent.Value)
-		return http.StatusServiceUnavailable, "the signal is an early one" // a replay of the task may still read it
+		// Report the signal as neither accepted nor rejected, because a replay of the task may still read it.
+		return http.StatusServiceUnavailable, "the signal is an early one"
 	}
 	s.count(signalsByKey)
 	s.checkReached(sent)

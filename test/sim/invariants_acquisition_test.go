@@ -109,7 +109,9 @@ func (i *inspection) playerAction(e *control.Event) {
 		i.disturbed(e.Key, "")
 	case signals:
 		if g := i.claimOfTask(e.Key).acquisition; g != nil && i.h.plan.has(workerSignals) {
-			g.excused = true // Worker.Signal reads the claim. In the event log, that looks like the holder reading back its own write.
+			// Skip the check of this acquisition. Worker.Signal reads the claim, and in the event log that looks like
+			// the holder reading back its own write.
+			g.excused = true
 		}
 	case "forged":
 		i.events.forged[e.Key] = true

@@ -47,7 +47,8 @@ func (i *inspection) checkCall(c *call) {
 	if c.Name == forgedName {
 		i.violate("C7", "%s calls for %s with another payload", c.client, c.For)
 	}
-	// Leases expire by Cosmos DB's clock (claim/C6), so a forward jump of that clock ends a lease early.
+	// Excuse a call without a lease if Cosmos DB's clock has just jumped forward. Leases expire by that clock
+	// (claim/C6), so the jump ends them early.
 	excused := i.jumped(2*leaseTime, true)
 	switch {
 	case !d.held() || pod(d.Owner) != c.client:
@@ -83,7 +84,8 @@ func (i *inspection) checkAtMostOnceCall(c *call, s *claimSeen, excused bool) {
 	if s.calls[id]++; s.calls[id] > 1 {
 		i.violate("W1", "%s makes non-idempotent call %d of %s for %s", c.client, s.calls[id], id, c.For)
 	}
-	// The worker's HTTP client lets a handler repeat a request that was rejected before it was applied.
+	// Do not count a request that was rejected before it was applied: the worker's HTTP client lets a handler repeat
+	// it.
 	if c.refused && c.step.retried {
 		s.calls[id]--
 	}

@@ -144,7 +144,7 @@ func TestProjector_WaitsForOpeningCountDelayedByOutage(t *testing.T) {
 		from := w.hub.Last()
 		w.Disarm("outage")
 		w.after(from, "the SKU is read and not found", request("projector-1", "inventory", "read", http.StatusNotFound))
-		time.Sleep(time.Minute) // the backoff after three deliveries
+		time.Sleep(time.Minute) // delay the stock count by as long as it would back off after three deliveries
 		w.Release("late", "go")
 		if e := w.settledAs("early", "completed"); e.Delivery < 3 {
 			t.Errorf("it was delivered %d times: the outage had no effect", e.Delivery)

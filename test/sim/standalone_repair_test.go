@@ -104,7 +104,7 @@ func TestStandaloneRepair_KeepsTheKey(t *testing.T) {
 
 // Another tool resubmits a task with a repaired payload (claim/C20), and Service Bus dead-letters that message at
 // MaxDeliveryCount. Unlike a worker, Service Bus does not update the message's run number, so the dead letter still
-// names the run before the repair.
+// names the run before the repair. It must be safe to replay anyway, and have one effect.
 func TestStandaloneRepair_ByAnotherToolSurvivesTheDeliveryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorldAt(t, fastPace, fixture.Options{}, func(c *brokeremulator.Config) {
