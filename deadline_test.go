@@ -23,7 +23,8 @@ func withDeadline(d time.Duration, idempotency oneeffect.Idempotency) func(*onee
 	}
 }
 
-// wantDeadline waits for a task that must fail with DeadlinePassed in two minutes, give or take one retry delay.
+// wantDeadline waits for a task that has a two-minute deadline. The task must fail with DeadlinePassed and no effect,
+// after 2 to 8 minutes.
 func wantDeadline(t *testing.T, wait func() oneeffecttest.Result) {
 	t.Helper()
 	start := time.Now()

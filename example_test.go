@@ -28,7 +28,8 @@ func chargeOrder(ctx context.Context, t oneeffect.Task[Order]) (Charge, error) {
 	return oneeffect.PostJSON[Charge](ctx, t, "https://pay.example/charges", t.Payload)
 }
 
-// A complete worker. It reads its connections from flags and variables.
+// This example is a complete worker program. It reads its Service Bus and Cosmos DB connection settings from
+// command-line flags and environment variables, and runs until it gets SIGINT or SIGTERM.
 func Example() {
 	cfg, err := oneeffect.ConfigFromArgs(os.Args[1:])
 	if err != nil {

@@ -228,8 +228,8 @@ func (s *System) newWorker(id string) (*oneeffect.Worker, process.Deps) {
 	cfg.ID, cfg.ServiceBusConnectionString, cfg.CosmosEndpoint, cfg.CosmosKey = id, at.ConnectionString, at.Endpoint, at.CosmosKey
 	cfg.ServiceBusDialer, cfg.CosmosTransport, cfg.HTTPTransport = deps.Dial, deps.CosmosTransport, s.downstream.transport(id)
 	cfg.Logger, cfg.ProbeAddress = cmp.Or(cfg.Logger, s.logger(id)), ""
-	// Let the worker measure the lock duration, as in production. In real time it cannot, because the emulators'
-	// clock jumps.
+	// A LockDuration of 0 makes the worker measure the queue's lock duration, as in production. A real-time test keeps
+	// the configured value: it skips waits by moving the emulators' clock, which would distort that measurement.
 	if !s.realTime {
 		cfg.LockDuration = 0
 	}

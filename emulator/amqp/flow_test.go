@@ -201,7 +201,8 @@ func TestBackpressure_LimitsWriteQueue(t *testing.T) {
 	})
 }
 
-// Messages that wait for the peer's session window also count towards MaxQueued (amqp/A7).
+// Messages that wait for the peer's session window are limited to MaxQueued bytes too, separately from the write queue
+// (amqp/A7).
 func TestBackpressure_LimitsPendingMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const room = 64 << 10

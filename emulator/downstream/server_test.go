@@ -179,7 +179,8 @@ func TestLetters_EveryCallHasAnEffect(t *testing.T) {
 	})
 }
 
-// A call that a fault rule fails has no effect, unless the rule sets When to "after" (downstream/S4).
+// A call has an effect once it is applied, whether or not its response arrives (downstream/S4). So a call that a fault
+// rule fails has an effect only if the rule sets When to "after".
 func TestFaultRule_TimingDecidesEffect(t *testing.T) {
 	for _, test := range []struct {
 		name    string

@@ -93,7 +93,7 @@ type Options struct {
 	Rates  fleetrate.Store // required if a handler has a fleet-wide rate limit
 	Source string          // the queue or subscription; its workers share what they know about downstream outages
 
-	Consumer string // keeps apart the outages of sources that have the same name in two Service Bus namespaces
+	Consumer string // separates the outages of sources with the same name in two namespaces; see typestate.Outage
 
 	// Peers counts the live workers of the source. It returns how many have a handler for the type, and how many
 	// there are in all. If Peers is nil, this worker is assumed to be the only one.

@@ -235,9 +235,11 @@ func (c *Controller) reports(now time.Time) (reports []typestate.Report) {
 	return reports
 }
 
-// reportsOpen reports whether b is open and is holding tasks back. A breaker for which no tasks arrive is not
-// reported: no trial call could close it, so its alert would never clear. The exception is a breaker whose next
-// trial is not due yet, because Gate may then be leaving its tasks in the Service Bus queue.
+// reportsOpen reports whether operators should see circuit breaker b as open: it is open, and is holding tasks back.
+//
+// A breaker closes after a task's trial call succeeds. If no tasks arrive, it stays open and its alert would never
+// clear, so it is not reported. The exception is a breaker whose next trial is not due yet. Tasks may then exist
+// without arriving, because Gate may be leaving them in the Service Bus queue.
 func (t *taskType) reportsOpen(now time.Time, b *breaker) bool {
 	return b.open() && !b.outdated && (t.running > 0 || now.Sub(t.seenAt) < quiet || t.fleetWait(b, "", now) > 0)
 }

@@ -20,7 +20,7 @@ const (
 	// Limits on how much of the change feed is read to load the in-memory index of executions, or to catch up after
 	// reading was suspended.
 	historyEnough  = 1000 // ever longer periods of the feed are loaded until one has this many executions
-	historyLimit   = 5000 // with more executions than this, a shorter period is loaded instead
+	historyLimit   = 5000 // a period with more executions than this is abandoned, and the previous, shorter one is used
 	historyTimeout = 3 * time.Second
 )
 

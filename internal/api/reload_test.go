@@ -53,8 +53,8 @@ func wantBody(env *apitest.Env, path string, status int, want string) {
 	}
 }
 
-// A task type and its warnings stay listed after a reload of the in-memory index has dropped the type's executions
-// (api/O3).
+// A burst of submissions makes the server reload its in-memory index of executions, which drops the older ones. GET
+// /v1/types must still list their task types, with each type's warnings (api/O3).
 func TestReload_KeepsTypesAndTheirWarnings(t *testing.T) {
 	apitest.Run(t, func(t *testing.T, env *apitest.Env) {
 		env.Views = &burstViews{Views: env.Views}

@@ -17,7 +17,7 @@ const RepeatWindow = 7 * 24 * time.Hour
 // two claims. A worker therefore creates this record before it consumes the signal, and only one create succeeds (C31).
 type Consumption struct {
 	ClaimID string    `json:"claim"`           // the task that consumes the signal
-	Shared  bool      `json:"shared,omitzero"` // the signal was sent to a type and key that several tasks may share
+	Shared  bool      `json:"shared,omitzero"` // journal.Signal.Shared in that task's claim: several tasks may match the signal
 	At      time.Time `json:"at"`              // when the record was created, by the clock of Cosmos DB
 }
 

@@ -81,8 +81,9 @@ doctor checks a Service Bus emulator configuration file instead.`,
 	return c
 }
 
-// namesExistingQueue reports whether --queue names another system's queue on which no worker has registered. The flag
-// may instead name the orchestrator's task queue under a custom name, so all of these must hold:
+// namesExistingQueue reports whether doctor should check --queue as an existing queue (one that another system owns),
+// although no worker has registered on it. The same flag can also give the orchestrator's task queue a custom name. To
+// rule that out, all of these must hold:
 //
 //   - The queue cannot be a task queue, because it lacks duplicate detection or requires sessions.
 //   - The task queue exists under its default name.

@@ -284,7 +284,8 @@ func TestCheck_ReportsUnknownValuesAsUnchecked(t *testing.T) {
 			t.Errorf("%s passes with nothing known", r.ID)
 		}
 	}
-	// For each constraint, make the settings that its violation names unknown, one at a time.
+	// A constraint must be reported as unchecked if any of its settings is unknown. Make the settings that its
+	// violation names unknown, one at a time.
 	for name, mutations := range violators {
 		if name == "H12" || name == "H28" {
 			continue // several settings violate these constraints, each independently

@@ -81,9 +81,11 @@ func (p *program) instrument() (err error) {
 			}
 		}
 	}
-	// gojq expects the last bytecode instruction to be the program's return, so repeat that after the appended code.
+	// gojq expects the last instruction to be the program's return. The loop above may have appended instructions after
+	// it, so append the return again.
 	codes.Set(reflect.Append(codes, codes.Index(n-1)))
-	// Measure gojq's interpreter once, to fail now and not during an evaluation if its fields differ from machineState.
+	// addMachine reads the private fields of gojq that machineState names. Call it once, so that a gojq version without
+	// those fields causes an error here, and not during an evaluation.
 	new(heap).addMachine(p.code.Run(nil))
 	return nil
 }

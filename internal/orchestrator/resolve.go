@@ -37,7 +37,7 @@ type resolving struct {
 
 	completed bool // the failed run's claim is now COMPLETED, so the execution must complete too
 
-	repairable bool           // a repair could still replace the payload, so the resolve must first forbid that
+	repairable bool           // a repair could still replace the payload, so execution.BarRepair must forbid that first
 	barred     execution.ETag // the execution's ETag after the write that forbids a repair of its payload
 }
 

@@ -107,7 +107,8 @@ func patchForm(name string, send patchSender, condition string) func(context.Con
 		patch.AppendAdd("/slots/-", 5)
 		patched, err := send(p, ctx, patch, &etag)
 		if code, _ := status(azcosmos.ItemResponse{}, err); condition != "" && (unsupported(code) || code == http.StatusPreconditionFailed) {
-			// Report that oneeffect falls back to a patch without a condition. Another probe checks that patch.
+			// Report that oneeffect falls back to a patch with If-Match in place of the condition. Another probe checks
+			// that patch.
 			err = conditionRejected(code)
 		}
 		if err != nil {

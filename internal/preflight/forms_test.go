@@ -69,8 +69,8 @@ func TestRun_FailsOnARequestWithoutAPlainForm(t *testing.T) {
 	}
 }
 
-// If Cosmos DB ignores a patch's condition, the probes that send one fail. Only a rejected condition has a fallback
-// (preflight/F6).
+// The emulator applies every patch, even if its condition is false. Each probe that sends a condition must then fail. A
+// probe may report a fallback to a simpler request only if Cosmos DB rejects the condition (preflight/F6).
 func TestRun_FailsIfAConditionIsIgnored(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.Must(w.Hub.Switch("cosmos.patch-condition", true))

@@ -89,7 +89,9 @@ func TestHandle_DeadLettersWithReason(t *testing.T) {
 	})
 }
 
-// An event waits for its missing stock item, and is retried throughout a long Cosmos DB outage (projector/P3).
+// A reservation that arrives before its stock item exists waits for the item, and is then applied. During a Cosmos DB
+// outage an event's result is unknown, so the event is retried (projector/P3). The delays of ten retries must add up to
+// between 45 and 70 minutes.
 func TestHandle_RetriesMissingItemAndOutage(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		creation := count(t, 9, 100)

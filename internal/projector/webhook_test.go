@@ -292,8 +292,8 @@ func TestWebhook_FinishesAfterSenderDisconnects(t *testing.T) {
 	})
 }
 
-// A webhook's delivery id is stored for diagnosis (projector/P4), truncated and without control or non-ASCII
-// characters.
+// A webhook's delivery id is stored for diagnosis, and affects no decision (projector/P4). It is truncated, and its
+// control and non-ASCII characters are removed.
 func TestWebhook_SanitizesDeliveryID(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.post(attemptOf(paid, "d\n\x00é-"+strings.Repeat("x", 200)))

@@ -39,10 +39,15 @@ func (f Fleet) CountLive(source, taskType string) (n int) {
 	return n
 }
 
-// Expects reports whether a stopped worker with a handler for taskType may be restarting. Two conditions must
-// hold. First, the stopped worker was not simply replaced: it ran at the same time as a worker whose
-// configuration is the caller's (own) or is still live. Second, at most Grace has passed since the stopped
-// worker was last seen, or since the queue or subscription got a worker again after all had stopped.
+// Expects reports whether a stopped worker with a handler for taskType may be restarting, so that tasks of that type
+// should wait for it. own is the caller's configuration. Two conditions must hold.
+//
+// First, the stopped worker ran at the same time as a configuration that is still in use: own, or that of a live
+// worker. That suggests that the two are deployed side by side. If they never overlapped, the newer configuration has
+// presumably replaced the stopped worker, which will not return.
+//
+// Second, at most Grace has passed since the stopped worker was last seen, or since the queue or subscription got a
+// worker again after all had stopped.
 func (f Fleet) Expects(own Setup, taskType string) bool {
 	source := own.Source()
 	others := slices.DeleteFunc(f.Of(source), func(r Registration) bool { return !r.Live(f.Now) && !bytes.Equal(r.encoded(), own.encoded()) })

@@ -32,7 +32,8 @@ func (r *receiveLoop) vacate(work context.Context, late []*azservicebus.Received
 			return
 		}
 		quiet, cancel := context.WithTimeout(context.WithoutCancel(work), vacateQuiet)
-		// An error can be ignored, because the caller closes the link anyway.
+		// The link still has credit, so Service Bus may deliver released messages to it again. Receive them, so that
+		// the next iteration releases them again. An error can be ignored, because the caller closes the link anyway.
 		late, _ = l.sdk.ReceiveMessages(quiet, l.credit, &azservicebus.ReceiveMessagesOptions{TimeAfterFirstMessage: Linger})
 		cancel()
 		if l.credit -= len(late); len(late) == 0 {

@@ -60,8 +60,9 @@ const forgetAfter = 15 * time.Minute
 // calls, the SDK leaks links and their token-renewal goroutines. Only closing the SDK's client frees them.
 const wornAfter = time.Hour
 
-// silentAfter is how long an attach must go unanswered for the link to move to a spare connection at once. A second
-// attempt on the same connection could use up the minute within which a receiver must recover.
+// silentAfter is how long an attach (the AMQP request that opens a link) must get no response before the connection is
+// suspected. After one such timeout, the link is tried on a spare connection. A second timeout on the same connection
+// could use up the minute within which a receiver must recover.
 const silentAfter = 8 * time.Second
 
 // needsSpare reports whether the link should be tried on a spare connection: either it keeps failing on the current

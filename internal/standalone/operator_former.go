@@ -14,9 +14,12 @@ import (
 	"oneeffect/internal/message"
 )
 
-// A former task started before -type-from was set, so its claim has another id than its address gives now. The key
-// index lists it under that address once a worker has continued it, or a sender has identified it (claim/C30).
-// Duplicates with different types may have started several former tasks that now have one address.
+// An address is the message type and key to which a signal is sent (see Address). A claim's id is derived from them.
+//
+// A former task is one that started before -type-from was set. That flag changes the message's type, so the task's
+// claim id differs from the id that its address gives now. The key index (see claim.KeyEntry) lists the task under that
+// address once a worker has continued it, or a signal's sender has identified it (claim/C30). Duplicate messages with
+// different types may have started several former tasks that now have one address.
 
 // surveyedRecords gives Find what a locator has read already. It reads the claims in the key index from the primary
 // replica, because a worker may have just continued them.

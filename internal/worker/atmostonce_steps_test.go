@@ -58,7 +58,8 @@ func TestSeveralAtMostOnce_LookupFindsEach(t *testing.T) {
 	})
 }
 
-// After a crash, an idempotent step between two non-idempotent ones is repeated with the same key (worker/W2).
+// After a crash, an idempotent step between two non-idempotent ones is repeated with the same key, within its key
+// window (worker/W2).
 func TestSeveralAtMostOnce_IdempotentStepBetweenIsRepeated(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.steps("-charge", "record", "-post")

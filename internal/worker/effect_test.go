@@ -210,7 +210,8 @@ func TestDuplicates_SettleTogether(t *testing.T) {
 	})
 }
 
-// If a replay requests a new key (claim/C14), a non-idempotent step gets it in Call.NewKey. Call.Key stays empty.
+// A replay gets a new key only on request, and only if the failed step was not applied (claim/C14). A non-idempotent
+// step gets that key in Call.NewKey. Call.Key stays empty.
 func TestReplay_NewKeyReachesANonIdempotentStep(t *testing.T) {
 	withEnv(t, func(t *testing.T, b *env) {
 		b.nonIdempotent()

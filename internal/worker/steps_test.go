@@ -91,8 +91,8 @@ func TestSteps_RunInOrderWithOwnKeys(t *testing.T) {
 	})
 }
 
-// A failed step is retried with the same key (worker/W2), whether or not its failure is counted (claim/C8). The
-// finished steps are not called again.
+// A failed idempotent step is retried with the same key, within its key window (worker/W2), whether or not its failure
+// is counted (claim/C8). The finished steps are not called again.
 func TestSteps_FinishedStepIsNotRepeated(t *testing.T) {
 	for name, first := range map[string]message.Outcome{
 		"unknown":     {Effect: message.EffectUnknown, Retry: true},
@@ -192,8 +192,9 @@ func TestSteps_CallStartedOnlyForNonIdempotentStep(t *testing.T) {
 	})
 }
 
-// A failed task's claim records the effect of all its steps together: none, partial or unknown (worker/D1). The
-// non-idempotent step's failure is final even if its handler asks for a retry (worker/W1).
+// A failure is stored in the claim and dead-lettered (worker/D1). It records the effect of all the task's steps
+// together: none, partial or unknown. The non-idempotent step's failure is final even if its handler asks for a retry
+// (worker/W1).
 func TestSteps_FinalFailureReportsTheEffect(t *testing.T) {
 	for _, test := range []struct {
 		fails   string

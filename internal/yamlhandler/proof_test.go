@@ -112,8 +112,9 @@ func polled(t *testing.T, s *scripted) handler.Outcome {
 	return s.Poll(t.Context(), call)
 }
 
-// Invariant yamlhandler/D7: a condition that tests only the body is not trusted on a response that a gateway may have
-// written.
+// An empty 200 or a 500 may come from a gateway instead of the downstream. A condition that tests only the body, such
+// as ".body.id == null", can match it by accident, so it must not decide the result of a poll or lookup
+// (yamlhandler/D7). A condition that names the status may decide it.
 func TestProof_EmptyResponseEndsNoPollOrLookup(t *testing.T) {
 	const failed = `failed: '.body.id == null'`
 	expect(t, polled(t, script(t, simpleCall+`poll: {done: '.body.error == null', `+failed+`}`, respond(200, ``))), "unknown retry")

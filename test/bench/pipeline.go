@@ -25,8 +25,8 @@ func (b *bench) measurePipeline(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.close(ctx)) }()
-	// Count a task as finished when the orchestrator settles its completion event, which it does after storing
-	// COMPLETED.
+	// Count finished tasks by the messages completed on the orchestrator's subscription, not on the task queue. The
+	// orchestrator completes a task's event there only after it has stored the execution as COMPLETED.
 	c.entity = subscription
 	api, err := openOrchestrator(ctx, c.site, b.orchestrator, concurrency)
 	if err != nil {

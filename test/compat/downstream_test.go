@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// The downstream faults that a test can set in place of an HTTP error status.
+// A test makes the fake downstream misbehave by passing system.fail a fault for each call. A positive fault is the HTTP
+// error status to return. These negative values select other behaviour.
 const (
 	noResponse = -1 // the call is applied, and the caller waits until it disconnects
 	pending    = -2 // for "status/name": the polled operation has not finished

@@ -123,8 +123,8 @@ func testGoAPI(t *testing.T, release version) {
 	})
 }
 
-// handlerAPI matches the names in internal/message that users of release 0.1.0 needed for handlers in
-// cmd/worker/own.go.
+// handlerAPI matches the names in internal/message that must stay compatible although the package is internal. Users of
+// release 0.1.0 wrote their Go handlers inside this module, in cmd/worker/own.go, and needed these names.
 var handlerAPI = regexp.MustCompile(`^(Handler|Declaration|Step.*|Call|Effect.*|Outcome|Line|MaxRef|MaxDescription)$`)
 
 // describe lists an object and its exported fields and methods, with their types.

@@ -52,7 +52,7 @@ func (t *test) due(count int) int {
 func repeat(ctx context.Context, tests []*test, o options, out io.Writer) {
 	start := time.Now()
 	stopped := func() bool { return ctx.Err() != nil || o.limit > 0 && time.Since(start) > o.limit }
-	// The first round measures which tests are quick, so it runs at most one job per CPU.
+	// The first round measures which tests are quick. Load would distort that, so it runs at most one job per CPU.
 	jobs := min(o.jobs, runtime.NumCPU())
 	for round := 1; !stopped(); round++ {
 		due := slices.DeleteFunc(slices.Clone(tests), func(t *test) bool { return t.due(o.count) == 0 })

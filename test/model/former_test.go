@@ -83,7 +83,9 @@ type formerProcess struct {
 	standalone.Claims
 	standalone.Bus
 
-	proceed       chan bool     // true lets the process make its next request, false crashes it; nil if it runs alone
+	// Before each request, the process waits on proceed until the test picks it to run. It makes the request if it
+	// receives true, and crashes if it receives false. proceed is nil for a process that runs alone and never waits.
+	proceed       chan bool
 	paused        chan struct{} // the process sends on it before each request, and when it is done
 	responses     string        // everything that the process has observed, which determines what it does next
 	crashed, done bool

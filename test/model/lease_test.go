@@ -37,7 +37,7 @@ type leaseState struct {
 	cancel, ended   bool
 
 	renewed   uint8 // when the holder last wrote
-	extended  uint8 // when the holder, or any process of release 0.3.0, last wrote
+	extended  uint8 // like renewed, but also set by any write of release 0.3.0, because each of those extends the lease
 	violation violation
 }
 

@@ -75,8 +75,9 @@ func (s *system) failOver() {
 	s.connect()
 }
 
-// loseMessage deletes the message of task "a" by failing over the namespace, and has the task sent again. d is the
-// time within which the lost message would have been due.
+// loseMessage loses the message of task "a" by replacing the Service Bus namespace with an empty one. The task is then
+// sent again, as loseAndResend describes. d must be long enough for the lost message to have become due, such as the
+// rest of a workflow's sleep.
 func (s *system) loseMessage(d time.Duration) { s.loseAndResend(d, body("a")) }
 
 // loseAndResend loses every message, and waits for the orchestrator to resend the task. On an existing queue, it

@@ -52,7 +52,7 @@ type replayChoice struct{ newKey, asserted bool }
 // downstream.
 type resolution struct {
 	ref      string
-	step     string // the name of the step to resolve; if empty, the step at which the run failed
+	step     string // the step that the operator names in the request; if empty, the resolve applies to the failed step
 	all      bool   // the remaining steps were done by hand
 	mistyped bool   // the operator misspells the field "id" in the value, and forces the resolve
 	blank    bool   // the operator supplies an empty JSON object as the value

@@ -316,8 +316,8 @@ func (q *Queue) tellChanged() {
 	q.changed = make(chan struct{})
 }
 
-// discard marks the queue as deleted and drops its messages and locks. A reserved message is dropped when
-// its consumer returns it.
+// discard marks the queue as deleted and drops its messages and locks. It skips a Reserved message, which is assigned
+// to a consumer but not delivered yet. That message is dropped when the consumer gives it back.
 func (q *Queue) discard() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

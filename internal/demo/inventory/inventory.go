@@ -1,7 +1,8 @@
-// Package inventory is the sample projection: it applies reservations and stock
-// counts to one item per SKU, on the engine that oneeffect.Project uses.
+// Package inventory is the sample projection: it keeps each product's stock up to date from events, in one Cosmos DB
+// item per SKU (product code). It runs on the same engine as oneeffect.Project.
 //
-// A reservation is a delta, so it creates an item only at version 1. A count creates one at any version.
+// Each event has a version, which orders the events of its SKU. A stock count sets the stock, so it can create the item
+// at any version. A reservation only subtracts from the stock (a delta), so it can create the item only at version 1.
 //
 // A reservation that arrives after a later version of its SKU is stale. It is not applied, so the stock stays too high
 // by its quantity, unless a later count has replaced the stock. The stale reservation's receipt records its delta, and
