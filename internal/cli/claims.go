@@ -57,7 +57,10 @@ func addMessageType(c *cobra.Command, messageType *string) {
 	c.Flags().StringVar(messageType, "message-type", "", "on an existing queue: the message's own type, such as its Subject, or the result of the worker's -type-from; not the handler's name (default: every recorded type)")
 }
 
-var errNoClaim = errors.New("no claim exists")
+var (
+	errNoClaim       = errors.New("no claim exists")
+	errSeveralClaims = errors.New("several claims, or only receipts")
+)
 
 // withClaim finds the claim of an existing queue's task by its key or claim id, and passes it to the callback.
 // The key may instead match several claims, or a receipt. withClaim then prints the matches if the parameter
@@ -86,7 +89,7 @@ func (t *target) withClaim(ctx context.Context, key, messageType string, list bo
 		fmt.Fprintln(a.Stderr, "warning: messages with a type have this key too: taskctl find lists them")
 		return use(*found[untyped].Claim)
 	case !list:
-		return command.Failed(fmt.Errorf("the key %q has several claims, or only receipts", key), "pass a claim id, which "+commandLine("find", []string{key})+" shows")
+		return command.Failed(fmt.Errorf("the key %q has %w", key, errSeveralClaims), "pass a claim id, which "+commandLine("find", []string{key})+" shows")
 	}
 	return a.printMatches(keyMatches{Messages: foundRecords(ctx, db, op.Fleet.Now, found), Complete: true})
 }

@@ -12,6 +12,7 @@ import (
 	"oneeffect/internal/claim"
 	"oneeffect/internal/cli/command"
 	"oneeffect/internal/message"
+	"oneeffect/internal/registry"
 	"oneeffect/internal/servicebus"
 	"oneeffect/internal/standalone"
 
@@ -72,20 +73,25 @@ func signalValue(c *cobra.Command, args []string) (jsontext.Value, error) {
 // signalTask signals a task of an existing queue. A key without a claim is either mistyped, or belongs to a
 // message that has not arrived yet. It is accepted only if early (--early) is set.
 func (t *target) signalTask(ctx context.Context, to standalone.Address, request standalone.SignalRequest, early bool) error {
-	var id string
-	err := t.withClaim(ctx, to.Key, to.MessageType, false, func(s claim.Stored) error {
-		id = s.Claim.ID
+	var found claim.Claim
+	findErr := t.withClaim(ctx, to.Key, to.MessageType, false, func(s claim.Stored) error {
+		found = s.Claim
 		return nil
 	})
-	if err != nil && !errors.Is(err, errNoClaim) {
-		return err
+	several := errors.Is(findErr, errSeveralClaims)
+	if findErr != nil && !several && !errors.Is(findErr, errNoClaim) {
+		return findErr
 	}
-	noClaim, _ := errors.AsType[*command.Error](err)
+	noClaim, _ := errors.AsType[*command.Error](findErr)
 	op, done, err := t.open(ctx)
 	if err != nil {
 		return err
 	}
 	defer done()
+	setup, _ := op.WorkflowSetup()
+	if several && setup.TypeFrom != standalone.NoType { // the claims may be for different types of message
+		return findErr
+	}
 	// If no claim has this key and message type, search for a task that started before the workers were given
 	// -type-from. Its claim is under another message type.
 	if noClaim != nil && !early {
@@ -96,18 +102,31 @@ func (t *target) signalTask(ctx context.Context, to standalone.Address, request 
 		}
 	}
 	var r client.SignalReceipt
-	// Signal the claim that was found, if the argument was its id or if messages have types. Otherwise let
-	// SignalRegistered search all claims with the key: with -type-from none, a task that started before that flag was
-	// set may have the same key and another claim.
-	if setup, _ := op.WorkflowSetup(); id == to.Key || id != "" && (setup.TypeFrom != standalone.NoType || to.MessageType != "") {
-		r, err = op.Signal(ctx, id, request)
+	if address, ok := sharedAddress(setup, to, &found); ok {
+		r, err = op.SignalRegistered(ctx, address, request)
 	} else {
-		r, err = op.SignalRegistered(ctx, to, request)
+		r, err = op.Signal(ctx, found.ID, request)
 	}
 	if err != nil {
-		return t.explainSignal(err, id, request.Key)
+		return t.explainSignal(err, found.ID, request.Key)
 	}
 	return t.app.printSignal("claim", r)
+}
+
+// sharedAddress returns the type and key to signal, or false if the operator has selected one claim. found is the
+// claim that the arguments match, or the zero Claim. With -type-from, tasks that started without the flag may have the
+// same type and key, and one of them may have the signal already (claim/C31).
+func sharedAddress(setup registry.Setup, to standalone.Address, found *claim.Claim) (standalone.Address, bool) {
+	switch {
+	case found.ID == "":
+		return to, true
+	case found.ID == to.Key, setup.TypeFrom == "", found.Origin == nil:
+		return to, false
+	case setup.TypeFrom == standalone.NoType: // --message-type can only name the type of a task from before the flag
+		return to, to.MessageType == ""
+	}
+	to.MessageType = cmp.Or(to.MessageType, found.Origin.Type)
+	return to, found.ID == standalone.ClaimID(setup.Consumer, to.MessageType, to.Key)
 }
 
 // explainSignal adds an exit code and advice to the error of a signal. id is the task's claim id, if a claim was

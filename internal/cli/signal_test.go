@@ -141,8 +141,18 @@ func TestSignal_FindsAFormerTaskByItsPresentType(t *testing.T) {
 	}
 	stop := startShipping(t, s, "w1", &countedShip{}, deploy(""))
 	s.expect(t, `smoke --queue=orders --subject=old --message={"id":7,"kind":"new"}`, command.ExitOK, "up to a wait")
+	for _, subject := range []string{"old", "older"} {
+		s.expect(t, `smoke --queue=orders --message={"id":8,"kind":"new"} --subject=`+subject, command.ExitOK, "up to a wait")
+	}
+	s.expect(t, "signal 8 approval --queue=orders", command.ExitFailed, "has several claims")
 	stop()
-	startShipping(t, s, "w2", &countedShip{}, deploy(".body.kind"))
+	stop = startShipping(t, s, "w2", &countedShip{}, deploy(".body.kind"))
 	s.expect(t, "signal 7 approval --queue=orders --message-type=other", command.ExitFailed, "pass --early")
-	s.expect(t, "signal 7 approval --queue=orders --message-type=new", command.ExitOK, "result  accepted")
+	const approve = "signal 7 approval --queue=orders --message-type=new --idempotency-key=e1"
+	s.expect(t, approve, command.ExitOK, "result  accepted")
+	s.expect(t, `smoke --queue=orders --subject=resend --message={"id":7,"kind":"new"}`, command.ExitOK, "up to a wait")
+	s.expect(t, approve, command.ExitOK, "already accepted")
+	stop()
+	startShipping(t, s, "w3", &countedShip{}, deploy("none"))
+	s.expect(t, "signal 8 approval --queue=orders", command.ExitOK, "result  accepted")
 }
