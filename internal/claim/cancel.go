@@ -52,14 +52,14 @@ var ErrLeased = errors.New("a worker holds the claim")
 
 // Supersede cancels a task because its duplicate, the claim with the id by, has completed (worker/W8). The task is then
 // no longer listed as waiting or overdue, and its warning names the duplicate. Supersede returns the cancelled claim.
-// It returns nil, and changes nothing, if the task must run to its end: it has accepted a signal, or has started its
-// compensations.
-func (m *Manager) Supersede(ctx context.Context, id, by string) (*Claim, error) {
+// It returns nil, and changes nothing, if the task must run to its end. repair is set if the task's message has an
+// edited payload.
+func (m *Manager) Supersede(ctx context.Context, id, by string, repair bool) (*Claim, error) {
 	c, err := m.update(ctx, id, func(current *Claim, age time.Duration, owner string) (Claim, bool, error) {
 		switch {
 		case current == nil:
 			return Claim{}, false, message.ErrNotFound
-		case current.Stopped(), current.SignalCount() > 0, current.Workflow != nil && current.Workflow.Undoing != "":
+		case current.Stopped(), current.mustFinish(repair):
 			return *current, false, nil
 		case current.leased(age, m.Policy):
 			return Claim{}, false, ErrLeased
@@ -78,6 +78,14 @@ func (m *Manager) Supersede(ctx context.Context, id, by string) (*Claim, error) 
 		return nil, nil
 	}
 	return &c, nil
+}
+
+// mustFinish reports whether a task continues although its duplicate has completed. It does if it has started its
+// compensations, or has accepted a signal, which may request a refund, for example. A signal does not justify starting
+// a failed task afresh, which would only repeat the duplicate's effects.
+func (c *Claim) mustFinish(repair bool) bool {
+	afresh := c.Status == StatusFailed && (repair || c.Effect() == journal.EffectNone)
+	return c.Workflow != nil && c.Workflow.Undoing != "" || c.SignalCount() > 0 && !afresh
 }
 
 // Cancel stops a task and returns its claim. A worker that holds the claim keeps its

@@ -44,9 +44,10 @@
 //	    close to its deadline, or after it, gets a new deadline. A pause does not count towards the
 //	    deadline.
 //	W8  If a message has a claim under a former id, which an earlier release or configuration
-//	    derived, the task continues under that claim's id and key. The exception is a task that a
-//	    resend has completed under the present id, unless the former claim has accepted a signal or
-//	    started its compensations. The former claim is then cancelled.
+//	    derived, the task continues under that claim's id and key. If a resend has completed under
+//	    the present id, the former claim is cancelled instead, unless it has started its compensations,
+//	    or has accepted a signal and would not start afresh. A former claim that records no work gives
+//	    way to a claim with the present id and the same payload.
 //	W9  On an existing queue, no task starts after its message has expired. The task's claim stays
 //	    open for a resend or a replay. A task that has or may have an effect continues.
 //	W10 A workflow function that guards a change with Patched matches every journal that was written

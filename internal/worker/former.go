@@ -66,17 +66,18 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 		}
 		// The task may also have a claim under its present id. That claim is used instead in two cases:
 		//   - It is completed. For example, the producer has resent the message in a form that has no former id.
-		//     The former claim is then cancelled, unless it has accepted a signal or started its compensations.
+		//     The former claim is then cancelled, unless Supersede finds that it must run to its end.
 		//   - The former claim records no work. It may stem from a stopped worker's create request that arrived late.
 		present, err := read(ctx, t.ExecutionID)
-		corrects := t.Repair != nil // a repair changes the payload, so fingerprints cannot be compared
-		same := present != nil && !present.AwaitsMessage() && (corrects || present.Fingerprint == t.Fingerprint && message.SameDigits(present.Digits, t.digits()))
+		// A repair or replay must not repeat the resend's effect, even if their payloads differ. It is then a conflict.
+		restarts := t.Repair != nil || t.Run > stored.Run || t.Resubmitted && stored.Status != claim.StatusInProgress
+		same := present != nil && !present.AwaitsMessage() && (restarts || present.Fingerprint == t.Fingerprint && message.SameDigits(present.Digits, t.digits()))
 		completed := same && present.Status == claim.StatusCompleted
 		if err != nil || same && onlyCreated(stored) || completed && !own {
 			return true, err
 		}
 		if completed {
-			closed, err := a.Claims.Supersede(ctx, former.ID, t.ExecutionID)
+			closed, err := a.Claims.Supersede(ctx, former.ID, t.ExecutionID, t.Repair != nil)
 			if closed != nil && stored.Status != claim.StatusCancelled {
 				a.Log.LogAttrs(ctx, slog.LevelWarn, "task cancelled: a resend has completed it", slog.String("task", former.ID), slog.String("type", t.Type),
 					slog.String("effect", closed.Effect()), slog.String("resend", t.ExecutionID))

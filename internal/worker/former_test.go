@@ -11,6 +11,7 @@ import (
 	"oneeffect/emulator/control"
 	"oneeffect/internal/claim"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/journal"
 	"oneeffect/internal/message"
 )
 
@@ -174,29 +175,45 @@ func TestFormer_IsCancelledAfterACompletedResend(t *testing.T) {
 	})
 }
 
-// The repair of a failed former task makes no call after a resend has completed. It is dead-lettered as a conflict,
-// and the former claim is cancelled (worker/W8).
-func TestFormer_RepairAfterACompletedResendMakesNoCall(t *testing.T) {
-	withEnv(t, func(t *testing.T, b *env) {
-		b.script(rejected, succeeded)
-		b.deliverAs("old", `{}`, 1)
-		b.deliverAs("new", `{}`, 1, Former{"resend", []byte(`{}`), true})
-		repaired := jsontext.Value(`{"n":2}`)
-		b.Decode = func(context.Context, delivery.Delivery) (Task, error) {
-			task := taskOfRun(2)
-			task.ExecutionID, task.Payload = "new", repaired
-			fingerprint, err := claim.Fingerprint("", repaired)
-			return Task{
-				Task: task, Fingerprint: fingerprint, Source: claim.ExistingQueue, Origin: &claim.Origin{},
-				Formers: []Former{{"old", repaired, true}}, Repair: &claim.Repair{Run: 2}, NeedsClaim: true,
-			}, err
+// A failed former task makes no call after a resend has completed, even if it has a signal. Its claim is cancelled, and
+// a replay or repair with another payload than the resend's is dead-lettered as a conflict (worker/W8).
+func TestFormer_FailedTaskDoesNotRepeatACompletedResend(t *testing.T) {
+	for name, c := range map[string]struct {
+		resent, replayed string
+		repair           *claim.Repair
+		want             delivery.Action
+	}{
+		"replay":           {`{}`, `{}`, nil, delivery.Complete},
+		"corrected resend": {`{"n":2}`, `{}`, nil, delivery.DeadLetter},
+		"repair":           {`{}`, `{"n":2}`, &claim.Repair{Run: 2}, delivery.DeadLetter},
+	} {
+		for _, signalled := range []bool{false, true} {
+			withEnv(t, func(t *testing.T, b *env) {
+				b.script(rejected, succeeded)
+				b.deliverAs("old", `{}`, 1)
+				if signalled {
+					if _, err := b.Claims.Signal(t.Context(), claim.Execution{ID: "old"}, journal.Signal{ID: "s", Name: "go", Value: "1"}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				b.deliverAs("new", c.resent, 1, Former{"resend", []byte(c.resent), true})
+				b.Decode = func(context.Context, delivery.Delivery) (Task, error) {
+					task := taskOfRun(2)
+					task.ExecutionID, task.Payload = "new", jsontext.Value(c.replayed)
+					fingerprint, err := claim.Fingerprint("", task.Payload)
+					return Task{
+						Task: task, Fingerprint: fingerprint, Source: claim.ExistingQueue, Origin: &claim.Origin{},
+						Formers: []Former{{"old", task.Payload, true}}, Repair: c.repair, NeedsClaim: true,
+					}, err
+				}
+				for range 2 {
+					s := b.deliver(t.Context(), 1)
+					stored, err := b.Claims.Store.Record("old").Read(t.Context())
+					if err != nil || stored.Claim.Status != claim.StatusCancelled || s.Action != c.want || len(b.calls) != 2 {
+						t.Errorf("%s, signalled %t: the claim is %s after %+v and %d calls: %v", name, signalled, stored.Claim.Status, s, len(b.calls), err)
+					}
+				}
+			})
 		}
-		for range 2 {
-			s := b.deliver(t.Context(), 1)
-			stored, err := b.Claims.Store.Record("old").Read(t.Context())
-			if err != nil || stored.Claim.Status != claim.StatusCancelled || s.Action != delivery.DeadLetter || len(b.calls) != 2 {
-				t.Errorf("the claim is %s after %+v and %d calls: %v", stored.Claim.Status, s, len(b.calls), err)
-			}
-		}
-	})
+	}
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"oneeffect"
+	"oneeffect/internal/deadletter"
 	"oneeffect/internal/message"
 	"oneeffect/internal/standalone"
 )
@@ -23,21 +25,23 @@ const twins = "twins"
 const checkTwins = "TWINS"
 
 const (
-	sendsTwin   = "a message comes again with another Subject"
-	signalsTwin = "a signal is sent to several tasks with one key"
-	signalsOne  = "a signal is sent before -type-from, and repeated afterwards"
+	sendsTwin    = "a message comes again with another Subject"
+	signalsTwin  = "a signal is sent to several tasks with one key"
+	signalsOne   = "a signal is sent before -type-from, and repeated afterwards"
+	replaysTwins = "the dead letters of several tasks with one key are replayed"
 )
 
 // twinType is the task type of the feature "twins". Each of twinSubjects selects its handler. Once -type-from is set,
 // all those Subjects also give the same message type.
 const twinType = "twin"
 
-var twinSubjects = []string{"twin!", "twin!!", "twin!!!"}
+var twinSubjects = []string{"twin!", "twin!!", "twin!!!", "twin!!!!"}
 
 // twinProgram is what one twin does: it sleeps, and then waits for a number of signals.
 type twinProgram struct {
 	Sleep time.Duration
 	Waits int
+	Fails bool // it fails after its waits, without an effect
 	Undo  bool // the twin fails instead, and its compensation fails until the simulation has run for Sleep
 }
 
@@ -67,7 +71,7 @@ func init() {
 		// With sessions or without a retry queue, a waiting workflow keeps its message locked. The workflows of this
 		// feature would then keep other tasks from running.
 		name: twins, chance: 0.7, steady: true, requires: []string{workerSignals, adoptsTypeFrom}, excludes: []string{sessions, noRetryQueue},
-		taskless: true, stage: stageFaults, checks: []string{checkTwins}, counts: []string{sendsTwin, signalsTwin, signalsOne},
+		taskless: true, stage: stageFaults, checks: []string{checkTwins}, counts: []string{sendsTwin, signalsTwin, signalsOne, replaysTwins},
 		generate: (*choice).planTwins,
 		worker: func(s *simulation, w *workerSetup) {
 			w.register = append(w.register, func(worker *oneeffect.Worker) { oneeffect.HandleWorkflow(worker, twinType, s.runTwin) })
@@ -75,12 +79,16 @@ func init() {
 		actions: map[string]func(*simulation, step){
 			sendsTwin: inBackground(func(s *simulation, st step) {
 				m := foreign(s.plan.format(), twinSubjects[st.N], st.Target)
+				if st.N == 3 { // the producer has also changed the payload
+					m.Body = bytes.Replace(m.Body, []byte(`"for":`), []byte(`"corrected":true,"for":`), 1)
+				}
 				if m.CorrelationID = &st.Target; s.tryProduce(s.plan.sourceName(), m) {
 					s.count(st.Kind)
 				}
 			}),
-			signalsTwin: inBackground((*simulation).signalTwins),
-			signalsOne:  inBackground((*simulation).signalFirstTwin),
+			signalsTwin:  inBackground((*simulation).signalTwins),
+			signalsOne:   inBackground((*simulation).signalFirstTwin),
+			replaysTwins: inBackground((*simulation).replayTwins),
 		},
 		check: (*simulation).checkTwins,
 	})
@@ -94,11 +102,12 @@ func (c *choice) planTwins() {
 		name, together := fmt.Sprint(twins, n), later()
 		for i, subject := range twinSubjects[:2] {
 			// Two twins that wake at the same time compete for the signals that were stored during their sleep.
-			programs[standalone.ClaimID(message.Tasks, c.plan.typeOfSubject(subject), c.plan.keyOf(name))] = twinProgram{oneOf(c, 0, together, together, later()), c.IntN(3), c.oneIn(5)}
+			programs[standalone.ClaimID(message.Tasks, c.plan.typeOfSubject(subject), c.plan.keyOf(name))] = twinProgram{oneOf(c, 0, together, together, later()), c.IntN(3), c.oneIn(3), c.oneIn(5)}
 			c.add(step{Kind: sendsTwin, Target: name, N: i})
 		}
 		if c.oneIn(2) {
-			c.add(step{At: oneOf(c, together, later()), Kind: sendsTwin, Target: name, N: 2})
+			c.add(step{At: oneOf(c, together, later()), Kind: sendsTwin, Target: name, N: oneOf(c, 2, 2, 3)})
+			c.add(step{At: adopted + 6*time.Minute, Kind: replaysTwins, Target: name})
 		}
 		c.add(step{At: oneOf(c, 0, adopted-20*second, adopted-20*second), Kind: signalsOne, Target: name})
 		for i := range 4 {
@@ -128,7 +137,25 @@ func (s *simulation) runTwin(wf *oneeffect.Workflow[twinPayload]) (int, error) {
 			return 0, err
 		}
 	}
+	if program.Fails {
+		return 0, errors.New("out of stock")
+	}
 	return 0, nil
+}
+
+// replayTwins replays the safe dead letters of the twins with one name. It leaves them in the dead-letter queue, like
+// an interrupted taskctl.
+func (s *simulation) replayTwins(st step) {
+	ctx, cancel := context.WithTimeout(context.Background(), consoleTimeout)
+	defer cancel()
+	console := queueConsole{s}
+	letters, _ := console.list(ctx, st.Target) // after a fault, nothing is replayed
+	for _, l := range letters {
+		m, err := l.Replay(deadletter.ReplayOptions{Reason: "advised"})
+		if err == nil && l.Verdict == deadletter.Safe && console.takesReplays() && console.resubmit(ctx, m) == nil {
+			s.count(st.Kind)
+		}
+	}
 }
 
 func (s *simulation) undoTwin(wf *oneeffect.Workflow[twinPayload], possible time.Time) error {
@@ -188,12 +215,14 @@ type twinState struct {
 	ranLater  bool     // a worker acquired one of the claims after the request
 	running   bool     // a task with the signal's type and key was in progress throughout the request
 	stranded  bool     // a task is still unfinished at the end, although a resend has completed
+	restarted bool     // a task that had failed without an effect ran again, although a resend had completed
 	abandoned bool     // a task was cancelled after its compensations had started
 }
 
 func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
 	present := standalone.ClaimID(message.Tasks, twinType+"/", r.key)
 	last, running, waited := map[string]*document{}, map[string]bool{}, map[string]bool{}
+	var completed time.Time // when the resend completed
 	for _, c := range s.h.commits {
 		for _, v := range c.versions {
 			old := last[v.id]
@@ -208,6 +237,13 @@ func (s *simulation) twinStateOf(r twinRequest) (state twinState) {
 			}
 			if v.doc.hasSignal(r.value) && !slices.Contains(state.receivers, v.id) {
 				state.receivers = append(state.receivers, v.id)
+			}
+			if v.id == present && v.doc.Status == "COMPLETED" && completed.IsZero() {
+				completed = c.at
+			}
+			// A worker may have read the resend's claim shortly before that completed.
+			if old != nil && old.Status == "FAILED" && old.Workflow.Undoing == "" && v.doc.held() && !completed.IsZero() {
+				state.restarted = state.restarted || c.at.Sub(completed) > time.Minute && !planned[twinsPlan](s.plan).Programs[v.id].Undo
 			}
 			use := v.doc.useOf(r.value)
 			if use == "signal" && !slices.Contains(state.consumers, v.id) {
@@ -263,7 +299,7 @@ func (t *twinRequests) mayMissCopy(value string) bool {
 }
 
 // lostMessageOf reports whether a message of the named twins was never completed by a worker. A fault may have
-// deleted it, or it is a dead letter, which the operator does not replay for twins.
+// deleted it, or it is a dead letter.
 func (s *simulation) lostMessageOf(name string) bool {
 	open := 0
 	for _, e := range s.h.events {
@@ -287,6 +323,7 @@ func (s *simulation) checkTwins() {
 		s.expect(checkTwins, !state.skipped || len(state.consumers) > 0 || s.lostMessageOf(r.name), "%s was skipped, although no task has consumed it", r.value)
 		s.expect(checkTwins, !state.stranded || s.lostMessageOf(r.name), "a task with the key %s never finishes", r.key)
 		s.expect(checkTwins, !state.abandoned, "a task with the key %s was cancelled during its compensations", r.key)
+		s.expect(checkTwins, !state.restarted, "a failed task with the key %s ran again after its resend had completed", r.key)
 		if r.err == nil {
 			s.expect(checkTwins, len(state.receivers) > 0 || state.kept && !state.ranLater, "%s was accepted, but has reached no task", r.value)
 		} else if r.toAll && errors.Is(r.err, oneeffect.ErrSignalRejected) {
