@@ -70,6 +70,7 @@ func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitte
 		return a.postpone(ctx, handlerBackoff, "UpgradeRequired", fmt.Sprintf("the handler of %q: %v", a.task.Type, err)), false
 	}
 	if expired || a.Admission == nil {
+		a.admitsLate = a.Admission != nil
 		return later, true // acquire decides from the claim whether the task may run
 	}
 	if a.permit, later = a.Admission.Admit(ctx, a.task.Task, a.delivery); a.permit != nil {
@@ -80,6 +81,17 @@ func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitte
 	}
 	a.reportNotRun(ctx, slog.LevelDebug, a.delivery, later, later.Description)
 	return a.delivery.ByExpiry(a.beforeNotAfter(later)), false
+}
+
+// admitAcquired requests the permit for a task whose message is past its notAfter, but whose claim has a later one.
+// The replay of a workflow that has waited for weeks is such a message.
+func (a *attempt) admitAcquired(ctx context.Context) {
+	current := a.lease.Claim()
+	a.task.Deadline = a.deadline(&current)
+	if a.permit, _ = a.Admission.Admit(ctx, a.task.Task, a.delivery); a.permit == nil {
+		// The retry carries the claim's notAfter, so admit decides how long it must wait after that.
+		a.permit = closedPermit{time.Second}
+	}
 }
 
 // requireFormat returns an error unless the database is known to have the required version.

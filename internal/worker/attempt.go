@@ -36,6 +36,7 @@ type attempt struct {
 	tookOver bool             // the claim was taken over from another worker; set by reportClaim
 
 	permitReturned bool
+	admitsLate     bool // the message is past its notAfter, so admit has left the admission to admitAcquired
 }
 
 func (w *Worker) newAttempt(ctx context.Context, d delivery.Delivery, task Task) *attempt {
@@ -94,6 +95,8 @@ func (a *attempt) acquire(ctx context.Context) (state claim.State, err error) {
 	a.restartDeadline()
 	if a.lease == nil {
 		a.returnPermit()
+	} else if a.admitsLate {
+		a.admitAcquired(ctx)
 	}
 	return state, err
 }

@@ -67,3 +67,33 @@ func TestPermit_SpendsNoAttemptAndNeverRepeatsANonIdempotentCall(t *testing.T) {
 }
 
 func (g *fakeGate) Postpone(_ context.Context, s delivery.Settlement) delivery.Settlement { return s }
+
+// A workflow's wait extends the notAfter in its claim. A message without that extension must still obey a pause,
+// a circuit breaker or a limit.
+func TestPermit_IsRequiredForAMessagePastItsNotAfter(t *testing.T) {
+	for gate, want := range map[*fakeGate]int{{closed: true}: 0, {wait: time.Minute}: 0, {}: 1} {
+		withEnv(t, func(t *testing.T, b *env) {
+			calls, applied := 0, handler.Outcome{Kind: handler.Applied}
+			ship := handler.Step{Name: "ship", Timeout: time.Second, Call: func(context.Context, handler.Call) handler.Outcome {
+				calls++
+				return applied
+			}}
+			b.Handlers = map[string]*handler.Handler{}
+			b.Handlers["flow"] = &handler.Handler{Type: "flow", Workflow: func(ask handler.Ask, _ handler.Call) (handler.Outcome, error) {
+				ask(handler.Request{Kind: handler.AskSleep, Step: handler.Step{Name: "pause"}, Wait: 5 * time.Minute})
+				ask(handler.Request{Kind: handler.AskStep, Step: ship})
+				return applied, nil
+			}}
+			task := taskOfRun(1)
+			task.Type, task.NotAfter = "flow", time.Now().Add(time.Minute)
+			b.Worker.Handle(t.Context(), b.delivery(task, 1))
+			time.Sleep(10 * time.Minute)
+			b.Admission = gate
+			s := b.Worker.Handle(t.Context(), b.delivery(task, 1))
+			retried := s.Action == delivery.ScheduleRetry && s.NotAfter.After(time.Now())
+			if calls != want || retried != (want == 0) || gate.permits != 0 {
+				t.Errorf("%+v: %+v after %d calls", gate, s, calls)
+			}
+		})
+	}
+}
