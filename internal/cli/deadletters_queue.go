@@ -115,13 +115,13 @@ func (b *replayBatch) replayMessages(c *cobra.Command, args []string) error {
 	if b.alias && b.run > 0 {
 		return command.Usage(errors.New("--run requires a key"), "omit it: the ID of a dead letter names its run")
 	}
-	return b.act(c.Context(), args, standalone.Pick{Run: b.run, One: o.Body != nil}, replayed, func(op *standalone.Operator, a standalone.Action) (deadletter.Progress, error) {
+	return b.act(c.Context(), args, standalone.Pick{Run: b.run, One: o.Body != nil, OnePayload: o.NewKey && o.Body == nil}, replayed, func(op *standalone.Operator, a standalone.Action) (deadletter.Progress, error) {
 		return op.Replay(c.Context(), a, o)
 	})
 }
 
 func (l *letters) discardMessages(c *cobra.Command, args []string) error {
-	return l.act(c.Context(), args, standalone.Pick{All: true}, "discarded", func(op *standalone.Operator, a standalone.Action) (deadletter.Progress, error) {
+	return l.act(c.Context(), args, standalone.Pick{All: true, OnePayload: true}, "discarded", func(op *standalone.Operator, a standalone.Action) (deadletter.Progress, error) {
 		p, err := op.Discard(c.Context(), a)
 		if err == nil && p.Total == 0 && l.filter.Key != "" {
 			err = l.discardOverdue(c.Context(), op)

@@ -92,19 +92,25 @@ func (t *target) findKey(ctx context.Context, key string, messageTypes []string)
 	}
 	f := keyMatches{Messages: foundRecords(ctx, db, op.Fleet.Now, found), Complete: true}
 	if err := a.printMatches(f); err != nil || len(found) == 0 {
-		return cmp.Or(err, nothingStored(key, t.flags()))
+		return cmp.Or(err, nothingStored(key, t.flags(), nil))
 	}
 	a.printNextOfMatches(ctx, f, func(string) claimSource { return t.claimSource() })
 	return nil
 }
 
-func nothingStored(key, sourceFlags string) error {
+// nothingStored returns the error for a key without a record. otherSources has the flags of further sources whose
+// dead letters may have the key.
+func nothingStored(key, sourceFlags string, otherSources []string) error {
 	filter := "--key=" + shellWord(key)
 	if plain(key) != key { // the key has unprintable characters
 		filter = "--key KEY"
 	}
+	list := commandLine("dead-letters list", nil, sourceFlags, filter)
+	if len(otherSources) > 0 {
+		list += " (for an existing queue, add " + strings.Join(otherSources, ", or ") + ")"
+	}
 	return command.Failed(fmt.Errorf("nothing is stored under the key %q", key), "check the spelling; a message that is still queued or was dead-lettered unprocessed has no record: see "+
-		commandLine("dead-letters list", nil, sourceFlags, filter)+"; data of an earlier release may need --caller or --message-type")
+		list+"; data of an earlier release may need --caller or --message-type")
 }
 
 const messageTypeUsage = "the message's own type, such as its Subject, if no worker has recorded that type; not the handler's name"
@@ -136,7 +142,7 @@ func (a *app) findKey(ctx context.Context, key string, callers, messageTypes []s
 	if errors.Is(apiErr, errNoOrchestratorURL) && storeErr != nil {
 		return storeErr
 	}
-	return cmp.Or(apiErr, storeErr, nothingStored(key, ""))
+	return cmp.Or(apiErr, storeErr, nothingStored(key, "", sourceChoices(fleet)))
 }
 
 var errNoOrchestratorURL = errors.New("--orchestrator-url is not set")

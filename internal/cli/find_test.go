@@ -99,3 +99,10 @@ func TestFind_UnknownKeyIsNoFailureOfTheOrchestrator(t *testing.T) {
 		t.Errorf("after a rejected read, the orchestrator logged %q", log)
 	}
 }
+
+func TestFind_UnknownKeyNamesTheExistingQueues(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, `ship {"id":"2"}`)
+	_, env := startOrchestrator(t)
+	runCases(t, append(s.env, env...), []commandCase{{"find none", command.ExitFailed, "--key=none (for an existing queue, add --queue shop)"}})
+}

@@ -97,7 +97,10 @@ func TestTarget_ExistingQueueByKey(t *testing.T) {
 		{"dead-letters replay 3 --run=2 --reason=r" + shop, command.ExitFailed, "next: that run may have been replayed before: taskctl get 3 --queue shop"},
 		{"dead-letters replay 3 --run=1 --assert-not-applied --replay-settle=0s --dry-run" + shop, command.ExitOK, "DETAIL 2 3 ship OutcomeUnknown would be replayed"},
 		{"dead-letters replay --all --through=3 --reason=r" + shop, command.ExitUsage, "only to the orchestrator's task queue"},
-		{"dead-letters discard 3 --dry-run" + shop, command.ExitOK, "3 3 ship IdempotencyKeyReused would be discarded"},
+		{"dead-letters replay 3 --new-key --reason=r" + shop, command.ExitFailed, `2, 3 have the key "3", but different payloads`},
+		{"dead-letters discard 3 --reason=r" + shop, command.ExitFailed, "pass the one that you mean as --sequence ID"},
+		{"dead-letters discard --key=3 --dry-run" + shop, command.ExitOK, "3 3 ship IdempotencyKeyReused would be discarded"},
+		{"dead-letters discard " + standalone.ClaimID("shop", "ship", "3") + " --dry-run" + shop, command.ExitOK, "3 3 ship IdempotencyKeyReused would be discarded"},
 		{"resolve both" + resolve + shop, command.ExitFailed, `5, 6 have the key "both", but are not one task`},
 		{"standalone resolve 2" + resolve + shop, command.ExitFailed, "2 is a sequence number here, but also the key of dead letter 1"},
 		{"standalone show 7" + shop, command.ExitOK, "id 7 key 7"},
@@ -115,6 +118,8 @@ func TestTarget_ExistingQueueByKey(t *testing.T) {
 		{"standalone resolve " + other + resolve + shop, command.ExitFailed, "number 2 is another message"},
 		{"resolve --sequence=" + other + resolve + shop, command.ExitFailed, "number 2 is another message"},
 		{"resolve --sequence=" + listed + resolve + shop, command.ExitOK, "2 3 ship OutcomeUnknown resolved"},
+		{"dead-letters replay 3 --new-key --reason=r" + shop, command.ExitFailed, "its task is COMPLETED; discard this dead letter"},
+		{"dead-letters discard 3 --reason=r" + shop, command.ExitOK, "3 3 ship IdempotencyKeyReused discarded"},
 	})
 }
 

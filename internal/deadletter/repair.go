@@ -132,7 +132,11 @@ func (m Message) repair(o ReplayOptions) (delivery.Dead, error) {
 		return delivery.Dead{}, errors.New("another payload needs proof that nothing was applied, and an assertion is none: omit --assert-not-applied")
 	}
 	if err := m.Repairable(); err != nil {
-		return delivery.Dead{}, fmt.Errorf("its payload cannot be replaced: %w; taskctl find prints the next step", err)
+		next := "taskctl find prints the next step"
+		if m.Claim != nil && m.Claim.Stopped() {
+			next = "discard this dead letter, and send any further work under another key"
+		}
+		return delivery.Dead{}, fmt.Errorf("its payload cannot be replaced: %w; %s", err, next)
 	}
 	out := m.Resubmission(o.Reason)
 	out.OriginalEnqueuedAt = m.since

@@ -10,6 +10,7 @@ import (
 
 	"oneeffect/internal/deadletter"
 	"oneeffect/internal/delivery"
+	"oneeffect/internal/message"
 )
 
 // WithKey returns up to limit dead letters with the given business key. found is the result of Find for that key.
@@ -40,9 +41,10 @@ func (o *Operator) WithKey(ctx context.Context, key string, found []Found, limit
 
 // AmbiguousError is an argument that could name dead letters of different tasks. Nothing was changed.
 type AmbiguousError struct {
-	Name   string
-	Number bool     // Name is a sequence number, and also the key of the dead letters in IDs
-	IDs    []string // the dead letters with that key
+	Name     string
+	Number   bool     // Name is a sequence number, and also the key of the dead letters in IDs
+	Conflict bool     // the dead letters are of one task, but have different payloads
+	IDs      []string // the dead letters with that key
 }
 
 func (e AmbiguousError) Error() string { return e.Problem() + nothingChanged }
@@ -51,6 +53,9 @@ func (e AmbiguousError) Error() string { return e.Problem() + nothingChanged }
 func (e AmbiguousError) Problem() string {
 	if e.Number {
 		return fmt.Sprintf("%s is a sequence number here, but also the key of dead letter %s", e.Name, someOf(e.IDs))
+	}
+	if e.Conflict {
+		return fmt.Sprintf("the dead letters %s have the key %q, but different payloads", someOf(e.IDs), e.Name)
 	}
 	return fmt.Sprintf("the dead letters %s have the key %q, but are not one task", someOf(e.IDs), e.Name)
 }
@@ -67,6 +72,7 @@ type keyed struct {
 	id, claim string
 	run       int
 	rank      int
+	conflicts bool // its payload differs from that of the task with its key
 }
 
 // The values of keyed.rank. If a claim has several dead letters, IDsOf prefers those with the lowest rank.
@@ -87,7 +93,7 @@ func (o *Operator) byName(ctx context.Context, names []string) (map[string][]key
 		return nil, err
 	}
 	return found, r.each(ctx, func(m deadletter.Message) error {
-		k := keyed{id: m.ID, claim: m.ClaimID, run: m.Run, rank: lastFailure}
+		k := keyed{id: m.ID, claim: m.ClaimID, run: m.Run, rank: lastFailure, conflicts: m.Reason == message.IdempotencyKeyReused}
 		if m.NeverRan() {
 			k.rank = neverRan
 		} else if m.OfAnotherRun() {
@@ -108,6 +114,10 @@ type Pick struct {
 	All bool // also pick the dead letters of earlier runs, and messages that conflict with the task
 	One bool // pick only the first dead letter
 	Run int  // if set, pick only the dead letters of this run
+
+	// OnePayload rejects a key that has both a failed task and a message that conflicts with it. It is for an action
+	// that the operator may mean for either. A claim id or Run still selects the task.
+	OnePayload bool
 }
 
 // IDsOf returns the IDs of the dead letters that have the given keys or claim ids. Each name must identify exactly
@@ -124,6 +134,9 @@ func (o *Operator) IDsOf(ctx context.Context, names []string, pick Pick) (ids []
 		}
 		if all = slices.DeleteFunc(slices.Clone(all), func(k keyed) bool { return pick.Run > 0 && k.run != pick.Run }); len(all) == 0 {
 			return nil, SelectionError{ID: name, Key: true, Run: pick.Run}
+		}
+		if pick.OnePayload && pick.Run == 0 && name != all[0].claim && slices.ContainsFunc(all, func(k keyed) bool { return k.conflicts != all[0].conflicts }) {
+			return nil, AmbiguousError{Name: name, Conflict: true, IDs: idsOf(all)}
 		}
 		if !pick.All {
 			best := slices.MinFunc(all, func(a, b keyed) int { return cmp.Compare(a.rank, b.rank) }).rank

@@ -152,7 +152,7 @@ var intended = []rewrite{
 	{``, `docs/reference/`, "docs/"},
 	// "taskctl find" now suggests a command to run next, and no longer suggests a hidden command.
 	{`^find [^n]`, `(?m)^next: .*\n`, ""}, // the pattern matches every find command except "find nothing"
-	{`^find nothing`, `dead-letters list --key=nothing`, "standalone list --key"},
+	{`^find nothing`, `dead-letters list --key=nothing( \(for an existing queue, add [^)]+\))?`, "standalone list --key"},
 	// A timeline now omits an idempotency key that was not recorded, and marks the events that it has inferred.
 	{`^timeline`, ` · Idempotency-Key: \S+|, inferred| \[inferred\]|│`, ""},
 	// The reasons that a dry run prints now come from the orchestrator. In release 0.3.0, a dry run also predicted
