@@ -194,8 +194,9 @@ func TestBodies_ObjectAndItsStringAreOneMessage(t *testing.T) {
 	}
 }
 
-// Release 0.2.0 decoded an AMQP string like a data section with the same bytes. So sending that data section first
-// creates the claim that 0.2.0 would have created for the string.
+// Release 0.2.0 wrongly applied a message's charset to an AMQP string body, as if it were a data section, and so could
+// garble it. Such a message must still count as a duplicate of the claim that 0.2.0 created for it. The test creates
+// that claim by first sending the same bytes as a data section.
 func TestBodies_MisreadStringStaysADuplicate(t *testing.T) {
 	const text = `{"city":"Zürich"}`
 	for _, key := range []string{".body.city", ".properties.id"} {

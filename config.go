@@ -167,7 +167,7 @@ func (c Config) service() workersvc.Config {
 	return s
 }
 
-// baseDeps returns the service's dependencies without starting any exporter.
+// baseDeps returns the worker's dependencies. Unlike deps, it starts no telemetry exporter.
 func (c Config) baseDeps() process.Deps {
 	d := process.Deps{
 		Telemetry:  telemetry.Providers{Traces: c.TracerProvider, Metrics: c.MeterProvider},

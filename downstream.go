@@ -23,8 +23,8 @@ type downstream struct {
 // method is one of a step's functions: its downstream call, its lookup or its health check.
 type method func(context.Context, handler.Call, *httpcall.Call) handler.Outcome
 
-// wrap converts m to a handler.Func. The wrapper tracks all HTTP requests of one invocation of m together, and
-// redacts URLs from the outcome.
+// wrap converts m to a handler.Func. Each invocation of m gets its own httpcall.Call, which observes the HTTP requests
+// that m makes. The wrapper also redacts URLs from the outcome.
 func (d *downstream) wrap(atMostOnce bool, m method) handler.Func {
 	return func(ctx context.Context, c handler.Call) (o handler.Outcome) {
 		ctx, requests := d.worker.calls.Begin(ctx, httpcall.Step{Task: c.Task, Name: d.name, AtMostOnce: atMostOnce})

@@ -6,7 +6,7 @@ import (
 	"oneeffect/internal/wire"
 )
 
-// Cancellation selects the running executions of one type by their time of submission.
+// Cancellation selects the running executions that [Client.CancelAll] cancels, by task type and time of submission.
 type Cancellation = wire.Cancellation
 
 // CancellationPage holds the results of a bulk cancel for up to 200 executions.

@@ -115,7 +115,8 @@ type StepSent = wire.StepSent
 // Expected holds an example of the value to pass when resolving a step or sending a signal.
 type Expected = wire.Expected
 
-// ExpectedSignal holds an example of the value for one of the additional signals that a WaitForAny waits for.
+// ExpectedSignal holds an example of one signal's value. If a workflow waits for several signals with WaitForAny,
+// [Expected] describes one of them, and its field Others has an ExpectedSignal for each of the rest.
 type ExpectedSignal = wire.ExpectedSignal
 
 // ETag identifies a version of an execution.

@@ -156,8 +156,8 @@ func TestCommands_UnknownOnesAreReported(t *testing.T) {
 	}
 }
 
-// repository holds the make targets and each binary's string literals. The commands shown in the documentation are
-// checked against them.
+// repository holds what the commands in the documentation are checked against: the make targets, and the string
+// literals in each binary's source, which include the names of its flags.
 type repository struct {
 	targets  []string
 	makefile string              // the text of the Makefile and of the scripts in .ci

@@ -102,7 +102,8 @@ func (l *ledger) publishing(id string) { l.answered(func() { l.news[id] = unknow
 
 func (l *ledger) sendingOnce(id string) { l.answered(func() { l.once[id] = unknown }) }
 
-// lastOnce returns some IDs that were sent to the queue "once" before the last kill.
+// lastOnce returns the IDs of some messages that were sent before the emulator was last killed, to the queue with
+// duplicate detection ("once"). sendTwice sends them again, to check that the detection survives a restart.
 func (l *ledger) lastOnce() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -11,10 +11,11 @@
 // Only loopback addresses are allowed without -expose, because the default keys are public and the control API is
 // unauthenticated.
 //
-// Data is stored in memory by default. With -data, acknowledged Service Bus and Cosmos DB writes survive a crash,
-// with their locks, ETags, partitions and continuations. Management API changes persist until that entity is edited in
-// -config. The downstream's ledger, rules, switches, events, the clock offset and the identity key are not persisted. A
-// damaged, incompatible or locked directory is rejected at startup, and a failed write exits with status 1.
+// Data is stored in memory by default. With -data, acknowledged Service Bus and Cosmos DB writes survive a crash, with
+// their locks, ETags, partitions and continuations. A change to an entity through the management API persists until
+// that entity is edited in -config. The emulator does not persist fault rules, switches, the event log, the clock
+// offset, the key that signs identity tokens, or the downstream's record of calls. A damaged, incompatible or locked
+// directory is rejected at startup. If a disk write fails, the command exits with status 1.
 //
 // The data directory's log grows to 256 MiB or a few times the live data. Sessions are unlocked after a restart.
 //

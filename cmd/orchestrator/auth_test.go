@@ -224,7 +224,9 @@ func TestAuth_RequiredOffLoopback(t *testing.T) {
 	}
 }
 
-// Every operation must document 401, 403 and 421.
+// Every API operation must reject a missing token (401), a token without a suitable role (403) and, if authentication
+// is off, a Host header that is not local (421). openapi.json must list all three responses for the operation.
+// The health probes need no token, so only 421 applies to them.
 func TestAuth_ResponsesAreInOpenAPI(t *testing.T) {
 	text, err := os.ReadFile("../../internal/api/openapi.json")
 	if err != nil {

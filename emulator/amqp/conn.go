@@ -170,8 +170,8 @@ func (c *Conn) queue(channel uint16, p Performative) error {
 // gather is the queue size in bytes at which nudge stops batching responses and wakes the writer.
 const gather = 16 << 10
 
-// nudge wakes the writer. While the reader is handling buffered frames, nudge postpones this so that their
-// responses share one write. The caller holds mu.
+// nudge wakes the goroutine that writes the queued frames. While the reader goroutine is handling frames that have
+// already arrived, nudge postpones this so that the responses to them share one write. The caller holds mu.
 func (c *Conn) nudge() {
 	if c.reading && len(c.out) < gather {
 		c.owed = true

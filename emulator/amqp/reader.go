@@ -72,8 +72,8 @@ func (r *armedReader) readOn(p []byte) int {
 	return n
 }
 
-// arm prepares for a blocking read. It flushes the postponed responses and sets the read deadline for the
-// connection's phase.
+// arm prepares for a blocking read. It flushes the responses that Conn.nudge has left in the write queue, and sets the
+// read deadline for the connection's phase.
 func (c *Conn) arm() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

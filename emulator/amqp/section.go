@@ -108,7 +108,8 @@ func (m Message) DecodeProperties() (p Properties, err error) {
 	return p, err
 }
 
-// AppendProperties appends an encoded properties section. Identifiers may have any type that AMQP can encode.
+// AppendProperties appends an encoded properties section. MessageID and CorrelationID may have any type that AMQP can
+// encode.
 func AppendProperties(dst []byte, p Properties) ([]byte, error) {
 	w := compose(dst, byte(KindProperties))
 	w.any(p.MessageID)

@@ -55,8 +55,8 @@ type (
 // List is a sequence of values of any types.
 type List []any
 
-// Map is an ordered map, as the specification requires. Values returned by [Section.Map] are Raw until they are
-// set.
+// Map is an ordered map, as the specification requires. In a Map returned by [Section.Map], each value stays encoded,
+// as a [Raw], until [Map.Set] replaces it.
 type Map []Entry
 
 // Entry is one key and its value.

@@ -95,8 +95,8 @@ func (p plan) cosmosRig() rig {
 	}
 }
 
-// cosmosFlags configures a default account, for a client that connects to the endpoints in the account
-// document.
+// cosmosFlags returns the emulator flags for a Cosmos DB account with default settings. Such an account advertises the
+// address that a client used, so it suits a client that sends its later requests to the advertised endpoints.
 func (p plan) cosmosFlags() []string {
 	return []string{
 		"-cosmos", "127.0.0.1:" + cosmosPort,

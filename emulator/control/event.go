@@ -100,8 +100,8 @@ func (h *Hub) Last() uint64 {
 	return h.log.last
 }
 
-// Events returns the retained events that follow the given sequence number. If the first one's number exceeds
-// after+1, earlier events were evicted.
+// Events returns the retained events that follow the given sequence number. A gap between that number and the first
+// event's Seq means that the events in between were evicted from the log.
 func (h *Hub) Events(after uint64) []Event {
 	h.log.mu.Lock()
 	defer h.log.mu.Unlock()

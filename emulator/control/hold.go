@@ -90,8 +90,8 @@ func (r *armed) decision() Decision {
 	}
 }
 
-// fire counts a matching operation and reports whether the rule fires. For a "hold" or "delay" rule it
-// registers the hold under the same lock, so a test that sees the rule reached can release it immediately.
+// fire counts a matching operation and reports whether the fault rule fires. For a "hold" or "delay" rule, it also
+// registers the operation as held before it unlocks h.mu, so a test can call Release as soon as WaitReached returns.
 func (h *Hub) fire(r *armed, op Op) (*hold, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -122,8 +122,8 @@ func (h *Hub) fire(r *armed, op Op) (*hold, bool) {
 	return held, true
 }
 
-// wait blocks until the hold is released, its delay elapses, or its client disconnects or is isolated, and
-// returns the decision. A Late rule keeps waiting after the client has gone.
+// wait blocks a held operation until it is released or its delay elapses, and returns what the emulator must then do
+// with the operation. Unless the fault rule sets Late, the wait also ends when the client disconnects or is isolated.
 func (h *Hub) wait(ctx context.Context, r *armed, held *hold) Decision {
 	gone, isolated := ctx.Done(), h.IsolatedC(held.firing.Op.Client)
 	var passed <-chan time.Time

@@ -27,8 +27,8 @@ type Hub struct {
 	closed    chan struct{}
 }
 
-// New returns a Hub with no clock offset, rules or isolated clients, and with every switch on. With
-// testing/synctest, call it inside the bubble.
+// New returns a Hub with no clock offset, fault rules or isolated clients, and with every emulator guarantee switched
+// on. With testing/synctest, call it inside the bubble.
 func New() *Hub {
 	h := &Hub{
 		jumped:    make(chan struct{}),
@@ -67,8 +67,8 @@ func (h *Hub) Jumped() <-chan struct{} {
 // Offset returns the sum of all clock jumps.
 func (h *Hub) Offset() time.Duration { return time.Duration(h.offset.Load()) }
 
-// Close drops all held operations and makes all waits return ErrClosed. A closed Hub still evaluates rules, but
-// drops operations instead of holding them.
+// Close drops all operations that fault rules are holding, and makes the Wait methods return ErrClosed. A closed Hub
+// still evaluates rules, but drops operations instead of holding them.
 func (h *Hub) Close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

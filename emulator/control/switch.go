@@ -14,8 +14,8 @@ type SwitchState struct {
 	Says string `json:"whenOff"` // behaviour while the switch is off
 }
 
-// Off reports whether a switch is off. A per-entity switch, such as "cosmos.if-match/executions", is also off when
-// the switch for all entities is.
+// Off reports whether the named emulator guarantee has been switched off. The switch for one entity, such as
+// "cosmos.if-match/executions", also counts as off if the general switch, "cosmos.if-match", is off.
 func (h *Hub) Off(name string) bool {
 	off := *h.switches.Load()
 	if len(off) == 0 {

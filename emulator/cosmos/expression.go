@@ -282,7 +282,8 @@ func (p *parser) subqueryOf(kind string) (expression, error) {
 	return subquery{kind, s}, nil
 }
 
-// parenthesised marks a NOT that was written in parentheses, so that parser.comparison accepts (NOT a) = b.
+// parenthesised marks a NOT that was written in parentheses. parser.comparison uses the mark to accept (NOT a) = b,
+// although it rejects NOT a = b.
 func parenthesised(e expression) expression {
 	if n, ok := e.(unary); ok && n.operator == "NOT" {
 		return unary{"(NOT)", n.of}

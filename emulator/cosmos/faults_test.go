@@ -203,8 +203,9 @@ func (f fault) try(w *world, arm func(*world, []byte)) {
 	}
 }
 
-// A clock jump is not a fault rule, so faults.json does not cover it. Client isolation is tested in
-// rule_test.go, and replica lag in replica_test.go.
+// Moving the emulator's clock forward by an item's TTL expires the item. testdata/faults.json covers only fault rules,
+// so the other faults have their own tests: clock jumps here, client isolation in rule_test.go, and replica lag in
+// replica_test.go.
 func TestTTL_ClockJumpExpiresItems(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

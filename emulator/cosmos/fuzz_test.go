@@ -93,7 +93,7 @@ func FuzzParseContinuation(f *testing.F) {
 	})
 }
 
-// allOf returns the documents as query input, sorted by ordinal.
+// allOf returns the documents as query input, in creation order.
 func allOf(documents ...*document) items {
 	all := newSequence(byAge)
 	for _, d := range documents {

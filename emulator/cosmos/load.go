@@ -58,7 +58,8 @@ func (l *loading) record(bucket string, key, value []byte) error {
 	return errRecord
 }
 
-// resource loads a record of the account bucket: the counters, a database, a container or an offer.
+// resource loads one account-level record: a database, a container, an offer, or the counters from which serial numbers
+// and ETags are generated.
 func (l *loading) resource(key, value []byte) error {
 	if bytes.Equal(key, []byte{kindNumbers}) {
 		var serial, stamps uint64

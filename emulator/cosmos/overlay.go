@@ -42,7 +42,7 @@ func (o *overlay) find(id string) *document {
 // systemProperties are set by the server. Values that a client sends for them are discarded.
 var systemProperties = []string{"_rid", "_self", "_etag", "_attachments", "_ts", "_lsn"}
 
-// mostScratch is the capacity in bytes of the largest buffer that store.scratch retains.
+// mostScratch is the capacity in bytes of the largest buffer that is retained in store.scratch to encode the next item.
 const mostScratch = 64 << 10
 
 // put adds a new version of an item to the overlay. old is the version that it replaces, or nil.

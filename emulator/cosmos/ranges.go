@@ -42,8 +42,8 @@ func (r keyRange) divide(n, firstID int, parents []int) []keyRange {
 // Split replaces each physical partition of a container with n children. Requests for a
 // replaced partition get 410/1002. Continuations and session tokens remain valid.
 //
-// A query page covers one partition, so an empty page can have a continuation. A container with a
-// version 1 partition key has one partition.
+// A query page reads only one physical partition, so after a split a page can be empty although more results follow. A
+// container with a version 1 partition key always has one partition: Split returns an error for it.
 func (s *Server) Split(database, container string, n int) error {
 	s.store.mu.Lock()
 	defer s.store.mu.Unlock()
@@ -97,7 +97,8 @@ func (k *container) rangeOf(key partitionKey) *keyRange {
 	return rangeAt(k.ranges, positionOf(key))
 }
 
-// requestedRange returns the range that a request names by ID or by partition key.
+// requestedRange returns the physical partition that a request names by its range ID or by a partition key. A nil range
+// means the whole container.
 func (k *container) requestedRange(c *call, key partitionKey) (*keyRange, *failure) {
 	header := c.header("X-Ms-Documentdb-Partitionkeyrangeid")
 	if header == "" {

@@ -186,8 +186,8 @@ func (w *indexWorld) page(spec querySpec, all items, size int, at continuation) 
 	return p
 }
 
-// scan returns the items of a partition that are within the given bounds, without using an index. Tests compare it
-// with container.scope, which uses indexes.
+// scan returns the items of a partition that meet the given conditions from a WHERE clause, without using an index.
+// Tests compare it with container.scope, which uses indexes.
 func (w *indexWorld) scan(key partitionKey, demanded []bound) items {
 	demanded = slices.DeleteFunc(demanded, func(b bound) bool { return slices.Equal(b.path, []string{"hidden"}) })
 	return func(after uint64) iter.Seq[*document] {

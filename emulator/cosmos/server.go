@@ -123,10 +123,10 @@ func (c *call) minimal() bool { return strings.EqualFold(c.header("Prefer"), "re
 
 // ServeHTTP handles one REST API request.
 //
-// A test can cut a client off with Hub.Isolate. ServeHTTP checks for isolation twice: after reading the request, and
-// before responding. It cannot check earlier, because net/http detects a disconnect only after the body has been read.
-// If a fault rule with Late set holds the request between the two checks, the request is applied even if its client is
-// cut off, like a write that is already in flight.
+// A test can cut a client off with Hub.Isolate. ServeHTTP then sends no response, and waits for the client to
+// disconnect. net/http detects a disconnect only after the body has been read, so the first check for isolation comes
+// after reading the request. The second comes before responding. If a fault rule with Late set holds the request
+// between the two checks, the request is applied even if its client is cut off, like a write that is already in flight.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{request: r}
 	c.op = control.Op{Service: "cosmos", Client: applicationID(r.UserAgent())}

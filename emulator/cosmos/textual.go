@@ -37,8 +37,8 @@ func textTest(is func(a, b string) bool) function {
 	}}
 }
 
-// onText turns f into a SQL function with one string argument. Each call deducts the cost of four times the input's
-// length from the query's work budget. That assumes that f's result is at most a few times as long as its input.
+// onText turns f into a SQL function with one string argument. The length of f's result is not known in advance, so
+// each call is charged to the query's work budget as if it built a string four times as long as its input.
 func onText(f func(string) value) function {
 	return function{least: 1, most: 1, apply: func(w *work, a []value) value {
 		if s, ok := a[0].(string); ok && w.spendText(4*len(s)) {

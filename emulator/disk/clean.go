@@ -14,9 +14,9 @@ type cleaner struct {
 	debt    int64  // bytes that compaction must still examine before the next write; see haste
 }
 
-// haste is the number of bytes of the oldest segment that compaction examines for each new byte written. Compaction
-// frees only the obsolete bytes among them, because it copies the live ones. With a value of 2, the log would therefore
-// grow whenever more than half of the oldest segment is live.
+// haste is the number of bytes of the oldest segment that compaction examines for each new byte written. Only the
+// obsolete bytes among them are freed, so compaction keeps up with writes if at least 1/haste of that segment is
+// obsolete. With a value of 2, the log would grow whenever more than half of the segment is still in use.
 const haste = 4
 
 // clean performs one step of compaction if the log has too much obsolete data. It copies live records from the

@@ -23,8 +23,8 @@ func (s *Store) commit() {
 	}
 }
 
-// take waits for running operations to end, then removes and returns the pending group of records, or nil if it is
-// empty.
+// take waits until no caller is between Begin and End. It then removes and returns the group of records that are
+// waiting to be written, or nil if the group is empty.
 func (s *Store) take() *group {
 	s.gate.Lock()
 	defer s.gate.Unlock()

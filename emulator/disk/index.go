@@ -26,7 +26,8 @@ const overhead = 8
 
 func newIndex() index { return index{buckets: make(map[string]*bucket)} }
 
-// put records the location of a key's value and updates the live sizes.
+// put records the location of a key's value in the named bucket. It updates the byte counts of current (live) records,
+// for the bucket and for the whole index.
 func (x *index) put(name, key []byte, p place) {
 	b := x.buckets[string(name)]
 	if b == nil {

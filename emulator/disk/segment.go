@@ -132,7 +132,8 @@ func (g *segment) cut(end int64) error {
 	return nil
 }
 
-// groupHead encodes the header of a group of records into dst. The group's data is front followed by records.
+// groupHead encodes the header of a group of records into dst. The group's data is passed in two parts: the records
+// that compaction added (front), and then the new ones (records).
 func (g *segment) groupHead(dst []byte, number uint64, front, records []byte) {
 	le := binary.LittleEndian
 	copy(dst, groupMagic)

@@ -16,8 +16,8 @@ import (
 // the earlier name, which Azure's JavaScript SDK still uses.
 var subprotocols = []string{"amqp", "AMQPWSB10"}
 
-// WebSocket returns a handler for AMQP over WebSocket. It passes each connection to amqp as the byte stream of its
-// binary messages, ignoring message boundaries. amqp must close the connection.
+// WebSocket returns a handler for AMQP over WebSocket. It passes each connection to the callback as the byte stream of
+// its binary messages, ignoring message boundaries. The callback must close the connection.
 func WebSocket(amqp func(context.Context, net.Conn)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		taken := &takeover{ResponseWriter: w}

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// GatewayBody is the form in which a gateway writes its own responses.
+// GatewayBody is the body format of a response that comes from a simulated gateway in front of the API.
 type GatewayBody string
 
 // The kinds of gateway error body. A fault rule selects one in its field "gateway".
@@ -30,8 +30,8 @@ type GatewayError struct {
 	Body   GatewayBody
 }
 
-// Write sends the response. It removes every header already set on w except Retry-After, so that the API's Location
-// and replay headers do not reach the caller.
+// Write sends the response. It removes every header already set on w except Retry-After, so that the API's headers,
+// such as Location and Idempotent-Replayed, do not reach the caller.
 func (e GatewayError) Write(w http.ResponseWriter) {
 	maps.DeleteFunc(w.Header(), func(name string, _ []string) bool { return name != "Retry-After" })
 	text := http.StatusText(e.Status)

@@ -188,7 +188,7 @@ func (l *ledger) summary(only func(Entry) bool) Summary {
 	return s
 }
 
-// made reports whether a resource exists.
+// made reports whether a call to path has created the customer or letter with the number n. Numbers start at 1001.
 func (l *ledger) made(path string, n int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -208,8 +208,8 @@ func (s *Server) adminRead(w http.ResponseWriter, r *http.Request) (*adminReques
 	return q, nil
 }
 
-// operation returns the request's name in fault rules. An unsupported method is named like a GET and rejected
-// later.
+// operation returns the name by which fault rules match the request. A request with an unsupported HTTP method gets the
+// same name as a GET, and is rejected later.
 func (q *adminRequest) operation() string {
 	switch q.Method {
 	case http.MethodPut:

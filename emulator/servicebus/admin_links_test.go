@@ -74,7 +74,7 @@ func TestUpdate_DetachesOnlyLinksOfChangedEntity(t *testing.T) {
 	}
 }
 
-// refused fails the test if err is nil, and otherwise discards it.
+// refused takes the results of a call that must fail. It fails the test if err is nil, and always returns a nil error.
 func (w *world) refused(got any, err error) (any, error) {
 	w.t.Helper()
 	if err == nil {
