@@ -54,8 +54,8 @@ const (
 )
 
 // ClassOf returns the class of a handler's error: [ClassUnknown] for a plain error, and [ClassPermanent] for a
-// [*StepError]. Whatever the class, the worker treats the effect as unknown if the handler's HTTP requests show
-// that the call may have been applied; see [Permanent].
+// [*StepError]. The worker also observes the requests that the handler sends through [Worker.HTTPClient]. If they show
+// that the call may have been applied, the effect is unknown whatever the class; see [Permanent].
 func ClassOf(err error) Class {
 	if err == nil {
 		return ""
@@ -124,7 +124,8 @@ func classify(err error, fallback string, o handler.Outcome) error {
 	return &CallError{err: err, outcome: o, body: body}
 }
 
-// failure converts a handler's error to an outcome.
+// failure converts a handler's error to an outcome, which tells the worker whether the call may have been applied and
+// whether to retry. A plain error means that the effect is unknown, and normally counts as a try.
 func failure(err error) handler.Outcome {
 	o := handler.Outcome{Kind: handler.Unknown, Retry: handler.Counted}
 	if classified, ok := errors.AsType[*CallError](err); ok {

@@ -17,7 +17,8 @@ import (
 	"oneeffect/internal/shape"
 )
 
-// registration builds a handler from typed functions.
+// registration collects the user's functions and options for one task type, and builds the handler.Handler that the
+// worker runs.
 type registration struct {
 	handler.Handler
 	worker   *Worker

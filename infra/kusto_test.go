@@ -216,7 +216,7 @@ func (k *kusto) operand() expression {
 	return k.term(token)
 }
 
-// term parses the rest of a function call, of a column, or of an operand in parentheses.
+// term parses a function call, a column name or an operand in parentheses. The caller has consumed its first token.
 func (k *kusto) term(token string) expression {
 	switch token {
 	case "(":

@@ -25,7 +25,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// slots is how many tasks the worker runs at once. The alert "fenced claims" needs more than ten fenced writes.
+// slots is how many tasks the worker runs at once. One test has them all taken over, and the alert "fenced claims"
+// fires only after more than ten writes by workers that have lost their lease.
 const slots = 11
 
 // reminderSleep is how long a workflow of the type remind sleeps.
@@ -108,7 +109,8 @@ func (s *site) submit(to *orchestratorsvc.Service) {
 	to.API.Handler().ServeHTTP(httptest.NewRecorder(), request)
 }
 
-// leaveTaskInOutbox starts an orchestrator with a task that only its relay will send.
+// leaveTaskInOutbox starts an orchestrator, and submits a task while Service Bus rejects sends. The task stays in the
+// outbox until the orchestrator's relay sends it.
 func (s *site) leaveTaskInOutbox() {
 	repair := s.deny(control.Match{Operation: "send", Entity: "tasks"})
 	s.submit(s.startOrchestrator())

@@ -95,7 +95,8 @@ func (w *walk) exceeds(n node, format string, args ...any) {
 	w.beyond = append(w.beyond, fmt.Sprintf("%s: "+format, append([]any{n.path}, args...)...))
 }
 
-// list reads a JSON array, and records it if it is longer than the official emulator allows.
+// list reads a JSON array. The parameter "official" is the official emulator's limit on its length, and is checked only
+// if it is above 1. A longer array is accepted, but listed in Config.Beyond.
 func (w *walk) list(n node, official int) []node {
 	values, ok := n.value.([]any)
 	if !ok {

@@ -54,7 +54,7 @@ type connection struct {
 
 var _ amqp.Handler = (*connection)(nil)
 
-// incoming handles the messages that a client sends on a link, and outgoing handles the credit that it grants.
+// incoming is a link handler that gets the client's messages. outgoing is one that is notified of new link credit.
 type (
 	incoming interface{ transfer(*amqp.Delivery) }
 	outgoing interface{ credit() }

@@ -108,9 +108,9 @@ func (x *examination) metadata(p *string) {
 	}
 }
 
-// size validates MaxSizeInMegabytes and returns it in bytes. For a partitioned entity, the requested size applies to
-// each partition, so size replaces it with the total of all partitions. It also accepts such a total, which a client
-// sends back in an update.
+// size validates MaxSizeInMegabytes and returns it in bytes. For a partitioned entity, the requested value applies to
+// each partition, so *p is replaced with the total of all partitions. Such a total is valid input too, because a client
+// sends it back in an update.
 func (x *examination) size(p **int64, partitioned bool) int64 {
 	fill(p, 1024)
 	allowed := sizes[x.tier]

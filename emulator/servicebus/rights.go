@@ -72,7 +72,7 @@ func (g grant) allows(any Rights, now time.Time) bool { return g.until.After(now
 
 const sasPrefix = "SharedAccessSignature "
 
-// checkToken validates a SAS token or JWT for an audience such as amqp://host/entity. Its errors are badTokens.
+// checkToken validates a SAS token or JWT for an audience such as amqp://host/entity. Errors have the type badToken.
 func (s *Server) checkToken(token, audience string) (grant, error) {
 	if strings.HasPrefix(token, sasPrefix) {
 		return checkSAS(token, audience, s.keys, s.hub.Now())

@@ -90,7 +90,8 @@ func (c *connection) force(format string, args ...any) {
 	c.amqp.Close(amqp.Errorf(amqp.ErrCondConnectionForced, format, args...))
 }
 
-// overdue returns the links that are idle or have no valid token, each with its detach error.
+// overdue returns the links that are idle or have no valid token, each with its detach error. The callback gets the
+// time left until each deadline, and reports whether that deadline is still in the future.
 func (c *connection) overdue(within func(time.Duration) bool) map[*amqp.Link]*amqp.Error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,8 +9,9 @@ import (
 	"oneeffect/infra/check/arm"
 )
 
-// watchedForStalls returns the Service Bus entities that have an alert for messages that wait unprocessed. Azure
-// requires all conditions of one alert rule to select the same single value of a dimension.
+// watchedForStalls returns the Service Bus entities that have an alert for messages that wait unprocessed. It also
+// checks that each such alert covers exactly one entity, because Azure requires all conditions of one alert rule to
+// select the same single value of a dimension.
 func watchedForStalls(t *testing.T, resources []arm.Resource) (entities []string) {
 	for _, r := range agree.OfType(resources, "metricAlerts") {
 		conditions := convert[struct {

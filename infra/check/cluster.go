@@ -133,8 +133,8 @@ var (
 	portsUsed atomic.Uint32
 )
 
-// freeAddress returns a loopback address for a program that cannot report its own. The port
-// is below the ephemeral range, so no outgoing connection takes it in the meantime.
+// freeAddress returns an unused loopback address, for a program that cannot report a port that it picks itself. The
+// port is below the ephemeral range, so no outgoing connection takes it before the program listens.
 func freeAddress() (address string) {
 	for range 100 {
 		address = fmt.Sprint("127.0.0.1:", 20000+firstPort+portsUsed.Add(1))

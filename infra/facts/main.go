@@ -70,7 +70,7 @@ type relied struct {
 	Probes        probes
 }
 
-// probes holds the resources that only `taskctl evidence run` uses, and its lock duration.
+// probes names the resources that only `taskctl evidence run` uses. Lock is the subscription's lock duration.
 type probes struct{ Topic, Subscription, Database, Lock string }
 
 // complete reads a deployment's settings, and adds the code's constants and the handlers' declarations.

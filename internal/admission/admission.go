@@ -148,7 +148,8 @@ func New(o Options) (*Controller, error) {
 	return c, err
 }
 
-// Admit returns a permit, or the settlement that postpones the task. The task's type must be one of Options.Handlers.
+// Admit decides whether the task may start now. If so, it returns a permit, which the worker consults before each call.
+// Otherwise it returns the settlement that postpones the task. The task's type must be one of Options.Handlers.
 func (c *Controller) Admit(ctx context.Context, task message.Task, d delivery.Delivery) (worker.Permit, delivery.Settlement) {
 	t := c.byName[task.Type]
 	p := &permit{taskType: t, ctx: ctx, task: task.ExecutionID, needed: t.neededBy(task), deadline: task.Deadline, brokerNow: d.BrokerClock()}

@@ -144,8 +144,8 @@ func (b *breaker) adopt(now time.Time) {
 
 // risk reports whether a new task may run its earlier steps in order to reach this breaker's step and test the
 // downstream. If so, it records the time. If the downstream is still failing, that task is left half done, so the
-// interval between such tasks doubles. The interval is capped at maxRisk only if no task that already waits at this
-// step has tested the downstream recently.
+// interval between such tasks doubles. It grows without limit while the tasks that already wait at this step keep
+// testing the downstream. Otherwise it is capped at maxRisk.
 func (b *breaker) risk(now time.Time) bool {
 	interval := max(b.riskedAt.Sub(b.openedAt), minRisk)
 	if now.Sub(b.testedAt) > quiet {
@@ -211,7 +211,8 @@ func (b *breaker) probeInterval(now time.Time) time.Duration {
 	return trialInterval(now.Sub(b.openedAt), true)
 }
 
-// trialInterval returns the time until an open breaker's next trial call, given how long the outage has lasted.
+// trialInterval returns the time until an open breaker's next trial call, given how long the outage has lasted. The
+// interval is shorter if the trial is safe to repeat, as an idempotent call or a health check is.
 func trialInterval(outage time.Duration, repeatable bool) time.Duration {
 	if repeatable {
 		return min(max(outage/4, minTrial), maxTrial)

@@ -11,7 +11,7 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// send queues a task without an execution.
+// send puts a task directly on the task queue. It bypasses the orchestrator, so the task has no execution.
 func (w *world) send(id, messageID string, deadline time.Duration) {
 	w.t.Helper()
 	sender, err := w.conns.ServiceBus.Sender(message.Tasks)
@@ -174,8 +174,8 @@ const polling = `- type: flaky
   poll: {done: '.body.done'}
 `
 
-// acceptWhile makes the fake downstream accept calls while up returns true, and respond with 503 otherwise. Polls
-// report an accepted operation as done once the test has run for the duration finish.
+// acceptWhile makes the fake downstream respond to calls with 202 while the callback returns true, and with 503
+// otherwise. Polls report an accepted operation as done once the test has run for the given duration.
 func (w *world) acceptWhile(up func() bool, finish time.Duration) {
 	w.respond = func(out http.ResponseWriter, r *http.Request, task string) int {
 		switch {

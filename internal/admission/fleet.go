@@ -29,7 +29,8 @@ var throttleKey = outageKey{state: typestate.Throttled}
 
 func (b *breaker) key() outageKey { return outageKey{typestate.Open, b.step.Name} }
 
-// outage is a stored outage, with its times converted to this process's clock.
+// outage is a worker's record in Cosmos DB of an open breaker or a Retry-After, with its times converted to this
+// process's clock.
 type outage struct {
 	typestate.Outage
 	seenAt  time.Time // when this worker first read it
@@ -37,7 +38,8 @@ type outage struct {
 	refuted bool      // a call, not just a poll, has succeeded since seenAt, so the stored outage is to be removed
 }
 
-// evidence is what the worker's own requests show about one downstream.
+// evidence records whether this worker's latest request to a downstream succeeded. A recent success overrides an outage
+// that another worker has stored.
 type evidence struct {
 	workedAt time.Time // the time of the last response; zero if that was a failure
 }
@@ -84,12 +86,13 @@ func (t *taskType) follow(now time.Time) {
 	}
 }
 
-// shares reports whether a stored outage concerns this task type, on this worker's source and consumer.
+// shares reports whether a stored outage concerns this task type, on this worker's queue or subscription and under its
+// consumer name.
 func (t *taskType) shares(o *typestate.Outage) bool {
 	return o.Source == t.c.options.Source && o.Consumer == t.c.options.Consumer && o.Type == t.name
 }
 
-// receive replaces the type's outages with the stored ones. The caller holds c.mu.
+// receive replaces this worker's copy of the type's outages with those just read from Cosmos DB. The caller holds c.mu.
 func (t *taskType) receive(shared typestate.Shared, now time.Time) {
 	before := t.outages
 	t.outages = map[outageKey]*outage{}

@@ -104,8 +104,8 @@ func (p *pacer) take(now time.Time) {
 
 func (p *pacer) refund(d time.Duration) { p.next = p.next.Add(-d) }
 
-// acquire waits until the limits allow p to run, and reports whether they do. The caller
-// holds c.mu, which is released while waiting.
+// acquire waits a limited time for the concurrency and rate limits to let p's task start, and reports whether it may
+// start. The caller holds c.mu, which is released while waiting.
 func (t *taskType) acquire(ctx context.Context, p *permit, d delivery.Delivery) bool {
 	if len(t.queue) == 0 && t.start(time.Now(), p) {
 		return true

@@ -10,9 +10,9 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// Yields reports whether this worker should let other workers receive the next messages, and clears c.yield. This
-// worker's calls have failed, but those of other workers may succeed. If it did not yield, Service Bus might never
-// give the other workers a task to try.
+// Yields reports whether this worker should let other workers receive the next messages, and clears c.yield. The flag
+// is set when this worker's calls fail during an outage. Other workers' calls may succeed, but Service Bus might never
+// give them a task while this worker keeps receiving.
 func (c *Controller) Yields() bool { return c.yield.Load() && c.yield.Swap(false) }
 
 // Postpone adjusts the settlement of a task that will be retried. It sets s.Yield if another worker should get
@@ -57,8 +57,9 @@ func (p *permit) offers(ctx context.Context) bool {
 	return b != nil
 }
 
-// untested returns a breaker that another worker should test now, or nil. The breaker is open because of this
-// worker's own failures, and a trial call by a worker that has not failed is due. The caller holds c.mu.
+// untested returns a breaker whose downstream another worker should test now, or nil. Such a breaker is open because of
+// this worker's own failures, and the outage in Cosmos DB now allows a trial call by a worker that has had no failure.
+// The caller holds c.mu.
 func (t *taskType) untested() *breaker {
 	now := time.Now()
 	for _, b := range t.breakers {
@@ -91,9 +92,9 @@ func (t *taskType) hasPeers(ctx context.Context) bool {
 	return having > 1
 }
 
-// reviewWaiting checks whether a new worker has registered while this worker's calls fail and its tasks wait with
-// their messages locked. For a minute after one has, it wakes those tasks whenever one of them may be released to
-// the other workers.
+// reviewWaiting lets a new worker get the tasks that wait here, with their messages locked, while this worker's calls
+// fail. For a minute after a new worker has registered, it wakes those tasks whenever it is time to release one of them
+// to the other workers.
 func (c *Controller) reviewWaiting(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -109,8 +110,9 @@ func (c *Controller) reviewWaiting(ctx context.Context) error {
 // phase is the part of a breaker's state whose change must wake the tasks that wait for the breaker.
 type phase struct{ open, outdated, alone bool }
 
-// wakeOnChange wakes the tasks that wait with their messages locked, if the open breaker b has closed or its
-// fields outdated or alone have changed. The caller holds c.mu.
+// wakeOnChange wakes the tasks that wait with their messages locked, if the open breaker b has changed. It may have
+// closed, another worker may have succeeded (b.outdated), or this worker may have failed again after that (b.alone).
+// The caller holds c.mu.
 func (t *taskType) wakeOnChange(b *breaker) {
 	before := b.phase
 	if b.phase = (phase{b.open(), b.outdated, b.alone}); before.open && b.phase != before {

@@ -12,9 +12,10 @@ const (
 	maxThrottled = 10_000
 )
 
-// throttle decides when a Retry-After stops a whole task type. The header does not state whether the limit applies
-// to all requests or only to one customer's. So only each task's first Retry-After counts. If stopping the type
-// has not ended the throttling, more tasks must be throttled before the type is stopped again.
+// throttle decides when a Retry-After stops a whole task type. The header does not state whether the limit applies to
+// all requests or only to one customer's. A task that is throttled repeatedly may have hit such a customer's limit, so
+// only each task's first Retry-After counts. If stopping the type has not ended the throttling, more tasks must be
+// throttled before the type is stopped again.
 type throttle struct {
 	since, until time.Time // the period for which the type was last stopped
 	unshared     bool      // the new value of until is not stored in Cosmos DB yet

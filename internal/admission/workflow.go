@@ -42,9 +42,9 @@ func (t *taskType) breakerOf(step handler.Step) *breaker {
 	return t.breakers[len(t.breakers)-1]
 }
 
-// seekTrial checks the circuit breaker of a step that was not known when the task was admitted: a compensation,
-// or a step of a Go workflow. If the breaker is open, the task gets the trial call, or the result is how long to
-// wait.
+// seekTrial checks the circuit breaker of a step that was not known when the task was admitted: a compensation, or a
+// step of a Go workflow. If the breaker is open, it tries to get the trial call for this task. It returns how long the
+// task must wait, or zero if the task may continue.
 func (p *permit) seekTrial(ctx context.Context, step handler.Step) time.Duration {
 	p.c.mu.Lock()
 	b, now := p.breakerOf(step), time.Now()

@@ -115,8 +115,8 @@ func rewriteSections(message []byte, change func(section) av.Value) (rewritten [
 }
 
 // isManagement reports whether a message is a management request or response, which has one of the named application
-// properties. A producer's message may have such a property too. It is told apart by the annotation
-// x-opt-sequence-number, which Service Bus adds to it.
+// properties. A producer's message may have such a property too, but is recognised by the annotation
+// x-opt-sequence-number, which Service Bus adds.
 func isManagement(message []byte, names ...string) bool {
 	for len(message) > 0 {
 		var s section

@@ -117,9 +117,9 @@ func escapeFields(list av.Value, fields [][]byte) (escaped av.Value, ok bool) {
 	return escaped, ok && valid
 }
 
-// escapeEntries escapes a map whose keys must be text. The parameter typed lists the AMQP types that are allowed
-// for the values of certain keys. If a value has another type, its key is replaced by an encoded string, so that
-// the SDK does not recognise the entry.
+// escapeEntries replaces what go-amqp cannot handle in a map whose keys must be text. The parameter "typed" lists the
+// AMQP types that are allowed for the values of certain keys. The SDK would panic on a value of another type, so its
+// key is replaced by an encoded string, which the SDK does not recognise.
 func escapeEntries(m av.Value, typed map[string][]byte) (escaped av.Value, ok bool) {
 	if count, _ := m.Items(); count > maxCount || !m.Is(av.Map8, av.Map32) {
 		return nil, false

@@ -71,8 +71,8 @@ type backlogEntry struct {
 
 var backlogSeed = maphash.MakeSeed()
 
-// put records an execution. It replaces an existing entry only if overwrite is set, which only updates from the
-// change feed may do.
+// put records an execution in the count. An existing entry is replaced only if overwrite is set. Updates from the
+// change feed set it. Query results do not, because they may be older than the entry.
 func (c *census) put(s *execution.Summary, overwrite bool) {
 	id := maphash.String(backlogSeed, s.ExecutionID)
 	_, known := c.entries[id]
@@ -126,8 +126,8 @@ func (b *backlog) refresh(ctx context.Context) {
 	}
 }
 
-// totals returns how many executions are RUNNING and FAILED. Those created in [since, below) are also added
-// to period.
+// totals returns how many executions are RUNNING and FAILED. It also adds those created in [since, below) to the given
+// tally. The overview uses that for the part of its period that is too old for the in-memory index.
 func (b *backlog) totals(since, below time.Time, period tally) Backlog {
 	b.mu.Lock()
 	defer b.mu.Unlock()

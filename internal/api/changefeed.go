@@ -71,8 +71,8 @@ type follower struct {
 	retryAt   time.Time   // the earliest time to continue loading older executions
 }
 
-// advance reads the change feed into the index, up to the present. After the feed was suspended, it reads at most
-// historyLimit changes, and reloads the index if there are more.
+// advance updates the in-memory index of executions from the change feed, up to the present. If reading was suspended
+// because no client used the index, it reads at most historyLimit changes, and reloads the index if there are more.
 func (srv *Server) advance(ctx context.Context, f *follower) error {
 	if f.feed != nil {
 		complete, err := f.feed.sweep(ctx, srv.Views, func(page []execution.Summary) bool {
@@ -104,8 +104,8 @@ func (srv *Server) advance(ctx context.Context, f *follower) error {
 	return err
 }
 
-// resumeBackfill continues to load older executions into the index, after the queries for them failed or timed
-// out.
+// resumeBackfill continues to load older executions into the in-memory index, after the queries for them failed or
+// timed out.
 func (srv *Server) resumeBackfill(ctx context.Context, f *follower) {
 	if !srv.index.partial || time.Now().Before(f.retryAt) { // no lock: only this goroutine writes the index
 		return
@@ -170,9 +170,9 @@ func (srv *Server) reportFinished(page []execution.Summary) {
 	}
 }
 
-// loadIndex fills the index at a cost that does not depend on the amount of history. The change feed can only be
-// read forwards, so loadIndex starts further and further back, up to FollowWindow. It keeps the longest window
-// that stayed within historyLimit and historyTimeout.
+// loadIndex fills the in-memory index of executions, at a cost that does not depend on the amount of history. The
+// change feed can only be read forwards, so loadIndex reads it several times, each time from further back, up to
+// FollowWindow. It keeps the longest period that stayed within historyLimit and historyTimeout.
 func (srv *Server) loadIndex(ctx context.Context) (*feedReader, error) {
 	best, err := srv.loadWindow(ctx, 0)
 	if err != nil {

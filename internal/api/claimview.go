@@ -19,8 +19,8 @@ func statusOfClaim(c *claim.Claim) execution.Status {
 	return execution.Status(c.Status)
 }
 
-// viewOfClaim describes a task of an existing queue, which has a claim and no execution.
-// It has no payload and no advice for a replay: those come from its dead letter.
+// viewOfClaim describes a task of an existing queue, which has a claim and no execution. The view has no payload and no
+// advice for a replay: those come from the task's dead letter.
 func viewOfClaim(c *claim.Claim, now time.Time) View {
 	v := View{Execution: execution.Execution{Type: c.TaskType, Run: c.Run, Status: statusOfClaim(c)}, Effect: c.Effect(), Discarded: c.Discarded()}
 	if c.Origin != nil {

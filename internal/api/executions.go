@@ -46,9 +46,9 @@ func (srv *Server) create(w http.ResponseWriter, r *http.Request) error {
 	return respond(w, r, status, v, stored.Version())
 }
 
-// submit submits the request. If req.ExecutionID is empty, it is derived from the idempotency key. shownKey is
-// the key that is stored in the execution. After an error, the result still names the execution if one may
-// exist.
+// submit passes a submission to the orchestrator. An empty req.ExecutionID is derived from the idempotency key.
+// shownKey is the key as the execution stores and displays it, for example without quotes. After an error, the result
+// still names the execution if one may exist.
 func (srv *Server) submit(ctx context.Context, req *request, key, shownKey string) (stored execution.Stored, status int, err error) {
 	if req.ExecutionID == "" {
 		if req.ExecutionID, err = srv.idForKey(ctx, key); err != nil {

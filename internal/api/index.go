@@ -21,9 +21,9 @@ const maxRecentCallers = 20
 // staleAfter is how long a read of the change feed may be overdue before API responses warn of stale data.
 const staleAfter = 10 * time.Second
 
-// index is the in-memory list of the newest executions. It has every execution that the change feed has reported
-// and that was created at or after the time floor. Reading the feed from that time misses none of them, because
-// an execution's last change is never earlier than its creation.
+// index is the in-memory list of the newest executions. It has every execution that the change feed has reported and
+// that was created at or after index.floor. Reading the feed from that time misses none of them, because an execution's
+// last change is never earlier than its creation.
 type index struct {
 	mu      sync.RWMutex
 	entries []*execution.Summary // oldest first

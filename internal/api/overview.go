@@ -174,8 +174,8 @@ func (srv *Server) olderRunning(ctx context.Context, floor time.Time) ([]executi
 	})
 }
 
-// oldestWaiting returns the running task that has been due the longest, or nil. A workflow
-// that sleeps or waits for a signal is not due.
+// oldestWaiting returns the running task that has been due the longest, or nil. A workflow that sleeps or waits for a
+// signal is not due. The second result is true if the search gave up after reading too many such workflows.
 func (srv *Server) oldestWaiting(ctx context.Context, candidates []execution.Summary, floor time.Time) (_ *Row, unknown bool, _ error) {
 	older, err := srv.olderRunning(ctx, floor)
 	if err != nil {

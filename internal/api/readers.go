@@ -118,8 +118,8 @@ func (r *readers) swept(err error) {
 	}
 }
 
-// awaitReader suspends the change feed until a request or a subscriber needs it. It reports whether the feed was
-// suspended.
+// awaitReader blocks the reading of the change feed until an API request or a subscriber of Server.Changed needs it. It
+// reports whether it had to wait. quiet means that the feed has had no change recently.
 func (srv *Server) awaitReader(ctx context.Context, quiet bool) (suspended bool) {
 	if srv.hasSubscriber() {
 		return false

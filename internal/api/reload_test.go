@@ -19,7 +19,8 @@ import (
 	"oneeffect/test/fixture/apitest"
 )
 
-// burstViews repeats every change feed entry 25 times, so that 210 executions make the API reload its index.
+// burstViews repeats every change feed entry 25 times. 210 executions then exceed historyLimit, the most changes that
+// the API reads to catch up, so it reloads its in-memory index.
 type burstViews struct {
 	api.Views
 	failQueries atomic.Bool

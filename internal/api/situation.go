@@ -43,7 +43,8 @@ type Offers struct {
 	Resolve, Repair, Discard, Cancel, Signal bool
 }
 
-// NeedsNewKey reports whether a replay under the same key would only fetch a stored rejection.
+// NeedsNewKey reports whether the downstream has stored its rejection under the idempotency key, so that a replay with
+// the same key would be rejected again.
 func (o Offers) NeedsNewKey() bool { return o.Verdict == deadletter.RejectionStored }
 
 // SituationOf derives the possible actions on an execution from its replay eligibility (View.Replay).

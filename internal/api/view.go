@@ -231,7 +231,7 @@ func lastError(c *claim.Claim) *claim.CallRecord {
 	return nil
 }
 
-// parentView combines the effects of a failed or cancelled parent's children.
+// parentView sets the effect of a fan-out's failed or cancelled parent, by combining the effects of its children.
 func (srv *Server) parentView(ctx context.Context, v View) (View, error) {
 	if v.Status != execution.Failed && v.Status != execution.Cancelled {
 		return v, nil

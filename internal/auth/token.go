@@ -161,7 +161,8 @@ func checkNotBefore(claims map[string]json.RawMessage) error {
 	return nil
 }
 
-// validSubject reports whether a JWT's subject is safe to use in digests and execution histories.
+// validSubject reports whether a JWT's subject is usable as the caller's name, which is hashed into execution IDs and
+// recorded in execution histories.
 func validSubject(subject string) bool {
 	return subject != "" && len(subject) <= maxSubject && !strings.ContainsFunc(subject, func(c rune) bool { return c < ' ' || c > '~' })
 }

@@ -99,8 +99,8 @@ func (c *Consumer) Close() {
 	q.serve()
 }
 
-// dropLocks releases a client's message locks. Service Bus does not do this when a receiver closes, so it
-// runs only when servicebus.locks-survive is switched off.
+// dropLocks releases a client's message locks. Service Bus does not do this when a receiver closes, so dropLocks runs
+// only if a test has made the emulator misbehave by switching off servicebus.locks-survive.
 func (q *Queue) dropLocks(client string, now time.Time) {
 	for _, e := range q.locks {
 		if e.client == client {

@@ -31,7 +31,7 @@ func (q *Queue) send(e *entry) {
 	q.outbox = append(q.outbox, e)
 }
 
-// divert forwards the messages that are already available when forwarding is enabled.
+// divert runs when forwarding is turned on. It forwards the available messages that the queue already holds.
 func (q *Queue) divert() {
 	for e := range q.shelf.from(0) {
 		if e.state == Available && e.hops < maxHops {

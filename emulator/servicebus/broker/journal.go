@@ -23,7 +23,7 @@ type Journal interface {
 	Kept(answer func())
 }
 
-// Change is the type of a Record.
+// Change is the kind of change that a Record describes.
 type Change int
 
 const (

@@ -38,9 +38,9 @@ func (s *shelf) insert(e *entry) bool {
 // giveBack makes a taken entry available again at its original position.
 func (s *shelf) giveBack(e *entry) { s.returned.add(e) }
 
-// first takes the available entry with the lowest sequence number, or returns nil. If behind is true,
-// entries that became available again come after all others. The caller must change the entry's state before the
-// next call.
+// first takes the available entry with the lowest sequence number, or returns nil. The caller must change the entry's
+// state before the next call. A mutation test sets the parameter "behind" to break the order: entries that became
+// available again then come after all others.
 func (s *shelf) first(behind bool) *entry {
 	back := s.returned.peek()
 	for s.cursor < len(s.entries) && s.entries[s.cursor].state != Available {

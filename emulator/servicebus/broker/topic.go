@@ -109,9 +109,9 @@ func (t *Topic) place(q *Queue, p passage, m *Message, now time.Time) *entry {
 	return e
 }
 
-// chosen returns the copies of m that the subscription receives: one for all matching rules without an
-// action, and one for each matching rule with an action. A rule whose evaluation fails does not match. Its
-// error is returned only if the subscription dead-letters on filter evaluation errors.
+// chosen returns the copies of m that the subscription receives. Each matching rule with an action produces its own
+// copy, and the other matching rules share a single copy. A rule whose evaluation fails does not match. Its error is
+// returned only if the subscription dead-letters on filter evaluation errors.
 func (s *subscription) chosen(m *Message) (copies []*Message, err error) {
 	plain := s.queue.hub.Off("servicebus.subscription-rules")
 	for _, r := range s.rules {

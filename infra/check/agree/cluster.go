@@ -30,8 +30,8 @@ func (w *world) scaling() error {
 	return nil
 }
 
-// scaledObjects checks that each KEDA ScaledObject targets the Deployment of its name, and uses the right
-// namespace and the scaler's identity.
+// scaledObjects checks that each KEDA ScaledObject targets the Deployment with the same name. Its triggers must use the
+// Service Bus namespace and the scaler's identity from the ConfigMap "settings".
 func (w *world) scaledObjects() {
 	objects := w.overlays[azure]
 	settings := named(objects, "ConfigMap", "settings")

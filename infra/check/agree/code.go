@@ -13,7 +13,7 @@ import (
 	"sync"
 )
 
-// Processes are the services that every target deploys.
+// Processes are the services that run on every deployment target: Container Apps, Kubernetes and Docker Compose.
 var Processes = []string{"worker", "orchestrator", "projector"}
 
 // Code holds the flag defaults and other facts that oneeffect's built binaries report about themselves.

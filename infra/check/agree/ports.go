@@ -75,7 +75,8 @@ func (w *world) emulators() error {
 	return nil
 }
 
-// reachable checks that a URL whose host name has no dot matches a Kubernetes Service in the Kustomize overlay.
+// reachable checks that a URL inside the cluster leads to a Kubernetes Service of the Kustomize overlay. A URL counts
+// as inside the cluster if its host name has no dot. The map holds the host:port of each Service.
 func (w *world) reachable(overlay, who, variable, value string, open map[string]bool) {
 	u, err := url.Parse(value)
 	if err != nil || u.Host == "" || strings.Contains(u.Hostname(), ".") {

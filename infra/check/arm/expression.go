@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// expression is a literal, or a call if function is set. Indexing is the function "[".
+// expression is a parsed ARM template expression: a call if it has a function name, and otherwise a literal. Indexing
+// is represented as a call of the function "[".
 type expression struct {
 	literal  any
 	function string

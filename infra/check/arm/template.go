@@ -130,7 +130,8 @@ func (s scope) declarations() Object {
 	return all
 }
 
-// instances returns one scope for each copy of a declaration that is deployed.
+// instances returns an evaluation scope for each resource that the declaration d deploys. A "copy" loop can deploy
+// several. A resource is left out if its condition is false, or if it is declared as existing.
 func (s scope) instances(d Object) []scope {
 	all := []scope{s}
 	if loop, ok := d["copy"].(Object); ok {

@@ -54,7 +54,8 @@ var columns = map[string]func(envelope) string{
 	},
 }
 
-// aggregated returns a non-empty string if e is a row of a histogram.
+// aggregated stands in for the columns valueCount and valueMax. It returns placeholder text if e is a row of a
+// histogram, and otherwise "", which means that e has no such value.
 func aggregated(e envelope) string {
 	if m := e.Data.BaseData.Metrics; len(m) > 0 && m[0].Max != nil && *m[0].Max > 0 {
 		return "a number"
