@@ -136,8 +136,8 @@ func (a *acquisition) outranked(c *Claim) bool {
 	return a.req.Run < c.Run && (a.req.Source.HasReconciler || a.tooOld() && c.Status == StatusInProgress)
 }
 
-// create returns the first version of a task's claim. If signals arrived before the task's message, the
-// parameter early is the placeholder claim that stores them (C29). Otherwise it is nil.
+// create returns the first version of a task's claim. If signals arrived before the task's message, the argument is the
+// placeholder claim that stores them (C29). Otherwise it is nil.
 func (a *acquisition) create(early *Claim) (Claim, State, bool) {
 	c := Claim{
 		ID: a.req.ID, Status: StatusInProgress, Run: a.req.Run, TaskType: a.req.TaskType,
@@ -260,8 +260,8 @@ func (a *acquisition) start(old Claim) (Claim, State, bool) {
 }
 
 // windowHalfSpent reports whether the key window has not started, or half of it has passed. The caller then restarts
-// the window by resetting FirstCallAt, provided that no call can have been applied. It does not do so on every
-// attempt, because a handler may put FirstCallAt in its request, and a retry should send the same request.
+// the window by resetting FirstCallAt, provided that no call can have been applied. The window is not restarted on
+// every attempt, because a handler may put FirstCallAt in its request, and a retry should send the same request.
 func (a *acquisition) windowHalfSpent(start time.Time) bool {
 	return start.IsZero() || a.req.Key.Length > 0 && a.now.Sub(start) >= a.req.Key.Usable()/2
 }
@@ -273,9 +273,9 @@ func (a *acquisition) fail(old Claim, f journal.Failure) (Claim, State, bool) {
 	return next, State{Kind: Failed, Claim: next}, true
 }
 
-// seize gives the claim a new owner and raises its fence, so that writes of earlier holders fail. It preserves
-// what is known about their calls. If the newest attempt has not recorded how it ended, seize records the argument
-// end.
+// seize gives the claim a new owner and raises its fence, so that writes of earlier holders fail. It preserves what is
+// known about their calls. If the newest attempt has not recorded how it ended, seize records the given ending, such as
+// EndExpired.
 func seize(old Claim, owner, end string, p Policy) Claim {
 	next := old
 	next.endAttempt(end)

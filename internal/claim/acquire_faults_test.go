@@ -26,7 +26,7 @@ var acquisitions = []struct {
 	{"takeover", "replace", "replace 200", 2, true},
 }
 
-// prepared returns a request for Acquire. If old is true, it first stores an expired claim for Acquire to take
+// prepared returns a request for Acquire. If the argument is true, it first stores an expired claim for Acquire to take
 // over. Otherwise Acquire has to create the claim.
 func (w *env) prepared(old bool) claim.Request {
 	w.t.Helper()

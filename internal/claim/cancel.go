@@ -39,8 +39,8 @@ func (c *Claim) Stopped() bool {
 	return c.CancelRequested || c.Status == StatusCancelled || c.Status == StatusCompleted
 }
 
-// cancelled finishes a claim that no worker holds. An earlier run's Failure stays,
-// as the record of its effect.
+// cancelled returns the CANCELLED version of a claim that no worker holds. An earlier run's Failure stays in the claim,
+// because it records that run's effect.
 func cancelled(old Claim, owner string, p Policy) Claim {
 	next := seize(old, owner, EndCancelled, p)
 	next.Status = StatusCancelled
@@ -50,10 +50,12 @@ func cancelled(old Claim, owner string, p Policy) Claim {
 // ErrLeased means that a claim could not be superseded, because a worker may still hold it.
 var ErrLeased = errors.New("a worker holds the claim")
 
-// Supersede cancels a task because its duplicate, the claim with the id by, has completed (worker/W8). The task is then
-// no longer listed as waiting or overdue, and its warning names the duplicate. Supersede returns the cancelled claim.
-// It returns nil, and changes nothing, if the task must run to its end. repair is set if the task's message has an
-// edited payload.
+// Supersede cancels a task because a resend of its message has completed under another claim id (worker/W8). The
+// parameter "by" is that id, which the cancelled claim's warning names. The task is then no longer listed as waiting or
+// overdue. repair is set if the task's message has an edited payload.
+//
+// Supersede returns the cancelled claim. It returns nil, and changes nothing, if the task must run to its end (see
+// mustFinish).
 func (m *Manager) Supersede(ctx context.Context, id, by string, repair bool) (*Claim, error) {
 	c, err := m.update(ctx, id, func(current *Claim, age time.Duration, owner string) (Claim, bool, error) {
 		switch {
@@ -80,9 +82,9 @@ func (m *Manager) Supersede(ctx context.Context, id, by string, repair bool) (*C
 	return &c, nil
 }
 
-// mustFinish reports whether a task continues although its duplicate has completed. It does if it has started its
-// compensations, or has accepted a signal, which may request a refund, for example. A signal does not justify starting
-// a failed task afresh, which would only repeat the duplicate's effects.
+// mustFinish reports whether a task must continue although its duplicate has completed. It must if it has started its
+// compensations, or has accepted a signal, such as a request for a refund. Signals do not count if the task has failed
+// and would start again from its first step, because that would only repeat the duplicate's effects.
 func (c *Claim) mustFinish(repair bool) bool {
 	afresh := c.Status == StatusFailed && (repair || c.Effect() == journal.EffectNone)
 	return c.Workflow != nil && c.Workflow.Undoing != "" || c.SignalCount() > 0 && !afresh

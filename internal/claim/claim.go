@@ -138,8 +138,8 @@ func (c *Claim) WaitingFor() *Waiting {
 	return &Waiting{Reason: WaitRetrying, Fence: c.Fence}
 }
 
-// check rejects a claim that this version cannot have written. Guessing its meaning
-// could cause a second call.
+// check rejects a claim that has an unknown status, or lacks the result or failure that its status requires. This
+// release never writes such a claim, and guessing its meaning could cause a second call.
 func (c *Claim) check() error {
 	switch {
 	case c.Status == StatusInProgress, c.Status == StatusCancelled, c.Status == StatusCompleted && c.Result != nil, c.Status == StatusFailed && c.Failure != nil:

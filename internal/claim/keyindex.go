@@ -10,8 +10,8 @@ type KeyEntry struct {
 	ClaimID string `json:"claim"` // the id of the claim that runs the task: TaskID, or an id derived with earlier settings
 }
 
-// IsFormerOf reports whether the entry is for the task whose id under the current worker settings is presentID, and
-// that task still runs under a claim id that was derived with earlier settings.
+// IsFormerOf reports whether the entry shows that a task still runs under a former claim id. presentID is the id that
+// the current worker settings derive for that task.
 func (e KeyEntry) IsFormerOf(presentID string) bool {
 	return e.TaskID == presentID && e.ClaimID != presentID
 }

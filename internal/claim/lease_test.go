@@ -231,7 +231,8 @@ func TestStartCall_RequiresConfirmedWrite(t *testing.T) {
 	})
 }
 
-// Only a holder that knows that it made no call may release a claim with callStarted.
+// After StartCall, Release is rejected, because the call may have been made. It succeeds once WithdrawCall has recorded
+// that no call was made.
 func TestRelease_RejectedAfterAuthorisedCall(t *testing.T) {
 	withEnv(t, func(t *testing.T, w *env) {
 		lease := w.acquire(w.manager("worker-1"), task(withoutKey))

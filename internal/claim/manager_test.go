@@ -292,8 +292,8 @@ func TestManager_DoesNotMissAClaimAtLaggingReplica(t *testing.T) {
 	})
 }
 
-// A lagging replica returns the claim as it was before any worker had acquired it. That must not count as a lost
-// claim.
+// A workflow's scheduled message arrives, but a lagging replica returns the claim as it was before any worker had
+// acquired it. That looks like a claim that was deleted and recreated, but the claim must not count as lost.
 func TestManager_DoesNotMissAnAcquisitionAtLaggingReplica(t *testing.T) {
 	for name, decide := range map[string]func(*env, *claim.Manager, claim.Request) claim.State{
 		"acquire": (*env).notAcquired,

@@ -21,9 +21,9 @@ import (
 //
 // Any process that finds MovingTo set finishes the move.
 
-// MoveSignals moves the signals of the placeholder with the id from to the claim with the id to. If a move to another
-// claim has already started, it finishes that move first. Signals that the target cannot store stay in the
-// placeholder. Repeating the call is harmless.
+// MoveSignals moves a placeholder's signals to another claim. The parameters "from" and "to" are their claim ids. If a
+// move to a different target has already started, it finishes that move first. Signals that the target cannot store
+// stay in the placeholder. Repeating the call is harmless.
 func (m *Manager) MoveSignals(ctx context.Context, from, to string) error {
 	if from == to {
 		return nil
@@ -46,7 +46,8 @@ func (m *Manager) MoveSignals(ctx context.Context, from, to string) error {
 	return nil
 }
 
-// finishMove copies the signals of a placeholder to the claim that it names, and then removes them from it.
+// finishMove copies a placeholder's signals to the claim that its MovingTo names. It then removes the copied signals
+// from the placeholder.
 func (m *Manager) finishMove(ctx context.Context, early *Stored) error {
 	target, err := m.update(ctx, early.Claim.MovingTo, func(current *Claim, _ time.Duration, _ string) (Claim, bool, error) {
 		next, write := CopySignals(current, &early.Claim, m.Policy)
@@ -65,8 +66,8 @@ func (m *Manager) finishMove(ctx context.Context, early *Stored) error {
 	return m.removeSignals(ctx, early, next, func(s journal.Signal) bool { return target.FindSignal(s.ID) != nil })
 }
 
-// WithdrawSignal removes a signal from a placeholder, because the task that it was meant for has finished. It reports
-// no error if the placeholder lacks the signal.
+// WithdrawSignal removes a signal from a placeholder, because the signal's task has finished. The parameter "from" is
+// the placeholder's claim id. WithdrawSignal also succeeds if the signal is not there.
 func (m *Manager) WithdrawSignal(ctx context.Context, from, signalID string) error {
 	err := m.changePlaceholder(ctx, from, func(early *Stored) (done bool, _ error) {
 		if early.Claim.MovingTo != "" {
@@ -80,7 +81,8 @@ func (m *Manager) WithdrawSignal(ctx context.Context, from, signalID string) err
 	return nil
 }
 
-// changePlaceholder reads a placeholder and calls change, until that is done or the placeholder no longer exists.
+// changePlaceholder reads a placeholder and passes it to the callback. It repeats that, also after a write conflict,
+// until the callback reports that it is done or the placeholder no longer exists.
 func (m *Manager) changePlaceholder(ctx context.Context, id string, change func(*Stored) (done bool, _ error)) error {
 	last := message.ErrConflict
 	for round := range maxRounds {
@@ -100,7 +102,8 @@ func (m *Manager) changePlaceholder(ctx context.Context, id string, change func(
 	return fmt.Errorf("gave up after %d attempts: %w", maxRounds, last)
 }
 
-// removeSignals replaces the placeholder early by next without the selected signals, or deletes it if none remain.
+// removeSignals removes the selected signals from a placeholder, and deletes the placeholder if no signal remains. The
+// parameter "early" is the placeholder as it was read, and "next" is a copy with any other changes to store.
 func (m *Manager) removeSignals(ctx context.Context, early *Stored, next Claim, selected func(journal.Signal) bool) error {
 	record := m.Store.Record(next.ID)
 	switch next.Signals = slices.DeleteFunc(slices.Clone(next.Signals), selected); {
@@ -115,8 +118,8 @@ func (m *Manager) removeSignals(ctx context.Context, early *Stored, next Claim, 
 	return err
 }
 
-// CopySignals adds the signals of the placeholder early to the claim that it names, current. If that is nil, the
-// result is another placeholder.
+// CopySignals returns the target of a move with a placeholder's signals added. The parameter "early" is the
+// placeholder, and "current" is the stored target. If the target is nil, the result is a new placeholder.
 func CopySignals(current, early *Claim, p Policy) (next Claim, write bool) {
 	e := Execution{ID: early.MovingTo, TaskType: early.TaskType, Origin: early.Origin, Run: 1}
 	for _, s := range early.Signals {
@@ -144,8 +147,9 @@ func CopySignals(current, early *Claim, p Policy) (next Claim, write bool) {
 	return next, write
 }
 
-// sortLastSignal places a signal that was just copied before the unconsumed signals that were accepted after it, such
-// as those sent by claim id. It leaves a held claim alone, because the holder may have consumed one of those already.
+// sortLastSignal moves the claim's last signal, which was just copied from a placeholder, ahead of newer unconsumed
+// signals, such as those sent directly to this claim's id. It does nothing while a worker holds the claim, because that
+// worker may already have consumed one of the newer signals.
 func (c *Claim) sortLastSignal() {
 	if c.held() {
 		return

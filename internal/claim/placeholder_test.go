@@ -107,7 +107,8 @@ func TestWithdrawSignal_LeavesTheOthers(t *testing.T) {
 	})
 }
 
-// A copied signal precedes those that were accepted after it, unless the workflow may have consumed them.
+// CopySignals inserts a placeholder's signal ahead of the target claim's newer signals, unless the workflow may already
+// have consumed those.
 func TestCopySignals_PrecedesLaterUnconsumedSignals(t *testing.T) {
 	at := func(id string, seconds time.Duration) journal.Signal {
 		return journal.Signal{ID: id, Name: "go", At: requested.Add(seconds * time.Second)}

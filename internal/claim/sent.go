@@ -56,8 +56,8 @@ func (c *Claim) sentByFinished(step journal.PlannedStep) wire.Sent {
 	return recorded
 }
 
-// keyRunOf returns the value that Claim.KeyRun had when a step finished. That value is part of the step's
-// idempotency key.
+// keyRunOf returns the value that Claim.KeyRun had when a step finished: the run in which a replay or repair had chosen
+// new idempotency keys, or 0. That value is part of the step's key.
 func (c *Claim) keyRunOf(step string) (keyRun int, known bool) {
 	for _, a := range slices.Backward(c.Attempts) {
 		if slices.ContainsFunc(a.Calls, func(r CallRecord) bool { return r.Step == step && r.Effect == handler.Applied.String() }) {

@@ -29,9 +29,9 @@ func NewStored(c Claim, etag ETag, written, now time.Time) Stored {
 	return Stored{Claim: c, ETag: etag, WrittenAt: written, Age: now.Sub(written)}
 }
 
-// HolderWrite records when a claim's holder last wrote. A signal or cancel request stores it, because its own
-// write resets _ts and would otherwise extend the lease. The holder's next write changes the claim's nonce, which
-// makes this record obsolete.
+// HolderWrite records when a claim's holder last wrote. A lease normally counts from the claim's _ts, which every write
+// resets. A signal or cancel request therefore stores this record, so that its write does not extend the lease. The
+// holder's next write changes the claim's nonce (a random id of the write), which makes this record obsolete.
 type HolderWrite struct {
 	Nonce string    `json:"w"`  // the nonce of the holder's last write
 	At    time.Time `json:"at"` // when the holder last wrote, by the clock of Cosmos DB

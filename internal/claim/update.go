@@ -79,8 +79,8 @@ const (
 	Fenced        // the write can never be stored: the claim has another holder, or is finished
 )
 
-// ReadBack decides from the stored claim whether a holder's write was applied. Only the write's nonce proves that
-// it was, because the holder's earlier writes have the same owner and fence.
+// ReadBack decides from the stored claim whether a holder's write was applied. Only the nonce, a random id that each
+// write stores in the claim, proves that it was: the holder's earlier writes have the same owner and fence.
 func ReadBack(current *Claim, owner string, fence int64, mine func(nonce string) bool) Proof {
 	switch {
 	case current != nil && mine(current.Nonce):

@@ -200,8 +200,8 @@ func (a *app) discard(ctx context.Context, id, reason string) error {
 	return a.Print(e.document, nil, [][]string{{a.keyOrID(e.Key, id), "discarded", plain(outcome)}})
 }
 
-// bulk applies an action to the dead letters that match the filters. It reports the completed
-// pages even if a later one fails.
+// bulk applies an action to the dead letters that match the filters, with one API request for each page of them. If a
+// request fails, it still prints the results of the earlier ones.
 func (l *letters) bulk(c *cobra.Command, done string, act func(context.Context, client.BulkRequest) (client.BulkResponse, error)) error {
 	ids, err := l.taskIDs()
 	if err := cmp.Or(err, onlyOn(c, existingQueues, "limit")); err != nil {

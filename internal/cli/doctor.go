@@ -330,7 +330,8 @@ func (d *deployment) addContainers(check string, o cosmos.Observed, holds, remed
 	}
 }
 
-// addFormat warns of a database that has not been upgraded.
+// addFormat adds a warning if the database format version is below the latest. err is the error from reading that
+// version.
 func (d *deployment) addFormat(version int, err error) {
 	switch {
 	case err != nil:

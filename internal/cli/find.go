@@ -98,8 +98,9 @@ func (t *target) findKey(ctx context.Context, key string, messageTypes []string)
 	return nil
 }
 
-// nothingStored returns the error for a key without a record. otherSources has the flags of further sources whose
-// dead letters may have the key.
+// nothingStored returns the error for a key that the search did not find. The error suggests a command that searches
+// the dead letters for the key. sourceFlags, such as --queue, are part of that command. Each element of otherSources
+// has the flags for another queue or subscription to try.
 func nothingStored(key, sourceFlags string, otherSources []string) error {
 	filter := "--key=" + shellWord(key)
 	if plain(key) != key { // the key has unprintable characters

@@ -71,7 +71,7 @@ func TestReplay_SendsAPayloadOnlyToAFailedRun(t *testing.T) {
 	}
 }
 
-// A rejected repair names a command, and that command prints the next step.
+// The error for a rejected repair refers the operator to taskctl find, which must then suggest taskctl resolve.
 func TestReplay_RejectedRepairNamesTheNextStep(t *testing.T) {
 	t.Parallel()
 	j := journal.Journal{Plan: journal.Plan{Idempotent: true, Steps: []journal.PlannedStep{{Name: "charge"}, {Name: "ship"}}}}

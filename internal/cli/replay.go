@@ -153,7 +153,8 @@ func (b *replayBatch) replayRows(ctx context.Context, r *replayReport, rows iter
 	return b.finish(r, err)
 }
 
-// noticeInterrupt tells the operator why an interrupt does not take effect at once.
+// noticeInterrupt watches for Ctrl-C until the returned function is called. On Ctrl-C, it tells the operator that the
+// replay in progress will be finished first.
 func (a *app) noticeInterrupt(ctx context.Context, id string, line *progress) (end func()) {
 	printed := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {

@@ -113,9 +113,12 @@ func (t *target) signalTask(ctx context.Context, to standalone.Address, request 
 	return t.app.printSignal("claim", r)
 }
 
-// sharedAddress returns the type and key to signal, or false if the operator has selected one claim. found is the
-// claim that the arguments match, or the zero Claim. With -type-from, tasks that started without the flag may have the
-// same type and key, and one of them may have the signal already (claim/C31).
+// sharedAddress decides whether a signal is sent to a message type and key, which it returns with true, or directly to
+// one claim that the operator has selected. The parameter "found" is the claim that the command line matches, or the
+// zero Claim.
+//
+// Even if a claim was found, workers with -type-from may need the signal to be sent by type and key. Tasks that started
+// without that flag may have the same type and key, and one of them may have the signal already (claim/C31).
 func sharedAddress(setup registry.Setup, to standalone.Address, found *claim.Claim) (standalone.Address, bool) {
 	switch {
 	case found.ID == "":

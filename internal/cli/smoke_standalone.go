@@ -109,7 +109,8 @@ func backlog(ctx context.Context, bus *servicebus.Client, w sourceWorkers) findi
 	return finding{Check: w.Entity(), State: stateHolds, Detail: fmt.Sprintf("a peek found no active message older than %v", registry.Grace)}
 }
 
-// smokeTask reads a message as the worker would.
+// smokeTask decodes the test message into a task, as a worker with the registered settings s would. It fails if those
+// settings do not allow a smoke test.
 func smokeTask(ctx context.Context, s registry.Setup, m message.Message) (worker.Task, error) {
 	switch {
 	case s.KeyFunc:

@@ -81,8 +81,7 @@ func (s *stream[T]) flush() {
 	s.started, s.rows, s.keys = true, nil, nil
 }
 
-// end completes the output. In JSON output, it closes the array of rows and then adds the fields of the struct
-// rest.
+// end completes the output. In JSON output, it closes the array of rows and then adds the fields of the given struct.
 func (s *stream[T]) end(rest any) error {
 	if s.app.Output == command.JSON {
 		fields, err := command.IndentedJSON(rest, "")

@@ -106,8 +106,8 @@ func fileError(err error) error {
 	return command.Usage(errors.New(strings.Join(lines, "\n")), "nothing was submitted; correct this and run the command again")
 }
 
-// keyed returns a row's submission. It derives an idempotency key if the row has neither a key nor an execution ID,
-// and prefixes a key from --key-column with the scope, if any.
+// keyed returns a row's submission. It derives an idempotency key if the row has neither a key nor an execution ID. A
+// key from --key-column is prefixed with o.scope, the value of --idempotency-key, if that is set.
 func (o fileOptions) keyed(row taskfile.Row) (s client.Submission, err error) {
 	switch s, err = row.Submission, row.Err; {
 	case err != nil:

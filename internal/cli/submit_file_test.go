@@ -155,8 +155,9 @@ func serveWithRole(t *testing.T, o *apitest.Env, role api.Role) process.Environm
 	return process.Environment{"ONEEFFECT_TASKCTL_ORCHESTRATOR_URL=" + server.URL}
 }
 
-// Earlier releases submitted a file such as {"value":[…]} as one task, not as one task per element. The test
-// creates such a task from a one-line batch item, which is still read that way.
+// Earlier releases submitted a file such as {"value":[…]} as one task. Submitting that file again must find that task,
+// instead of creating one task per element. The test creates the earlier task from the line {"payload":{"value":[…]}},
+// which is still read as one task.
 func TestSubmit_DoesNotSplitAListThatRanAsOneTask(t *testing.T) {
 	t.Parallel()
 	o, _ := startOrchestrator(t)

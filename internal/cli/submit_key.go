@@ -26,11 +26,12 @@ type row struct {
 	RunAt   time.Time      `json:"runAt,omitzero"`
 }
 
-// rowKeys returns the idempotency key of a file's line, which depends only on the line's values and on the
-// scope. s is the decoded line. text is the line as it was written, or nil if the line is only a payload.
+// rowKeys returns the idempotency key of a file's line, which depends only on the line's values and on scope, the value
+// of --idempotency-key. s is the decoded line. text is the line as it was written, or nil if the line is only a
+// payload.
 //
-// Earlier versions of taskctl derived the key from the line's text. The second result has the keys that they
-// would have derived: for this text, and for the ways in which common JSON encoders would format the same line.
+// Earlier versions of taskctl derived the key from the line's text. The second result has the keys that they would have
+// derived: for this text, and for the ways in which common JSON encoders would format the same line.
 func rowKeys(scope string, text []byte, s client.Submission) (key string, previous []string, err error) {
 	r := row{Type: s.Type, Payload: jsontext.Value(s.Payload), RunAt: s.RunAt.UTC()}
 	for _, t := range s.Tasks {
@@ -73,8 +74,8 @@ func rowKeys(scope string, text []byte, s client.Submission) (key string, previo
 	return key, previous, nil
 }
 
-// lineKey derives an idempotency key from a scope and a line's text. It leaves out the line number, so that
-// deleting or moving a line changes no key.
+// lineKey derives an idempotency key from a line's text and from scope, the value of --idempotency-key. It leaves out
+// the line number, so that deleting or moving a line changes no key.
 func lineKey(scope string, text []byte) string {
 	return fmt.Sprintf("line-%x", sha256.Sum256(fmt.Appendf(nil, "%q%s", scope, text)))
 }

@@ -116,7 +116,8 @@ func (s *Slot) Release() {
 // Released reports whether Release has freed the slot.
 func (s *Slot) Released() bool { return s.released }
 
-// Reoccupy takes back a released slot after the handler has returned.
+// Reoccupy makes the message occupy a slot again if Release has freed its slot. The receiver calls it after the handler
+// has returned.
 func (s *Slot) Reoccupy() {
 	if s.released {
 		s.released = false

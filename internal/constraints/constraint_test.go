@@ -68,7 +68,7 @@ func TestAll_ListsEachConstraintOnceInOrder(t *testing.T) {
 	}
 }
 
-// violators lists, for each constraint, changes to the defaults that violate only that one.
+// violators lists, for each constraint, changes to the default settings that violate that constraint and no other.
 var violators = map[string][]func(*Settings){
 	"H1": {
 		func(s *Settings) {

@@ -2,8 +2,8 @@ package constraints
 
 import "time"
 
-// dispatchConstraints cover the messages that the outbox relay, the reconciler and the producers of stock
-// reservations send again.
+// dispatchConstraints returns the rules for messages that are sent again: by the outbox relay, by the reconciler, or by
+// a producer of stock reservations.
 func dispatchConstraints() []Constraint {
 	return []Constraint{
 		{"H17", "The relay skips sends in progress and resends within the duplicate detection window.", func(c *check, t terms) {

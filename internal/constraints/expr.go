@@ -83,7 +83,8 @@ func duration(d time.Duration) expr { return literal(int64(d), unitDuration) }
 func number(n int) expr             { return literal(int64(n), unitCount) }
 func size(n int) expr               { return literal(int64(n), unitBytes) }
 
-// combine merges the metadata of two operands. The caller sets the value, formula and text.
+// combine starts the result of an operation on a and b, by merging their lists of the settings that they depend on. The
+// caller sets the value, formula and text.
 func combine(a, b expr) expr {
 	return expr{
 		unit: a.unit, operands: a.operands + b.operands,

@@ -93,7 +93,8 @@ func WideEncoding(data []byte) encoding.Encoding {
 	return nil
 }
 
-// decodeExactly converts data to UTF-8. It returns data and false if that would lose something.
+// decodeExactly converts data to UTF-8. If the conversion would lose information, it returns the input unchanged, and
+// false.
 func decodeExactly(e encoding.Encoding, data []byte) ([]byte, bool) {
 	text, err := e.NewDecoder().Bytes(data)
 	if err != nil {

@@ -35,7 +35,8 @@ func (s *ClaimStore) RequireFormat(ctx context.Context, required int, feature st
 var ErrNoClock = errors.New("cannot read the Cosmos DB clock")
 
 // CheckClock reads a claim that does not exist, and returns ErrNoClock if the response has no Date header. Any other
-// error means that the read failed. A worker calls CheckClock first, so it also loads the database format version.
+// error means that a request failed. A worker calls CheckClock at startup, so CheckClock also calls EnsureFormat, which
+// must run before the worker's first write.
 func (s *ClaimStore) CheckClock(ctx context.Context) error {
 	const missing = "startup.check"
 	o := operation{name: "read the Cosmos DB clock"}
@@ -174,8 +175,8 @@ const queryCreatedBy = "SELECT c.id, c.origin.messageId FROM c WHERE ARRAY_CONTA
 // searchedIDs is the maximum number of message ids in one query. It limits the query's size.
 const searchedIDs = 1000
 
-// CreatedBy returns, by message id, the ids of the claims that messages of an existing
-// queue created. Claims are not indexed, so it scans the container: give ctx a deadline.
+// CreatedBy finds the claims that the given messages of an existing queue have created. It returns a map from message
+// id to claim ids. Message ids are not indexed, so it scans the container: give ctx a deadline.
 func (s *ClaimStore) CreatedBy(ctx context.Context, messageIDs []string) (map[string][]string, error) {
 	found := map[string][]string{}
 	for ids := range slices.Chunk(slices.Compact(slices.Sorted(slices.Values(messageIDs))), searchedIDs) {

@@ -264,8 +264,8 @@ func (s *ExecutionStore) MarkStopped(ctx context.Context, entry execution.Entry)
 	})
 }
 
-// DeleteEntry deletes an outbox entry. An entry that is already gone means that another process has sent the
-// message too.
+// DeleteEntry deletes an outbox entry. It also succeeds if the entry is already gone, which means that another process
+// has sent the message too.
 func (s *ExecutionStore) DeleteEntry(ctx context.Context, entry execution.Entry) error {
 	o := &operation{name: "remove outbox entry " + entry.ID, write: true}
 	err := s.do(ctx, o, entry.ExecutionID, func(ctx context.Context, items *azcosmos.ContainerClient) error {

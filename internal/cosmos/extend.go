@@ -12,8 +12,9 @@ import (
 	"oneeffect/internal/execution"
 )
 
-// Extend patches an execution. If its notAfter changes, the same transactional batch also extends the TTL of its
-// companion documents, such as a separately stored payload.
+// Extend updates an execution whose workflow waits for a long time: it sets the notAfter, or the time until which the
+// reconciler skips the execution, or both. If notAfter changes, the same transactional batch also extends the TTL of
+// the execution's extra documents, such as a separately stored payload.
 func (s *ExecutionStore) Extend(ctx context.Context, id string, x execution.Extension, unchanged execution.ETag) error {
 	name := "extend execution " + id
 	var p, retention patchBuilder

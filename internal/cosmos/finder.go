@@ -27,8 +27,8 @@ func (f Finder) scopeList() *listItem[registry.Scope] {
 	return &listItem[registry.Scope]{d: f.d, id: "~scopes"}
 }
 
-// Scopes returns the scopes that workers of existing queues have recorded. A scope has what is needed to derive
-// a claim id or receipt key from a business key. It costs one point read.
+// Scopes returns the scopes that workers of existing queues have recorded, in one point read. A scope has what is
+// needed to derive a claim id or receipt key from a business key.
 func (f Finder) Scopes(ctx context.Context) ([]registry.Scope, error) {
 	list, err := f.scopeList().read(ctx)
 	return list.entries, err

@@ -53,7 +53,8 @@ func (s *ClaimStore) KeyEntries(ctx context.Context, consumer, key string) ([]cl
 	return document.Entries, err
 }
 
-// KeyEntries reads the entries of a key from any replica, which needs only the right to read.
+// KeyEntries returns the claims that IndexKey has recorded for a business key. Unlike ClaimStore.KeyEntries, it needs
+// only read permission, but may read from a lagging replica.
 func (f Finder) KeyEntries(ctx context.Context, consumer, key string) ([]claim.KeyEntry, error) {
 	index := &listItem[claim.KeyEntry]{d: f.d, id: keyIndexItem(consumer, key)}
 	list, err := index.read(ctx)

@@ -26,7 +26,7 @@ func (s *ReceiptStore) entriesOf(ctx context.Context, entity string, r receipt.R
 	return s.Outbox(ctx, entity, r)
 }
 
-// Container returns the SDK's client of the container, for its outbox.
+// Container returns the SDK's client of the projection's container. The projection's outbox uses that client directly.
 func (s *ReceiptStore) Container(ctx context.Context) (*azcosmos.ContainerClient, error) {
 	c, err := s.d.connect(ctx)
 	if err == nil && !c.discovered.Load() {

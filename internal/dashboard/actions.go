@@ -135,7 +135,8 @@ func (all *actions) start(r *http.Request, preview bool, run func(*http.Request,
 	return a, nil
 }
 
-// shutDown cancels the operator actions that are running, and waits for them. Cancelling loses no dead letter.
+// shutDown cancels the operator actions that are running, and waits for them. Cancelling loses no dead letter, because
+// a dead letter is removed only after its action has been applied.
 func (all *actions) shutDown() {
 	all.mu.Lock()
 	all.stop()

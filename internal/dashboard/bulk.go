@@ -60,8 +60,8 @@ func (p bulkPage) Inert() *deadletter.Filter {
 	return &p.Filter
 }
 
-// bulk previews a replay or discard, and performs it once confirmed. The confirmation form lists the previewed
-// dead letters. So no other dead letter is changed, and any replica can process the form.
+// bulk previews a replay or discard, and performs it once confirmed. The confirmation form lists the previewed dead
+// letters. So no other dead letter is changed, and any instance of the dashboard can process the form.
 func (s *Server) bulk(w http.ResponseWriter, r *http.Request, name string) {
 	if !readForm(w, r) {
 		return

@@ -19,8 +19,8 @@ type earlySignal struct {
 	Task      task // only the fields that render the signal form are set
 }
 
-// earlySignals returns a signal form for each source that has a workflow. After a rejected form, the argument
-// "submitted" is the name of that form's source, and its new form shows the error.
+// earlySignals returns a signal form for each source that has a workflow. If the user's last submission was rejected,
+// the parameter "submitted" names its source, and that source's form shows the error.
 func earlySignals(sources []Source, key, submitted string, rejected rejectedForm) (forms []earlySignal) {
 	for _, source := range sources {
 		setup, found := source.WorkflowSetup()

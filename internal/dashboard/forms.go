@@ -41,7 +41,8 @@ func readForm(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// rejectedForm is a form that was rejected. The zero value means none.
+// rejectedForm has the values and the error of a failed form submission, so that the page can show them. The zero value
+// means that no submission was rejected.
 type rejectedForm struct {
 	action  string
 	form    url.Values

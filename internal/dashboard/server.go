@@ -191,8 +191,8 @@ func setPageHeaders(h http.Header) {
 	h.Set("Content-Type", "text/html; charset=utf-8")
 }
 
-// asset serves a static file of this version, or returns false. The file can be cached forever,
-// because its path changes with its content.
+// asset serves the static file at /assets/VERSION/NAME. It returns false if NAME is invalid, or VERSION is not the hash
+// of this server's static files. The file can be cached forever, because its path changes with its content.
 func (s *Server) asset(w http.ResponseWriter, r *http.Request) bool {
 	version, name, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/assets/"), "/")
 	if version != s.version || !fs.ValidPath(name) || name == "." {

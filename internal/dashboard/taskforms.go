@@ -45,12 +45,14 @@ func (t task) Form(name string) taskForm {
 // Value returns what the user entered in a rejected form, so that it need not be retyped.
 func (f taskForm) Value(name string) string { return f.entered.Get(name) }
 
-// CanComplete reports whether a resolve may complete the task.
+// CanComplete reports whether the resolve form offers the checkbox "Every step was applied: complete the task". It is
+// not offered once a workflow has started its compensations.
 func (t task) CanComplete() bool {
 	return t.WorkflowResolve == nil || !t.WorkflowResolve.Compensating
 }
 
-// OffersNewKey reports whether a new key can change the result of a replay.
+// OffersNewKey reports whether the replay form offers a new idempotency key. That can help if the downstream has stored
+// its rejection under the old key.
 func (t task) OffersNewKey() bool {
 	sent, recorded := wire.SentFor(t.Sent, t.FailedStep)
 	return t.Offers.NewKey && t.FailedWith(message.DownstreamRejected) && (!recorded || sent.Key != "")

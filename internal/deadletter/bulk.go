@@ -86,8 +86,8 @@ type Bulk[T any] struct {
 	unreported []Result[T]
 }
 
-// Run handles one item at a time, so that replays keep their order and an interrupt takes effect between items.
-// After an error, at is the item at which Run stopped.
+// Run handles one item at a time, so that replays keep their order and an interrupt takes effect between items. With an
+// error, it also returns the item at which it stopped.
 func (b *Bulk[T]) Run(ctx context.Context, items iter.Seq2[T, error]) (at T, err error) {
 	for at, err = range items {
 		if err = cmp.Or(ctx.Err(), err); err == nil {

@@ -53,7 +53,7 @@ func WithSummary(summary string, failures []error) error {
 	return errors.Join(errors.New(summary), errors.Join(failures...))
 }
 
-// EndpointError classifies an error from Service Bus or Cosmos DB. It returns nil for nil.
+// EndpointError adds an exit code and advice to an error from Service Bus or Cosmos DB. It returns nil for nil.
 func EndpointError(endpoint string, err error) error {
 	switch {
 	case err == nil:
