@@ -73,8 +73,8 @@ type Selector[T any] struct {
 	Judge func(context.Context, []delivery.Dead) ([]T, error)
 }
 
-// Select returns up to limit matching dead letters with their verdicts. next is where to
-// continue, or 0 at the end of the queue. It locks and changes nothing (O4).
+// Select returns up to limit matching dead letters with their verdicts. next is the sequence number at which to
+// continue, or 0 at the end of the queue. Select only reads, and locks no message (O4).
 func (s Selector[T]) Select(ctx context.Context, q Queue, from int64, limit int) (selected []T, next int64, err error) {
 	peeked, examined, start := 0, 0, time.Now()
 	for page, err := range Pages(ctx, q, from) {

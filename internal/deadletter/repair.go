@@ -24,8 +24,9 @@ const (
 		"discard it and, only if it is a different event, send it as a new message with an unused key"
 )
 
-// Repairable returns nil if an operator may replay the message with another body (claim/C20), and otherwise the
-// reason why not. After a payload conflict, the message's own body may replace the payload of the claim.
+// Repairable returns nil if an operator may replay the message with another body (claim/C20), and otherwise the reason
+// why not. If the message's key was first used with a different payload, a repair can also keep the message's body,
+// which then replaces that payload.
 func (m Message) Repairable() error {
 	m = m.stopped()
 	switch c := m.Claim; {
@@ -125,8 +126,9 @@ func (m Message) Repairs(o ReplayOptions) bool {
 	return o.Body != nil || o.NewKey && m.Reason == message.IdempotencyKeyReused
 }
 
-// repair implements Replay when the payload changes: either o.Body or the message's own body replaces the
-// claim's payload. The worker checks the claim again, so sending the result more than once starts only one run.
+// repair returns the message to send for a replay that changes the payload. Either o.Body or the dead letter's own body
+// replaces the claim's payload. The worker checks the claim again, so sending that message more than once starts only
+// one run.
 func (m Message) repair(o ReplayOptions) (delivery.Dead, error) {
 	if o.Asserted {
 		return delivery.Dead{}, errors.New("another payload needs proof that nothing was applied, and an assertion is none: omit --assert-not-applied")

@@ -67,7 +67,7 @@ func WhyResolvedSteps(c *claim.Claim) string {
 	return strings.Join(advice, "; ")
 }
 
-// withResolvedSteps appends to why any advice about the steps of a failed workflow that an operator has resolved.
+// withResolvedSteps appends the warning from WhyResolvedSteps, if there is one, to the given advice.
 func withResolvedSteps(why string, c *claim.Claim) string {
 	if more := WhyResolvedSteps(c); more != "" {
 		return why + "; " + more

@@ -46,8 +46,8 @@ func inDoubt(c *claim.Claim) bool { return c != nil && c.Effect() == journal.Eff
 // orchestrator) names API fields. Advice for a Message (from an existing queue) names taskctl flags.
 type wording struct{ safe, rejectionStored, storedError, outcomeUnknown, assertion string }
 
-// judgeClaim returns the verdict that a claim alone implies, with its advice. A claim
-// that has not failed is Safe: the caller must check for a call in progress.
+// judgeClaim returns the verdict that a claim alone implies, with advice for the operator. A claim that has not failed
+// gets the verdict Safe even if a call is in progress, so the caller must check for such a call.
 func judgeClaim(c *claim.Claim, now time.Time, w wording) (Verdict, string) {
 	if c.Status == claim.StatusFailed && c.Effect() == journal.EffectCompensated {
 		return Inert, whyCompensated

@@ -94,7 +94,8 @@ func (d Delivery) BrokerNow() time.Time {
 	return d.LockedAt.Add(time.Since(d.Received))
 }
 
-// BrokerClock returns BrokerNow as a function. The method value would copy all of d to the heap.
+// BrokerClock returns a function that computes BrokerNow. Use it instead of the method value d.BrokerNow, which would
+// copy all of d to the heap.
 func (d Delivery) BrokerClock() func() time.Time {
 	lockedAt, received := d.LockedAt, d.Received
 	return func() time.Time { return lockedAt.Add(time.Since(received)) }

@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// FailedRun is stored on a dead letter whose claim has failed. It lets a worker reopen that run if another tool
-// resubmits the message. It names the consumer, because a resubmit to a topic reaches every subscription.
+// FailedRun identifies the run in which a task failed, and is stored on the task's dead letter. If another tool
+// resubmits the message, FailedRun lets a worker reopen that run. It names the consumer, because a resubmit to a topic
+// also reaches the other subscriptions.
 type FailedRun struct {
 	Claim    string
 	Run      int
@@ -28,8 +29,8 @@ func (m Metadata) FailedRun() FailedRun {
 	return FailedRun{Claim: claim, Run: run, Consumer: consumer}
 }
 
-// Resubmitted reports whether another tool has sent a dead letter again. Such a message still has PropertyClaim,
-// which oneeffect's own replay removes.
+// Resubmitted reports whether the message is a dead letter that another tool has sent again. oneeffect sets
+// PropertyClaim on a dead letter and removes it in a replay, whereas another tool leaves it in place.
 func (m Metadata) Resubmitted() bool { return m.Text(PropertyClaim) != "" }
 
 // RepairProperties are the application properties that mark a replay with a new payload. The next replay of the

@@ -20,8 +20,9 @@ func (m Metadata) Receipts() (refs []ReceiptRef) {
 	return refs
 }
 
-// Replaces reports whether the message's event is an edited version of a rejected event, and returns that
-// original. An event that was edited back to its original content still counts as edited.
+// Replaces reports whether the message's event is an edited version of one that a projection rejected. The argument
+// identifies the event as it is now, and original identifies it as it was first rejected. An event that was edited back
+// to its original content still counts as edited.
 func (m Metadata) Replaces(event ReceiptRef) (original ReceiptRef, edited bool) {
 	refs := m.Receipts()
 	// A message that is resubmitted to a topic also reaches other projections, so ignore another container's

@@ -100,9 +100,9 @@ func InPlace(delay time.Duration) Settlement {
 // the longest that a receiver keeps a message locked: twice a five-minute lock.
 var holdBackoff = backoff.Policy{Min: 10 * time.Second, Max: 10 * time.Minute, Early: 0.1}
 
-// Hold returns the settlement that retries a subscription's message after its count-th failed delivery. A message
-// cannot be scheduled on a subscription, so it stays locked during the backoff, and its redelivery counts towards
-// MaxDeliveryCount.
+// Hold returns the settlement that retries a subscription's message. count is the number of its failed deliveries. A
+// message cannot be scheduled on a subscription, so it stays locked during the backoff, and its redelivery counts
+// towards MaxDeliveryCount.
 func Hold(count int) Settlement { return RetryAfter(holdBackoff.Delay(count - 1)) }
 
 // Reject moves the message to the dead-letter queue.

@@ -56,8 +56,8 @@ func (d *devSystem) serveEmulators(ctx context.Context, demo http.Handler) (err 
 	return nil
 }
 
-// controlAddress returns the default of -control. It chooses a free port if another "oneeffect dev" on this
-// machine may need the usual one, so that dev always starts without the flag.
+// controlAddress returns the default of -control. It chooses a free port if the usual one is in use, or if another
+// "oneeffect dev" on this machine may need it. The user therefore never has to set -control to start dev.
 func (d *devSystem) controlAddress(ctx context.Context) string {
 	const freePort = "127.0.0.1:0"
 	for _, address := range d.addresses {

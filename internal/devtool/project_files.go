@@ -79,7 +79,8 @@ func parameterString(text string) (string, error) {
 	return strings.NewReplacer(`\\`, `\u005c`, "$", `\u0024`).Replace(string(encoded)), err
 }
 
-// setting returns a reference to a variable of the azd environment.
+// setting returns ${name=fallback}, which azd replaces with a variable of its environment. Without a fallback, it
+// returns ${name}.
 func setting(name, fallback string) string {
 	return "${" + strings.TrimSuffix(name+"="+fallback, "=") + "}"
 }

@@ -53,7 +53,8 @@ func (t Tool) checkRemoteRelease(ctx context.Context, source string) error {
 	return checkRelease(source, module.Dir)
 }
 
-// isNewer compares two values of process.SourceVersion. v0.4.0-dev precedes v0.4.0.
+// isNewer reports whether version a is later than version b. Both are values of process.SourceVersion, in which
+// v0.4.0-dev precedes v0.4.0.
 func isNewer(a, b string) bool {
 	order := func(version string) []int {
 		n := make([]int, 4)

@@ -316,8 +316,9 @@ func (s *story) nextFence(i int) int64 {
 	return s.t.Claim.Fence + 1
 }
 
-// failed draws an attempt that ended in a failure. Either its own worker recorded the failure, or another process
-// did. The latter raises the fencing token, and so leaves a gap between the attempts' tokens.
+// failed draws an attempt that ended in a failure. Either its own worker recorded the failure, or another process found
+// the claim abandoned and did so. That process raises the fencing token, so failed recognises the second case by a gap
+// between this attempt's token and the next.
 func (s *story) failed(w who, i int, recorded bool) {
 	m := s.t.Entries[i]
 	reason := strings.TrimPrefix(m.End, claim.EndFailed)
@@ -350,8 +351,8 @@ func (s *story) silent(w who, m Moment) {
 	s.add(w, w, Arrow{Label: "stopped before recording a result", Mark: Crash, Inferred: true})
 }
 
-// finder returns the process that ended attempt m because its worker was gone. The claim names only its latest
-// writer, so after a later write that process is unknown. finder then returns the diagram's participant for the claims.
+// finder returns the process that ended attempt m because its worker was gone. The claim names only its latest writer,
+// so after a later write that process is unknown. finder then returns the lifeline of the claims container.
 func (s *story) finder(m Moment) who {
 	switch c := s.t.Claim; {
 	case c == nil || c.Fence != m.Fence+1:

@@ -107,8 +107,8 @@ type Failure struct {
 	Fence       int64  `json:"fence"`
 }
 
-// Task returns the message that requests one run from a worker. etag is the execution's
-// current ETag, which the worker returns in its event.
+// Task returns the message that asks a worker to carry out the given run. etag is the execution's current ETag, which
+// the worker returns in its event.
 func (e Execution) Task(run int, etag ETag) message.Task {
 	payload, repairedIn := e.payloadOf(run)
 	return message.Task{

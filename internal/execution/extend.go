@@ -19,8 +19,8 @@ const (
 	minIdle = time.Hour
 )
 
-// Extend returns those of wanted.NotAfter and wanted.IdleUntil that are late enough to be worth a Cosmos DB write.
-// write is false if neither is.
+// Extend returns the part of the requested Extension that is worth a Cosmos DB write: NotAfter if it grows by at least
+// minExtension, and IdleUntil if it is at least minIdle away. write is false if neither qualifies.
 func Extend(current Execution, wanted Extension, now time.Time) (x Extension, write bool) {
 	if wanted.NotAfter.Sub(current.NotAfter) >= minExtension {
 		x.NotAfter = wanted.NotAfter

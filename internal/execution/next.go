@@ -133,8 +133,9 @@ func record(current Execution, n Note) (Change, Decision) {
 	return Change{From: current.Status, FromRun: current.Run, Status: current.Status, EndedAt: current.EndedAt, Note: n}, Record
 }
 
-// Expected returns the state in which a run starts. If an event's ETag still matches, the execution is in this
-// state, so the caller need not read it.
+// Expected returns the state of an execution at the start of a run. A worker's event carries the ETag of that state.
+// The caller can therefore decide from this state without reading the execution, and make its write conditional on that
+// ETag.
 func Expected(run int) Execution { return Execution{Status: Running, Run: run} }
 
 // SameRequest reports whether other was submitted with the same type and payload as e, or

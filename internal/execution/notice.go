@@ -6,9 +6,10 @@ import (
 	"time"
 )
 
-// Notice is the content of an outbox entry that announces an execution's final state. The entry is written in
-// the same transaction as that state. It is deleted once the state is published and, after a cancel, every claim
-// records the cancel. The Notice has a copy of the state, because a replay may change the execution meanwhile.
+// Notice is the content of an outbox entry that announces an execution's final state. The entry is written in the same
+// transaction as that state, and deleted once the state is published. After a cancel, the entry also stays until the
+// cancel is recorded in the task's claim, or in every child's claim. The Notice has a copy of the state, because a
+// replay may change the execution meanwhile.
 type Notice struct {
 	Status  Status    `json:"status"`
 	EndedAt time.Time `json:"endedAt"`

@@ -46,8 +46,7 @@ func (e Execution) CancelledBy() Operator {
 
 var errIsParent = errors.New("it is a parent execution: act on its failed child executions instead")
 
-// Uncertain reports whether another run needs an assertion that the last one had no
-// effect.
+// Uncertain reports whether a replay needs an operator's assertion that the failed run had no effect.
 func (e Execution) Uncertain() bool {
 	return e.Status == Failed && e.Failure != nil && UncertainReason(e.Failure.Reason)
 }

@@ -6,8 +6,8 @@ import (
 	"oneeffect/internal/backoff"
 )
 
-// Redispatch counts how often a run's task was sent again. It is a separate document,
-// because a write to the execution would invalidate the ETag of the task in flight.
+// Redispatch counts how often a run's task was sent again. It is a separate document, because a write to the execution
+// would invalidate the execution's ETag that the task message carries.
 type Redispatch struct {
 	ID          string `json:"id"` // the document's id; see RedispatchID
 	ExecutionID string `json:"executionId"`
@@ -20,7 +20,7 @@ type Redispatch struct {
 // cannot collide, because no execution ID contains "~".
 const RedispatchID = "~redispatch"
 
-// maxRedispatchWait ensures that a task is sent again within a day after a long outage.
+// maxRedispatchWait caps the doubling wait between resends, so that a task is resent within a day after a long outage.
 const maxRedispatchWait = 24 * time.Hour
 
 // NextRedispatch decides whether the reconciler resends a run's task now, and returns the new count of resends

@@ -23,7 +23,8 @@ type Repair struct {
 	After  jsontext.Value `json:"-"`
 }
 
-// RequestOf returns the fingerprint and the message.Digits of the payload that the given run uses.
+// RequestOf returns the fingerprint of the payload that the given run uses. digits tells apart payloads that have the
+// same fingerprint but differ in long decimals; see message.Digits.
 func (e Execution) RequestOf(run int) (request, digits string) {
 	for _, r := range slices.Backward(e.Repairs) {
 		if r.Run <= run {

@@ -203,7 +203,7 @@ func (h Handler) WithDefaults() *Handler {
 	return &h
 }
 
-// WithDefaults fills the unset fields. retries is false for a handler whose first failure is final.
+// WithDefaults fills the unset fields. The argument is false for a handler that never retries a failed call.
 func (r RetryPolicy) WithDefaults(retries bool) RetryPolicy {
 	r.Implied = r.Implied || !retries && r.Attempts == 0
 	r.Attempts, r.BackoffMin, r.BackoffMax = message.RetryDefaults(retries, r.Attempts, r.BackoffMin, r.BackoffMax)

@@ -51,10 +51,10 @@ func callOf(ctx context.Context) *Call {
 	return call
 }
 
-// Correct checks a handler's outcome against the HTTP requests that the handler sent. If the outcome is "not applied"
-// but a request may have had an effect, the outcome becomes unknown (H2). Whether the task is retried stays the
-// same, except that a Conflict is then retried. Correct also adds the last HTTP status, for the circuit breaker and
-// the backoff.
+// Correct checks a handler's outcome against the HTTP requests that the transport saw it send. If the outcome is "not
+// applied" but a request may have had an effect, the outcome becomes unknown (H2). That changes whether the task is
+// retried only if the cause is handler.Conflict, which is then retried. Correct also adds the last HTTP status, for the
+// circuit breaker and the backoff.
 func (c *Call) Correct(o handler.Outcome) handler.Outcome {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,7 +104,8 @@ func (c *Call) End(o handler.Outcome) {
 	}
 }
 
-// retainSpan keeps s open until the call makes its next request, or until the call ends.
+// retainSpan keeps the span of the call's newest request open, so that End can add the call's outcome to it. It ends
+// the previous request's span. If the call has already ended, it ends s instead.
 func (c *Call) retainSpan(s *span) {
 	c.mu.Lock()
 	if !c.ended {
@@ -155,8 +156,8 @@ func (r *record) finish(got result, health bool) {
 	r.entry.applied = got.mayBeApplied()
 }
 
-// bodyFailed records that the handler could not read the response's body, and so may repeat a request that the
-// downstream may have applied.
+// bodyFailed is called if the handler could not read the response's body, and so might repeat the request. If the
+// downstream may have applied the request, bodyFailed records its outcome as unknown.
 func (r *record) bodyFailed() {
 	r.call.mu.Lock()
 	defer r.call.mu.Unlock()

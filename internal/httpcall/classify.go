@@ -91,9 +91,10 @@ func (rules Rules) Stored(r *Response) bool {
 	return rules.replayed(r) || rules.Repeatability && strings.EqualFold(r.Header.Get("Repeatability-Result"), "accepted")
 }
 
-// Classify returns the outcome of an http.Client.Do that failed or got a status other than 2xx. It also
-// returns the response body, and closes it. An error is an unknown outcome unless a [Transport] marked the request
-// as unsent: even a dial error can follow a redirect, or net/http's resend of an applied request.
+// Classify returns the outcome of an http.Client.Do that failed or got a status other than 2xx. It also returns the
+// response body, and closes it. An error is an unknown outcome unless a [Transport] marked the request as unsent. Even
+// a dial error is no proof: net/http may have been following a redirect, or resending a request that was already
+// applied.
 func Classify(raw *http.Response, err error) (_ handler.Outcome, body []byte) {
 	if err != nil {
 		o := NoResponse(context.Background(), "the request", WithoutURL(err))

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// maxUnknown limits how many requests with an unknown outcome a call remembers. Once it is reached, every
-// further request is treated as a possible repeat.
+// maxUnknown limits how many requests with an unknown outcome a call remembers in order to recognise their repeats.
+// Once the limit is reached, every further request is treated as a possible repeat.
 const maxUnknown = 1000
 
 // evidence collects what the HTTP requests of one call show about its effect. A handler may report "not applied" after

@@ -55,8 +55,8 @@ func (e unsentError) Timeout() bool {
 	return ok && network.Timeout()
 }
 
-// unsent reports whether a [Transport] failed with err before the request left this
-// process. No other error proves that: even a dial error can follow a redirect or a resend.
+// unsent reports whether a [Transport] failed with err before the request left this process. No other error proves
+// that. Even a dial error can occur after the request was sent, while net/http follows a redirect or resends it.
 func unsent(err error) bool {
 	_, marked := errors.AsType[unsentError](err)
 	return marked

@@ -127,7 +127,8 @@ func ReplaceSecrets(text string, all []Replacement, shortest int) string {
 	return text
 }
 
-// longestRun returns the longest run of ASCII letters and digits, which no encoding changes.
+// longestRun returns the longest sequence of ASCII letters and digits in a secret. URL and JSON escaping leave those
+// unchanged, so a text without that sequence cannot contain the secret in either encoding.
 func longestRun(value string) (longest string) {
 	for run := range strings.FieldsFuncSeq(value, func(r rune) bool { return r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) }) {
 		if len(run) > len(longest) {

@@ -101,8 +101,8 @@ func (j *Journal) firstUnfinished(steps []PlannedStep) (PlannedStep, bool) {
 // PendingStep returns the first step in j.Plan that has no result, and false if there is none.
 func (j *Journal) PendingStep() (PlannedStep, bool) { return j.firstUnfinished(j.Plan.Steps) }
 
-// AtMostOnce reports whether the pending step is known to be non-idempotent, so that
-// CallStarted is saved before its call.
+// AtMostOnce reports whether the pending step is known to be non-idempotent. The worker saves Pending.CallStarted
+// before it calls such a step.
 func (j *Journal) AtMostOnce() bool {
 	if j.Plan.Idempotent || j.Plan.NonIdempotent == "" {
 		return !j.Plan.Idempotent
@@ -134,9 +134,9 @@ func (j *Journal) Adopt(p Plan) {
 	}
 }
 
-// ChangedStep reports whether a handler with the steps p differs too much to continue the task (claim/C11). It
-// returns a step that was or may have been applied, and that the handler would not recognise. The name is empty for
-// a handler without named steps, and for a workflow that has started but has had no effect.
+// ChangedStep reports whether the current handler, whose steps are p, has changed too much to continue the task
+// (claim/C11). It names a step that was or may have been applied, and that the handler no longer has in the same form.
+// The name is empty for a handler without named steps, and for a workflow that has started but has had no effect.
 func (j *Journal) ChangedStep(p Plan) (name string, changed bool) {
 	switch {
 	case j.Workflow != nil:

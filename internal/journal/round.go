@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// maxPastResolves limits Rounds.Resolves, which has two hashes for each resolve.
+// maxPastResolves limits the length of Rounds.Resolves: two hashes for each of the last 16 steps that operators
+// resolved.
 const maxPastResolves = 2 * 16
 
 // Rounds summarises the rounds that a workflow has ended with Continue. Its size is limited, whatever the number

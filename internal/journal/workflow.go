@@ -74,7 +74,7 @@ type StoredMessage struct {
 	Until time.Time `json:"until"` // when the copy expires
 }
 
-// Entry records a step, wait or patch that a workflow has finished.
+// Entry records a step, a wait or a call of Workflow.Patched (a patch) that a workflow has finished.
 type Entry struct {
 	Name   string `json:"name"`          // the name of the step, wait or patch, as StoredName returns it
 	Kind   Kind   `json:"kind,omitzero"` // empty for a step that has or may have an effect
@@ -238,9 +238,9 @@ func (j *Journal) Unsettled() bool {
 	return j.earlierDoubt() || j.Pending.CallStarted || j.Pending.Accepted != nil
 }
 
-// Binding returns the pending step or wait. binding reports whether the workflow function must request exactly
-// that one next (claim/C16). The function is free to choose another if nothing has happened yet, or if an
-// operator has replayed the task and the pending step was not applied.
+// Binding returns the pending step or wait, and reports whether the workflow function must request that same one next
+// (claim/C16). A step that may have been applied is always binding. Any other step is binding if the journal has
+// entries and the task is not being replayed by an operator. A wait is binding except in such a replay.
 func (j *Journal) Binding() (name string, kind Kind, binding bool) {
 	w := j.Workflow
 	if w.Wait != nil {
@@ -277,8 +277,9 @@ func (j *Journal) CompensationUnverified(index int) bool {
 		slices.ContainsFunc(j.Workflow.Entries, func(e Entry) bool { return e.Undoes == index+1 && !j.Resolved(e.Name) })
 }
 
-// Undone reports whether the step with the given entry index was compensated. A compensation does not count if it
-// ran with an operator-supplied step result that has none of the expected fields, such as {}.
+// Undone reports whether the step with the given entry index was compensated. It is false if an operator resolved the
+// step with a value that has none of the expected fields, such as {}, and a worker ran the compensation with that
+// value. Such a compensation may have succeeded without undoing anything.
 func (j *Journal) Undone(index int) bool {
 	step := j.Workflow.Entries[index]
 	return j.Compensated(index) && (!j.CompensationUnverified(index) || !step.Expects.Unset([]byte(step.Value)))

@@ -16,7 +16,8 @@ func (c cost) plus(d cost) cost {
 	return cost{min(c.memory+d.memory, tooMuch), min(c.steps+d.steps, tooMuch)}
 }
 
-// estimator returns the cost of a native function. An operator's operands are args.
+// estimator estimates the cost of calling a jq builtin that gojq implements in Go (a native function). v is the input,
+// and args are the arguments or, for an operator, its operands.
 type estimator func(p *program, v Value, args []Value) cost
 
 // estimators maps the names of gojq's native functions to their estimates. Other public builtins use copyCost.
@@ -301,8 +302,9 @@ func searchCost(v, part Value) cost {
 	return cost{times(length(v)+length(part), 2*slotBytes), times(length(v), expand(part).steps)}
 }
 
-// sliceCost estimates the cost of a function whose result may be a slice of v. Such a result keeps all of v in memory,
-// so sliceCost also records v for the meter's next measurement, unless v is a short string.
+// sliceCost estimates the cost of a function whose result may be a slice of v. Such a result keeps all of v in memory.
+// So sliceCost also records v, unless it is a short string, and the next measurement of the memory in use counts all of
+// v for the slice.
 func (p *program) sliceCost(v Value) cost {
 	if b := blockOf(v); b.size > 4*instructionBytes || b.size > 0 && TypeOf(v) == "array" {
 		p.meter.sliced = append(p.meter.sliced, b)
@@ -347,9 +349,9 @@ func (p *program) getPathCost(v Value, args []Value) cost {
 	return c
 }
 
-// updateCost estimates the cost of an update at a path in v, which copies each array and object along the path. It
-// counts no copy for the first skip of them. Nor does it for those that the same assignment has already copied, which
-// gojq tracks in allocator and changes in place.
+// updateCost estimates the cost of an update at a path in v, which copies each array and object along the path. The
+// argument "skip" is the number of leading levels whose copies are left out of the estimate. A value that the same
+// assignment has already copied is also left out: gojq tracks those in allocator, and changes them in place.
 func updateCost(v Value, path []Value, skip int, allocator Value) (c cost) {
 	if len(path) > maxDepth {
 		return cost{memory: tooMuch}

@@ -18,7 +18,7 @@ import (
 // through gojq's public API, with inserted function calls that report its operands to the meter. Any other expression
 // fails to compile, so the worker does not start, and no task fails.
 
-// fallbackCause is why the first expression that was compiled for the fallback could not use the meter.
+// fallbackCause holds the first error that made an expression use the fallback.
 var fallbackCause atomic.Pointer[error]
 
 // Fallback returns nil if expressions run with the meter. Otherwise it returns the cause and the fix, which a
@@ -177,9 +177,10 @@ func operandCost(p *program, v Value, args []Value) cost {
 	return c
 }
 
-// chargeOperands rewrites a simple query so that each value passes through chargeFunc before a builtin, an
-// operator or a format receives it. So the meter stops a chain of operations that each double their input.
-// Paths and constructors are free: they share their values, and the operation that expands those pays for them.
+// chargeOperands rewrites a simple query (see isSimple) so that each value passes through chargeFunc before a builtin,
+// an operator or a format such as @base64 receives it. Every operand thus counts towards the limits, which stops a
+// chain of operations that each double their input. Paths and constructors, such as .a and [., .], are not charged,
+// because they only refer to existing values. Those values count when another operation receives them.
 func chargeOperands(query *gojq.Query) {
 	pipe := func(left, right *gojq.Query) *gojq.Query {
 		return &gojq.Query{Left: left, Op: gojq.OpPipe, Right: right}

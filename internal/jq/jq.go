@@ -52,8 +52,9 @@ func CompileStrict(source string) (*Expr, error) {
 }
 
 // CompileKey compiles an expression that identifies a message. As in CompileStrict, a missing path is an error, but
-// only if gojq prints the path as bare names and indexes. Other missing paths, such as .a1.b and .a[-1], yield
-// null. Never change these results: the keys of stored claims already contain that "null".
+// only if gojq prints that path without spaces, quotes, parentheses or minus signs. Other missing paths, such as .a1.b
+// (printed with a space) and .a[-1], yield null. Never change these results: the keys of stored claims already contain
+// that "null".
 func CompileKey(source string) (*Expr, error) {
 	return compile(source, func(path *gojq.Query) bool { return !strings.ContainsAny(path.String(), ` "(-`) })
 }

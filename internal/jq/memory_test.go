@@ -105,8 +105,8 @@ func TestEval_KeepsTheLiveHeapWithinTheLimit(t *testing.T) {
 	}
 }
 
-// Each assignment copies 1 MiB 150 times, and overwrites each copy. Since gojq 0.12.21, its allocator
-// would keep them all alive.
+// Each assignment copies 1 MiB 150 times, and overwrites each copy. Without releaseCopies, gojq 0.12.21 and later would
+// keep all the copies alive until the assignment ends.
 func TestEval_FreesTheOverwrittenCopiesOfAnAssignment(t *testing.T) {
 	if testing.Short() {
 		t.Skip("measures the heap many times")

@@ -165,8 +165,8 @@ func (m *meter) measure() {
 	m.stepsLeft -= h.steps
 }
 
-// concatenate returns left + right, or nil beyond a limit. It appends in place if left
-// is its previous result, so that folding a list into a text is not quadratic.
+// concatenate returns left + right, or nil if that would exceed a limit of the evaluation. If left is the result of the
+// previous call, it appends in place, so that building a string piece by piece does not take quadratic time.
 func (m *meter) concatenate(left, right string) Value {
 	size := len(left) + len(right)
 	if size > m.text.Cap() || m.text.String() != left {

@@ -9,7 +9,8 @@ import (
 
 const maxPattern = 32 << 10 // the maximum length of a regular expression, in bytes
 
-// patterns mirrors a program's cache of regular expressions, which gojq never empties.
+// patterns tracks the regular expressions that a jq program has compiled, and their memory. gojq holds the same ones in
+// a cache that it never empties.
 type patterns struct {
 	compiled map[string]*pattern
 	bytes    int

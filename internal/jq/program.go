@@ -7,8 +7,8 @@ import (
 	"github.com/itchyny/gojq"
 )
 
-// program is compiled code that asks a meter before each operation whose cost depends
-// on its operands. It runs one evaluation at a time.
+// program is a compiled jq expression that checks the evaluation's limits (see meter) before each operation whose cost
+// depends on its operands. It runs one evaluation at a time.
 //
 // gojq has no hook for this, so this file reads and changes its unexported fields. docs/internals/adr/memory.md
 // explains why the public API is not enough.
@@ -110,7 +110,8 @@ func (p *program) appending(add native) native {
 	}
 }
 
-// instruction returns a new instruction of the same Go type as like.
+// instruction returns a new gojq bytecode instruction with the named opcode. gojq does not export the type, so the
+// first argument is an existing instruction from which to take it.
 func instruction(like any, name string, operand any) any {
 	i := reflect.New(reflect.TypeOf(like).Elem())
 	field(i, "v").Set(reflect.ValueOf(operand))
@@ -142,8 +143,9 @@ func owns(allocator, v Value) bool {
 	return set.MapIndex(address).IsValid()
 }
 
-// releaseCopies removes from the allocators every array and object that h has not counted. Since gojq 0.12.21, an
-// allocator keeps each copy alive until its assignment ends, even if the copy has been overwritten.
+// releaseCopies lets Go free the arrays and objects that a jq assignment has copied and no longer uses, which are those
+// that h has not counted. gojq lists an assignment's copies in a set, its allocator. Since gojq 0.12.21, that set keeps
+// each copy alive until the assignment ends, even if the copy has been overwritten.
 func (h *heap) releaseCopies() {
 	if len(h.allocators) == 0 {
 		return

@@ -121,7 +121,8 @@ func TestBuiltins_AreLimitedAndMatchGojq(t *testing.T) {
 	}
 }
 
-// The allocator has the type of gojq 0.12.21, so that this test also runs with an earlier version.
+// An allocator is gojq's set of the copies that an assignment has made. The test builds its own, with the type that
+// gojq 0.12.21 uses, so that it also runs with an earlier version.
 func TestReleaseCopies_KeepsOnlyTheCopiesInUse(t *testing.T) {
 	array, object, overwritten := make([]Value, 2, 5), map[string]Value{"a": 1}, []Value{1}
 	allocator := map[unsafe.Pointer]struct{}{}

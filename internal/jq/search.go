@@ -33,8 +33,9 @@ func codePointAt(text string, offset int) Value {
 	return utf8.RuneCountInString(text[:offset])
 }
 
-// searching returns the implementation of a jq builtin such as "indices". It calls search if the input and the
-// argument are valid UTF-8 strings and the argument is not empty. Otherwise it calls general.
+// searching returns the implementation of a jq builtin such as "indices". It uses the search function if the input and
+// the argument are valid UTF-8 strings and the argument is not empty. Otherwise it falls back to "general", which is
+// gojq's implementation.
 func (p *program) searching(name string, search func(text, part string) Value, general native) native {
 	return func(v Value, args []Value) Value {
 		text, isText := v.(string)

@@ -2,8 +2,8 @@ package message
 
 import "fmt"
 
-// Database format versions. A feature that the processes of a release would mishandle
-// requires the next version. The version of a database only ever rises.
+// Database format versions. If the processes of some release would mishandle a feature, that feature requires a version
+// that excludes them. The version of a database only ever rises.
 const (
 	Format1 = 1 // processes of release 0.1.0 may share the database
 	Format2 = 2 // processes of release 0.2.0 may share the database

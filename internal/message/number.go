@@ -62,8 +62,8 @@ func CanonicalExact(text []byte) ([]byte, error) {
 	})
 }
 
-// SameSpelling reports whether two JSON texts are equal apart from white space, escapes and
-// the order of fields. Unlike a fingerprint it tells 2.0 from 2, as a downstream may.
+// SameSpelling reports whether two JSON texts are equal apart from white space, escapes and the order of fields. Unlike
+// a fingerprint, it distinguishes 2.0 from 2, because a downstream may do so too.
 func SameSpelling(a, b []byte) bool {
 	asWritten := func(literal string) string { return literal }
 	formA, errA := canonicalWith(a, asWritten)

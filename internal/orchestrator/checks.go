@@ -17,8 +17,8 @@ import (
 	"oneeffect/internal/observe"
 )
 
-// unrelatedReasons are the dead-letter reasons that concern only the message, not the
-// execution that it names.
+// unrelatedReasons are the dead-letter reasons that concern only the message. The reconciler does not fail the
+// execution that such a message names.
 var unrelatedReasons = []string{message.IdempotencyKeyReused, message.InvalidMessage, message.TooOld}
 
 // errLaterRun reports a dead letter whose run the execution has not reached, because a
@@ -162,8 +162,8 @@ func (r *reconciler) checkParent(ctx context.Context, parent execution.Stored) e
 	return r.extendParent(ctx, parent, children)
 }
 
-// checkClaim examines the claim of a running execution. It finishes the execution if the
-// claim is finished, or if the examination fails the claim. deadLetter is the reason of
+// checkClaim examines the claim of a running execution with claim.Examine, which may mark the claim FAILED. If the
+// claim is then COMPLETED or FAILED, checkClaim finishes the execution with that result. deadLetter is the reason of
 // the dead letter that prompted the check, or "".
 func (r *reconciler) checkClaim(ctx context.Context, current execution.Stored, deadLetter string) (claim.Finding, claim.Claim, error) {
 	e := current.Execution

@@ -98,8 +98,8 @@ func (c *clearing) take() map[string]handled {
 	return taken
 }
 
-// Clear removes the dead letters of replayed, resolved and discarded runs (E7), until ctx
-// is cancelled. The reconciler reports any that a restart left behind.
+// Clear removes the dead letters of replayed, resolved and discarded runs (E7), until ctx is cancelled. Its list of
+// pending removals is only in memory. After a restart, the reconciler finds those dead letters and adds them again.
 func (o *Orchestrator) Clear(ctx context.Context) error {
 	c := &o.clearing
 	c.init()

@@ -83,9 +83,9 @@ func (o *Orchestrator) transition(ctx context.Context, event message.Event, curr
 	return 0, fmt.Errorf("update execution %s: gave up after %d write conflicts: %w", id, maxConflicts, message.ErrTransient)
 }
 
-// reload reads an execution for a transition. writeErr is the error of the previous
-// write, or nil if there was none. A read may reach a lagging replica, so it returns
-// message.ErrNotFound only if the primary replica has confirmed that.
+// reload reads an execution so that an event can be applied to it. writeErr is the error of the previous write, or nil
+// if there was none. A lagging replica may lack the execution, so reload returns message.ErrNotFound only if the
+// primary replica has confirmed that it is missing.
 func (o *Orchestrator) reload(ctx context.Context, id string, writeErr error) (execution.Stored, error) {
 	stored, err := o.Store.LoadState(ctx, id)
 	switch {

@@ -94,7 +94,8 @@ func (s relaySource) Send(ctx context.Context, u unsent) (time.Duration, error) 
 	return outboxAge(u.Entry, stored), s.o.relayEntry(ctx, u.Entry, stored)
 }
 
-// relayEntry carries out one outbox entry. A task is sent with the execution's current ETag.
+// relayEntry does the work for which an outbox entry was stored, such as sending a task, delivering a signal or
+// publishing a notification. A task is sent with the execution's current ETag.
 func (o *Orchestrator) relayEntry(ctx context.Context, entry execution.Entry, current execution.Stored) error {
 	e := current.Execution
 	ctx = observe.WithTraceparent(ctx, e.TraceParent)

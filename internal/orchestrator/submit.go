@@ -81,9 +81,9 @@ func (o *Orchestrator) logUndispatched(ctx context.Context, e execution.Executio
 	o.Log.LogAttrs(ctx, slog.LevelWarn, "task dispatch failed; the outbox relay will retry", slog.String("task", e.ExecutionID), slog.Any("err", err))
 }
 
-// existing handles a submission whose create has failed, by reading the execution with its ID
-// (orchestrator/O1). This submission may itself have created that execution, and lost the response. The relay then
-// sends the task.
+// existing handles a submission whose create has failed, by reading the execution with its ID (orchestrator/O1). The
+// bool result is true if this submission did create that execution, and only the response was lost. The outbox relay
+// then sends the task.
 func (o *Orchestrator) existing(ctx context.Context, e execution.Execution, cause error) (execution.Stored, bool, error) {
 	stored, err := o.Store.Load(ctx, e.ExecutionID)
 	switch {
@@ -203,7 +203,7 @@ func newParent(id string, req Submission, now time.Time) (execution.Execution, [
 
 func (t Task) hasLargeInteger() bool { return message.HasLargeInteger(t.Payload) }
 
-// child validates a task and computes its fingerprint.
+// child validates a task, and returns its type, payload and fingerprint as an execution.Child.
 func (t Task) child() (execution.Child, error) {
 	if t.Payload == nil {
 		t.Payload = jsontext.Value("{}")

@@ -11,7 +11,8 @@ import (
 
 const counterID = IDPrefix + "counter"
 
-// counter is the item that counts the ordered commits of its partition. It is never deleted.
+// counter is the item that counts the transactional batches which an outbox with the Ordered option has committed to
+// one partition. The count determines the order in which their messages are sent. The item is never deleted.
 type counter struct {
 	ID     string `json:"id"`
 	TTL    int    `json:"ttl"`

@@ -100,8 +100,9 @@ func New(c Config) (*Dispatcher, error) {
 	return d, errors.Join(b.Err, err)
 }
 
-// Dispatch sends and deletes the entries of one committed batch, in the background. It waits briefly for the sends,
-// but not for those to a failing queue or topic. Entries that are not sent remain for [Dispatcher.Run].
+// Dispatch sends and deletes the outbox entries of one committed batch, in the background. It waits briefly for the
+// sends, except for those to a failing queue or topic. [Dispatcher.Run] later sends any entries that remain. turn is
+// nil unless the outbox is ordered.
 func (d *Dispatcher) Dispatch(ctx context.Context, entries []Entry, turn *Turn) {
 	if turn != nil {
 		turn.dispatch(ctx, entries)

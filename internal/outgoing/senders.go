@@ -90,8 +90,8 @@ func (s *senders) reachable(ctx context.Context, name string) bool {
 	return s.use(ctx, name, func(context.Context, *entity, *link) error { return nil }) == nil
 }
 
-// use passes an entity's link to the callback. After any error the link is replaced, because the SDK would keep
-// using a link that has closed with a condition that it considers fatal.
+// use passes the sender link of a queue or topic to the callback. After any error the link is replaced. The SDK does
+// not reattach a link that has closed with an AMQP error that the SDK considers fatal, and would keep using it.
 func (s *senders) use(ctx context.Context, name string, do func(context.Context, *entity, *link) error) error {
 	e, evicted := s.enter(name)
 	s.release(evicted)

@@ -43,8 +43,8 @@ const (
 	lateAfter       = time.Minute // the age of the oldest entry that causes a warning, and the least time between warnings
 )
 
-// retryRejected is how long a message waits after Service Bus has rejected it. It has no jitter:
-// entries that are due together share their queries.
+// retryRejected is how long a message waits after Service Bus has rejected it. It has no jitter, so that entries which
+// were rejected together become due together, and the same queries find them all.
 var retryRejected = backoff.Policy{Min: 30 * time.Second, Max: 5 * time.Minute}
 
 // Run relays the container's entries until ctx is cancelled, and then calls Close.

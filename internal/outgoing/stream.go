@@ -28,7 +28,7 @@ func byPosition(a, b Entry) int {
 	return cmp.Or(cmp.Compare(p.Commit, q.Commit), cmp.Compare(p.Batch, q.Batch), cmp.Compare(p.Index, q.Index))
 }
 
-// CheckOrdered rejects a message that an ordered commit cannot send.
+// CheckOrdered rejects a message without a SessionID, which an outbox with the Ordered option requires.
 func (m Message) CheckOrdered() error {
 	if m.Session == "" {
 		return fmt.Errorf("message for %q: has no SessionID, and Service Bus keeps order only within a session: set SessionID, for example to the partition key, or turn Ordered off", m.Entity)

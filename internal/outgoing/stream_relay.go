@@ -40,8 +40,8 @@ func (v *visited) add(e Entry) bool {
 	return !known
 }
 
-// relayStream sends all outbox entries that have the same partition, queue or topic, and session as due. It sends
-// them in order, about a page at a time. It reserves only the first entry of each page, which is enough to stop
+// relayStream sends all outbox entries that have the same partition, queue or topic, and session as the given entry. It
+// sends them in order, about a page at a time. It reserves only the first entry of each page, which is enough to stop
 // other relays from sending the rest.
 func (s source) relayStream(ctx context.Context, due Entry) error {
 	now, token, err := s.readCounter(ctx, due.PartitionKey)

@@ -15,8 +15,8 @@ import (
 	"oneeffect/internal/concurrency"
 )
 
-// TombstoneAge is the minimum time for which a tombstone is stored. A tombstone replaces a sent outbox entry, so
-// that a late request of the same batch fails with a conflict.
+// TombstoneAge is the minimum time for which a tombstone is stored. A tombstone replaces a sent outbox entry and keeps
+// its id in use, so that a delayed repeat of the batch that created the entry fails with a conflict.
 const TombstoneAge = time.Hour
 
 // queryExpired finds expired tombstones: the remains of sent outbox entries, which block a repeat of their

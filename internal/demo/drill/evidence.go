@@ -21,7 +21,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// probeTarget is the entities and the database that the probes use.
+// probeTarget names the Service Bus entities and the Cosmos DB database that "taskctl evidence run" tests against.
 type probeTarget struct {
 	topic, subscription, database string
 	lock                          time.Duration

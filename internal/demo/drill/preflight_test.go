@@ -16,8 +16,8 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// internal/preflight tests the probes themselves, in virtual time. Here the emulators reject every probe at
-// once.
+// This test checks only how failed preflight checks are reported and saved, so the emulators reject every check at
+// once. internal/preflight tests the checks themselves, in virtual time.
 func TestPreflight_FailureIsSavedAndInvalidatesEvidence(t *testing.T) {
 	f := fixture.New(t, fixture.Options{ServiceBus: fixture.Deployed(t)})
 	env := process.Environment{"SERVICEBUS_CONNECTION_STRING=" + f.ListenServiceBus(), "ONEEFFECT_TASKCTL_COSMOS_ENDPOINT=" + f.ListenHTTP(f.Cosmos)}

@@ -139,9 +139,9 @@ func (z *zombie) kill() {
 // maxSubmissions limits the tasks submitted until the drill's worker claims one.
 const maxSubmissions = 200
 
-// holdCall submits tasks until the drill's worker claims one, and makes the emulator withhold the response to
-// its downstream call. The other workers would otherwise receive every task, so downstream calls are delayed
-// until those workers reach their concurrency limit. Their tasks complete normally.
+// holdCall submits tasks until the drill's worker claims one, and makes the emulator withhold the response to its
+// downstream call. To keep the other workers from receiving every task, holdCall first delays all downstream calls, so
+// that those workers reach their concurrency limit. Their tasks complete normally.
 func (z *zombie) holdCall(ctx context.Context) error {
 	busy := map[string]any{"name": z.id + delaySuffix, "do": "delay", "delay": "3s", "match": map[string]any{"service": "downstream"}}
 	if err := z.eventLog.request(ctx, http.MethodPost, "/control/rules", busy); err != nil {

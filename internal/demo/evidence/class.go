@@ -30,8 +30,8 @@ func verdict(holds bool) Class {
 	return Broken
 }
 
-// classOfSubject returns Incomplete if the JSON record in text lacks any of the ten required fields, and
-// Unclassified otherwise.
+// classOfSubject classifies the JSON record that a probe has tested for completeness (Probe.Subject). It returns
+// Incomplete if that record lacks any of the ten required Fields, and Unclassified otherwise.
 func classOfSubject(text []byte) Class {
 	var subject Fields
 	if err := message.Decode(text, &subject); err != nil {
@@ -118,7 +118,8 @@ func step(sent Sent, before, after State, last Attempt) Class {
 	return Unclassified
 }
 
-// torn reports whether the effect was observed without its receipt, and was finally applied more than once.
+// torn reports whether the states show a non-atomic write: at some point the event had changed the stock but had no
+// receipt, and by the end it had changed the stock more than once.
 func torn(sent Sent, states []State) bool {
 	if sent.Delta == 0 {
 		return false
@@ -150,7 +151,7 @@ func countEffects(sent Sent, states []State) int {
 	return effects
 }
 
-// has reports whether s is the result of applying the sent event to before.
+// has reports whether s is the result of applying the sent event to the given earlier state.
 func (s State) has(sent Sent, before State) bool {
 	if sent.Content != "" {
 		return s.Content == sent.Content

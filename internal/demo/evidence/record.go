@@ -166,7 +166,8 @@ const (
 	ChangedContext Sense = "changed-context"
 )
 
-// Cell is one case of the crash matrix: a point of failure, a kind of handler and a signal.
+// Cell is one crash-test case: the point at which a process is stopped, the kind of handler, and the operating system
+// signal that stops the process, if any.
 type Cell struct {
 	Row      string   `json:"row"`     // the point at which the process was stopped
 	Handler  string   `json:"handler"` // keyed (idempotent), keyless (non-idempotent), or none
@@ -220,7 +221,7 @@ type Date string
 // Passed reports whether now, in UTC, is after the day d.
 func (d Date) Passed(now time.Time) bool { return now.UTC().Format(time.DateOnly) > string(d) }
 
-// Fact returns a VendorFact that states claim, and cites s as its source.
+// Fact returns a VendorFact with the given statement, which cites s as its source.
 func (s Source) Fact(claim string) VendorFact {
 	return VendorFact{Claim: claim, Source: s.Locator, Checked: s.Checked, ReviewBy: s.ReviewBy}
 }

@@ -44,7 +44,8 @@ func TestRun_SerialisesAppendsInItsOwnDirectory(t *testing.T) {
 	}
 }
 
-// Append must accept the impossible states that a faulty system could produce.
+// A faulty system can produce nonsense, such as a negative version or two receipts for one event. Append must still
+// record it.
 func TestAppend_AcceptsImpossibleStates(t *testing.T) {
 	c := Cases()[0]
 	odd := ReceiptSeen{Key: c.EventKey, Digest: someDigest, Outcome: "half", Version: -1, Found: -2, Gap: -3, Writer: "w"}

@@ -8,9 +8,10 @@ import (
 	"oneeffect/internal/demo/evidence"
 )
 
-// witness is a slog.Handler that reads the class and settlement of one message from the logs of the receiver
-// and the projector. It forwards records to the wrapped handler, except "handled": the evidence already
-// contains that outcome, and the probes cause duplicate and stale events on purpose.
+// witness is a slog.Handler that learns from the logs what happened to one message: the projector's result, such as
+// Duplicate, and how the receiver settled the message. It forwards log records to the wrapped handler, except the
+// projector's "handled" record. The evidence already contains that result, and the probes cause duplicate and stale
+// events on purpose.
 type witness struct {
 	slog.Handler
 	id string
