@@ -62,7 +62,7 @@ type Turn struct {
 	token    string
 }
 
-// TakeTurn waits for this process's earlier commits to the partition. It then reads the partition's counter, and
+// TakeTurn waits for this process's earlier commits to the partition. It then reads the partition's commit counter, and
 // gives each outbox entry its position in the send order. The caller adds the counter's update to its batch with
 // [Turn.Count], commits the batch, and calls [Dispatcher.Dispatch] if that succeeds.
 func (d *Dispatcher) TakeTurn(ctx context.Context, entries []Entry) (_ *Turn, err error) {
@@ -110,8 +110,8 @@ func (t *Turn) dispatch(ctx context.Context, entries []Entry) {
 	}
 }
 
-// send sends the unsent entries of earlier commits, and then this commit's own. It returns how many of the
-// partition's commits are now known to be sent, or 0.
+// send sends the unsent entries of earlier commits, and then this commit's own. It returns how many of the partition's
+// commits are now known to be sent, or 0 if any entry may still be unsent.
 func (t *Turn) send(ctx context.Context, own []Entry) (commits int64) {
 	entries, all, err := t.earlier(ctx, own)
 	if err != nil {

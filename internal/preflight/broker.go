@@ -111,8 +111,8 @@ func (b *broker) close(ctx context.Context) {
 	}
 }
 
-// ask runs a probe, and abandons it if the SDK blocks. A probe that fails under throttling is
-// inconclusive, because most of them depend on timing.
+// ask runs a probe, and abandons it if the SDK blocks. A probe that fails under throttling is inconclusive, because
+// most probes depend on timing.
 func (b *broker) ask(ctx context.Context, p probe[*broker]) (string, bool, error) {
 	var seen string
 	var holds bool

@@ -20,8 +20,8 @@ import (
 	"oneeffect/internal/servicebus"
 )
 
-// kinds records the kinds of request that pass through its transports, each with an example.
-// A request has one kind for its operation, and one for each feature that a server could reject.
+// kinds records the kinds of request that pass through its transports, each with an example. One request counts as
+// several kinds: its operation, and each feature of it that a server could reject, such as an SQL function.
 type kinds struct {
 	mu   sync.Mutex
 	seen map[string]string

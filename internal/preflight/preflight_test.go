@@ -95,7 +95,8 @@ func TestRun_StandaloneProbesWithoutARightAreNotChecked(t *testing.T) {
 	})
 }
 
-// fail returns the names of the probes that failed. It omits those that cannot run on a supplied queue.
+// fail returns the names of the probes that failed. It omits those that cannot run on an existing queue
+// (Options.Queue).
 func fail(verdicts map[string]preflight.Verdict) (names []string) {
 	for name, v := range verdicts {
 		if !v.Holds && !v.Optional {
@@ -160,7 +161,7 @@ func TestRun_CleansUpAfterInterrupt(t *testing.T) {
 	})
 }
 
-// wantNothingLeft checks that the given number of runs took place, and that they left nothing behind.
+// wantNothingLeft checks that the given number of preflight runs took place, and that they left nothing behind.
 func (w *world) wantNothingLeft(runs int) {
 	w.t.Helper()
 	if n := len(w.nonces()); n != runs {

@@ -29,7 +29,7 @@ func probeMessage(id string) *azservicebus.Message {
 	return &azservicebus.Message{MessageID: &id, Body: []byte(probeBody), TimeToLive: new(limit)}
 }
 
-// isProbe reports whether this run or an earlier one sent m.
+// isProbe reports whether m is a test message from this or an earlier run of the preflight probes.
 func isProbe(m *azservicebus.ReceivedMessage) bool {
 	return strings.HasPrefix(m.MessageID, "preflight-") && string(m.Body) == probeBody
 }

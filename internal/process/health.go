@@ -59,9 +59,9 @@ func (s *streak) stalled() bool {
 	return s.cause != nil && s.failures >= minFailures && s.last.Sub(s.first) >= failingFor && time.Since(s.last) <= failuresExpire
 }
 
-// Handled records the result of a delivery, as a servicebus.Receiver reports it.
-// A delivery that succeeds without finishing any work, such as a duplicate, does not prove that the fault is gone.
-// So it resets the count of failed deliveries, but not the count of messages that fail repeatedly.
+// Handled records the result of a delivery, as a servicebus.Receiver reports it. A delivery that succeeds without
+// finishing any work, such as a duplicate, does not prove that the cause of earlier failures is gone. So it resets the
+// count of failed deliveries, but not the count of messages that fail repeatedly.
 func (h *Health) Handled(repeated, finished bool, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -18,10 +18,11 @@ const (
 	registerRetry = 5 * time.Second
 )
 
-// KeepRegistered registers the process in Cosmos DB, and renews the registration in the background. Once ctx
-// is cancelled, the process is registered as draining instead of live. Call stop after the drain, to record the
-// exit. If the process is stalled, each renewal includes the cause. A failed registration is only logged as a
-// warning. If reachable is false, the first registration also runs in the background.
+// KeepRegistered registers the process in Cosmos DB, and renews the registration in the background. Once ctx is
+// cancelled, the process is registered as draining instead of live. Call stop after the drain, to record the exit. If
+// the process is stalled, each renewal includes the cause. A failed registration is only logged as a warning. The first
+// registration is attempted before KeepRegistered returns, unless reachable is false because Cosmos DB could not be
+// reached.
 func (s *Settings) KeepRegistered(ctx context.Context, db *cosmos.Database, setup registry.Setup, health *Health, reachable bool, log *slog.Logger) (stop func()) {
 	registrar, warned := db.Registrar(setup, s.ID, Version()), false
 	registrar.SetBuild(CurrentBuild().Registered())

@@ -15,7 +15,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 )
 
-// collectMetrics starts counting. read returns the counters by name, source and class.
+// collectMetrics turns on the projector's metrics. In the map that read returns, a key is a counter's name followed by
+// the values of its attributes oneeffect.source and oneeffect.class.
 func (w *world) collectMetrics() (read func() map[string]int64) {
 	w.t.Helper()
 	reader := metric.NewManualReader()

@@ -59,7 +59,8 @@ func (p *Projector) Apply(ctx context.Context, d delivery.Delivery, e receipt.Ev
 	return s.WithResult(decision.Class == receipt.Applied, err)
 }
 
-// record records an event, as a repair if its message is an edited dead letter (receipt/R13).
+// record applies e and stores its receipt. If d is a dead letter that an operator has edited, e is recorded as a repair
+// of the original event, so that at most one of the two is applied (receipt/R13).
 func (p *Projector) record(ctx context.Context, d delivery.Delivery, e receipt.Event) (receipt.Decision, error) {
 	arrival := receipt.Delivery{ID: d.MessageID, Trace: observe.LinkTarget(ctx), Redelivered: d.Count > 1}
 	if original, edited := d.Replaces(p.ref(e)); edited {

@@ -111,7 +111,7 @@ func (w *world) writes() int {
 	return w.counts(func(e control.Event) bool { return e.Operation == "batch" && e.Status == 200 })
 }
 
-// requests counts all Cosmos DB requests since the last count.
+// requests returns the number of Cosmos DB requests since the last call of w.counts.
 func (w *world) requests() int { return w.counts(func(control.Event) bool { return true }) }
 
 // counts returns the number of matching Cosmos DB requests since it was last called.

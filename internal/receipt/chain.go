@@ -97,7 +97,8 @@ const (
 // StatusOf returns the status of a rejected event. edit is nil unless the event is an operator's repair of original.
 //
 // A receipt with ReplacedBy set (a mark) only points to a repair, and does not show that the event was recorded. A
-// repair writes the mark first, and may then be rejected. Its dead letter may be the only remaining copy of the event.
+// repair writes the mark first, and may then be rejected. The repair's dead letter may be the only remaining copy of
+// the event.
 func StatusOf(original Ref, edit *Ref, lookup Lookup) Status {
 	form := original
 	if edit != nil {

@@ -35,8 +35,8 @@ type Rejection struct {
 // missing role, such a failure affects only one entity or event, and retrying does not help.
 const WriteRefused = "WriteRefused"
 
-// ErrUniqueKey is the Rejection of a write that violates a unique key of the container. A
-// collision of two partition key values looks the same.
+// ErrUniqueKey is the Rejection of a write that violates a unique key of the container. It is also returned if two long
+// partition key values collide, because the two failures cannot be distinguished.
 var ErrUniqueKey error = &Rejection{Reason: WriteRefused, Err: errors.New(
 	"the write violates a unique key of the container: use a container without unique keys, because an entity's receipts share its partition; " +
 		"if it has none, two long partition key values collide: use a container with partition key version 2")}

@@ -52,7 +52,8 @@ func (rec *Recorder) primaryReceipt(ctx context.Context, e Event) (r Receipt, ex
 	return r, exists, err
 }
 
-// presentRef returns original with the key that it has under the current configuration.
+// presentRef converts the reference to a rejected event, so that it has the key that the current configuration gives
+// that event. The key may have changed since the rejection, as after setting -type-from.
 func (e Event) presentRef(original Ref) Ref {
 	if e.PresentKey != nil {
 		original.Key = e.PresentKey(original.Key)

@@ -28,8 +28,8 @@ func (d arrival) event(t *testing.T, sku string) receipt.Event {
 	}})
 }
 
-// model is the expected behaviour, written without product code: the key is looked up
-// first, receipt and effect are one step, and only a greater version changes the state.
+// model predicts the result of each delivery without using product code. It looks for the event's key first, and stores
+// the receipt and the effect in one step. Only an event with a higher version changes the stock.
 type model struct {
 	stock, version int64
 	seen           map[string]arrival // accepted logical events by key

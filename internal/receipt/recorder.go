@@ -26,7 +26,7 @@ type Delivery struct {
 	Redelivered bool   // the receipt may exist, so read it first
 }
 
-// Decision is the result of recording an event.
+// Decision is the result of recording an event: it was applied, or was a duplicate, stale or a conflict.
 type Decision struct {
 	Class   Class
 	Receipt Receipt // the stored receipt; for a conflict, the other event's

@@ -19,9 +19,9 @@ var (
 	errKeyInUse  = &Rejection{Reason: message.RepairRejected, Err: errors.New("the edited event has the entity and key of another event: repair it again with an unused key")}
 )
 
-// Repair records e, an operator's edit, in place of the rejected event original. It does not apply e if the original
-// or another repair is already recorded. A repair that has only been started does not block e, because that repair
-// may be rejected, and the event must not be lost. Repair returns the same errors as Record.
+// Repair records e, an operator's edit, in place of the rejected event that the argument original identifies. It does
+// not apply e if the original or another repair is already recorded. A repair that has only been started does not block
+// e, because that repair may be rejected, and the event must not be lost. Repair returns the same errors as Record.
 func (rec *Recorder) Repair(ctx context.Context, original Ref, e Event, d Delivery) (Decision, error) {
 	reader := &chainReader{Recorder: rec, found: map[Ref]*Receipt{}}
 	lookup := func(entity, key string) *Receipt { return reader.read(ctx, entity, key) }

@@ -24,8 +24,8 @@ var original = addTo("a", "t1", 1)
 // that links the rejected event to its repair, two more reads, and the write that applies the repair.
 const batchesOfARepair = 6
 
-// repair applies e as a repair of the event original, with a new Recorder. It returns the resulting class, or the
-// reason for a rejection.
+// repair applies e with a new Recorder, as a repair of the event in the variable original. It returns the resulting
+// class, such as receipt.Applied, or the reason for a rejection.
 func (w *world) repair(process string, e receipt.Event) string {
 	d, err := w.recorder(process).Repair(w.t.Context(), original.Ref(), e, receipt.Delivery{})
 	if r, ok := errors.AsType[*receipt.Rejection](err); ok {

@@ -117,7 +117,7 @@ type Build struct {
 // HighestFormat returns the highest database format version that the process is known to handle.
 func HighestFormat(w WorkerRow) int { return cmp.Or(w.MaxFormatVersion, message.Format3) }
 
-// Live reports whether the worker was running at its last write, and that write is recent.
+// Live reports whether the worker has written its registration within LiveFor, and had not stopped by then.
 func (w Worker) Live(now time.Time) bool { return !w.Stopped && now.Sub(w.LastSeen) <= LiveFor }
 
 // Registration is one worker configuration (Setup), together with the workers that use it.

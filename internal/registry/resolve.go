@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Resolve returns the given Setup with an empty consumer, retry queue or events topic filled in from the current
-// registrations of the source's workers.
+// Resolve fills in the empty Consumer, RetryQueue and EventsTopic fields of a Setup, with the values that the source's
+// current workers have registered.
 func (f Fleet) Resolve(source string, given Setup) (Setup, error) {
 	var consumerErr, retryErr error
 	if given.Consumer == "" {

@@ -29,7 +29,7 @@ type Alarm = wire.Unserved
 // Serves reports whether a live worker reads the source and handles taskType. An empty taskType matches every worker.
 func (f Fleet) Serves(source, taskType string) bool { return f.CountLive(source, taskType) > 0 }
 
-// CountLive returns how many live workers read the source and have the type. An empty type matches every worker.
+// CountLive returns how many live workers read the source and handle taskType. An empty taskType matches every worker.
 func (f Fleet) CountLive(source, taskType string) (n int) {
 	for _, r := range f.having(source, taskType) {
 		if r.Live(f.Now) {
@@ -92,8 +92,8 @@ func (s Setup) has(name string) bool {
 	return slices.Contains(s.Types, name) || slices.ContainsFunc(s.Projections, func(p Projection) bool { return p.Type == name })
 }
 
-// Unserved reports whether the waiting tasks w have had no worker for longer than one may need to start. Below
-// database format version 3, workers of earlier releases may be running without a registration. Unserved then
+// Unserved reports whether the waiting tasks w have had no worker for longer than a worker may need to start (Grace).
+// Below database format version 3, workers of earlier releases may be running without a registration. Unserved then
 // reports only tasks for which a worker has registered before.
 func (f Fleet) Unserved(w Work) (_ Alarm, unserved bool) {
 	a := Alarm{Source: w.Source, Type: w.Type, Since: w.Since}

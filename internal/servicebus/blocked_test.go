@@ -35,8 +35,8 @@ func (c blockingConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// inRealTime returns a world whose first connection can be blocked. A blocked SDK waits for
-// mutexes, which would stop virtual time.
+// inRealTime returns a test environment whose first connection can be blocked. It runs in real time, because a blocked
+// SDK waits for mutexes, which would stop synctest's virtual clock.
 func inRealTime(t *testing.T) (w *world, block, release func()) {
 	var blocked atomic.Bool
 	w, release = blockedAt(t, func([]byte) bool { return blocked.Load() })

@@ -55,8 +55,8 @@ func (b *budgets) of(ctx context.Context) *budget {
 // credits that this budget allows in burstTime.
 func (b *budget) page(size int) int { return min(size, max(1, int(burstTime/max(b.interval, 1)))) }
 
-// charge records spent Service Bus throttling credits. The budget refills at a fixed rate, and charge
-// returns when it will have covered them. A negative number is a refund.
+// charge records spent Service Bus throttling credits. The budget refills at a fixed rate, and charge returns the time
+// at which it will have covered them. A negative number is a refund.
 func (b *budget) charge(credits int) time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -76,8 +76,8 @@ func TestResubmit_InterruptEndsOnlyTheRepeats(t *testing.T) {
 	})
 }
 
-// At the budget's 20 credits a second, reaching the 300th dead letter would take longer than the 10-second lock.
-// The removal must speed up instead of losing its locks.
+// The client limits commands to 20 throttling credits a second here. At that rate, reaching the 300th dead letter would
+// take longer than the 10-second lock. The removal must speed up instead of losing its locks.
 func TestBudget_RemovalFinishesWithinItsLocks(t *testing.T) {
 	withBudget(t, 100, 300, 10*time.Second, func(t *testing.T, f *fixture.Fixture, c *Client) {
 		last, err := c.DeadLetters("tasks").Browse(t.Context(), 300, 1)

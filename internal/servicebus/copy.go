@@ -17,10 +17,10 @@ var brokerAnnotations = []string{
 	"x-opt-locked-until", "x-opt-message-state", "x-opt-deadletter-source", "x-opt-partition-id",
 }
 
-// copyOf returns a received message as its producer sent it, for a scheduled retry or a
-// replay (S12). It has a new MessageId, to pass duplicate detection, and no time to live,
-// because Service Bus may drop an expired message. The delivery annotations apply to one
-// hop only. The caller may change the copy's annotations and application properties.
+// copyOf returns a received message as its producer sent it, for a scheduled retry or a replay (S12). It has a new
+// MessageId, to pass duplicate detection, and no time to live, because Service Bus may drop an expired message. It
+// omits the delivery annotations, which apply to one hop only. The caller may change the copy's annotations and
+// application properties.
 //
 // Every value keeps its AMQP type, but the order of a map's entries and the width of a number's
 // encoding may change. A message without a body gets a null value.

@@ -123,8 +123,9 @@ func deadLetter(m *azservicebus.ReceivedMessage) delivery.Dead {
 	}
 }
 
-// Resubmit sends a copy of a dead letter that Browse returned, without its expiry. The caller may have set oneeffect
-// properties to strings. If OriginalEnqueuedAt is zero, the copy's age counts from this send.
+// Resubmit sends a copy of a dead letter that Browse returned, without its expiry. The copy includes any oneeffect-*
+// string properties that the caller has added to d.Properties or changed there. If OriginalEnqueuedAt is zero, the
+// copy's age counts from this send.
 func (s *Sender) Resubmit(ctx context.Context, d delivery.Dead) error {
 	out, err := resubmission(d)
 	if err != nil {

@@ -79,9 +79,10 @@ func entityName(setting *string) string {
 // Forwarded reports whether q is an ordinary queue that dead letters are forwarded to.
 func (q *DeadLetterQueue) Forwarded() bool { return q.source != "" }
 
-// checkAbandon returns an error if a removal must not lock d. In an error queue, unlike in a dead-letter queue, an
-// abandon and an expired lock each count as a delivery. At MaxDeliveryCount, Service Bus would dead-letter the
-// message, which may belong to another application.
+// checkAbandon returns an error if Remove must not lock and abandon d to reach the messages behind it. This matters
+// only in an ordinary queue to which dead letters are forwarded. There, unlike in a dead-letter queue, an abandon and
+// an expired lock each count as a delivery. At MaxDeliveryCount, Service Bus would dead-letter the message, which may
+// belong to another application.
 func (q *DeadLetterQueue) checkAbandon(d delivery.Dead) error {
 	if !q.Forwarded() || d.DeliveryCount+2 <= q.maxDelivery {
 		return nil

@@ -81,8 +81,8 @@ const attachTimeout = 30 * time.Second
 
 var errNoResponse = errors.New("timed out waiting for Service Bus")
 
-// attach attaches the link if necessary. The SDK attaches only during an operation, and a
-// receive call could not distinguish a failing attach from an empty queue.
+// attach attaches the link if necessary, by peeking, because the SDK attaches only during an operation. A receive call
+// would attach it too, but could not distinguish a failing attach from an empty queue.
 func (r *receiveLoop) attach(ctx context.Context) error {
 	if !r.link.attachedAt.IsZero() {
 		return nil
@@ -137,7 +137,7 @@ type outage struct {
 func (o *outage) keepsClosing() bool { return o.closed >= 3 }
 
 // provenAfter is how long a link that delivers no message must stay open before an outage counts as over
-// (servicebus/S8). A response to a ping does not show that the link works, because it arrives on the management
+// (servicebus/S8). A successful peek does not show that the link works, because its response arrives on the management
 // link.
 const provenAfter = 5 * time.Second
 
@@ -163,8 +163,8 @@ func (r *receiveLoop) reportOutage(ctx context.Context, err error) time.Duration
 	return wait
 }
 
-// reportReceiving marks the receiver as attached. It logs the first attach, a change of mode and the
-// end of an outage, but not the replacement of an idle link.
+// reportReceiving marks the receiver as attached. It logs the first attach, a switch to or from sessions, and the end
+// of an outage, but not the replacement of an idle link.
 func (r *receiveLoop) reportReceiving(ctx context.Context) {
 	r.setAttachment(nil)
 	t, way := &r.outage, "message by message"

@@ -30,9 +30,9 @@ type lockedMessage struct {
 	session *session // nil outside a session
 }
 
-// lockedOnLink wraps a message that arrived on the current link; received is its time of arrival. Service
-// Bus locked the message slightly earlier. So an estimate of the broker's clock that is based on the lock lags by
-// the transit time, and is never ahead.
+// lockedOnLink wraps a message that arrived on the current link; received is its local time of arrival.
+// Delivery.BrokerNow later estimates the clock of Service Bus as if the message had been locked at that moment. It was
+// locked slightly earlier, so the estimate lags by the transit time, and is never ahead.
 func (r *receiveLoop) lockedOnLink(ctx context.Context, m *azservicebus.ReceivedMessage, received time.Time) *lockedMessage {
 	r.link.unsettled.Add(1)
 	d := r.newLockedMessage(m, received)

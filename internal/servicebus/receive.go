@@ -203,7 +203,7 @@ func (r *receiveLoop) receiveOnce(ctx, work context.Context, free int) (started 
 var errDeadLink = errors.New("the AMQP link was closed")
 
 // A waiting receive call cannot request more messages (AMQP credit) when more concurrency slots become free. During a
-// backlog, the next few calls are therefore cut short, and repeated with a larger number of messages.
+// backlog, up to topUps calls are therefore cut short after topUpAfter, and repeated with a larger number of messages.
 const (
 	topUps     = 5
 	topUpAfter = 3 * time.Millisecond

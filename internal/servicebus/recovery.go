@@ -12,7 +12,8 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-// replaceEvery is the minimum age at which a failing but open link, or a spare connection, is replaced.
+// replaceEvery is the minimum age at which a failing but open link is replaced. It also applies to the spare
+// connection, on which the client tries links that keep failing.
 const replaceEvery = 10 * time.Second
 
 // use is the kind of an SDK call. It determines which errors count as a failure of the link.
@@ -135,8 +136,8 @@ func (in *instance[T]) wasOpen(ctx context.Context) bool {
 	}
 }
 
-// call runs f under the watchdog. Until the link is attached, it runs one call at a time: in the
-// SDK, concurrent first calls can each create a link, and all but the last leak.
+// call runs f on the SDK's sender or receiver, and abandons it if it blocks (see Watchdog). Until the link is attached,
+// it runs one call at a time: in the SDK, concurrent first calls can each create a link, and all but the last leak.
 func (l *sdkLink[T]) call(ctx context.Context, u use, f func(T) error) error {
 	in, err := l.acquire(ctx)
 	if err != nil {

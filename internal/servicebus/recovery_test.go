@@ -228,6 +228,7 @@ func TestReceiver_IdleDayLogsAndLeaksNothing(t *testing.T) {
 }
 
 // When one call on a management link fails, the SDK closes the link and cancels the other calls on it.
+// sdkReceiver.manage must repeat such a call on another link, but must not do so if the caller cancelled it.
 func TestManage_RepeatsOnlyACallThatTheSDKCancels(t *testing.T) {
 	for name, byCaller := range map[string]bool{"by the SDK": false, "by the caller": true} {
 		t.Run(name, func(t *testing.T) {

@@ -42,14 +42,15 @@ func (r *receiveLoop) vacate(work context.Context, late []*azservicebus.Received
 	}
 }
 
-// returns reports whether a message that has just arrived is released without being handled.
+// returns reports whether a message that has just arrived must be given back to Service Bus, by an AMQP release,
+// instead of being handled.
 func (r *receiveLoop) returns(d *lockedMessage) bool {
 	return r.releases() && (d.Stopping() || d.Releasable() && (r.link.vacated.Err() != nil || r.yield.resting()))
 }
 
-// waitInPlace keeps a message locked until its retry, and reports whether the retry is due. The wait ends early if
-// the message's link is being replaced, because only that link can release it. A message that is about to expire
-// keeps waiting, because Service Bus does not expire a locked message.
+// waitInPlace keeps a message locked until its retry, and reports whether the retry is due. The wait ends early if the
+// message's link is being replaced, because only that link can give it back without raising its delivery count. A
+// message that is about to expire keeps waiting, because Service Bus does not expire a locked message.
 func (r *receiveLoop) waitInPlace(ctx context.Context, d *lockedMessage, s delivery.Settlement) bool {
 	expires := !d.ExpiresAt.IsZero() && d.ExpiresAt.Before(d.BrokerNow().Add(s.Delay+r.IdleTimeout))
 	if d.session == nil && r.releases() && !s.InPlace && !expires && d.Offerable() && d.link.vacated.Err() == nil {

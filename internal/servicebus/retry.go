@@ -133,8 +133,8 @@ func (r *receiveLoop) sendRetry(ctx context.Context, d *lockedMessage, s deliver
 	return nil
 }
 
-// retryID returns the MessageId of a retry. A task's retry is named after the execution
-// in its body, because the transport's ids may be missing or unrelated.
+// retryID returns a new MessageId for a scheduled retry. For an orchestrator's task, it includes the execution id. That
+// id is read from the body, because the message's own ids may be missing or unrelated.
 func (d *lockedMessage) retryID() string {
 	task, err := message.ParseTask(d.Body)
 	if err != nil {

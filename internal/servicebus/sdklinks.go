@@ -119,7 +119,8 @@ type sdkReceiver struct {
 // lock renewal, and then closes the receiving link too, whose messages can no longer be released (servicebus/S15).
 const managementIdle = 9 * time.Minute
 
-// recordManaged records the result of a request on the management link of r.messages.
+// recordManaged notes when a request on the management link of r.messages last succeeded, so that manage can avoid that
+// link once it has been idle for managementIdle.
 func (r *sdkReceiver) recordManaged(err error) {
 	if err == nil {
 		r.lastManaged.Store(new(time.Now()))

@@ -32,8 +32,8 @@ type Sender struct {
 // contentType is a variable because the SDK needs its address.
 var contentType = message.ContentType
 
-// Send returns when Service Bus has accepted the message. It retries until ctx is cancelled or SendTimeout elapses,
-// but not after ErrRefused or ErrNotFound. Unless the message was never transferred, an error matches ErrUnknown,
+// Send returns when Service Bus has accepted the message. It retries until ctx is cancelled or SendTimeout elapses, but
+// not after ErrRefused or ErrNotFound. If the message may have reached Service Bus, the error matches ErrUnknown,
 // perhaps in addition to another error: the SDK retries silently, so an earlier try may have arrived. All tries have
 // the same MessageID, but no receiver depends on that.
 func (s *Sender) Send(ctx context.Context, m message.Message) error {

@@ -179,8 +179,8 @@ func task(id string) message.Message {
 	return message.Message{ID: id, CorrelationID: id, Subject: message.TypeTask, Body: []byte(`{"task":"` + id + `"}`)}
 }
 
-// await waits until the emulator's event log has an event of the given kind for the MessageID key. It ignores the
-// events up to number after.
+// await waits until the emulator's event log has an event of the given kind for the MessageID key. It considers only
+// events whose sequence number exceeds the last argument.
 func (w *world) await(kind, key string, after uint64) control.Event {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), 24*time.Hour)

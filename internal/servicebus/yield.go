@@ -84,8 +84,8 @@ func (y *yielder) request(gaveAway bool) {
 	}
 }
 
-// stepAside makes the receiver take no new messages for the time handOnRest. The link stays open, because messages
-// that were received on it are still waiting.
+// stepAside makes the receiver take no new messages for the time handOnRest. The link stays open, because messages that
+// were received on it are still locked in this process, waiting for their retries.
 func (y *yielder) stepAside() {
 	y.mu.Lock()
 	defer y.mu.Unlock()

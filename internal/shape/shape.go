@@ -116,7 +116,8 @@ func (e Example) CheckInput(value []byte) error {
 	return e.Check(value)
 }
 
-// Decodes reports whether the handler can decode value, judging by the example. The decoded value may be empty.
+// Decodes reports whether the handler can decode value, judging by the example. It does not require value to set any of
+// the expected fields.
 func (e Example) Decodes(value []byte) bool {
 	want, got := decode([]byte(e.JSON)), decode(value)
 	// CaseSensitive means that the handler uses jq, in which reading a field of null is no error.

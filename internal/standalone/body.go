@@ -17,8 +17,8 @@ func bodyOf(d delivery.Delivery) content.Body {
 	return content.Body{Data: d.Body, ContentType: d.ContentType, IsText: d.BodyIsText}
 }
 
-// open decodes a message's body and reads its envelope. In the result, the delivery has the
-// body that was inside any wrappers.
+// open decodes a message's body and reads its envelope. In the result, the delivery's body is decompressed, and
+// stripped of the XML element that .NET's DataContractSerializer adds.
 func (f format) open(d delivery.Delivery) (reading, error) { return f.openWith(d, bodyOf(d).Unwrap) }
 
 // openWith decodes the message body that unwrap returns, and reads its envelope. A caller that tries several

@@ -279,8 +279,8 @@ type parsed struct {
 // parsedKey is the context key for a message that is already parsed, so that Decode need not parse it again.
 type parsedKey struct{}
 
-// read parses a message. If the payload is JSON inside a JSON string, read unquotes it only when the
-// message is unusable as it is. Handlers and stored claims may depend on the quoted form.
+// read parses a message. If the payload is JSON inside a JSON string, read unquotes it only when the message is
+// unusable as it is, because handlers and stored claims may depend on the quoted form.
 func (c *Consumer) read(ctx context.Context, d delivery.Delivery) (parsed, error) {
 	r, err := c.format.open(d)
 	if err != nil {
@@ -396,8 +396,8 @@ func storable(text string) string {
 	return message.Line(text)
 }
 
-// invalid returns the error of a message that can never be processed. The cause may quote
-// the message, so only the dead letter gets it, and the log gets the summary.
+// invalid returns the error of a message that can never be processed. cause may quote the message, so it appears only
+// in the dead letter's description. summary is logged instead.
 func invalid(cause error, summary string) error {
 	s := delivery.Reject(message.InvalidMessage, message.Line(cause.Error()))
 	s.Private = true

@@ -41,9 +41,9 @@ type Found struct {
 
 // Find returns the claims and receipts that standalone workers have stored under a message key, however old they are.
 // It scans no container, but computes the possible ids. An id also depends on the message type, so Find tries
-// messageTypes, the handlers' names, and the types and key prefixes that workers have recorded (registry.Scope).
-// If that finds no task, or the workers have -type-from, it also reads the key index. If a read fails, Find
-// returns the error together with what the other reads found.
+// messageTypes, the handlers' names, and the types and key prefixes that workers have recorded (registry.Scope). If
+// that finds no task, or the workers have -type-from, it also reads the key index, which lists workflows by key (see
+// claim.KeyEntry). If a read fails, Find returns the error together with what the other reads found.
 func Find(ctx context.Context, store FindStore, setups []registry.Setup, key string, messageTypes ...string) ([]Found, error) {
 	recorded, err := store.Scopes(ctx)
 	if err != nil {
@@ -98,7 +98,8 @@ func Find(ctx context.Context, store FindStore, setups []registry.Setup, key str
 	return found, cmp.Or(errs...)
 }
 
-// appendIndexed appends the claims that the key index lists, unless they have been found already.
+// appendIndexed appends the claims of the workflows that are indexed under key (see claim.KeyEntry), except those that
+// are already in the slice.
 func appendIndexed(ctx context.Context, store FindStore, found []Found, consumer, key string) ([]Found, error) {
 	entries, err := store.KeyEntries(ctx, consumer, key)
 	for _, e := range entries {

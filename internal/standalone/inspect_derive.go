@@ -104,8 +104,8 @@ func (r Registered) derive(ctx context.Context, dead delivery.Dead, consumer str
 	return d
 }
 
-// derivedClaim returns the claim that a replay of the message would use, or a claim that was completed under
-// earlier worker settings. Nil does not prove that no claim exists, because a worker can run without being registered.
+// derivedClaim returns the claim that a replay of the message would use, or a claim that was completed under earlier
+// worker settings. A claim may exist even if it returns nil, because a worker can run without being registered.
 func (in *Inspector) derivedClaim(ctx context.Context, dead delivery.Dead, d derived) (own *claim.Stored) {
 	reached := append([]string{d.id}, d.formers...)
 	inDoubt := d.id == ""

@@ -28,7 +28,7 @@ func (o *Operator) SignalKey(ctx context.Context, setup registry.Setup, to Addre
 	return o.locate(setup, to).signal(ctx, r)
 }
 
-// signal sends a signal to the task at the address.
+// signal sends a signal to the task whose message has the key and type in l.to.
 func (l *locator) signal(ctx context.Context, r SignalRequest) (wire.SignalReceipt, error) {
 	receipt, err := l.Operator.signal(ctx, r, l)
 	if e, _ := errors.AsType[SignalError](err); e.overtaken {
@@ -38,7 +38,8 @@ func (l *locator) signal(ctx context.Context, r SignalRequest) (wire.SignalRecei
 	return receipt, err
 }
 
-// SignalRegistered signals the workflow at an address, using the settings that the source's workers have registered.
+// SignalRegistered is like SignalKey, but uses the settings that the source's workers have registered. If it finds no
+// task by id, it may also search all running claims.
 func (o *Operator) SignalRegistered(ctx context.Context, to Address, r SignalRequest) (wire.SignalReceipt, error) {
 	setup, found := o.WorkflowSetup()
 	if !found {
@@ -49,8 +50,8 @@ func (o *Operator) SignalRegistered(ctx context.Context, to Address, r SignalReq
 	return l.signal(ctx, r)
 }
 
-// HasStarted reports whether the workers have -type-from, and SignalRegistered would find a started task that has,
-// or may have, an address.
+// HasStarted reports whether a task with the given key and message type has started, or may have. It searches as
+// SignalRegistered does. It always returns false if the workers run without -type-from.
 func (o *Operator) HasStarted(ctx context.Context, to Address) (bool, error) {
 	setup, _ := o.WorkflowSetup()
 	if setup.TypeFrom == "" {
@@ -146,7 +147,8 @@ func (l *locator) find(ctx context.Context, s journal.Signal) (none claim.Stored
 	return l.newClaim(ctx)
 }
 
-// survey reads the claim with the present id, and finds the started tasks that have the address.
+// survey reads the claim with l.presentID into l.present, and collects in l.tasks the started tasks that have the
+// requested key and message type.
 func (l *locator) survey(ctx context.Context) (err error) {
 	l.present, l.entries, l.tasks, l.unknown = nil, nil, nil, false
 	if l.setup.TypeFrom == "" { // without -type-from, a started task with the present id is the only match
@@ -179,7 +181,8 @@ func (l *locator) survey(ctx context.Context) (err error) {
 	return l.useFullKey(ctx)
 }
 
-// useFullKey changes the address if the caller has named an event without the event's source as a prefix.
+// useFullKey handles a caller that passed only an event's id, although the full key starts with the event's source or
+// topic. If none of the tasks found has exactly the caller's key, it repeats the search with their full key.
 func (l *locator) useFullKey(ctx context.Context) error {
 	exact := slices.DeleteFunc(slices.Clone(l.tasks), func(f Found) bool { return f.Key != l.to.Key })
 	if len(exact) > 0 || len(l.tasks) == 0 {
@@ -197,7 +200,7 @@ func (l *locator) useFullKey(ctx context.Context) error {
 	return l.survey(ctx)
 }
 
-// receiver returns the started task that already has a signal, or nil.
+// receiver returns the started task whose claim already contains s, or nil.
 func (l *locator) receiver(s journal.Signal) *claim.Stored {
 	if i := slices.IndexFunc(l.tasks, func(f Found) bool { return f.Claim.Claim.FindSignal(s.ID) != nil }); i >= 0 {
 		return l.tasks[i].Claim
@@ -221,8 +224,9 @@ func (o *Operator) currentClaim(ctx context.Context, id string) (claim.Stored, e
 	}
 }
 
-// forward is called after a signal was stored in a placeholder, and returns the claim that has the signal now. A worker
-// may have just continued the task under a former id, and missed the signal. That worker has written the key index first.
+// forward is called after s was stored in a placeholder claim, and returns the claim that has s now. A worker may have
+// just continued the task under a former id, and missed s. Such a worker first lists the task in the key index (see
+// claim.KeyEntry). So forward reads the index again and, if the task is there, moves s to it.
 func (l *locator) forward(ctx context.Context, placeholder *claim.Claim, s journal.Signal) (*claim.Claim, error) {
 	// The signal may stay in the placeholder while its task runs unidentified. Signals are ordered by the second in
 	// which they were accepted, so wait a second. The caller's next signal, if sent by claim id, could otherwise

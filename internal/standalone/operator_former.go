@@ -21,8 +21,8 @@ import (
 // address once a worker has continued it, or a signal's sender has identified it (claim/C30). Duplicate messages with
 // different types may have started several former tasks that now have one address.
 
-// surveyedRecords gives Find what a locator has read already. It reads the claims in the key index from the primary
-// replica, because a worker may have just continued them.
+// surveyedRecords is a FindStore that reuses the claim and the key index entries that a locator has already read. It
+// reads the claims that those entries name from the primary replica, because a worker may have just continued them.
 type surveyedRecords struct {
 	FindStore
 	locator *locator
@@ -44,9 +44,12 @@ func (r surveyedRecords) KeyEntries(context.Context, string, string) ([]claim.Ke
 	return r.locator.entries, nil
 }
 
-// searchIfNeeded searches for running tasks that have neither a recorded type nor an index entry. That loads every
-// running claim, so it is done only if the signal would otherwise be rejected, or if taskctl has found no task.
-// A completed task with the present id needs no search either, because it replaces its sleeping duplicates (worker/W8).
+// searchIfNeeded queries for running tasks that a lookup by id misses: no worker has recorded their message type, and
+// the key index does not list them. The query loads every running claim. So it runs only if the tasks found so far
+// would reject the signal, or if an operator's command (l.thorough) has found no task.
+//
+// It is skipped if the task with the present id has completed, because workers then normally cancel that task's
+// duplicates under former ids instead of continuing them (worker/W8).
 func (l *locator) searchIfNeeded(ctx context.Context) error {
 	running := l.unknown || slices.ContainsFunc(l.tasks, func(f Found) bool { return isReceptive(f.Claim) })
 	if running || l.setup.TypeFrom == "" || len(l.tasks) == 0 && !l.thorough || l.presentStarted() && l.present.Claim.Stopped() {
@@ -66,7 +69,7 @@ func (l *locator) searchIfNeeded(ctx context.Context) error {
 	return l.identify(ctx, found)
 }
 
-// choose returns the task that gets a new signal, or nil if no task has the address.
+// choose returns the task that gets a new signal, or nil if no task has the requested key and message type.
 func (l *locator) choose(s journal.Signal) *claim.Stored {
 	if len(l.tasks) == 0 {
 		return nil
@@ -79,7 +82,7 @@ func (l *locator) choose(s journal.Signal) *claim.Stored {
 	}).Claim
 }
 
-// rank orders the tasks that have one address. The task with the lowest rank gets the new signal s.
+// rank orders the tasks that share a key and message type. The task with the lowest rank gets the new signal s.
 func rank(task *claim.Stored, s journal.Signal) int {
 	switch c := &task.Claim; {
 	case isReceptive(task) && c.Workflow != nil && c.Workflow.Wait.Awaits(s.Name) && !c.Signalled():
@@ -106,8 +109,8 @@ func isReceptive(task *claim.Stored) bool {
 	return c.Workflow.Undoing == ""
 }
 
-// identify adds to l.tasks those of the claims in found that have the address's message type. It sets l.unknown if
-// another one is running, and may have that type.
+// identify adds to l.tasks the given claims that have the requested message type. It sets l.unknown if the message type
+// of a running task cannot be determined.
 func (l *locator) identify(ctx context.Context, found []Found) error {
 	for _, f := range found {
 		switch is, err := l.hasType(ctx, f); {
@@ -122,13 +125,14 @@ func (l *locator) identify(ctx context.Context, found []Found) error {
 	return nil
 }
 
-// indexed reports whether the key index lists a claim under the address.
+// indexed reports whether the key index (see claim.KeyEntry) lists a claim under the requested key and message type.
 func (l *locator) indexed(claimID string) bool {
 	return slices.Contains(l.entries, claim.KeyEntry{TaskID: l.presentID, ClaimID: claimID})
 }
 
-// errTypeUnknown means that only a task's message could tell its type. A worker reads the message when it continues
-// the task, and then fetches the task's signals from the placeholder.
+// errTypeUnknown means that a running task's message type cannot be determined, because no copy of its message is
+// stored. A signal can wait in the placeholder claim: the worker that continues the task has the message, and fetches
+// the task's signals from there.
 var errTypeUnknown = errors.New("the task's message type is unknown")
 
 // hasType reports whether f, a claim with the requested key, also has the requested message type. Comparing the types
@@ -156,8 +160,8 @@ func (l *locator) hasType(ctx context.Context, f Found) (bool, error) {
 	return slices.Contains(l.handlersOf(l.messageType), c.TaskType) && (f.Type == "" || l.setup.Type == ""), nil
 }
 
-// typeOfStored returns the type that -type-from gives the message that a workflow stored for its last wait or
-// signal, or "". The error is message.ErrNotFound if no message is stored.
+// typeOfStored reads the message that a workflow stored for its last wait or signal. It returns the type that
+// -type-from gives that message, or "" if it gives none. The error is message.ErrNotFound if no message is stored.
 func (l *locator) typeOfStored(ctx context.Context, c *claim.Claim) (string, error) {
 	stored, err := l.lastStoredMessage(ctx, c)
 	if errors.Is(err, message.ErrNotFound) && c.SignalCount() > 0 {
@@ -174,8 +178,9 @@ func (l *locator) typeOfStored(ctx context.Context, c *claim.Claim) (string, err
 	return m.messageType, faultOnly(err)
 }
 
-// prepare lists a former task in the key index, and moves the placeholder's signals to it, so that the new signal s
-// cannot overtake them. It returns the claim that has s by then, or else the task's.
+// prepare readies a task with a former claim id for the new signal s. It lists the task in the key index (see
+// claim.KeyEntry), and moves the placeholder claim's signals to the task, so that s cannot overtake them. It returns
+// the task's claim or, if a started task already has s, that task's claim.
 func (l *locator) prepare(ctx context.Context, task *claim.Claim, s journal.Signal) (none claim.Stored, _ error) {
 	if !l.indexed(task.ID) && !task.Stopped() {
 		if err := l.Claims.IndexKey(ctx, l.ConsumerName(), l.to.Key, claim.KeyEntry{TaskID: l.presentID, ClaimID: task.ID}, claim.EarlyRetention); err != nil {
@@ -201,7 +206,7 @@ func (l *locator) prepare(ctx context.Context, task *claim.Claim, s journal.Sign
 	return l.currentClaim(ctx, task.ID)
 }
 
-// withdraw removes a signal from the placeholder, if that has it.
+// withdraw removes s from the placeholder claim, if s is stored there.
 func (l *locator) withdraw(ctx context.Context, s journal.Signal) error {
 	if l.present == nil || l.presentStarted() || l.present.Claim.FindSignal(s.ID) == nil {
 		return nil

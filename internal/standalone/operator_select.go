@@ -31,7 +31,8 @@ type Selection struct {
 	Limit  int             // how many dead letters to read from each queue; 0: all
 }
 
-// SelectionError reports that an operator's ID selects no dead letter, or those of several runs. Nothing was changed.
+// SelectionError reports that an ID from an operator matches no dead letter, or is a claim id whose dead letters are
+// from several runs. Nothing was changed.
 type SelectionError struct {
 	ID         string
 	AnotherRun bool // true: ID is a claim id that selects several runs; false: ID selects nothing
@@ -64,8 +65,8 @@ func (e SelectionError) Problem() string {
 // Is makes the error match message.ErrNotFound if its ID selects nothing.
 func (e SelectionError) Is(target error) bool { return target == message.ErrNotFound && !e.AnotherRun }
 
-// Page returns up to limit matching dead letters. Pass an empty cursor for the first page, and the returned next
-// for the following one. next is empty after the last page. Any page may be short or empty.
+// Page returns up to limit matching dead letters. Pass an empty cursor for the first page, and then the result "next"
+// of the previous call. next is empty after the last page. Any page may be short or empty.
 func (o *Operator) Page(ctx context.Context, f deadletter.Filter, cursor string, limit int) (page []deadletter.Message, next string, err error) {
 	start, ok := parseID(cursor)
 	prefix, from := start.prefix, start.Sequence

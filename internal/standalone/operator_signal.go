@@ -60,7 +60,7 @@ type recipient interface {
 	shared() bool
 }
 
-// claimAddress is the recipient that a claim id names.
+// claimAddress implements recipient for a signal that is sent to a claim id, rather than to a key and message type.
 type claimAddress struct {
 	*Operator
 	id      string
@@ -88,7 +88,8 @@ func (a *claimAddress) forward(ctx context.Context, placeholder *claim.Claim, s 
 
 func (a *claimAddress) shared() bool { return a.locator != nil && a.locator.shared() }
 
-// locatorOf returns a locator for the address at which a placeholder has received its signals.
+// locatorOf returns a locator that finds the task for which a placeholder claim holds signals, by the key and message
+// type that the placeholder records.
 func (o *Operator) locatorOf(placeholder *claim.Claim) *locator {
 	setup, _ := o.WorkflowSetup()
 	setup.Consumer = o.ConsumerName()

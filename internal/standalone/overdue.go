@@ -14,8 +14,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// maxMatched limits, by claim status, how many dead letters of each queue are peeked to check for overdue claims.
-// On the Standard tier, each peeked message costs a throttling credit.
+// maxMatched limits, by claim status, how many dead letters of each queue are peeked to check whether a late claim has
+// a dead letter, and so has not lost its message. On the Standard tier, each peeked message costs a throttling credit.
 var maxMatched = map[claim.Status]int{claim.StatusInProgress: 500, claim.StatusFailed: 10_000}
 
 // Overdue is a claim whose message seems lost: it is unfinished and its next delivery is long overdue, or it is

@@ -15,7 +15,8 @@ const unverifiedAdvice = "another tool resubmitted the message, and its key come
 	"discard it, and replay the original dead letter with taskctl or the console; if that is gone, check for its effect and replay this one with an assertion"
 
 // unverifiedKey reports whether key depends on a MessageId that a tool may have changed when it resubmitted the
-// message. Such a message may continue a claim or match a receipt, but must create neither.
+// message. Such a message may continue a claim or match a receipt, but must create neither: under a changed key, work
+// that is already done would run again.
 func (c *Consumer) unverifiedKey(ctx context.Context, d delivery.Delivery, key string) (bool, error) {
 	if !d.UnverifiedID {
 		return false, nil

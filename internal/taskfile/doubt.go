@@ -15,8 +15,8 @@ const (
 	maxNameWords = 8  // how many words of a column's name are compared with its values
 )
 
-// checkDoubts returns an error that lists the rows that may not be tasks, such as totals and footers. Each rule needs
-// more evidence than one odd value, because a false alarm stops a correct file.
+// checkDoubts returns an error that lists the rows that may not be tasks, such as totals and footers. One odd value is
+// not enough to list a row, because a false alarm would reject a correct file.
 func (s sheet) checkDoubts() error {
 	var sample []record
 	var lastLine int

@@ -55,7 +55,7 @@ type Row struct {
 }
 
 // Identity returns the submission from which the row's idempotency key is derived. Line ends in its CSV values are
-// converted to LF.
+// converted to LF, so that the key does not depend on the file's line ends.
 func (r Row) Identity() client.Submission {
 	s := r.Submission
 	if r.PayloadLF != nil {

@@ -46,8 +46,8 @@ func (o Options) lineRows(r *bufio.Reader, yield func(Row) bool) error {
 	}
 }
 
-// jsonRows reads the elements of an array, or a sequence of indented objects as jq prints it.
-// They start at the offset from.
+// jsonRows reads text[from:], which holds a JSON array, or a sequence of indented objects as jq prints it. It yields a
+// row for each element or object.
 func (o Options) jsonRows(text []byte, from int64, yield func(Row) bool) error {
 	line, counted := lineOf(text, from), int64(0)
 	text = text[from:]

@@ -184,7 +184,8 @@ func TestMetrics_ExemplarsAreOptIn(t *testing.T) {
 	}
 }
 
-// A message ID comes from the sender and need not be valid UTF-8.
+// A span may contain a message ID, which comes from the sender and need not be valid UTF-8. Such a span must not make
+// the export of its batch fail.
 func TestOTLP_ExportsBatchWithInvalidUTF8(t *testing.T) {
 	receiver := newCollector()
 	server := httptest.NewServer(receiver)

@@ -37,8 +37,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// carrier is a non-idempotent handler. Until it is fixed, it rejects every payload, or loses the
-// response to one that contains "lost".
+// carrier is a non-idempotent handler that fails until a test sets the field fixed. A payload that contains "lost" has
+// an unknown outcome, as if the response were lost. Any other payload is rejected.
 type carrier struct {
 	fixed   atomic.Bool
 	effects atomic.Int32

@@ -94,7 +94,7 @@ func (q *Queues) Find(ctx context.Context, source dashboard.Source, key string) 
 	return standalone.Find(ctx, q.Cosmos.Finder(), setups, key)
 }
 
-// States returns the pauses and the workers' circuit breakers.
+// States returns the pauses that operators have set on task types, and the workers' circuit breakers.
 func (q *Queues) States(ctx context.Context) (typestate.States, error) {
 	return q.Cosmos.Types().States(ctx)
 }

@@ -152,7 +152,7 @@ func positive[T int | time.Duration](settings []setting[T]) error {
 
 func (c *Config) lock() time.Duration { return cmp.Or(c.Lock, constraints.MaxLock) }
 
-// Constraints returns the values that the configuration constraints apply to.
+// Constraints returns the orchestrator's timeouts and limits in the form that package constraints validates.
 func (c *Config) Constraints() constraints.Settings {
 	// Of the suffixes that oneeffect appends to a MessageId, a retry's is the longest. The other suffixes contain
 	// a run number or a fencing token, of at most 19 digits.

@@ -189,7 +189,9 @@ func TestCredits_ThrottledDiscardFinishes(t *testing.T) {
 	})
 }
 
-// At 20 credits a second, reading all 1,500 dead letters takes longer than a request's deadline allows.
+// Operators' commands may spend 20 of this namespace's 100 throttling credits a second, so reading all 1,500 dead
+// letters outlasts a request's deadline. A search must return a continuation, and a removal must finish in the
+// background.
 func TestCredits_RequestsMeetTheirDeadlinesOnALongQueue(t *testing.T) {
 	onNamespace(t, 100, 1500, func(t *testing.T, f *fixture.Fixture) {
 		api := startAPI(f, 100)

@@ -111,8 +111,8 @@ func (c *Config) check() error {
 
 type overrideKey struct{}
 
-// WithOverride returns a context under which the Go library passes its finished Config to
-// change. Package oneeffecttest uses it for settings that the public API does not expose.
+// WithOverride returns a context that carries a function. A worker that the Go library runs with this context lets the
+// function modify its finished Config. Package oneeffecttest uses it for settings that the public API does not expose.
 func WithOverride(ctx context.Context, change func(*Config)) context.Context {
 	return context.WithValue(ctx, overrideKey{}, change)
 }

@@ -173,7 +173,8 @@ const (
 	untilCounted = 5*time.Minute + 10*time.Second
 )
 
-// After a failover, the new namespace is empty, and its sequence numbers start again.
+// A failover loses the task's retry message: the new namespace is empty, and its sequence numbers start again. The task
+// must become overdue, and finish when the producer resends its message.
 func TestOverdue_AfterAFailoverUntilTheResend(t *testing.T) {
 	for name, source := range shopSources {
 		t.Run(name, func(t *testing.T) {
@@ -341,7 +342,8 @@ func TestOverdue_LostDeadLetterIsListedWithoutAnAlert(t *testing.T) {
 	}
 }
 
-// The producer's resent message is for run 1, although the claim has since failed in run 2, a replay.
+// A task fails again in run 2, a replay, and a failover then loses the next replay. The message that the producer
+// resends is for run 1, but must still leave a dead letter that an operator can discard or replay.
 func TestOverdue_LostReplayOfALaterRun(t *testing.T) {
 	withRejectedOrder(t, plainQueue, func(s *shop) {
 		s.open.Store(false)

@@ -73,7 +73,8 @@ func (s source) send(f *fixture.Fixture) {
 }
 
 // resumeAfterCrash returns the time from a crash during a call until the next call. The crash is simulated by cutting
-// the first worker off from the emulators. That worker keeps running, so it must have cancelled its call by then.
+// the first worker off from the emulators. That worker keeps running, so the test also checks that it has cancelled its
+// call before the second worker calls.
 func (s source) resumeAfterCrash(t *testing.T, lock, crashAfter time.Duration) (took time.Duration) {
 	o := fixture.Options{ServiceBus: fixture.Deployed(t)}
 	n := &o.ServiceBus.Namespace

@@ -291,7 +291,8 @@ func (s *Service) Receiver() (r servicebus.Receiver, newHandler servicebus.NewHa
 	return s.receiver, s.handlerFor, s.close
 }
 
-// reportRenewal logs a lease that could not be renewed. Otherwise the cancelled call would look like the downstream's failure.
+// reportRenewal counts a lease renewal, and logs a failed one. When the lease expires, the downstream call is
+// cancelled. Without this log line, that would look like a failure of the downstream.
 func (s *Service) reportRenewal(ctx context.Context, id string, err error) {
 	s.counters.Renewed(ctx, id, err)
 	if err != nil && !errors.Is(err, claim.ErrFenced) {

@@ -80,7 +80,7 @@ type standaloneParts struct {
 const keepReceipts = 60 * 24 * time.Hour
 
 // wireStandalone configures the receiver for an existing queue or subscription, and creates the projectors. For a
-// worker on the task queue, it only warns of long names.
+// worker on the task queue, it only warns of handler names that are too long.
 func (s *Service) wireStandalone() error {
 	if s.consumer == nil {
 		s.warnOfLongNames()

@@ -27,8 +27,8 @@ func (c *Config) timing(lock time.Duration, handlers []constraints.Handler) (con
 	return t, warnings, err
 }
 
-// startupTiming validates the durations before any I/O. While the lock duration is not
-// known, it rejects only a configuration that fits neither a long nor a short lock.
+// startupTiming validates the worker's timing settings before any I/O. If the Service Bus lock duration is not known
+// yet, it accepts settings that are valid for either a long or a short lock.
 func (c *Config) startupTiming(handlers []constraints.Handler) (constraints.Timing, error) {
 	t, _, err := c.timing(c.Lock, handlers)
 	if err != nil && c.Lock == 0 {
