@@ -69,8 +69,8 @@ func (c atMostOnceCall) run(t *testing.T) {
 	}
 }
 
-// before returns a middleware that runs f for calls of the given kind, up to and including attempt number
-// "attempts". Other calls pass through.
+// before returns a middleware that runs f for calls of the given kind in attempts 1 to n, where n is the second
+// argument. Other calls pass through.
 func before(kind oneeffect.CallKind, attempts int, f func(context.Context, next) error) oneeffect.Middleware {
 	return func(ctx context.Context, c oneeffect.Call, next next) error {
 		if c.Kind == kind && c.Attempt <= attempts {

@@ -21,7 +21,8 @@ import (
 	"oneeffect/test/fixture/services"
 )
 
-// inPlaceWorld has workers on a subscription without a retry queue.
+// inPlaceWorld is a test system whose workers read a subscription without a retry queue. They therefore keep a message
+// locked while it waits for a retry.
 type inPlaceWorld struct {
 	*fixture.Fixture
 	register func(w *oneeffect.Worker, call func(context.Context, intTask) (int, error), health oneeffect.Option)

@@ -51,7 +51,8 @@ func FromStatus(status int, header http.Header, err error) error {
 	return fromResponse(&http.Response{StatusCode: status, Header: header, Body: http.NoBody}, nil, err)
 }
 
-// fromResponse classifies the results of a request. It wraps err, or a description if err is nil.
+// fromResponse classifies resp and sendErr, the results of sending a request, as a *CallError. That error wraps err or,
+// if err is nil, a description of the outcome.
 func fromResponse(resp *http.Response, sendErr, err error) error {
 	o, body := httpcall.Classify(resp, sendErr)
 	if err == nil {

@@ -154,7 +154,8 @@ func TestSent_NamesWhatCarriedTheKey(t *testing.T) {
 	}
 }
 
-// A claim's history lists only a limited number of calls per attempt. This workflow has more steps than that.
+// An execution must show the key that every step sent, although this workflow makes more calls than a claim's history
+// lists for one attempt.
 func TestSent_OfAGoWorkflow(t *testing.T) {
 	type task = oneeffect.Task[int]
 	given := map[string]string{}

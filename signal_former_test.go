@@ -95,8 +95,9 @@ func TestSignal_IsNotCopiedToTheFormerClaimOfAnotherMessage(t *testing.T) {
 	})
 }
 
-// startTwins starts two tasks with one key and different, unrecorded Subjects. Each sleeps for the given time, and then
-// waits for a signal for an hour.
+// startTwins starts two tasks with one key and different Subjects, which a signal's sender cannot know (see
+// startUnrecorded). Each sleeps for the given time, and then waits for a signal for an hour. A task whose sleep is one
+// minute skips that wait.
 func (r *renewals) startTwins(first, second time.Duration) {
 	r.workflow = func(wf *oneeffect.Workflow[renewal]) (string, error) {
 		wf.Sleep("trial", time.Duration(wf.Payload.Month)*time.Minute)
@@ -180,7 +181,8 @@ func TestSignal_ByClaimIDDoesNotOvertakeOneByKey(t *testing.T) {
 	})
 }
 
-// awaitCancel sets a workflow that waits for a signal, and then sleeps. The task with the id failing fails instead.
+// awaitCancel sets a workflow that waits for the signal "cancel", and then sleeps. The task with the given id fails at
+// once instead.
 func (r *renewals) awaitCancel(failing string) {
 	r.workflow = func(wf *oneeffect.Workflow[renewal]) (string, error) {
 		if wf.ID == failing {

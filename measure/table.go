@@ -82,8 +82,8 @@ func summarize(samples []float64) summary {
 	return summary{median: (sorted[(n-1)/2] + sorted[n/2]) / 2, low: sorted[0], high: sorted[n-1]}
 }
 
-// ratios divides each sample of the row "of" by the sample of the row "than" from the same benchmark round. It
-// reports false if the rows cannot be compared.
+// ratios divides each sample of the first row by the second row's sample from the same benchmark round. It reports
+// false if the rows cannot be compared.
 func ratios(of, than *Row) ([]float64, bool) {
 	if than == nil || len(of.samples) == 0 || len(of.samples) != len(than.samples) {
 		return nil, false

@@ -249,7 +249,8 @@ func (r request) unanswered() bool { return r.Status == 0 || r.cutOff }
 
 func (r request) succeeded() bool { return r.Status/100 == 2 && !r.cutOff }
 
-// deniesEffect reports whether the handler itself has returned "not applied".
+// deniesEffect reports whether the handler has returned "not applied", even if the worker's HTTP client then changed
+// that outcome to unknown.
 func (e ending) deniesEffect() bool {
 	return e.outcome.Kind == handler.NotApplied || e.transport.Overruled.Load()
 }

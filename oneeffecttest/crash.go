@@ -297,7 +297,7 @@ func (s *System) awaitStragglers(o *observation) {
 	o.laterEffects = s.downstream.countEffects(true) - o.effects
 }
 
-// counter returns the function that counts all effects, or nil.
+// counter returns the function that counts all effects in the downstream, or nil if the scenario counts none.
 func (s Scenario) counter() func() int {
 	if s.Effects != nil || s.EffectsByEndpoint == nil {
 		return s.Effects

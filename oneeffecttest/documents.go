@@ -143,7 +143,8 @@ func (d *documents) divergence() error {
 	return d.diverged
 }
 
-// housekeeping reports whether a document ID belongs to the worker and not to a task.
+// housekeeping reports whether a document is one of the worker's own records, such as its start-up check, and so
+// belongs to no task.
 func housekeeping(id string) bool { return strings.HasPrefix(id, "~") || id == "startup.check" }
 
 // states returns every projection state, in a form that can be compared between runs.

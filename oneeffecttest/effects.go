@@ -77,9 +77,9 @@ func (o *observation) intervention() *finding {
 	return nil
 }
 
-// misjudged reports whether the handler is to blame for an outcome that the HTTP client had to correct from "not
-// applied" to unknown. A handler that only passed on the meaning of its last response is not to blame, even if an
-// SDK had retried before that.
+// misjudged reports whether the handler is to blame for having returned "not applied". The worker's HTTP client has
+// changed that outcome to unknown, because it saw a request that may have had an effect. A handler that only passed on
+// the meaning of its last response is not to blame, even if an SDK had retried before that.
 func (o *observation) misjudged(e ending, last request) bool {
 	unanswered := last.Status == 0 || o.fault.breakage.inBody
 	// Requesting a retry can be a mistake only in an at-most-once step, because an idempotent call is retried anyway.

@@ -165,8 +165,8 @@ func callFaults(clean *observation, r request) []fault {
 
 func isProducer(client string) bool { return strings.HasPrefix(client, "producer-") }
 
-// operation returns a fault rule's Match for the operation that caused an event. ok is false unless a worker
-// made the operation to process a message, or a producer to serve a request.
+// operation returns the Match with which a fault rule selects the operation behind an emulator event. ok is true only
+// for the operations that get faults: those with which a worker processes a message, or a producer serves a request.
 func operation(e control.Event) (m control.Match, ok bool) {
 	m = control.Match{Service: e.Service, Client: e.Client}
 	switch {

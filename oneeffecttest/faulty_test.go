@@ -123,7 +123,8 @@ func retries(fn handlerFunc) handlerFunc {
 	}
 }
 
-// ledger is a downstream that stores the bodies of POSTs, and lists those that contain the parameter q.
+// ledger gives the scenario a downstream that stores the body of every POST. A GET lists the stored bodies that contain
+// the value of its query parameter q.
 func ledger(s *Scenario, _ *FakeAPI) {
 	var records []string
 	s.EffectsByEndpoint, s.Effects = nil, func() int { return len(records) }
@@ -207,9 +208,9 @@ func polls(checksStatus bool) crashTest {
 	})
 }
 
-// sharesKeyVariable returns the crash test of a handler that puts its idempotency key in a variable shared by
-// all tasks, makes a GET request, and then sends the variable's value as its key. With locks, a mutex covers all
-// three.
+// sharesKeyVariable returns the crash test of a handler that puts its idempotency key in a variable shared by all
+// tasks, makes a GET request, and then sends the variable's value as its key. If "locks" is true, the handler holds a
+// mutex throughout.
 func sharesKeyVariable(locks bool, options ...oneeffect.Option) crashTest {
 	return scenarioOf(func(w *oneeffect.Worker) {
 		var mu sync.Mutex

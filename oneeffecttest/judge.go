@@ -202,7 +202,8 @@ func compareEndpoints(got, want map[string]int) (more, fewer string) {
 	return more, fewer
 }
 
-// unexpectedLetter returns a dead letter that the run without faults does not explain, or nil.
+// unexpectedLetter returns the first unexpected dead letter, or nil. A dead letter is expected if a task failed with
+// its reason in clean, the run without faults, and with the effect that Scenario.WantFailure specifies.
 func (o *observation) unexpectedLetter(clean *observation) *DeadLetter {
 	for _, letter := range o.dead {
 		if !slices.ContainsFunc(clean.claims, func(c claim.Claim) bool {
@@ -270,7 +271,7 @@ func (o *observation) ends() string {
 	return cmp.Or(strings.Join(ends, "; "), "no task has started")
 }
 
-// pair returns the last two writing calls, in order, that satisfy match.
+// pair returns the last pair of downstream requests that satisfies match, the earlier request first. It ignores reads.
 func (o *observation) pair(match func(first, second Call) bool) (first, second Call, found bool) {
 	return lastPair(slices.DeleteFunc(slices.Clone(o.calls), func(c Call) bool { return isRead(c.Method) }), match)
 }

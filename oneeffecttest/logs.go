@@ -7,7 +7,7 @@ import (
 
 const maxLog = 16 << 10
 
-// logBuffer collects the first lines that several loggers write.
+// logBuffer collects the output of several loggers, and drops further lines once it has maxLog bytes.
 type logBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder

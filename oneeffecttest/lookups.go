@@ -153,8 +153,8 @@ func leaves(text []byte) (all []string) {
 	return all
 }
 
-// mapLeaves replaces the strings and numbers of a JSON text, also of an object inside a string.
-// It returns any other text unchanged.
+// mapLeaves applies f to every string and number value in a JSON text. It also descends into a string that contains a
+// JSON object. Text that is not JSON is returned unchanged.
 func mapLeaves(text []byte, f func(string) string) []byte {
 	var walk func(any) any
 	walk = func(value any) any {

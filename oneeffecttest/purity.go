@@ -71,7 +71,8 @@ func (p *purity) remember(k derivedKey) {
 	p.keys = append(p.keys, k)
 }
 
-// twice applies an event again to the same state, as a worker does after a failed commit.
+// twice wraps a projection's function so that it runs twice on the same state, as it does after a failed commit. It
+// records a finding if the two results differ.
 func (p *purity) twice(apply receipt.Effect) receipt.Effect {
 	return func(state jsontext.Value) (jsontext.Value, error) {
 		first, err := apply(state)

@@ -72,7 +72,7 @@ type invocations struct {
 
 type invocationKey struct{}
 
-// instrument makes a worker's handler report its invocations.
+// instrument wraps the functions of a handler's steps, so that s records each time that they run.
 func (s *invocations) instrument(h *handler.Handler, worker string, inGo bool) {
 	h.Steps = slices.Clone(h.Steps)
 	for i, step := range h.Steps {

@@ -70,8 +70,9 @@ func judgeTwin(twin, clean *observation) *finding {
 	return nil
 }
 
-// keyFromMessageID finds an idempotency key that contains the MessageID although another value identifies
-// the task. It checks only generated MessageIDs, not those that the scenario sets.
+// keyFromMessageID finds an idempotency key that contains the MessageID although another value identifies the task.
+// Such a key changes when the producer sends the message again. MessageIDs that the scenario sets itself are assumed to
+// be stable, and are not checked.
 func (o *observation) keyFromMessageID() *finding {
 	for i, m := range o.scenario.numbered() {
 		for _, r := range o.requests {

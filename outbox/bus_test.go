@@ -18,8 +18,9 @@ import (
 	"oneeffect/test/fixture"
 )
 
-// If Service Bus closes the connection with one of these conditions, the SDK keeps using it. That is also true
-// of server-busy, which cannot be tested here: the SDK then spins until the sender is closed, which stops virtual time.
+// The outbox must replace a connection that Service Bus has closed with one of these conditions, because the SDK keeps
+// using it. That is also true of server-busy, which cannot be tested here: the SDK then spins until the sender is
+// closed, which stops virtual time.
 func TestNewClient_ReplacesAClosedConnection(t *testing.T) {
 	for _, condition := range []string{"amqp:not-found", "amqp:unauthorized-access", "amqp:not-allowed", "amqp:link:message-size-exceeded"} {
 		for _, operation := range []string{"attach", "send"} {
@@ -52,7 +53,8 @@ func TestNewClient_ReplacesAClosedConnection(t *testing.T) {
 	}
 }
 
-// After a failover, the former namespace keeps accepting messages on the open link.
+// After a failover, the former namespace keeps accepting messages on the open link, so no send fails. The outbox must
+// still move to a new connection.
 func TestNewClient_FollowsAFailoverWithinAMinute(t *testing.T) {
 	for name, attach := range map[string]control.Rule{"rejected": {Do: "answer", Condition: "amqp:not-found"}, "ignored": {Do: "silence"}} {
 		t.Run(name, func(t *testing.T) {

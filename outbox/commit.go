@@ -128,8 +128,9 @@ func (b *Batch) build(ctx context.Context) error {
 	return nil
 }
 
-// newRequest builds the Cosmos DB transactional batch. The outbox entries come first, so that a repeated request
-// fails on them and not on one of the caller's operations. An ordered batch ends with its sequence counter.
+// newRequest builds the Cosmos DB transactional batch. The outbox entries come first, so that a repeated request fails
+// on them and not on one of the caller's operations. With Options.Ordered, the last operation increments the
+// partition's commit counter.
 func (b *Batch) newRequest(ctx context.Context) (request azcosmos.TransactionalBatch, err error) {
 	if b.ordered() {
 		b.turn.End()

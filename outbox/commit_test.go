@@ -310,7 +310,8 @@ func (w *world) intercept(do transportFunc) {
 	w.OnClose(w.box.Close)
 }
 
-// loseFirstResponse applies the first batch and fails with an error after which the SDK resends it.
+// loseFirstResponse lets Cosmos DB apply the first batch, and runs the callback. It then replaces the response with a
+// network error that makes the SDK resend the batch.
 func (w *world) loseFirstResponse(then func()) {
 	first := true
 	w.intercept(func(r *http.Request) (*http.Response, error) {

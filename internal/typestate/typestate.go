@@ -79,7 +79,8 @@ func (s States) Breakers(taskType string) (own []Report) {
 	return own
 }
 
-// Of returns s without the reports of workers that read a queue or subscription other than source.
+// Of returns s with only the reports of workers that read the given queue or subscription. A report that names no
+// source is retained too.
 func (s States) Of(source string) States {
 	s.Reports = slices.DeleteFunc(slices.Clone(s.Reports), func(r Report) bool { return r.Source != "" && !strings.EqualFold(r.Source, source) })
 	return s

@@ -162,7 +162,8 @@ type Compensation struct {
 	Complete   bool `json:"complete,omitzero"`   // all compensations have finished, and every applied step had one
 }
 
-// NeedsCheck reports whether an operator must check the downstream before a discard.
+// NeedsCheck reports whether an operator must check the downstream before a discard, because a compensation relies on a
+// step result that an operator supplied.
 func (c Compensation) NeedsCheck() bool { return c.Unverified || c.Blocked }
 
 // OnlyCheckLeft reports whether the compensations are complete, and an operator only has to check the downstream.

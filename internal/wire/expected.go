@@ -30,8 +30,9 @@ type ExpectedSignal struct {
 	Nullable bool            `json:"nullable,omitzero"`
 }
 
-// ShapeOf returns an example of the JSON value that the named signal must have. If signal is "", the example is
-// for the value of a resolve. If e is nil or has no such example, the result accepts every value.
+// ShapeOf returns an example of the JSON value that the named signal must have. If signal is "", the example is for the
+// step result that an operator supplies in a resolve. If e is nil or has no such example, ShapeOf returns the zero
+// Example, which accepts every value.
 func ShapeOf(e *Expected, signal string) shape.Example {
 	if e == nil {
 		return shape.Example{}

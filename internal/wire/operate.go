@@ -31,7 +31,7 @@ type CancelResult struct {
 	Detail    string  `json:"detail,omitzero"`
 }
 
-// ResolveOptions describes a resolve. Reason and ResultRef are required.
+// ResolveOptions is an operator's input for marking a failed step as applied. Reason and ResultRef are required.
 type ResolveOptions struct {
 	Reason    string          `json:"reason,omitzero"`
 	ResultRef string          `json:"resultRef,omitzero"`

@@ -47,7 +47,8 @@ type Permit interface {
 	Done()
 }
 
-// admit reports whether this delivery may go on to acquire the task's claim. If not, later is how to settle it.
+// admit reports whether this delivery may go on to acquire the task's claim. If not, it also returns the settlement
+// for the message, which is usually a retry.
 func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitted bool) {
 	expired := a.untilNotAfter() < 0
 	if a.handler == nil {
@@ -83,8 +84,9 @@ func (a *attempt) admit(ctx context.Context) (later delivery.Settlement, admitte
 	return a.delivery.ByExpiry(a.beforeNotAfter(later)), false
 }
 
-// admitAcquired requests the permit for a task whose message is past its notAfter, but whose claim has a later one.
-// The replay of a workflow that has waited for weeks is such a message.
+// admitAcquired requests the permit after the claim was acquired. admit requests none for a message that is past its
+// notAfter, but the claim may have a later notAfter, so that the task still runs. That happens when a workflow that has
+// waited for weeks is replayed.
 func (a *attempt) admitAcquired(ctx context.Context) {
 	current := a.lease.Claim()
 	a.task.Deadline = a.deadline(&current)
@@ -110,7 +112,8 @@ func (w *Worker) requireFormat(ctx context.Context, required int, feature string
 // workers share, heldBack checks whether its task was cancelled meanwhile. That check costs a write to the claim.
 const briefWait = 250 * time.Millisecond
 
-// heldBack waits for the rate limit, and reports whether the request must be skipped.
+// heldBack waits for the rate limit. It reports whether the step's call or poll must be skipped, for example because of
+// a pause or an outage. If so, o is the outcome of the skipped request.
 func (a *attempt) heldBack(ctx context.Context, step handler.Step) (o journal.Observation, held bool) {
 	if a.permit == nil {
 		return o, false

@@ -15,7 +15,8 @@ import (
 	"oneeffect/internal/message"
 )
 
-// eachNonIdempotentStep runs a test whose worker has died in one of three non-idempotent steps.
+// eachNonIdempotentStep runs test once for each of a handler's three non-idempotent steps, after a worker has died
+// during that step's call. test receives the step's name and the number of calls so far.
 func eachNonIdempotentStep(t *testing.T, lookup bool, test func(t *testing.T, b *env, step string, called int)) {
 	for step, before := range map[string]int{"charge": 0, "print": 1, "post": 3} {
 		t.Run(step, func(t *testing.T) {

@@ -17,7 +17,8 @@ func (a *attempt) deadlineFor(reason string, c *claim.Claim) time.Time {
 	return a.pausedSchedule().DeadlineFor(reason, c, a.delivery.BrokerNow())
 }
 
-// pausedSchedule returns the task's schedule, including an operator's last pause or resume of its type.
+// pausedSchedule returns the inputs for computing the task's deadline, including an operator's last pause or resume of
+// its type.
 func (a *attempt) pausedSchedule() claim.Schedule {
 	s := a.schedule
 	if a.permit != nil {

@@ -75,7 +75,7 @@ func (b *env) open(name string) *cosmos.Database {
 	return b.fixture.OpenCosmos(name, func(o *cosmos.Options) { o.Timeout = storeTimeout })
 }
 
-// another returns the worker of a new process.
+// another returns a new Worker with its own Cosmos DB client and process id, as if it ran in another process.
 func (b *env) another(name string) *Worker {
 	b.t.Helper()
 	return &Worker{

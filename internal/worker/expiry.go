@@ -37,8 +37,8 @@ func (a *attempt) withoutBackoff(p journal.Pause) journal.Pause {
 	return p
 }
 
-// unlessExpired returns retry unchanged for a task that has started. For any other task, it dead-letters an
-// expired message, or schedules the retry no later than the message's expiry.
+// unlessExpired applies the message's expiry to a planned retry. If the message has expired, it is dead-lettered
+// instead. Otherwise the retry is due by the expiry at the latest. The retry of a task that has started is unchanged.
 func (a *attempt) unlessExpired(c *claim.Claim, retry delivery.Settlement) delivery.Settlement {
 	switch {
 	case !c.Unstarted():

@@ -16,7 +16,8 @@ type Former struct {
 	ID      string
 	Payload jsontext.Value
 	// SameKey reports that ID was derived from the task's correct key, so a claim with that id applies even
-	// if its payload differs. It is false if release 0.2.0 misread the key, which unrelated messages may then share.
+	// if its payload differs. It is false if release 0.2.0 decoded the message wrongly and so derived another key, for
+	// example by ignoring a CorrelationId that was not a string. Unrelated messages may share such a key.
 	SameKey bool
 }
 
@@ -101,7 +102,8 @@ func (a *attempt) chooseID(ctx context.Context, read func(context.Context, strin
 	return own, nil
 }
 
-// onlyCreated reports whether a claim records nothing but its first acquisition.
+// onlyCreated reports whether a claim is still in its first attempt, and records no progress, such as a started call or
+// a finished step.
 func onlyCreated(c *claim.Claim) bool {
 	return c.Status == claim.StatusInProgress && c.Fence == 1 && !c.Released && c.Round() == 1 && len(c.Steps) == 0 &&
 		!c.Pending.CallStarted && c.Pending.Accepted == nil && (c.Workflow == nil || len(c.Workflow.Entries) == 0)

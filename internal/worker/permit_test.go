@@ -12,7 +12,7 @@ import (
 	"oneeffect/internal/typestate"
 )
 
-// fakeGate is an Admission under which a timeout does not count towards the retry limit.
+// fakeGate is a fake Admission and its Permit. It exempts calls that time out from the retry limit.
 type fakeGate struct {
 	closed  bool
 	wait    time.Duration

@@ -167,7 +167,8 @@ func (a *attempt) redundant() bool {
 	return a.task.Resent && a.lease == nil && d.OriginalID == d.MessageID && d.Count == 1 && d.Retries == 0
 }
 
-// superseded reports whether another message now continues the workflow, so that this message can be dropped.
+// superseded reports whether another message now continues the workflow, so that this message can be dropped. For
+// example, the message for a wait's timeout is superseded once a signal has ended that wait.
 func (a *attempt) superseded(state claim.State) bool {
 	waits := state.Kind == claim.Busy && state.Reason == ""
 	return (waits || state.Kind == claim.Failed) && a.task.Run <= state.Claim.Run &&

@@ -15,7 +15,8 @@ import (
 	"oneeffect/internal/observe"
 )
 
-// run runs the handler's workflow or its list of steps, and returns the first decision other than journal.Continue.
+// run runs the handler's workflow or its list of steps as far as this attempt can. It returns the decision to complete
+// the task, fail it or wait.
 func (a *attempt) run(ctx context.Context) (d journal.Decision) {
 	if a.handler.Workflow != nil {
 		return a.runWorkflow(ctx)
@@ -108,7 +109,8 @@ func (a *attempt) call(ctx context.Context, step handler.Step, key journal.KeyWi
 	return o
 }
 
-// prepare runs the step's Prepare, and treats a failure like a call that sent nothing.
+// prepare waits for what the step's call needs, such as an access token, by running step.Prepare. It treats a failure
+// like a call that sent nothing.
 func (a *attempt) prepare(ctx context.Context, step handler.Step) (o journal.Observation, ready bool) {
 	if step.Prepare == nil || a.barred(ctx) != "" { // if no call may start, authorise reports why
 		return o, true

@@ -64,8 +64,8 @@ func (f *flow) firstStep() claim.Handler {
 	return claim.Handler{Plan: journal.NextStep(step, 0), Key: f.keyWindow(step), Timeout: step.Timeout}
 }
 
-// runWorkflow carries out the steps and waits that the workflow function requests. It returns the first decision
-// other than journal.Continue.
+// runWorkflow carries out the steps and waits that the workflow function requests, round after round. It returns the
+// decision to complete the task, fail it or wait.
 func (a *attempt) runWorkflow(ctx context.Context) journal.Decision {
 	for {
 		if d := a.runRound(ctx); d.Action != journal.Continue {
@@ -149,7 +149,8 @@ func storable(step handler.Step) handler.Step {
 	return step
 }
 
-// keyWindow returns the key window of a step. A short window gets a smaller safety margin.
+// keyWindow returns a step's key window, with the safety margin at its end in which no call may start. A short window
+// gets a smaller margin.
 func (f *flow) keyWindow(step handler.Step) journal.KeyWindow {
 	if !step.Idempotent || step.ReadOnly {
 		return journal.KeyWindow{}

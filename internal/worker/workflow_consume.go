@@ -49,8 +49,9 @@ func (f *flow) reserveSignal(ctx context.Context, s journal.Signal) (other strin
 	return first.ClaimID, nil
 }
 
-// indexForRepeats lets a sender find this task if it repeats a signal after -type-from has changed the task's type.
-// The sender needs the task's entry in the key index, and its message. Usually a wait has stored both already.
+// indexForRepeats stores the task's message, and an index entry that leads from its business key to its claim. A sender
+// that repeats a signal needs both to find this task if -type-from has since changed the task's type, from which a
+// claim's id is derived. Usually both were already stored when the workflow started to wait.
 func (f *flow) indexForRepeats(ctx context.Context) error {
 	if f.lease.Claim().Workflow.Message.Until.After(f.delivery.BrokerNow().Add(claim.RepeatWindow)) {
 		return nil

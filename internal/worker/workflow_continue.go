@@ -24,8 +24,8 @@ func (a *attempt) payload() jsontext.Value {
 	return a.task.Payload
 }
 
-// endRound handles the workflow's call of Continue (claim/C28). If it returns the decision proceed, the next round
-// runs in this same attempt. The end of the current round is then stored with the next round's first claim write.
+// endRound handles the workflow's call of Continue (claim/C28). If it returns the action journal.Continue, the next
+// round runs in this same attempt. The end of the current round is then stored with the next round's first claim write.
 func (f *flow) endRound(ctx context.Context, payload []byte) journal.Decision {
 	if _, _, d := f.match("", journal.KindStep); d.Action != journal.Continue {
 		return d

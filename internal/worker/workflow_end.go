@@ -38,7 +38,8 @@ func (f *flow) register(step handler.Step) journal.Decision {
 	return proceed
 }
 
-// complete returns the decision for a workflow function that has returned its result.
+// complete returns the decision to complete the task with o, the result of the workflow function. If the journal
+// records further steps or waits, the function has changed, and complete reports that mismatch instead.
 func (f *flow) complete(o handler.Outcome) journal.Decision {
 	if _, _, d := f.match("", journal.KindStep); d.Action != journal.Continue {
 		return d
@@ -82,7 +83,8 @@ func (f *flow) fail(ctx context.Context, err error) journal.Decision {
 	return journal.Decision{Action: journal.Fail, Failure: failure, Outcome: handler.NotApplied, Description: err.Error()}
 }
 
-// retract makes the newest step pending again. It had no effect, so a replay may retry it.
+// retract removes the newest step's journal entry and makes the step pending again, so that a replay repeats it. It is
+// only for a step that had no effect: a rejected or read-only one.
 func (f *flow) retract() {
 	step, now := f.newest, f.delivery.BrokerNow()
 	plan, key := journal.NextStep(step, 0), f.keyWindow(step)

@@ -38,8 +38,8 @@ func (f *flow) match(name string, kind journal.Kind) (e journal.Entry, recorded 
 	return e, recorded, proceed
 }
 
-// class groups the kinds of journal entry that match the same request. A wait, for example, may be recorded as a
-// signal or as a timeout.
+// class maps the kinds of journal entry that can record the same workflow operation to one kind, for comparison. A
+// wait, for example, may be recorded as a signal or as a timeout.
 func class(kind journal.Kind) journal.Kind {
 	switch kind {
 	case journal.KindRead:

@@ -98,8 +98,8 @@ func TestRun_BrokenRuleStopsTheWorkflow(t *testing.T) {
 	}
 }
 
-// recoversAndRequests recovers from a panic and requests step x, which is not served. It then returns an error,
-// which must not start the compensations.
+// recoversAndRequests is a workflow function that panics, recovers in a deferred function and requests step x there.
+// The step must not run, and the error that the function then returns must not start the compensations.
 func recoversAndRequests(ask handler.Ask) (err error) {
 	defer func() {
 		_ = recover()

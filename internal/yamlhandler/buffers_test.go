@@ -22,7 +22,8 @@ func list(size int) string {
 	return `{"ok":true,"items":[` + strings.Repeat(row, size/len(row)) + `{}],"id":"c7"}`
 }
 
-// slowBody is a response body that ends after a delay. It counts the bytes that have been read until it is closed.
+// slowBody is a response body that ends after a delay. It adds the bytes that are read to a shared counter, and
+// subtracts them when it is closed.
 type slowBody struct {
 	io.Reader
 	read     int64

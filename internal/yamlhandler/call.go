@@ -180,7 +180,8 @@ func (h *caller) send(ctx context.Context, x *exchange, transport http.RoundTrip
 	return response, handler.Outcome{}
 }
 
-// authenticate adds the handler's access token to r. Call done once the response has arrived.
+// authenticate adds the handler's access token to r. Call done once the response has arrived: until then, an
+// at-most-once call delays any OAuth2 refresh, which might revoke its token.
 func (h *caller) authenticate(ctx context.Context, r outgoing, atMostOnce bool) (token string, done func(), err error) {
 	done = func() {}
 	if h.token == nil || r.url != h.origin && !sameOrigin(r.url, h.origin) {

@@ -15,10 +15,11 @@ import (
 	"oneeffect/internal/message"
 )
 
-// receive reads a response. If the response matches the YAML condition response.throttled or response.unauthorized,
-// receive may change its status to 429 or 401. c is the condition that matched or could not be evaluated. Set evaluated
-// if jq expressions will read the response. receive then adds the response to the parameter "in", which is their input.
-// If evaluated is false, "in" may be nil.
+// receive reads a response. The parameter "evaluated" means that jq expressions will read it. receive then adds the
+// response to their input, "in", which may otherwise be nil.
+//
+// If the response matches the YAML condition response.throttled or response.unauthorized, receive may change its status
+// to 429 or 401. c is the condition that matched or could not be evaluated.
 func (h *caller) receive(ctx context.Context, x *exchange, raw *http.Response, name, pointer string, in input, evaluated bool) (r *response, c *condition, err error) {
 	r = readResponse(raw, pointer, x.buffers, evaluated)
 	r.description = name + ": " + httpcall.StatusText(r.Status)
@@ -128,7 +129,7 @@ func (r *response) applied(description, ref, pointer string) handler.Outcome {
 	return o
 }
 
-// unevaluated is the outcome of an expression that failed on a response.
+// unevaluated returns an unknown outcome for a response on which the named jq expression failed with err.
 func (r *response) unevaluated(description, name string, err error) handler.Outcome {
 	o := r.Failed(httpcall.UnknownRetry, description+": cannot evaluate "+name)
 	// Description is logged and stored with each attempt, so it must not quote the response. An error about an

@@ -86,8 +86,8 @@ func (c *condition) test(ctx context.Context, r *response, in input) (match, err
 	return unproven, nil
 }
 
-// proves reports whether this alternative of a jq condition matches the response, and does so because of the part of
-// the response that "required" names, such as its status.
+// proves reports whether this operand of a condition's "or" matches the response in a way that can be trusted. The
+// match must depend on the required part of the response, such as its status.
 func (a alternative) proves(ctx context.Context, required proof, r *response, in input) bool {
 	switch {
 	case !a.holdsWith(ctx, in, nil):

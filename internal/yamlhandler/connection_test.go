@@ -70,7 +70,8 @@ func respondOK(c net.Conn) bool {
 	return err == nil
 }
 
-// wrappedPool hides its *http.Transport, so that a non-idempotent call also reuses connections.
+// wrappedPool makes even a non-idempotent call reuse connections. httpcall.Unpooled turns reuse off only for a
+// transport whose type is *http.Transport.
 type wrappedPool struct{ *http.Transport }
 
 func pooled(t *testing.T) wrappedPool {

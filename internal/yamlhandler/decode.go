@@ -10,8 +10,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// load decodes as much of n as is valid. path is the key of n, or empty for a handler.
-// It returns false if a whole mapping or list is unusable: validating n further would
+// load decodes as much of the YAML node n as is valid, and reports the errors. path is n's key for error messages, or
+// empty if n is a whole handler. load returns false if a whole mapping or list is unusable: validating n further would
 // only report its fields as missing.
 func (p *parser) load(n *yaml.Node, path string, into any) bool {
 	err := n.Load(into, yaml.WithKnownFields())
@@ -57,8 +57,9 @@ func (k keyPaths) add(n *yaml.Node, path string) {
 	}
 }
 
-// explain rewrites a YAML decoder's error in terms of the file, without Go types or YAML tags. It drops the value
-// that the decoder quotes, which may be a secret. The second result is set only for a value of the wrong type.
+// explain rewrites a YAML decoder's error in terms of the file, without Go types or YAML tags. It drops the value that
+// the decoder quotes, which may be a secret. For a value of the wrong type, it also returns the kind of value that was
+// expected, such as a list.
 func explain(problem, path string) (text, expected string) {
 	if rest, ok := strings.CutPrefix(problem, "cannot construct "); ok && strings.Contains(rest, " into ") {
 		tag, _, _ := strings.Cut(rest, " ")

@@ -115,9 +115,9 @@ func (p *parser) idempotent(item *yaml.Node, e idempotencyEntry, d *Request) {
 // this text match by parsing the expression: claims store the hash, so it must not change.
 var mentionsKey = regexp.MustCompile(`\B\.(\[?")?key\b`)
 
-// digest hashes what identifies a request to the downstream. It uses the templates
-// before variables are substituted, so that rotating a secret does not change it.
-// Claims store the result: a change to this function stalls unfinished tasks.
+// digest hashes what identifies a request to the downstream, such as its method, URL and body. It uses the templates
+// before variables are substituted, so that rotating a secret does not change the hash. Claims store the hash to detect
+// a changed handler, so a change to this function stalls unfinished tasks.
 func (p *parser) digest(e requestEntry, d Request, address *template) string {
 	parts := []string{
 		d.Method, address.source, jq.Normalize(p.source(e.JSON)), jq.Normalize(p.source(e.Form)), strconv.FormatBool(d.Results),

@@ -142,7 +142,8 @@ func (s *oauth2Source) lock(ctx context.Context) (startBy time.Time, err error) 
 
 func (s *oauth2Source) unlock() { <-s.refreshing }
 
-// idle reports whether no non-idempotent call has reserved the OAuth access token.
+// idle reports whether the OAuth2 token can be refreshed at once. It returns false while a non-idempotent call has
+// reserved the token.
 func (s *oauth2Source) idle() bool {
 	idle := s.calls.TryAcquire(allCalls)
 	if idle {

@@ -136,7 +136,8 @@ func (p *poll) running(r *response, description string) handler.Outcome {
 	return handler.Outcome{Kind: handler.Accepted, After: after, Report: handler.Report{Description: description}}
 }
 
-// digestURL returns a hash of a poll URL. The hash is too short to help in guessing a secret in the URL.
+// digestURL returns a hash of a poll URL, by which changedVariables detects that a variable in the URL has a new value.
+// The hash is too short to help in guessing a secret in the URL.
 func digestURL(u url.URL) string {
 	u.Fragment, u.RawFragment = "", ""
 	sum := sha256.Sum256([]byte(u.String()))

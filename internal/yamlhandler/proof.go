@@ -17,8 +17,9 @@ const (
 	operationFailed                // poll.failed
 )
 
-// proof is the part of an HTTP response that a jq condition in the YAML, such as poll.done, must test for its match
-// to be trusted. Testing the exact status, as in .status == 500, satisfies every proof except "impossible".
+// proof is the part of an HTTP response that a jq condition in the YAML, such as poll.done, must test for its match to
+// be trusted, given that a gateway may have written the response instead of the API. Testing the exact status, as in
+// .status == 500, satisfies every proof except "impossible".
 type proof int
 
 const (

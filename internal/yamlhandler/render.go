@@ -66,7 +66,7 @@ func (d Request) RenderAll(ctx context.Context, c handler.Call) (Rendered, error
 	return shown, nil
 }
 
-// fromResponse stands for a value that only the call's response can supply.
+// fromResponse is the placeholder in a rendered poll URL for a value that only the call's response can supply.
 const fromResponse = "FROM-RESPONSE"
 
 func (d Request) renderPoll(ctx context.Context, in input) (*Rendered, error) {

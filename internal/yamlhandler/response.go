@@ -86,8 +86,9 @@ func (r *response) isHTML() bool {
 	return !strings.Contains(declared, "xml") && strings.HasPrefix(http.DetectContentType(r.Body), "text/html")
 }
 
-// value returns the body if it is JSON that a claim can store. Otherwise reason may explain why not, without
-// quoting the body, and digest is the body's hash if the body exceeds a limit.
+// value returns the body if it is JSON that a claim can store. Otherwise it returns nil and the reason, which never
+// quotes the body. The reason is "" for an empty body or one that is not meant as JSON. For a body that exceeds a
+// limit, value also returns its hash.
 func (r *response) value() (value jsontext.Value, digest, reason string) {
 	switch {
 	case r.err != nil:

@@ -12,7 +12,8 @@ import (
 
 const hookResponse = `{"id":"1", "url":"https://a.example/hooks/1","links":["https://a.example/hooks/2"]}`
 
-// twoSteps returns a handler whose step a calls a secret URL, and the bodies that step b sends.
+// twoSteps returns a handler with the steps "a" and "b", and the list that collects the bodies that "b" sends. Step "a"
+// calls a secret URL. The last argument has the YAML fields of the request of "b".
 func twoSteps(t *testing.T, later string) (*handler.Handler, *[]string) {
 	t.Helper()
 	sent := new([]string)

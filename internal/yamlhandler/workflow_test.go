@@ -120,8 +120,8 @@ func TestWorkflow_OnlyAConditionRequiresAValue(t *testing.T) {
 	}
 }
 
-// sentBy runs a workflow whose steps all succeed, and then its compensations. It returns the
-// requests, and the report of the outcome or stop that ended it early.
+// sentBy runs a workflow against a downstream that accepts every request, and then runs its compensations. It returns
+// the requests and, if the workflow ended early, the error text.
 func sentBy(t *testing.T, file, payload string) (sent []string, stopped string) {
 	t.Helper()
 	loaded, err := Load("f", strings.NewReader(file), Options{Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {

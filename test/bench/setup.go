@@ -109,8 +109,8 @@ func (s setup) row(b *bench, what, unit string) *measure.Row {
 	return b.table.Row(s.name+": "+what, unit, measure.Goal{}, than)
 }
 
-// share adds a result row with this setup's throughput in each round, as a percentage of the setup named in s.than.
-// A ratio with two decimals would be too coarse.
+// share adds a result row with this setup's throughput in each round, as a percentage of that of its baseline, s.than.
+// The table's own ratio column has only two decimals, which is too coarse.
 func (s setup) share(b *bench) {
 	row := b.table.Row(s.name+", share of "+s.than, "%", s.goal, "")
 	for turn := range b.Repeat {

@@ -198,7 +198,7 @@ func scan(body io.Reader, after *int64, is func(event) bool) (bool, error) {
 // accountKey is the well-known key of the Cosmos DB emulator.
 const accountKey = "C2y6yDjf5/R+ob0N8A7Cgv30VRDJIWEHLM+4QDU5DE2nQ9nDuVTqobD4b8mGGyPMbIZnqyMsEcaGQy67XIw/Jw=="
 
-// fill stores the executions with the given numbers, bypassing the orchestrator.
+// fill writes completed executions directly to Cosmos DB. Their ids are numbered over the range [from, to).
 func (s *system) fill(from, to int) {
 	s.t.Helper()
 	key, err := base64.StdEncoding.DecodeString(accountKey)

@@ -65,7 +65,7 @@ func (c *controller) await(ctx context.Context, match func(event) bool) (event, 
 	}
 }
 
-// until reads events until the given condition holds for all those read so far.
+// until reads events until the given function returns true for the list of all events read so far.
 func (c *controller) until(ctx context.Context, so func([]event) bool) error {
 	for !so(c.seen) {
 		if err := c.more(ctx, waitForMore); err != nil {

@@ -20,8 +20,9 @@ import (
 // cellBound is the timeout of one test case of the crash matrix. Only a heavily loaded machine comes near it.
 const cellBound = 3 * time.Minute
 
-// crash runs the cells (test cases) of the crash matrix, several at a time and each with its own processes. A
-// cell fails if its fault rule never fires. The logs of failed cells are retained.
+// crash runs the cells (test cases) of the crash matrix: the combinations of a crash point, a kind of handler and what
+// happens to the process there. Several run at a time, each with its own processes. A cell fails if its fault rule
+// never fires. The logs of failed cells are retained.
 func crash(ctx context.Context, bin string, args []string, stdout, stderr io.Writer) error {
 	flags := flag.NewFlagSet("local crash", flag.ContinueOnError)
 	flags.SetOutput(stderr)

@@ -46,8 +46,8 @@ func measureSleepers(t *testing.T, table *measure.Table) {
 	}
 }
 
-// priceWaiting returns the request units that waiting executions cost in two consecutive periods. The constants
-// firstChecks and sample are the lengths of those periods.
+// priceWaiting returns the request units that waiting executions cost in two consecutive periods: until the reconciler
+// has checked each of them (firstChecks), and afterwards (sample).
 func priceWaiting(t *testing.T, orchestrators int, scheduled bool) (first, later float64) {
 	withSite(t, func(s site) {
 		var api http.Handler

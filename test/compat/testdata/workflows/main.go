@@ -67,7 +67,8 @@ func flow(wf *oneeffect.Workflow[order]) (string, error) {
 	return oneeffect.RunStep(wf, "ship", day, post("ship", payment+approval))
 }
 
-// post returns a step whose result is its path, and whose request shows an earlier result.
+// post returns a step that posts to path, and returns path as its result. The request's body includes the second
+// argument, which is the result of an earlier step.
 func post(path, earlier string) func(context.Context, oneeffect.Task[order]) (string, error) {
 	return func(ctx context.Context, t oneeffect.Task[order]) (string, error) {
 		body := fmt.Sprintf(`{"name":%q,"earlier":%q}`, t.Payload.Name, earlier)
